@@ -10,6 +10,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 # They have no types.
@@ -183,7 +184,9 @@ def alone(broker: Any) -> None:
             server.wait_for_rows(f"SELECT * FROM s{number} s JOIN t{number} t ON s.n = t.n;", [["a", 1, "a", 1]])
         before = footprint.cpu_seconds(server.process.pid)
         time.sleep(10)
+        sockets = sum(it.is_socket() for it in Path(f"/proc/{server.process.pid}/fd").iterdir())
         print(f"100 idle queries, half of them with state: {footprint.peak_mib(server.process.pid):.0f} MiB, "
+              f"{sockets} sockets, "
               f"{(footprint.cpu_seconds(server.process.pid) - before) * 10:.1f} % of a core")
 
 

@@ -16,7 +16,8 @@ use crate::tls::cluster::{MalformedToken, Token};
 
 /// A Kafka-compatible message broker.
 #[derive(Debug, Parser)]
-#[command(name = "highwater", version = highwater_usage::VERSION, after_help = exit::HELP, args_conflicts_with_subcommands = true)]
+#[command(name = "highwater", version = highwater_usage::VERSION)]
+#[command(after_help = exit::HELP, args_conflicts_with_subcommands = true)]
 struct Args {
     /// The subcommand; `serve` by default.
     #[command(subcommand)]

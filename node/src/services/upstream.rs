@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_console::{Body, Settings, Upstream};
+use highwater_console::{Body, Reply, Settings, Upstream};
 use highwater_core::config::{BrokerConfig, TlsConfig};
 use highwater_environment::http::Endpoint;
 use highwater_http::Request;
@@ -57,7 +57,7 @@ pub(super) fn settings(broker: &Arc<BrokerConfig>) -> Result<Option<Settings>, S
 }
 
 impl Upstream for Program {
-    fn send(&self, request: Request) -> Task<'static, Result<(u16, Box<dyn Body>), String>> {
+    fn send(&self, request: Request) -> Task<'static, Result<Reply, String>> {
         let (endpoint, permits) = (Arc::clone(&self.endpoint), Arc::clone(&self.permits));
         Box::pin(async move {
             let permit = permits.try_acquire_owned().map_err(|_| format!("{REQUESTS_MAX} requests are in progress"))?;

@@ -1,4 +1,4 @@
-//! What the three programs say about themselves. Completions and man pages are made from the command line's description.
+//! What the three programs say about themselves. Completions and man pages are made from clap's description.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;

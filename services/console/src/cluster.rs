@@ -78,7 +78,10 @@ async fn describe(call: &Call) -> Result<DescribeClusterResponse, Failure> {
 fn health(topics: &[MetadataResponseTopic]) -> Value {
     let partitions = || topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it)));
     let unhealthy = partitions().filter(|(_, it)| !topics::is_healthy(it)).take(LISTED_MAX).map(|(topic, it)| {
-        json!({"topic": topic, "partition": it.partition_index, "leader": it.leader_id, "replicas": it.replica_nodes, "isr": it.isr_nodes})
+        json!({
+            "topic": topic, "partition": it.partition_index, "leader": it.leader_id, "replicas": it.replica_nodes,
+            "isr": it.isr_nodes,
+        })
     });
     json!({
         "topics": topics.len(),
@@ -109,11 +112,13 @@ async fn brokers(
     let rows = cluster.brokers.iter().map(|broker| {
         let id = broker.broker_id;
         let (leaders, replicas) = counts.get(&id).copied().unwrap_or_default();
-        let disk = disks.iter().find(|it| it.0 == id).and_then(|it| it.1.results.first()).filter(|it| it.total_bytes > 0);
+        let disk = disks.iter().find(|it| it.0 == id).and_then(|it| it.1.results.first());
+        let disk = disk.filter(|it| it.total_bytes > 0);
+        let address = image.broker(BrokerId(id)).and_then(|it| it.endpoint(listener)?.address());
         let samples = activity.brokers.iter().filter(|it| it.0 == id).flat_map(|it| &it.1);
         json!({
             "id": id,
-            "address": image.broker(BrokerId(id)).and_then(|it| it.endpoint(listener)?.address()).map(|it| it.to_string()),
+            "address": address.map(|it| it.to_string()),
             "rack": broker.rack,
             "is_fenced": broker.is_fenced,
             "leaders": leaders,
@@ -147,7 +152,8 @@ async fn quorum(call: &Call) -> Result<Value, Failure> {
     Failure::check(quorum.error_code, quorum.error_message.as_deref())?;
     let node = |it: &ReplicaState, role| {
         let behind = (it.log_end_offset >= 0).then(|| (quorum.high_watermark - it.log_end_offset).max(0));
-        json!({"id": it.replica_id, "role": if it.replica_id == quorum.leader_id { "Leader" } else { role }, "behind": behind})
+        let role = if it.replica_id == quorum.leader_id { "Leader" } else { role };
+        json!({"id": it.replica_id, "role": role, "behind": behind})
     };
     let voters = quorum.current_voters.iter().map(|it| node(it, "Voter"));
     let nodes: Value = voters.chain(quorum.observers.iter().map(|it| node(it, "Observer"))).collect();
@@ -159,7 +165,10 @@ async fn reassignments(call: &Call) -> Result<Value, Failure> {
     Failure::check(response.error_code, response.error_message.as_deref())?;
     let all = || response.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it)));
     let listed = all().take(LISTED_MAX).map(|(topic, it)| {
-        json!({"topic": topic, "partition": it.partition_index, "adding": it.adding_replicas, "removing": it.removing_replicas})
+        json!({
+            "topic": topic, "partition": it.partition_index, "adding": it.adding_replicas,
+            "removing": it.removing_replicas,
+        })
     });
     Ok(json!({"count": all().count(), "partitions": listed.collect::<Value>()}))
 }

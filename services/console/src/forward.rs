@@ -20,10 +20,13 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// The statements that change nothing.
 const INSPECTIONS: [&str; 4] = ["SHOW", "LIST", "DESCRIBE", "EXPLAIN"];
 
+/// The status and the body of a response.
+pub type Reply = (u16, Box<dyn Body>);
+
 /// The REST API of another program.
 pub trait Upstream: Send {
-    /// Sends a request. Returns the status and the body, or why there is no response.
-    fn send(&self, request: Request) -> Task<'static, Result<(u16, Box<dyn Body>), String>>;
+    /// Sends a request. Fails with the reason if there is no response.
+    fn send(&self, request: Request) -> Task<'static, Result<Reply, String>>;
 }
 
 /// The body of a response. Dropping it ends the request.
@@ -144,7 +147,7 @@ impl<'a> Service<'a> {
         Self { name: "SQL", upstream: call.console.settings.sql.as_deref(), probe: "/info" }
     }
 
-    async fn send(&self, call: &Call, mut request: Request) -> Result<(u16, Box<dyn Body>), Failure> {
+    async fn send(&self, call: &Call, mut request: Request) -> Result<Reply, Failure> {
         let name = self.name;
         let upstream = self.upstream.ok_or_else(|| Failure::new(404, format_args!("{name} is not configured.")))?;
         let unreachable = |reason| Failure::new(502, format_args!("{name} does not respond: {reason}"));

@@ -73,7 +73,10 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
     let (committed, topics) = committed(call, id).await?;
     let ends = offsets::list(call, &topics, LATEST, Isolation::ReadUncommitted).await?;
     let activity = Activity::read(call, DescribeActivityRequest { topic: None, group: Some(id.to_owned()) }).await?;
-    let row = |(key, offset): (&(String, i32), &i64)| json!({"topic": key.0, "partition": key.1, "committed": offset, "end": ends.get(key)});
+    let row = |(key, offset): (&(String, i32), &i64)| {
+        let (topic, partition) = key;
+        json!({"topic": topic, "partition": partition, "committed": offset, "end": ends.get(key)})
+    };
     group["offsets"] = committed.iter().map(row).collect();
     group["series"] = json!(activity.lag_series());
     ok(&group)

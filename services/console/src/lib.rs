@@ -31,7 +31,7 @@ use highwater_rest::Proxy;
 use highwater_rest::internal::Failure;
 
 use self::call::Call;
-pub use self::forward::{Body, Upstream};
+pub use self::forward::{Body, Reply, Upstream};
 use self::routes::{Effect, Handler, Operation};
 
 /// What the paths of the pages' requests start with.

@@ -155,7 +155,7 @@ impl Query {
                 (Some(None), _) => continue,
                 (Some(Some(offset)), Start::Newest) => start..within(*offset),
                 (Some(Some(&offset)), _) | (None, Start::Offset(offset)) => within(offset)..end,
-                (None, Start::Newest | Start::Oldest) => within(start)..end,
+                (None, Start::Newest | Start::Oldest) => start..end,
                 (None, Start::Time(_)) => {
                     Some(offsets::required(&times, &key)?).filter(|it| *it >= 0).map_or(end, within)..end
                 }
@@ -321,7 +321,8 @@ impl Search<'_> {
     fn summary(&self) -> Value {
         let edge = |left: &Range<i64>| if self.query.from == Start::Newest { left.end } else { left.start };
         let cursor: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (index, edge(left))).collect();
-        json!({"scanned": self.scanned, "total": self.total, "is_done": true, "cursor": (!cursor.is_empty()).then_some(cursor)})
+        let cursor = (!cursor.is_empty()).then_some(cursor);
+        json!({"scanned": self.scanned, "total": self.total, "is_done": true, "cursor": cursor})
     }
 }
 

@@ -108,7 +108,8 @@ impl Proxy {
         self.check_upgraded().and_then(|()| self.pool.lease(caller))
     }
 
-    /// The target of a request that any broker can handle: this one if possible, so that a caller reads its own changes.
+    /// The target of a request that any broker can handle. This one is preferred, so that a caller reads its own
+    /// changes.
     pub fn nearest_broker(&self) -> Target {
         let image = self.host.image();
         let own = image.broker_config().node_id;

@@ -21,7 +21,10 @@ pub(super) async fn of(proxy: &Proxy, decoder: &mut Decoder, partition: i32, rec
         }
         text
     };
-    let describe = |bytes: &Bytes, format, text| json!({"format": format_name(format), "text": text, "size": bytes.len(), "base64": is_whole.then(|| STANDARD.encode(bytes))});
+    let describe = |bytes: &Bytes, format, text| {
+        let base64 = is_whole.then(|| STANDARD.encode(bytes));
+        json!({"format": format_name(format), "text": text, "size": bytes.len(), "base64": base64})
+    };
     let mut row = json!({"partition": partition, "offset": record.offset, "time": record.timestamp});
     for (name, part, bytes) in [("key", Part::Key, &record.key), ("value", Part::Value, &record.value)] {
         row[name] =

@@ -116,7 +116,8 @@ impl Traffic {
     fn produce(&self, topic: &str, records: Vec<(String, Value)>) -> Result<(), String> {
         let headers = json!([{"name": "channel", "value": STANDARD.encode("web")}]);
         let entries = records.iter().enumerate().map(|(id, (key, value))| {
-            json!({"id": id.to_string(), "key": {"type": "STRING", "data": key}, "value": {"data": value}, "headers": headers})
+            let key = json!({"type": "STRING", "data": key});
+            json!({"id": id.to_string(), "key": key, "value": {"data": value}, "headers": headers})
         });
         let (target, body) =
             (format!("{}/{topic}/records:batch", self.topics), json!({"entries": entries.collect::<Value>()}));
