@@ -182,8 +182,9 @@ fn a_machine_is_served_over_sockets_until_a_signal_stops_it() {
     }
 
     // Pipelined frames of all sizes come back in order.
+    // Patterns are slow to compute, and a connection that waits for them is closed as idle.
+    let (frames, file) = ([0, 1, 4, 100, 70_000, 5_000_000, 2].map(pattern), pattern(FILE_BYTES));
     let mut client = connect();
-    let frames: Vec<_> = [0, 1, 4, 100, 70_000, 5_000_000, 2].map(pattern).into_iter().collect();
     thread::scope(|scope| {
         let mut writing = client.try_clone().unwrap();
         let frames = &frames;
@@ -194,9 +195,11 @@ fn a_machine_is_served_over_sockets_until_a_signal_stops_it() {
     // A client that takes nothing delays nobody, and gets everything once it reads.
     let mut slow = connect();
     (0..20).for_each(|_| send(&mut slow, b"file"));
-    send(&mut client, b"quick");
-    assert_eq!(receive(&mut client), b"quick");
-    (0..20).for_each(|_| assert!(receive(&mut slow) == pattern(FILE_BYTES)));
+    for _ in 0..20 {
+        send(&mut client, b"quick");
+        assert_eq!(receive(&mut client), b"quick");
+        assert!(receive(&mut slow) == file);
+    }
 
     // Bad lengths close their connection, and no other.
     for prefix in [[0xff, 0xff, 0xff, 0xff], [0x7f, 0xff, 0xff, 0xff]] {

@@ -406,7 +406,7 @@ await check(async () => {
         const response = await platform.send(`${platform.console}api/${route}`, method, body, "alice");
         assert.match(`${response.status} ${await response.text()}`, /^403|^4.*(denied|authoriz|permission)/i, route);
       }
-      await alice.click("Sign out");
+      await Promise.all([alice.page.waitForNavigation(), alice.click("Sign out")]);
       await alice.sees("Sign in to Highwater");
     },
 
