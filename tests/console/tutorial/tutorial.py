@@ -41,15 +41,15 @@ def run_block(script, expected):
         assert result.returncode == 0, f"{script}\n{result.stderr}"
 
 
-def status_of(pid):
+def is_running(pid):
     try:
-        return dict(re.findall(r"(\w+):\t(.*)", Path(f"/proc/{pid}/status").read_text()))
+        return "State:\tZ" not in Path(f"/proc/{pid}/status").read_text()
     except OSError:
-        return {"State": "Z"}
+        return False
 
 
 def are_gone(pids):
-    return all(status_of(pid)["State"].startswith("Z") for pid in pids)
+    return not any(map(is_running, pids))
 
 
 def measure():
@@ -58,8 +58,9 @@ def measure():
         process, children = start(f"highwater dev --dir measured-{attempt}")
         took = time.monotonic() - began
         time.sleep(12 if attempt == 0 else 0)
-        mib = sum(int(status_of(pid)["VmRSS"].split()[0]) for pid in [process.pid, *children]) / 1024
-        print(f"highwater dev is ready after {took:.2f} s, and its four processes have {mib:.0f} MiB")
+        rollups = "".join(Path(f"/proc/{pid}/smaps_rollup").read_text() for pid in [process.pid, *children])
+        pss, rss = (sum(map(int, re.findall(rf"\n{name}: +(\d+)", rollups))) >> 10 for name in ("Pss", "Rss"))
+        print(f"highwater dev is ready after {took:.2f} s, with {pss} MiB; counting shared pages in each, {rss} MiB")
         process.terminate()
         process.wait()
 
