@@ -23,7 +23,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The bytes of one fetch response, unless its first batch is larger.
 const FETCH_BYTES_MAX: i32 = 1 << 20;
 
-/// See the [module](self). Nothing happens while it is not polled.
+/// A client that acts as one caller. Nothing happens while it is not polled.
 pub struct Session {
     host: Rc<dyn Host>,
     client: Client,
