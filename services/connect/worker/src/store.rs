@@ -153,11 +153,15 @@ async fn load(node: &Node, reader: &Session) -> Result<()> {
         let topic = store.topic(&node.settings);
         for index in 0..ensure(&admin, store, topic).await? {
             let partition = TopicPartition::new(&topic.name, PartitionIndex(index));
-            let next = node.change(|shared| *shared.stores.positions.entry(partition.clone()).or_default());
-            read_from(reader, partition, next);
+            node.change(|shared| _ = shared.stores.positions.entry(partition).or_default());
         }
     }
-    catch_up(node, &Store::ALL).await
+    // Reading begins last, or a fetch from one empty partition would keep the others waiting until it times out.
+    let ends = write_barriers(node, &Store::ALL).await?;
+    let positions = node.read().stores.positions.clone();
+    positions.into_iter().for_each(|(partition, next)| read_from(reader, partition, next));
+    node.until(|shared| shared.stores.has_reached(&ends)).await;
+    Ok(())
 }
 
 /// Returns the number of partitions.
@@ -227,6 +231,13 @@ fn apply_fetched(node: &Node, partition: &TopicPartition, offset: i64, wall_ms: 
 
 /// Waits until the copy has all that is committed in these stores now. An open transaction in one delays it.
 pub(crate) async fn catch_up(node: &Node, stores: &[Store]) -> Result<()> {
+    let ends = write_barriers(node, stores).await?;
+    node.until(|shared| shared.stores.has_reached(&ends)).await;
+    Ok(())
+}
+
+/// Finds the end of each partition of these stores.
+async fn write_barriers(node: &Node, stores: &[Store]) -> Result<BTreeMap<TopicPartition, Offset>> {
     let mut barriers = Vec::new();
     for store in stores.iter().filter(|store| !store.is_in_memory(&node.settings)) {
         let barrier = Entry::tombstone(*store, store.barrier_key().to_owned()).into_record(&node.settings);
@@ -239,8 +250,7 @@ pub(crate) async fn catch_up(node: &Node, stores: &[Store]) -> Result<()> {
     if ends.len() != count {
         return Err(Error::unavailable("a broker has not reported the offset of a record"));
     }
-    node.until(|shared| shared.stores.has_reached(&ends)).await;
-    Ok(())
+    Ok(ends)
 }
 
 /// Writes entries that need no order among workers, and waits until the copy has them.
