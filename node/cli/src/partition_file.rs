@@ -32,8 +32,7 @@ struct Row<T> {
 /// Reads `{"version": 1, "partitions": [{"topic": ..., "partition": ..., ...}]}`, where `T` has the other fields of a
 /// row. The path `-` is standard input.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<BTreeMap<TopicPartition, T>, CliError> {
-    let source = if path == Path::new("-") { Path::new("/dev/stdin") } else { path };
-    let text = text::read(source, FILE_BYTES_MAX).map_err(|error| error.to_string());
+    let text = text::read_or_stdin(path, FILE_BYTES_MAX).map_err(|error| error.to_string());
     text.and_then(|text| parse(&text)).map_err(|reason| usage(format!("cannot read {}: {reason}", path.display())))
 }
 

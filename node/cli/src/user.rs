@@ -91,8 +91,7 @@ async fn create(options: &ClientOptions, name: &str, file: Option<&Path>, may_re
 }
 
 fn read_password(file: &Path) -> Result<Secret, CliError> {
-    let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { file };
-    let text = text::read(path, PASSWORD_BYTES_MAX)
+    let text = text::read_or_stdin(file, PASSWORD_BYTES_MAX)
         .map_err(|error| usage(format!("cannot read {}: {error}", file.display())))?;
     let password = text.lines().next().filter(|line| !line.is_empty()).ok_or_else(|| usage("the password is empty"))?;
     if !stringprep::saslprep(password).is_ok_and(|prepared| prepared == password) {

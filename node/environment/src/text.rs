@@ -33,8 +33,20 @@ pub enum TextError {
 /// # Errors
 /// The file is larger, unreadable, or in an unknown encoding.
 pub fn read(path: &Path, bytes_max: u64) -> Result<String, TextError> {
+    read_from(std::fs::File::open(path)?, bytes_max)
+}
+
+/// The same, where `-` is standard input. That may be a socket, which `/dev/stdin` cannot open.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_or_stdin(path: &Path, bytes_max: u64) -> Result<String, TextError> {
+    if path == Path::new("-") { read_from(io::stdin(), bytes_max) } else { read(path, bytes_max) }
+}
+
+fn read_from(source: impl io::Read, bytes_max: u64) -> Result<String, TextError> {
     let mut bytes = Vec::new();
-    std::fs::File::open(path)?.take(bytes_max + 1).read_to_end(&mut bytes)?;
+    source.take(bytes_max + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > bytes_max {
         return Err(
             io::Error::new(io::ErrorKind::FileTooLarge, format!("the file is larger than {bytes_max} bytes")).into()

@@ -34,8 +34,7 @@ impl SourceOptions {
             ))
         };
         let schema_type = self.schema_type.or_else(|| type_of(file)).ok_or_else(unknown)?;
-        let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { file };
-        let text = text::read(path, FILE_BYTES_MAX)
+        let text = text::read_or_stdin(file, FILE_BYTES_MAX)
             .map_err(|error| usage(format!("cannot read {}: {error}", file.display())))?;
         let mut references = Vec::new();
         for (name, subject, version) in self.reference.iter().cloned() {
