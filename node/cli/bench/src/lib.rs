@@ -3,6 +3,7 @@
 //! It is a crate of its own because it must be optimised, and the rest of the command line need not be.
 
 mod broker_latency;
+mod end_to_end;
 mod read;
 mod schedule;
 mod write;

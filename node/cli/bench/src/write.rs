@@ -25,6 +25,7 @@ use tokio::task::JoinSet;
 
 use crate::Throughput;
 use crate::broker_latency::{self, BrokerLatency};
+use crate::end_to_end::{self, Consumer};
 use crate::schedule::{self, Times};
 
 /// Maximum unacknowledged bytes across all producers, like Java's `buffer.memory`.
@@ -69,6 +70,9 @@ pub struct Args {
     /// Duration of the warm-up before the measurement.
     #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = value_parser!(u64).range(..=3_600))]
     warm_up: u64,
+    /// Also consume the records, and print their latency from producer to consumer. They get keys of 8 bytes for that.
+    #[arg(long)]
+    end_to_end: bool,
     #[command(flatten)]
     delivery: Delivery,
     #[command(flatten)]
@@ -114,6 +118,8 @@ struct Row {
     records_in_all: usize,
     bytes_in_all: usize,
     in_broker: Option<broker_latency::Row>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    end_to_end: Option<end_to_end::Row>,
 }
 
 /// Runs the subcommand.
@@ -124,6 +130,10 @@ pub async fn run(mut args: Args) -> Result<(), CliError> {
     }
     let found = topic_metadata(&mut args.client.session(), Some(vec![args.topic.clone()])).await?;
     let partitions = found.first().map_or(0, |topic| topic.partitions.len()).max(1);
+    let consumer = match args.end_to_end {
+        true => Some(Consumer::start(args.client.session(), &args.topic, partitions).await?),
+        false => None,
+    };
     let began = Instant::now();
     let from = began + Duration::from_secs(args.warm_up);
     let measured = from..from + Duration::from_secs(args.seconds);
@@ -136,21 +146,28 @@ pub async fn run(mut args: Args) -> Result<(), CliError> {
     for _ in 0..producers {
         running.spawn_local(Producer::new(Rc::clone(&load)).run(schedules.pop()));
     }
-    while let Some(ended) = running.join_next().await {
-        ended.expect("a panic ends the process")?;
+    let produced = async {
+        while let Some(ended) = running.join_next().await {
+            ended.expect("a panic ends the process")?;
+        }
+        Ok(load.seen.borrow().latencies_us.len())
+    };
+    match consumer {
+        Some(consumer) => load.report(Some(consumer.run(from, produced).await?)),
+        None => produced.await.and_then(|_| load.report(None)),
     }
-    load.report()
 }
 
 impl Load {
     /// The next record, for the next partition.
-    fn record(&self) -> NewRecord {
+    fn record(&self, scheduled: Instant) -> NewRecord {
         let (len, mut seen) = (self.args.record_bytes as usize, self.seen.borrow_mut());
         let from = seen.submitted * len % (self.pool.len() - len + 1);
         let partition = Some(PartitionIndex((seen.submitted % self.partitions) as i32));
         seen.submitted += 1;
         let value = Some(self.pool.slice(from..from + len));
-        NewRecord { topic: self.args.topic.clone(), partition, value, ..NewRecord::default() }
+        let key = self.args.end_to_end.then(|| end_to_end::key(scheduled, &self.measured)).flatten();
+        NewRecord { topic: self.args.topic.clone(), partition, key, value, ..NewRecord::default() }
     }
 
     fn note(&self, scheduled: Instant, acknowledged: Instant) {
@@ -161,7 +178,7 @@ impl Load {
         }
     }
 
-    fn report(&self) -> Result<(), CliError> {
+    fn report(&self, end_to_end: Option<end_to_end::Row>) -> Result<(), CliError> {
         let Seen { submitted, acknowledged_in_time: records, ref latencies_us, ref broker_latency } =
             *self.seen.borrow();
         let [p50_ms, p99_ms, p999_ms, max_ms] =
@@ -179,12 +196,16 @@ impl Load {
                 records_in_all,
                 bytes_in_all,
                 in_broker: broker_latency.as_ref().map(BrokerLatency::row),
+                end_to_end,
             })?);
         }
         let latency = format!("p50 {p50_ms:.2} ms, p99 {p99_ms:.2} ms, p99.9 {p999_ms:.2} ms, at most {max_ms:.2} ms");
         let broker_latency =
             broker_latency.as_ref().map_or_else(String::new, |broker_latency| format!("\n{broker_latency}"));
-        Ok(print_line(&format!("{throughput}; {latency}{broker_latency}"))?)
+        let end_to_end = end_to_end.map_or_else(String::new, |row| {
+            format!("\nend to end: p50 {:.2} ms, p99 {:.2} ms", row.p50_ms, row.p99_ms)
+        });
+        Ok(print_line(&format!("{throughput}; {latency}{broker_latency}{end_to_end}"))?)
     }
 }
 
@@ -248,8 +269,9 @@ impl Producer {
     }
 
     fn submit(&mut self, scheduled: Vec<Instant>) {
-        let ids = (self.first + self.waiting.len() as u64..).take(scheduled.len());
-        self.session.commands(ids.map(|id| Command::Produce { id: CommandId(id), record: self.load.record() }));
+        let ids = (self.first + self.waiting.len() as u64..).zip(&scheduled);
+        self.session
+            .commands(ids.map(|(id, at)| Command::Produce { id: CommandId(id), record: self.load.record(*at) }));
         self.waiting.extend(scheduled.into_iter().map(Some));
     }
 
