@@ -267,6 +267,8 @@ pub enum Job {
     Compact(crate::log::CompactionStep),
     /// A step of a log's scrub.
     Scrub(crate::log::ScrubStep),
+    /// Bring bytes that a fetch needs into memory.
+    Prefetch(FileSlice),
     /// Hash a password, or check a signature.
     CheckCredentials(Check),
 }
@@ -284,6 +286,8 @@ pub enum JobOutput {
     Compacted(crate::log::CompactionStepDone),
     /// The end of [`Job::Scrub`].
     Scrubbed(crate::log::ScrubStepDone),
+    /// The end of [`Job::Prefetch`]. If that has failed, the fetch finds out why.
+    Prefetched,
     /// The response to [`Job::CheckCredentials`].
     CredentialsChecked(Step),
 }
@@ -297,6 +301,10 @@ impl Job {
             Self::LoadTransactions(slices) => JobOutput::TransactionsLoaded(Replay::read(&slices)),
             Self::Compact(step) => JobOutput::Compacted(step.run()),
             Self::Scrub(step) => JobOutput::Scrubbed(step.run()),
+            Self::Prefetch(slice) => {
+                let _ = slice.read();
+                JobOutput::Prefetched
+            }
             Self::CheckCredentials(check) => JobOutput::CredentialsChecked(check.run()),
         }
     }

@@ -69,6 +69,7 @@ impl Shard {
             fetcher: config.fetcher(),
             replica_lag_max: config.replica_lag_time_max,
             write_ahead_bytes: config.log_write_ahead_bytes,
+            direct_io: config.direct_io.filter(|_| disk.has_direct_io()),
         };
         let peers = PeersConfig {
             client_id: format!("broker-{}", config.node_id),

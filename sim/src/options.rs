@@ -4,6 +4,7 @@ mod addresses;
 mod ageing;
 mod cluster;
 mod damaged;
+mod direct_io;
 mod encrypted;
 mod forgetting;
 mod groups;
@@ -246,6 +247,7 @@ impl Options {
         let mut options = options
             .with_encryption(seed, variation)
             .with_write_ahead(seed, variation)
+            .with_direct_io(seed, variation)
             .maybe_with_access(seed, variation);
         // As a replay does, so that the options allow for the faults that were drawn last too.
         let schedule = std::mem::take(&mut options.faults);

@@ -110,9 +110,27 @@ pub const SYNC_INTERVAL_UNDER_BULK: Duration = Duration::from_millis(2);
 /// Bytes that are synced at once, however long ago the last sync was.
 pub const SYNC_GATHERED_BYTES_MAX: u64 = 1024 * 1024;
 
+/// Bytes of a direct append that fill its blocks well enough to be synced without waiting for more.
+pub const SYNC_AT_ONCE_BYTES: u64 = 12 * 1024;
+
 /// Unsynced bytes of one log above which an fsync of its segment is cheaper than also writing them to the WAL. A full
 /// batch of Java's default size, 16 KiB, still goes to the WAL.
 pub const WAL_TAIL_BYTES_MAX: u64 = 32 * 1024;
+
+/// The time without bulk traffic after which a log releases its preallocated space and its spare files.
+pub const BULK_PAUSE_MAX: Duration = Duration::from_secs(10);
+
+/// How long the file of a deleted segment is kept for reuse: two retention checks at their default interval.
+pub const SPARE_AGE_MAX: Duration = Duration::from_secs(600);
+
+/// Spare files of one log. Each holds a file descriptor.
+pub const SPARES_PER_LOG_MAX: usize = 32;
+
+/// A file is kept as a spare only while the free disk space is this multiple of its size.
+pub const SPARE_FREE_SPACE_FACTOR: u64 = 4;
+
+/// Prefetches for one partition of a fetch, after which the shard reads for itself: enough for three searches of an index.
+pub const CACHE_MISSES_MAX: u8 = 32;
 
 /// Bytes of one WAL write.
 pub const WAL_WRITE_BYTES_MAX: u64 = 4 * 1024 * 1024;

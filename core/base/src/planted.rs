@@ -47,6 +47,22 @@ bugs! {
     RingRemovedBeforeSync = "ring-removed-before-sync",
     /// WAL replay restores the end of a segment, but not a torn range before it.
     TornSegmentNotRestored = "torn-segment-not-restored",
+    /// An append goes to the WAL although its log writes directly or has an end file.
+    WalBehindDirect = "wal-behind-direct",
+    /// The removal of a segment's padding is not synced.
+    TrimNotSynced = "trim-not-synced",
+    /// A deleted segment's file is reused before its new name and the end file are durable.
+    SpareNotSynced = "spare-not-synced",
+    /// A sync of a recycled segment does not cover the end file.
+    EndNotSynced = "end-not-synced",
+    /// Recovery reads a recycled segment beyond the end that the end file records.
+    EndFileIgnored = "end-file-ignored",
+    /// Recovery trusts the end file's last entry without comparing its digest.
+    EndDigestIgnored = "end-digest-ignored",
+    /// The end file is removed before the removal of the stale bytes is durable.
+    EndFileRemovedEarly = "end-file-removed-early",
+    /// With flush=page-cache, direct appends count before they have left the process.
+    DirectCountsAsWritten = "direct-counts-as-written",
     /// Recovery accepts batches with a wrong checksum.
     RecoveryWithoutChecksum = "recovery-without-checksum",
     /// Recovery leaves a torn tail in the file.

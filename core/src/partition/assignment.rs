@@ -38,7 +38,9 @@ impl Assignment {
             let topic = image.topic_by_id(id.topic)?;
             let partition =
                 topic.partition(id.index).filter(|partition| partition.replicas.contains(&config.broker))?;
-            let log = topic.config.log(producer_id_expiration_ms);
+            let direct = config.direct_io.filter(|_| topic.config.flush == Flush::Sync);
+            let direct_bytes_min = direct.map(|direct| direct.bytes_min);
+            let log = LogConfig { direct_bytes_min, ..topic.config.log(producer_id_expiration_ms) };
             let keys = topic.keys.as_ref().map(|keys| keys.of_partition(id.index));
             Some((id, Self { state: state(config.broker, topic, id.index, partition), log, keys }))
         };

@@ -61,7 +61,7 @@ use requests::Requests;
 use scrubber::Scrubber;
 pub use txn_rpc::{TxnRpc, TxnRpcPurpose};
 
-use crate::config::{CleanerConfig, FetcherConfig, GroupConfig, ScrubConfig, TransactionConfig};
+use crate::config::{CleanerConfig, DirectIoConfig, FetcherConfig, GroupConfig, ScrubConfig, TransactionConfig};
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::{Disk, LogPath};
 use crate::event::Event;
@@ -100,6 +100,8 @@ pub struct PartitionsConfig {
     pub replica_lag_max: Duration,
     /// The size of the shard's WAL; 0 turns it off (`log.write.ahead.bytes`).
     pub write_ahead_bytes: u64,
+    /// The settings of direct I/O, if it is enabled and the disk has it.
+    pub direct_io: Option<DirectIoConfig>,
 }
 
 /// All partition replicas of a shard, and its disk.
@@ -240,7 +242,7 @@ impl Partitions {
     pub fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
         self.cleaning.stop_compaction(&mut self.replicas, out);
         self.readiness = Readiness::Stopping { passes_left: 2, passed: None };
-        self.durability.wal_mut().set_enabled(false);
+        self.durability.begin_stop();
         self.reject_unverified(now, out);
         self.coordinators.stop(out);
         self.maybe_finish_stop(now, out);

@@ -104,9 +104,15 @@ impl Replica {
         self.log.last_stable_offset(self.high_watermark)
     }
 
+    /// When its bytes count. After a switch to `flush=page-cache`, the last direct appends still need their sync.
+    pub(super) fn counting(&self) -> Counting {
+        let is_switching = self.state.counting == Counting::Written && self.log.depends_on_sync();
+        if is_switching && !planted::is(Bug::DirectCountsAsWritten) { Counting::Synced } else { self.state.counting }
+    }
+
     /// The offset up to which this replica counts towards the high watermark.
     pub(super) fn counted(&self) -> Offset {
-        match self.state.counting {
+        match self.counting() {
             Counting::Synced if planted::is(Bug::AckBeforeSync) => self.log.end_offset(),
             Counting::Synced => self.log.synced_offset(),
             Counting::Written => self.log.end_offset(),

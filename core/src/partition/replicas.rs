@@ -161,7 +161,15 @@ impl Replicas {
     pub(super) fn report_disk_full(&mut self, partition: PartitionId, error: &io::Error, out: &mut Outbox) {
         if !std::mem::replace(&mut self.disk_is_full, true) {
             out.events.push(Event::DiskFull { partition, reason: error.to_string() });
+            let releasing = self.iter().filter(|(_, replica)| replica.log.has_unused_space());
+            let releasing: Vec<_> = releasing.map(|(id, _)| id).collect();
+            releasing.into_iter().for_each(|id| self.lane.mark_dirty(id));
         }
+    }
+
+    /// Whether the last write failed for lack of space.
+    pub(super) fn is_disk_full(&self) -> bool {
+        self.disk_is_full
     }
 
     /// Reports that the disk has space again, after a successful write.

@@ -11,6 +11,13 @@
 //! * Only `append`, `open` with a creating mode, `create_dir` and `replace` may fail for lack of space
 //!   ([`io::ErrorKind::StorageFull`]), and then they change nothing. The same holds for any operation that hits the
 //!   limit of open files ([`io::ErrorKind::QuotaExceeded`], whose message names the limit).
+//!
+//! A disk that [has direct I/O](Disk::has_direct_io) adds to that:
+//! * What is written directly may be only in the process's memory until it is synced, so a killed process may lose any
+//!   part of it. A sync costs less in return.
+//! * A file that was appended to directly is *padded*: the next process to open it may find zeros after its end. If it
+//!   was [recycled](Disk::recycle), it may find arbitrary bytes there, and in the place of unsynced appends.
+//! * The padding is gone once a [trim](Disk::trim) or a truncation has been synced.
 
 mod durable;
 pub mod memory;
@@ -24,7 +31,10 @@ use std::sync::Arc;
 
 pub use durable::{Overwrite, SyncRequest};
 use highwater_base::ids::FileId;
-pub use slice::{EncryptedRun, FileSlice, Unreadable, is_corruption};
+pub use slice::{CacheMiss, EncryptedRun, FileSlice, Unreadable, is_corruption};
+
+/// The unit of direct I/O.
+pub type Block = [u8; crate::wal::BLOCK_BYTES as usize];
 
 /// How [`Disk::open`] treats a file that is or is not there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -168,6 +178,14 @@ pub trait Disk: Any + fmt::Debug {
     /// An I/O error.
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize>;
 
+    /// The same, if that needs no wait for the device.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::WouldBlock`] if it does; an I/O error.
+    fn read_cached(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
+        self.read_at(file, pos, out)
+    }
+
     /// Truncates the file to `len`, which is at most its length. Pinned bytes are unaffected.
     ///
     /// # Errors
@@ -215,6 +233,38 @@ pub trait Disk: Any + fmt::Debug {
     /// # Errors
     /// An I/O error.
     fn space(&self) -> io::Result<Space>;
+
+    /// Whether the following methods bypass the page cache. A disk without direct I/O need not implement them.
+    fn has_direct_io(&self) -> bool {
+        false
+    }
+
+    /// As [`Self::append`], but the bytes may stay in memory until the file's next sync. Until then, any other change
+    /// of the file may have to wait for the device.
+    ///
+    /// # Errors
+    /// As [`Self::append`].
+    fn append_direct(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
+        self.append(file, parts)
+    }
+
+    /// Overwrites the block at `pos`, no later than the file's next sync. The file must not be read or changed again
+    /// before that has completed.
+    ///
+    /// # Errors
+    /// An I/O error.
+    fn overwrite_direct(&mut self, file: FileId, pos: u64, block: &Block) -> io::Result<()> {
+        self.overwrite(file, pos, block)
+    }
+
+    /// Removes a file's padding, no later than its next sync.
+    fn trim(&mut self, _file: FileId) {}
+
+    /// Empties a synced file but keeps its blocks, which are cheaper to overwrite than new ones are to allocate.
+    /// Returns false if the file stays as it is, as it always does while it is pinned.
+    fn recycle(&mut self, _file: FileId) -> bool {
+        false
+    }
 }
 
 /// Reads a whole file, or `None` where there is none.

@@ -130,7 +130,10 @@ fn registry_cluster(seed: u64) -> Case {
     let failover = Failover::of_seed(seed).filter(|_| brokers > 1);
     // The other kinds of run rely on their own schedules.
     let kind = failover.map(|_| Kind::Plain);
-    let mut cluster = tenant::cluster_of(seed, Variation { brokers: Some(brokers), kind, ..Variation::default() });
+    let mut cluster = tenant::cluster_of(
+        seed,
+        Variation { brokers: Some(brokers), kind, direct_io: Some(false), ..Variation::default() },
+    );
     if let Some(failover) = failover {
         failover.schedule(&mut cluster);
     }

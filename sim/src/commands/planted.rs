@@ -97,6 +97,16 @@ pub fn variation_of(bug: Bug) -> Variation {
         | Bug::TornSegmentNotRestored => {
             return Variation { brokers: Some(1), write_ahead: Some(true), ..Variation::default() };
         }
+        Bug::WalBehindDirect
+        | Bug::TrimNotSynced
+        | Bug::SpareNotSynced
+        | Bug::EndNotSynced
+        | Bug::EndFileIgnored
+        | Bug::EndDigestIgnored
+        | Bug::EndFileRemovedEarly
+        | Bug::DirectCountsAsWritten => {
+            return Variation { brokers: Some(1), direct_io: Some(true), ..Variation::default() };
+        }
         Bug::FlushedWalWritesNeeded => {
             return Variation { brokers: Some(1), ageing: true, write_ahead: Some(true), ..Variation::default() };
         }

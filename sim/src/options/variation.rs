@@ -35,6 +35,9 @@ pub struct Variation {
     /// Whether brokers use the write-ahead log (WAL) for small batches, in every run.
     #[arg(long)]
     pub write_ahead: Option<bool>,
+    /// Whether brokers use direct I/O and recycle segments, in every run.
+    #[arg(long)]
+    pub direct_io: Option<bool>,
     /// Inject no faults.
     #[arg(long)]
     pub calm: bool,
@@ -108,6 +111,9 @@ impl fmt::Display for Variation {
         }
         if let Some(encrypted) = self.encrypted {
             write!(f, " --encrypted {encrypted}")?;
+        }
+        if let Some(direct_io) = self.direct_io {
+            write!(f, " --direct-io {direct_io}")?;
         }
         if let Some(write_ahead) = self.write_ahead {
             write!(f, " --write-ahead {write_ahead}")?;

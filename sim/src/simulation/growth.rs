@@ -2,7 +2,7 @@
 //!
 //! Properties:
 //! * **NothingLeftOver**: a log's directory has only its current segments and no more indexes and producer snapshots
-//!   than segments, and no directory awaits deletion.
+//!   than segments, no log has spare files or padding, and no directory awaits deletion.
 
 use highwater_core::Disk;
 use highwater_core::disk::LogPath;
@@ -32,7 +32,11 @@ fn left_over(disk: &SimDisk, log: &Log) -> Option<String> {
     let entries = disk.list(log.dir()).ok().filter(|_| !log.is_compacting())?;
     let count = |ending: &str| entries.iter().filter(|entry| entry.name.ends_with(ending)).count();
     let (segments, states) = (log.segment_count(), log.segment_count() + 1);
-    let is_tidy = count(".log") == segments && count(".index") <= segments && count(".snapshot") <= states;
+    let is_tidy = !log.has_unused_space()
+        && count(".spare") == 0
+        && count(".log") == segments
+        && count(".index") <= segments
+        && count(".snapshot") <= states;
     let names = || entries.iter().map(|entry| entry.name.as_str()).collect::<Vec<_>>().join(", ");
     (!is_tidy).then(|| format!("in {}, which has {segments} segments: {}", log.dir(), names()))
 }

@@ -367,6 +367,7 @@ impl Simulation {
             let (errors, refusals) = broker.disk.faults_fired();
             self.outcome.disk_errors += errors;
             self.outcome.disk_refusals += refusals;
+            (0..broker.disk.recycled()).for_each(|_| self.outcome.branch("segment file recycled"));
             self.trace.number(broker.disk.digest());
         }
         self.outcome.branches.append(&mut self.oracle.take_counts());

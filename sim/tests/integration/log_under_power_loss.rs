@@ -1,5 +1,6 @@
 //! One log on the simulated disk, under random operations and crashes. Synced batches are never lost, reads return what
 //! was written, and the log reopens after any crash.
+//! With odd seeds it appends directly, and recycles its segments.
 //!
 //! `HIGHWATER_SEEDS=N` runs seeds 0 to N, `HIGHWATER_SEED=S` replays one.
 
@@ -7,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use highwater_core::ids::{LeaderEpoch, Offset, PartitionId, ShardId};
-use highwater_core::log::{AppendError, Log, LogConfig, OpenLogError, RecoveryPoints, TimestampAnswer};
+use highwater_core::log::{AppendError, Log, LogConfig, OpenLogError, RecoveryPoints, SyncContext, TimestampAnswer};
 use highwater_core::time::{Now, WallMs};
 use highwater_core::{Disk, disk::LogPath};
 use highwater_sim::disk::{DiskFaults, SimDisk, SyncScope};
@@ -46,6 +47,7 @@ struct Pending {
 
 struct Harness {
     rng: Stream,
+    config: LogConfig,
     disk: SimDisk,
     log: Log,
     points: RecoveryPoints,
@@ -63,8 +65,16 @@ fn dir() -> LogPath {
     LogPath::root().join("t-0")
 }
 
-fn config() -> LogConfig {
-    LogConfig { segment_bytes: 2000, index_interval_bytes: 300, retention_bytes: Some(9000), ..LogConfig::default() }
+fn config(seed: u64) -> LogConfig {
+    let direct_bytes_min = [None, Some(1), None, Some(400)][seed as usize % 4];
+    let retention_bytes = Some(if direct_bytes_min.is_some() { 2000 } else { 9000 });
+    LogConfig {
+        direct_bytes_min,
+        segment_bytes: 2000,
+        index_interval_bytes: 300,
+        retention_bytes,
+        ..LogConfig::default()
+    }
 }
 
 fn now() -> Now {
@@ -75,10 +85,11 @@ impl Harness {
     fn new(seed: u64) -> Self {
         let mut disk = SimDisk::new(Stream::new(seed, Concern::Disk, 0));
         let points = RecoveryPoints::open(&mut disk, SHARD).unwrap();
-        let log = Log::create(&mut disk, dir(), config()).unwrap();
+        let log = Log::create(&mut disk, dir(), config(seed)).unwrap();
         let rng = Stream::new(seed, Concern::Client, 0);
         Self {
             rng,
+            config: config(seed),
             disk,
             log,
             points,
@@ -91,7 +102,9 @@ impl Harness {
     }
 
     fn step(&mut self) {
-        match self.rng.below(100) {
+        // Truncations and crashes end the recycling, which takes a while to begin.
+        let is_spared = self.is_direct() && self.truncation.is_none() && self.rng.chance(750);
+        match self.rng.below(if is_spared { 88 } else { 100 }) {
             0..45 => self.append(),
             45..60 => self.submit(),
             60..75 => self.complete(),
@@ -160,7 +173,20 @@ impl Harness {
         bytes.freeze()
     }
 
+    fn is_direct(&self) -> bool {
+        self.config.direct_bytes_min.is_some()
+    }
+
+    fn prepare_sync(&mut self) {
+        if self.is_direct() {
+            self.complete();
+            let context = SyncContext { now: now().mono, spare_bytes_max: 6000, releases_space: self.rng.chance(50) };
+            self.log.prepare_sync(&mut self.disk, context).unwrap();
+        }
+    }
+
     fn submit(&mut self) {
+        self.prepare_sync();
         let Some(dirty) = self.log.dirty(&self.disk) else { return };
         let (mut files, mut directories) = (dirty.files, dirty.directories);
         let claim = self.truncation.map_or(self.log.synced_offset(), |to| to.min(self.log.synced_offset()));
@@ -232,6 +258,7 @@ impl Harness {
         }
         let (mut files, mut directories) = (Vec::new(), Vec::new());
         self.points.add_dirty(&self.disk, &mut files, &mut directories);
+        self.prepare_sync();
         let dirty = self.log.dirty(&self.disk);
         if let Some(dirty) = &dirty {
             files.extend(dirty.files.iter().cloned());
@@ -244,6 +271,9 @@ impl Harness {
         }
         self.model.durable_start = self.log.start_offset().0;
         self.must_sync = false;
+        if self.log.awaits_sync() {
+            self.flush();
+        }
     }
 
     /// The producer goes on where the log's last batch ends.
@@ -288,6 +318,7 @@ impl Harness {
     }
 
     fn crash(&mut self, power: bool) {
+        let may_lose = power || self.log.depends_on_sync();
         self.pending.clear();
         (self.truncation, self.must_sync) = (None, true);
         // A new incarnation resumes no epoch: that is how recovery distinguishes a resurrected file from its
@@ -301,10 +332,11 @@ impl Harness {
         self.points = RecoveryPoints::open(&mut self.disk, SHARD).unwrap();
         let point = self.points.get(PartitionId::default()).unwrap_or_default();
         let opened = match self.disk.list(&dir()) {
-            Ok(_) => Log::open(&mut self.disk, dir(), config(), point, now()).map(|(log, _)| log),
+            Ok(_) => Log::open(&mut self.disk, dir(), self.config.clone(), point, now()).map(|(log, _)| log),
             Err(_) => {
                 assert_eq!(self.model.durable, 0);
-                Log::create(&mut self.disk, dir(), config()).map_err(|error| OpenLogError::Io { dir: dir(), error })
+                Log::create(&mut self.disk, dir(), self.config.clone())
+                    .map_err(|error| OpenLogError::Io { dir: dir(), error })
             }
         };
         self.log =
@@ -314,9 +346,9 @@ impl Harness {
         assert!(self.log.synced_offset().0 <= end);
         let bounds = self.model.durable_start.min(end)..=self.model.start;
         assert!(bounds.contains(&start), "the log starts at {start}, which must be in {bounds:?}");
-        assert!(power || end == self.model.end(), "a kill loses nothing");
+        assert!(may_lose || end == self.model.end(), "a kill loses nothing");
         let found = self.read(Offset(start), Offset(end));
-        if power {
+        if may_lose {
             self.adopt(&found, start);
         }
         assert_eq!(self.model.end(), end, "the log ends with a whole batch");
@@ -335,24 +367,29 @@ fn held(batches: &[(i64, Bytes)], start: i64, end: i64) -> Vec<u8> {
     inside.flat_map(|(_, bytes)| bytes.to_vec()).collect()
 }
 
-fn run(seed: u64) {
+/// Returns how many files were recycled.
+fn run(seed: u64) -> u64 {
     let mut harness = Harness::new(seed);
     for _ in 0..STEPS {
         harness.step();
     }
     harness.crash(false);
+    harness.disk.recycled()
 }
 
 #[test]
 fn a_log_keeps_what_was_synced_through_every_crash() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     if let Some(seed) = number("HIGHWATER_SEED") {
-        return run(seed);
+        run(seed);
+        return;
     }
-    for seed in 0..number("HIGHWATER_SEEDS").unwrap_or(300) {
-        if let Err(panic) = std::panic::catch_unwind(|| run(seed)) {
+    let (seeds, mut recycled) = (number("HIGHWATER_SEEDS").unwrap_or(600), 0);
+    for seed in 0..seeds {
+        recycled += std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|panic| {
             eprintln!("replay with HIGHWATER_SEED={seed} cargo test -p highwater-sim log_under_power_loss");
-            std::panic::resume_unwind(panic);
-        }
+            std::panic::resume_unwind(panic)
+        });
     }
+    assert!(recycled >= seeds / 2, "only {recycled} files were recycled");
 }

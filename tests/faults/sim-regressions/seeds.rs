@@ -9,8 +9,9 @@ fn run(seed: u64) -> Outcome {
     run_seed(seed, &Variation::default(), None)
 }
 
-/// Without the clients of a secured run, which would change every later draw.
+/// Without the clients of a secured run, which would change every later draw. So would direct I/O.
 fn holds_as_it_was(seed: u64, variation: &Variation) {
+    let variation = &Variation { direct_io: Some(false), ..variation.clone() };
     Case { is_secured: false, ..Case::of_seed(seed, variation) }.run(None).assert_holds(variation);
 }
 

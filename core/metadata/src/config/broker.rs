@@ -11,6 +11,7 @@ use highwater_security::HIDDEN;
 
 use super::SecurityProtocol;
 use super::broker_keys::{ALIASES, RACK_AWARE_SELECTOR, broker_key, supported_keys};
+use super::direct_io::DirectIoConfig;
 use super::encryption::EncryptionConfig;
 use super::error::invalid;
 use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
@@ -136,6 +137,8 @@ pub struct BrokerConfig {
     pub log_retention_check_interval: Duration,
     /// `log.write.ahead.bytes`.
     pub log_write_ahead_bytes: u64,
+    /// `log.direct.io.*`; none if it is disabled.
+    pub direct_io: Option<DirectIoConfig>,
     /// The HTTP listeners and the schema registry.
     pub http: HttpConfig,
     /// `metrics.listener`; `None` if it is disabled.
@@ -304,6 +307,11 @@ impl BrokerConfig {
             queued_max_unsynced_bytes: read.integer("queued.max.unsynced.bytes"),
             log_retention_check_interval: Duration::from_millis(read.integer("log.retention.check.interval.ms")),
             log_write_ahead_bytes: read.integer("log.write.ahead.bytes"),
+            direct_io: read.boolean("log.direct.io.enable").then(|| DirectIoConfig {
+                bytes_min: read.integer("log.direct.io.min.bytes"),
+                cache_bytes: read.integer("log.direct.io.cache.bytes"),
+                spare_bytes: read.integer("log.direct.io.spare.bytes"),
+            }),
             metrics_listener: read.text("metrics.listener").parse().ok(),
             request_slow: Duration::from_millis(read.integer("request.slow.ms")),
             offsets_topic: coordinator_topic(&read, "offsets.topic"),

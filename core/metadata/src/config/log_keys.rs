@@ -110,6 +110,44 @@ pub const LOG_KEYS: &[Key] = &[
          or both.",
     ),
     Key::new(
+        "log.direct.io.cache.bytes",
+        Kind::Long,
+        Some("100663296"),
+        Check::AtLeast(0),
+        "The memory in bytes for the newest records that were written with direct I/O, shared by all partitions. \
+         Consumers and followers that are further behind read from the disk. It is allocated as needed, and is at \
+         least 4 MiB per shard. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "log.direct.io.enable",
+        Kind::Boolean,
+        Some("true"),
+        Check::Any,
+        "Whether partitions under bulk traffic write past the page cache, with O_DIRECT and io_uring. Where the \
+         system lacks either, the broker logs that at startup and uses the page cache. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "log.direct.io.min.bytes",
+        Kind::Int,
+        Some("16384"),
+        Check::AtLeast(1),
+        "A partition uses direct I/O while on average at least this many of its bytes wait for a sync. Highwater's \
+         own key.",
+    )
+    .read_only(),
+    Key::new(
+        "log.direct.io.spare.bytes",
+        Kind::Long,
+        Some("8589934592"),
+        Check::AtLeast(0),
+        "The disk space in bytes for the files of deleted segments that are kept for reuse, divided evenly among the \
+         shards. Such a file keeps its records for up to 11 minutes longer. 0 disables the reuse. Highwater's own \
+         key.",
+    )
+    .read_only(),
+    Key::new(
         "log.flush",
         Kind::String,
         Some("sync"),

@@ -217,6 +217,7 @@ impl TopicConfig {
     pub fn log(&self, producer_id_expiration_ms: i64) -> LogConfig {
         let fixed = |codec, level| CompressionPolicy::Fixed { codec, level };
         LogConfig {
+            direct_bytes_min: None,
             segment_bytes: self.segment_bytes,
             segment_ms: millis(self.segment_ms),
             index_interval_bytes: self.index_interval_bytes,

@@ -57,8 +57,18 @@ impl Partitions {
 
     /// The waiting fetches, and the reader that serves them.
     fn watches(&mut self) -> (&mut Watches, Reader<'_>) {
-        let Self { requests, image, replicas, replication, traffic, .. } = self;
-        (&mut requests.watches, Reader::new(image.as_deref(), replicas, replication.throttles_mut(), traffic))
+        let Self { requests, image, replicas, replication, traffic, jobs, .. } = self;
+        (
+            &mut requests.watches,
+            Reader::new(
+                image.as_deref(),
+                replicas,
+                replication.throttles_mut(),
+                traffic,
+                &mut requests.cold_reads,
+                jobs,
+            ),
+        )
     }
 
     pub(super) fn compaction(&mut self) -> Compaction<'_> {

@@ -62,6 +62,7 @@ impl Partitions {
             JobOutput::FoundTimestamp(found) => {
                 self.requests.searches.handle_found(job, found, &mut self.replicas, out)
             }
+            JobOutput::Prefetched => self.watches().1.handle_prefetched(now, job, out),
             JobOutput::Compacted(done) => self.compaction().handle_step(now, job, done, out),
             JobOutput::Scrubbed(done) => {
                 self.scrubber.handle_step(
@@ -114,7 +115,7 @@ impl Partitions {
 
     /// Carries out the truncations and removals whose preparation is durable.
     fn apply_truncations(&mut self, now: Now, out: &mut Outbox) {
-        let prepared = self.durability.take_prepared();
+        let prepared = self.durability.take_prepared(&self.replicas);
         for (id, truncation) in prepared.truncations {
             if truncation.apply(id, &mut self.replicas, out) {
                 let replica = self.replicas.get_mut(id).expect("it was just truncated");

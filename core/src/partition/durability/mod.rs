@@ -9,12 +9,14 @@ mod checkpoints;
 mod fsync;
 mod portions;
 mod recovery;
+mod spares;
 mod truncations;
 mod wal;
 
 use checkpoints::CheckpointSchedule;
 pub(super) use fsync::SyncLane;
 use portions::RecoveryPortions;
+use spares::SpareBudget;
 pub(super) use truncations::{Removal, Truncations};
 pub(super) use wal::Wal;
 
@@ -23,7 +25,7 @@ use super::{PartitionsConfig, earliest, halt_of};
 use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
 use crate::ids::{Offset, PartitionId, SyncToken};
-use crate::log::RecoveryPoints;
+use crate::log::{RecoveryPoints, SyncContext};
 use crate::outbox::{Halt, Outbox};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
@@ -36,6 +38,8 @@ pub(super) struct Durability {
     recovery_points: RecoveryPoints,
     checkpoints: CheckpointSchedule,
     portions: RecoveryPortions,
+    spares: SpareBudget,
+    is_stopping: bool,
 }
 
 impl Durability {
@@ -59,7 +63,17 @@ impl Durability {
             recovery_points,
             checkpoints: CheckpointSchedule::new(now),
             portions: RecoveryPortions::new(config.shards),
+            spares: SpareBudget::new(
+                config.direct_io.map_or(0, |direct| direct.spare_bytes) / u64::from(config.shards),
+            ),
+            is_stopping: false,
         })
+    }
+
+    /// From now on appends bypass the WAL, and each sync leaves its logs as a clean shutdown must.
+    pub(super) fn begin_stop(&mut self) {
+        self.wal.set_enabled(false);
+        self.is_stopping = true;
     }
 
     pub(super) fn wal(&self) -> &Wal {
@@ -124,10 +138,19 @@ impl Durability {
         let mut directories = Vec::new();
         let mut reached = Vec::new();
         let mut points = Vec::new();
+        let releases_space = self.is_stopping || replicas.is_disk_full();
         for id in replicas.lane.take_dirty() {
             let Some((replica, disk)) = replicas.on_disk(id) else { continue };
             if !self.truncations.contains(id) {
                 points.push((id, replica.log.flushed_offset()));
+            }
+            let context = SyncContext { now, spare_bytes_max: self.spares.allowance(id), releases_space };
+            if let Err(error) = replica.log.prepare_sync(disk, context) {
+                return out.halt(halt_of("cannot prepare a sync of", replica.log.dir().as_str(), error));
+            }
+            self.spares.record(id, replica.log.spare_bytes());
+            if replica.log.depends_on_sync() {
+                self.recovery_points.bypass_page_cache();
             }
             let Some(mut dirty) = replica.log.dirty(disk) else { continue };
             files.append(&mut dirty.files);
@@ -170,8 +193,9 @@ impl Durability {
         let Some(replica) = replicas.get_mut(id) else { return };
         let before = replica.log.flushed_offset();
         replica.log.mark_synced(offset);
-        if before == Offset(0) && offset > before && !self.truncations.contains(id) {
-            // The log now has data to lose. Another fsync records a recovery point, by which a loss can be detected.
+        // The log now has data to lose. Another fsync records a recovery point, by which a loss can be detected.
+        let needs_point = before == Offset(0) && offset > before && !self.truncations.contains(id);
+        if needs_point || replica.log.awaits_sync() {
             replicas.lane.mark_dirty(id);
         }
     }
@@ -192,9 +216,11 @@ impl Durability {
         }
     }
 
-    /// Takes the truncations and removals whose preparation is durable, and whose logs the WAL has released.
-    pub(super) fn take_prepared(&mut self) -> truncations::Prepared {
-        self.truncations.take_prepared(|id| self.wal.awaits_release(id))
+    /// Takes the truncations and removals whose preparation is durable, and whose logs neither the WAL nor an end file
+    /// refers to.
+    pub(super) fn take_prepared(&mut self, replicas: &Replicas) -> truncations::Prepared {
+        let is_recycling = |id| replicas.followers.get(&id).is_some_and(|follower| follower.replica.log.is_recycling());
+        self.truncations.take_prepared(|id| self.wal.awaits_release(id) || is_recycling(id))
     }
 
     /// Deletes the directories of a removed log, and then its recovery point. Returns false if the broker halts.
@@ -211,6 +237,7 @@ impl Durability {
                 return false;
             }
         }
+        self.spares.record(id, 0);
         if !planted::is(Bug::RecoveryPointKept) {
             self.recovery_points.forget(id);
         }

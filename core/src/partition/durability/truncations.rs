@@ -222,8 +222,8 @@ impl Truncations {
         advanced
     }
 
-    pub(super) fn take_prepared(&mut self, awaits_wal: impl Fn(PartitionId) -> bool) -> Prepared {
-        let is_prepared = |id: &PartitionId, preparation| preparation == Preparation::Synced && !awaits_wal(*id);
+    pub(super) fn take_prepared(&mut self, is_held: impl Fn(PartitionId) -> bool) -> Prepared {
+        let is_prepared = |id: &PartitionId, preparation| preparation == Preparation::Synced && !is_held(*id);
         Prepared {
             truncations: self.truncations.extract_if(.., |id, it| is_prepared(id, it.preparation)).collect(),
             removals: self.removals.extract_if(.., |id, it| is_prepared(id, it.preparation)).collect(),

@@ -3,6 +3,9 @@
 //! Followers read up to the log end offset, consumers up to the high watermark. A consumer whose client supports it may
 //! also read from a follower.
 //!
+//! The shard does not wait for the disk. If an index entry or a batch header is not in memory, a job reads it, and the
+//! read then continues with that partition.
+//!
 //! Source: KIP-227 (sessions live in the gateway), KIP-320 (epochs of readers), KIP-392 (followers), KIP-595
 //! (divergence).
 
@@ -11,13 +14,15 @@ use std::collections::BTreeMap;
 use highwater_wire::{ErrorCode, Isolation};
 
 use super::{Caller, Watch, respond};
-use crate::disk::{Disk, FileSlice};
-use crate::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
+use crate::disk::{CacheMiss, Disk, FileSlice};
+use crate::ids::{BrokerId, JobId, LeaderEpoch, Offset, TopicId};
+use crate::limits::CACHE_MISSES_MAX;
 use crate::log::{History, ReadError};
 use crate::measure::Traffic;
 use crate::message::{FetchTarget, FetchingReplica, PartitionResponse, ProbeOutcome, ReadOutcome};
 use crate::metadata::Image;
-use crate::outbox::Outbox;
+use crate::outbox::{Job, Outbox};
+use crate::partition::JobIds;
 use crate::partition::replica::Replica;
 use crate::partition::replicas::Replicas;
 use crate::partition::replication::Throttles;
@@ -30,6 +35,23 @@ pub(in crate::partition) struct Reader<'a> {
     pub(super) replicas: &'a mut Replicas,
     throttles: &'a mut Throttles,
     traffic: &'a mut BTreeMap<TopicId, Traffic>,
+    cold: &'a mut ColdReads,
+    jobs: &'a mut JobIds,
+}
+
+/// The reads that wait for a prefetch, with their remaining targets.
+#[derive(Default)]
+pub(in crate::partition) struct ColdReads(BTreeMap<JobId, (PendingRead, Vec<FetchTarget>)>);
+
+/// A response that is being assembled.
+struct PendingRead {
+    caller: Caller,
+    outcomes: Vec<ReadOutcome>,
+    bytes: u64,
+    /// The limit for all targets together, unless the gateway has divided it among them.
+    bytes_max: Option<u64>,
+    /// The cache misses of the next target so far.
+    misses: u8,
 }
 
 impl<'a> Reader<'a> {
@@ -38,8 +60,10 @@ impl<'a> Reader<'a> {
         replicas: &'a mut Replicas,
         throttles: &'a mut Throttles,
         traffic: &'a mut BTreeMap<TopicId, Traffic>,
+        cold: &'a mut ColdReads,
+        jobs: &'a mut JobIds,
     ) -> Self {
-        Self { image, replicas, throttles, traffic }
+        Self { image, replicas, throttles, traffic, cold, jobs }
     }
 
     /// Responds with the available bytes, or with the records if the budget is met. Returns true in the latter case.
@@ -51,16 +75,7 @@ impl<'a> Reader<'a> {
             respond(caller, PartitionResponse::Probed(outcomes), out);
             return false;
         };
-        let (mut left, mut is_first) = (budget.max_bytes, true);
-        let mut read = Vec::with_capacity(watch.targets.len());
-        for target in &watch.targets {
-            let target = FetchTarget { bytes_max: target.bytes_max.min(left), at_least_one: is_first, ..*target };
-            let outcome = self.read(now, &target, out);
-            left = left.saturating_sub(outcome.bytes());
-            is_first &= outcome.bytes() == 0;
-            read.push(outcome);
-        }
-        respond(caller, PartitionResponse::Read(read), out);
+        self.continue_read(now, PendingRead::new(caller, Some(budget.max_bytes)), &watch.targets, out);
         true
     }
 
@@ -123,11 +138,35 @@ impl<'a> Reader<'a> {
         targets: &[FetchTarget],
         out: &mut Outbox,
     ) {
-        let outcomes = targets.iter().map(|target| self.read(now, target, out)).collect();
-        respond(caller, PartitionResponse::Read(outcomes), out);
+        self.continue_read(now, PendingRead::new(caller, None), targets, out);
     }
 
-    fn read(&mut self, now: Now, target: &FetchTarget, out: &mut Outbox) -> ReadOutcome {
+    /// Continues the read that has waited for this job.
+    pub(in crate::partition) fn handle_prefetched(&mut self, now: Now, job: JobId, out: &mut Outbox) {
+        let (read, targets) = self.cold.0.remove(&job).expect("each prefetch has its read");
+        self.continue_read(now, read, &targets, out);
+    }
+
+    /// Reads the remaining `targets` and responds, unless it must wait for a prefetch first.
+    fn continue_read(&mut self, now: Now, mut read: PendingRead, targets: &[FetchTarget], out: &mut Outbox) {
+        for (at, target) in targets.iter().enumerate() {
+            self.replicas.disk.set_nonblocking(read.misses < CACHE_MISSES_MAX);
+            let outcome = self.read(now, &read.within_budget(target), out);
+            self.replicas.disk.set_nonblocking(false);
+            match outcome {
+                Ok(outcome) => read.push(outcome),
+                Err(CacheMiss(slice)) => {
+                    let job = self.jobs.issue();
+                    read.misses += 1;
+                    self.cold.0.insert(job, (read, targets[at..].to_vec()));
+                    return out.jobs.push((job, Job::Prefetch(slice)));
+                }
+            }
+        }
+        respond(read.caller, PartitionResponse::Read(read.outcomes), out);
+    }
+
+    fn read(&mut self, now: Now, target: &FetchTarget, out: &mut Outbox) -> Result<ReadOutcome, CacheMiss> {
         let preferred_replica = self.preferred_replica(target);
         let read = match self.readable(now, target) {
             Ok((replica, _)) if preferred_replica.is_some() => {
@@ -155,6 +194,7 @@ impl<'a> Reader<'a> {
             }
             Err(ReadError::OutOfRange { .. }) => unreachable!("the replica has validated the range"),
             Err(ReadError::Io(error)) => {
+                let error = error.downcast::<CacheMiss>().map_or_else(Ok, Err)?;
                 self.replicas.handle_log_error(target.partition, "cannot read", error, out);
                 ReadOutcome::refused(ErrorCode::KafkaStorageError)
             }
@@ -162,7 +202,23 @@ impl<'a> Reader<'a> {
         if outcome.code == ErrorCode::KafkaStorageError && target.replica.is_none() {
             self.replicas.take_offline(target.partition, out);
         }
-        outcome
+        Ok(outcome)
+    }
+}
+
+impl PendingRead {
+    fn new(caller: Caller, bytes_max: Option<u64>) -> Self {
+        Self { caller, outcomes: Vec::new(), bytes: 0, bytes_max, misses: 0 }
+    }
+
+    fn within_budget(&self, target: &FetchTarget) -> FetchTarget {
+        let Some(left) = self.bytes_max.map(|max| max.saturating_sub(self.bytes)) else { return *target };
+        FetchTarget { bytes_max: target.bytes_max.min(left), at_least_one: self.bytes == 0, ..*target }
+    }
+
+    fn push(&mut self, outcome: ReadOutcome) {
+        (self.bytes, self.misses) = (self.bytes + outcome.bytes(), 0);
+        self.outcomes.push(outcome);
     }
 }
 

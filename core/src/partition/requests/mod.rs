@@ -36,6 +36,7 @@ pub(super) struct Requests {
     pub(super) produces: Produces,
     pub(super) verifications: Verifications,
     pub(super) watches: Watches,
+    pub(super) cold_reads: fetch::ColdReads,
     pub(super) searches: Searches,
     pub(super) confirmations: Confirmations,
     pub(super) deletions: Deletions,

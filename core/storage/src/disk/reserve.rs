@@ -18,7 +18,7 @@ use std::io;
 use highwater_base::ids::{FileId, ShardId};
 use highwater_base::limits::{RESERVE_FILE_BYTES, RESERVE_FILES};
 
-use super::{DirEntry, Disk, LogPath, OpenMode, Pin, Space};
+use super::{Block, CacheMiss, DirEntry, Disk, FileSlice, LogPath, OpenMode, Pin, Space};
 
 const DIRECTORY: &str = "reserve";
 
@@ -33,6 +33,8 @@ pub struct DiskWithReserve {
     is_dirty: bool,
     /// Whether the current operation must not use the reserve.
     is_growing: bool,
+    /// Whether reads must not wait for the device.
+    is_nonblocking: bool,
 }
 
 impl DiskWithReserve {
@@ -42,7 +44,7 @@ impl DiskWithReserve {
     /// An I/O error other than a full disk.
     pub fn open(disk: Box<dyn Disk>, shard: ShardId) -> io::Result<Self> {
         let missing = (0..RESERVE_FILES).collect();
-        let mut opened = Self { disk, shard, missing, is_dirty: false, is_growing: false };
+        let mut opened = Self { disk, shard, missing, is_dirty: false, is_growing: false, is_nonblocking: false };
         let there = match opened.disk.list(&directory()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             listed => listed?,
@@ -71,6 +73,11 @@ impl DiskWithReserve {
         let grown = grow(self);
         self.is_growing = false;
         grown
+    }
+
+    /// While this is set, a read that would wait for the device fails with a [`CacheMiss`].
+    pub fn set_nonblocking(&mut self, is_nonblocking: bool) {
+        self.is_nonblocking = is_nonblocking;
     }
 
     /// Whether a part of the reserve is missing.
@@ -172,7 +179,15 @@ impl Disk for DiskWithReserve {
     }
 
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
-        self.disk.read_at(file, pos, out)
+        if !self.is_nonblocking {
+            return self.disk.read_at(file, pos, out);
+        }
+        self.disk.read_cached(file, pos, out).map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => {
+                io::Error::other(CacheMiss(FileSlice::new(self.pin(file), pos, out.len() as u64)))
+            }
+            _ => error,
+        })
     }
 
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {
@@ -207,6 +222,26 @@ impl Disk for DiskWithReserve {
 
     fn space(&self) -> io::Result<Space> {
         self.disk.space()
+    }
+
+    fn has_direct_io(&self) -> bool {
+        self.disk.has_direct_io()
+    }
+
+    fn append_direct(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
+        self.with_reserve(|disk| disk.append_direct(file, parts))
+    }
+
+    fn overwrite_direct(&mut self, file: FileId, pos: u64, block: &Block) -> io::Result<()> {
+        self.disk.overwrite_direct(file, pos, block)
+    }
+
+    fn trim(&mut self, file: FileId) {
+        self.disk.trim(file);
+    }
+
+    fn recycle(&mut self, file: FileId) -> bool {
+        self.disk.recycle(file)
     }
 }
 

@@ -35,6 +35,11 @@ pub struct Unreadable {
     error: io::Error,
 }
 
+/// The cause of an [`io::Error`] from a read that was not to wait for the device: these bytes are not in memory.
+#[derive(Debug, thiserror::Error)]
+#[error("the bytes are not cached")]
+pub struct CacheMiss(pub FileSlice);
+
 /// Whether an error says that a file does not hold what was written to it.
 pub fn is_corruption(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)

@@ -8,6 +8,7 @@ use highwater_base::planted::refuses;
 use highwater_base::time::Now;
 use highwater_wire::records::{BatchHeader, Codecs, SoundBatches};
 
+use super::direct::WritePath;
 use super::history::{History, first_batch_of};
 use super::segment::Segment;
 use super::validate::{Accepted, AppendError, Origin, validate};
@@ -189,10 +190,20 @@ impl Log {
 
     fn write(&mut self, disk: &mut dyn Disk, header: &BatchHeader, records: &[u8]) -> io::Result<()> {
         let interval = self.config.index_interval_bytes;
+        let path = self.choose_write_path(header.size_in_bytes() as u64);
         let segment = self.segments.last_entry().expect("a log always has a segment").into_mut();
+        let mut stored = *header;
         match &mut self.encryptor {
-            None => segment.append(disk, &[&header.to_bytes(), records], &[*header], interval)?,
-            Some(encryptor) => segment.append_encrypted(disk, encryptor, [(header, records)], interval)?,
+            None => segment.append(disk, path, &[&header.to_bytes(), records], &[stored], interval)?,
+            Some(encryptor) => {
+                stored = segment.append_encrypted(disk, path, encryptor, [(header, records)], interval)?[0]
+            }
+        }
+        if path == WritePath::Direct {
+            self.direct.end = segment.next;
+        }
+        if let Some(recycling) = &mut self.recycling {
+            recycling.end_file.note(segment, &stored);
         }
         self.lowered = None;
         self.durability.touch(segment.file);
@@ -219,7 +230,11 @@ impl Log {
         disk.replace(&names::snapshot(&self.dir, base), &self.producers.to_bytes(base))?;
         self.durability.touch_directory();
         self.flush_active_index(disk)?;
-        let next = Segment::create(disk, &self.dir, base)?;
+        let recycled = self.reuse_spare(disk, base)?;
+        let is_padded = recycled.is_some();
+        let next = recycled.map_or_else(|| Segment::create(disk, &self.dir, base), Ok)?;
+        self.trim_active(disk);
+        self.direct.is_padded = is_padded;
         self.rolled_at = self.durability.touch_new_segment(next.file);
         let dir = self.dir.clone();
         let nothing_left = !self.active_mut().close_index(disk, &dir)?;

@@ -40,6 +40,8 @@ pub struct LogConfig {
     pub timestamp_after_max_ms: i64,
     /// Milliseconds of inactivity after which an idempotent producer expires (`producer.id.expiration.ms`).
     pub producer_id_expiration_ms: i64,
+    /// The average of unsynced bytes from which appends bypass the page cache (`log.direct.io.min.bytes`), if they may.
+    pub direct_bytes_min: Option<u64>,
 }
 
 /// Which codec batches are stored with.
@@ -77,6 +79,7 @@ impl Default for LogConfig {
             timestamp_before_max_ms: i64::MAX,
             timestamp_after_max_ms: 60 * 60 * 1000,
             producer_id_expiration_ms: DAY_MS,
+            direct_bytes_min: None,
         }
     }
 }

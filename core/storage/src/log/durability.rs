@@ -162,6 +162,11 @@ impl Durability {
         change <= self.changes_synced
     }
 
+    /// Whether a sync is under way.
+    pub fn is_syncing(&self) -> bool {
+        !self.submitted.is_empty()
+    }
+
     /// The file is closed; its bytes no longer matter.
     pub fn forget(&mut self, file: FileId) {
         self.files.remove(&file);

@@ -5,6 +5,7 @@ use std::io;
 use highwater_wire::records::BatchHeader;
 
 use super::Log;
+use super::direct::WritePath;
 use super::segment::Segment;
 use crate::disk::{Disk, EncryptedRun, FileSlice};
 use crate::encryption::{COUNT_LEN, Encryptor, OVERHEAD, PartitionKeys};
@@ -40,23 +41,25 @@ impl Log {
 }
 
 impl Segment {
-    /// Encrypts and appends batches, given as headers and records. An error leaves the segment unchanged.
+    /// Encrypts and appends batches, given as headers and records, and returns the stored headers. An error leaves the
+    /// segment unchanged.
     pub(super) fn append_encrypted<'a>(
         &mut self,
         disk: &mut dyn Disk,
+        path: WritePath,
         encryptor: &mut Encryptor,
         batches: impl IntoIterator<Item = (&'a BatchHeader, &'a [u8])>,
         index_interval_bytes: u32,
-    ) -> io::Result<()> {
+    ) -> io::Result<Vec<BatchHeader>> {
         let (mut count, mut bytes) = (self.count_at(disk, self.size)?, Vec::new());
         let mut headers = Vec::new();
         for (header, records) in batches {
             count = count.wrapping_add(1);
             headers.push(encryptor.encrypt(header, records, count, &mut bytes));
         }
-        self.append(disk, &[&bytes], &headers, index_interval_bytes)?;
+        self.append(disk, path, &[&bytes], &headers, index_interval_bytes)?;
         self.encrypted_count = Some(count);
-        Ok(())
+        Ok(headers)
     }
 
     /// The number of encrypted batches before a batch boundary.

@@ -16,6 +16,7 @@ use highwater_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use highwater_wire::records::{BatchHeader, Codecs, walk};
 
 use super::checkpoint::Checkpoint;
+use super::end_file::verified_end;
 use super::names::{self, Generation, Kind};
 use super::recovery::{OpenLogError, read_small};
 use super::scan::{Scanned, Scanner};
@@ -32,6 +33,8 @@ pub struct SegmentReader {
     decryptor: Option<Decryptor>,
     base: Offset,
     next: Offset,
+    /// The offset from which on the file may hold stale bytes.
+    ceiling: Option<Offset>,
 }
 
 /// What a segment reader finds next.
@@ -110,10 +113,15 @@ impl SegmentReader {
             let reason = format!("{path} is not a segment: a segment's name is 20 digits followed by `.log`");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         };
+        let ceiling = match verified_end(disk, &path.parent().unwrap_or_else(LogPath::root)) {
+            Ok(ceiling) => ceiling,
+            Err(OpenLogError::Io { error, .. }) => return Err(error),
+            Err(OpenLogError::Damaged { .. }) => None,
+        };
         let file = disk.open(path, OpenMode::Existing)?;
         let scanner = Scanner::new(disk, file, 0)?;
         let decryptor = keys.map(Decryptor::new);
-        Ok(Self { path: path.clone(), file, scanner, codecs: Codecs::default(), decryptor, base, next: base })
+        Ok(Self { path: path.clone(), file, scanner, codecs: Codecs::default(), decryptor, base, next: base, ceiling })
     }
 
     /// Takes the next batch.
@@ -121,10 +129,14 @@ impl SegmentReader {
     /// # Errors
     /// An I/O error.
     pub fn next(&mut self, disk: &dyn Disk) -> io::Result<Found> {
+        if self.ceiling.is_some_and(|ceiling| self.next >= ceiling) {
+            return Ok(Found::End);
+        }
         let position = self.scanner.position();
         let header = match self.scanner.next(disk)? {
             Scanned::Batch(header) => header,
             Scanned::End => return Ok(Found::End),
+            Scanned::Bad(_) if self.scanner.is_at_padding(disk)? => return Ok(Found::End),
             Scanned::Bad(error) => return Ok(Found::Bad(self.finding(position, error.to_string()))),
         };
         if header.base_offset < self.next.0 {
@@ -208,6 +220,7 @@ pub fn verify(
     mut progress: impl FnMut(u64),
 ) -> Result<Verified, OpenLogError> {
     let checkpoint = read_small(disk, dir, names::CHECKPOINT, Checkpoint::from_bytes)?;
+    verified_end(disk, dir)?;
     let synced = checkpoint.map_or(recovery_point, |checkpoint| checkpoint.offset.max(recovery_point));
     let io = |error| OpenLogError::Io { dir: dir.clone(), error };
     let mut verified = Verified::default();

@@ -9,6 +9,7 @@
 //! * `N.index`: the segment's offset and timestamp index (`index`).
 //! * `N.G.log`, `N.G.index`: the same after the `G`th rewrite by compaction. The checkpoint names the valid generation.
 //! * `N.snapshot`: the producers' state before `N`.
+//! * `N.spare`, `log-end`: a deleted segment that is kept for reuse, and where the log ends meanwhile (`recycling`).
 //! * `checkpoint`, `log-start-offset`, `tombstones-from`: small files with a version and a checksum.
 //!
 //! Invariants, asserted by [`Log::check`]:
@@ -22,8 +23,10 @@ mod append;
 mod checkpoint;
 mod compaction;
 mod config;
+mod direct;
 mod durability;
 mod encryption;
+mod end_file;
 mod history;
 mod index;
 pub mod inspect;
@@ -33,6 +36,7 @@ mod producers;
 mod read;
 mod recovery;
 mod recovery_points;
+mod recycling;
 pub mod reencryption;
 mod retention;
 mod rollback;
@@ -46,7 +50,7 @@ mod transactions;
 mod truncation;
 mod validate;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
 pub use append::Appended;
@@ -54,6 +58,8 @@ use checkpoint::{Checkpoint, SegmentMark};
 use compaction::Compaction;
 pub use compaction::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
 pub use config::{CompressionPolicy, LogConfig};
+use direct::DirectAppends;
+pub use direct::SyncContext;
 use durability::Durability;
 pub use durability::{Dirty, Tail};
 use highwater_base::ids::{LeaderEpoch, Offset};
@@ -65,6 +71,7 @@ use producers::Producers;
 pub use read::{LogRead, ReadError};
 pub use recovery::{OpenLogError, Recovery, remedy};
 pub use recovery_points::{RecoveryPoints, RecoveryPointsError};
+use recycling::Recycling;
 use retention::Removing;
 pub use retention::{DeleteRecordsError, RemovedSegment};
 pub use scrub::{Corruption, Scrub, ScrubStep, ScrubStepDone};
@@ -101,6 +108,8 @@ pub struct Log {
     /// Producers that have written nothing from this offset on have expired.
     producers_from: Offset,
     durability: Durability,
+    direct: DirectAppends,
+    recycling: Option<Box<Recycling>>,
     /// A checkpoint that may be written once what it covers is synced.
     prepared: Option<Checkpoint>,
     /// Up to where the checkpoint on the disk reaches.
@@ -124,7 +133,7 @@ pub struct Log {
     /// The change that last truncated the log.
     truncation_change: u64,
     /// Segments that are out of the log, whose files stay until that is durable.
-    removing: Vec<Removing>,
+    removing: VecDeque<Removing>,
 }
 
 /// Why a leader cannot begin its epoch on a log: it has records of a later one.
@@ -180,6 +189,8 @@ impl Log {
             silence_seen_at: None,
             producers_from: Offset(0),
             durability,
+            direct: DirectAppends::default(),
+            recycling: None,
             prepared: None,
             checkpointed: Offset(0),
             checkpoint_change: 0,
@@ -191,7 +202,7 @@ impl Log {
             replaced: Vec::new(),
             lowered: None,
             truncation_change: 0,
-            removing: Vec::new(),
+            removing: VecDeque::new(),
         })
     }
 
@@ -268,6 +279,7 @@ impl Log {
 
     /// Closes the log's files, whose pins stay readable.
     pub fn close(self, disk: &mut dyn Disk) {
+        self.recycling.iter().for_each(|recycling| recycling.close(disk));
         let removing = self.removing.into_iter().map(Removing::into_segment).chain(self.replaced);
         let rewritten = self.compaction.and_then(Compaction::into_output);
         for segment in self.segments.into_values().chain(removing).chain(rewritten) {
@@ -290,21 +302,21 @@ impl Log {
     ///
     /// Each result must be returned through [`Self::mark_synced`], in order.
     pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
-        let (end, len) = (self.end_offset(), self.active().size);
+        let (end, len) = (self.recoverable_end(), self.active().size);
         self.durability.submit(disk, &self.dir, end, len)
     }
 
     /// The unsynced bytes of the last segment, if nothing else is missing for the log to be durable. The log must not
     /// be truncated until they are returned through [`Self::mark_durable_in_wal`].
     pub fn tail(&self) -> Option<Tail> {
-        let ((position, change), last) = (self.durability.tail_start()?, self.active());
+        let ((position, change), last) = (self.tail_start()?, self.active());
         let len = u32::try_from(last.size - position).ok()?;
         Some(Tail { segment: last.path(&self.dir), file: last.file, position, len, upto: last.next, change })
     }
 
     /// The length of [`Self::tail`].
     pub fn tail_len(&self) -> Option<u64> {
-        self.durability.tail_start().map(|(position, _)| self.active().size - position)
+        self.tail_start().map(|(position, _)| self.active().size - position)
     }
 
     /// The bytes from [`Self::tail`] are durable in the WAL, which is replayed before the log is opened again.
@@ -323,6 +335,7 @@ impl Log {
     /// If no sync is under way, or the oldest one said something else.
     pub fn mark_synced(&mut self, upto: Offset) {
         self.durability.mark_synced(upto);
+        self.mark_recycling_synced();
     }
 
     /// Saves what recovery would otherwise have to read again, up to what is synced; the next sync makes it durable.

@@ -8,6 +8,8 @@ use crate::disk::LogPath;
 pub(super) const START: &str = "log-start-offset";
 /// What recovery need not read again.
 pub(super) const CHECKPOINT: &str = "checkpoint";
+/// Where the log ends, while it recycles segments.
+pub(super) const END: &str = "log-end";
 /// From where on every tombstone is there, where compaction has dropped some.
 pub(super) const TOMBSTONES: &str = "tombstones-from";
 /// The first offset of each leader epoch, as earlier versions wrote it beside their checkpoints.
@@ -45,6 +47,11 @@ pub(super) fn snapshot(dir: &LogPath, offset: Offset) -> LogPath {
     dir.join(&format!("{offset:020}.snapshot", offset = offset.0))
 }
 
+/// The file of the deleted segment that began at `base`, kept for reuse.
+pub(super) fn spare(dir: &LogPath, base: Offset) -> LogPath {
+    dir.join(&format!("{}spare", stem(base, Generation::ORIGINAL)))
+}
+
 /// What a file in a log's directory is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -54,6 +61,8 @@ pub(super) enum Kind {
     Index(Offset, Generation),
     /// A snapshot of the producers' state.
     Snapshot(Offset),
+    /// A deleted segment's file, kept for reuse.
+    Spare,
     /// The leader epochs, as earlier versions wrote them.
     LeaderEpochs,
     /// Anything else.
@@ -79,6 +88,7 @@ pub(super) fn parse(name: &str) -> Kind {
         (Some(generation), "log") => Kind::Log(Offset(offset), generation),
         (Some(generation), "index") => Kind::Index(Offset(offset), generation),
         (Some(Generation::ORIGINAL), "snapshot") => Kind::Snapshot(Offset(offset)),
+        (Some(Generation::ORIGINAL), "spare") => Kind::Spare,
         _ => Kind::Other,
     }
 }

@@ -9,6 +9,7 @@
 //! | a torn batch, or a wrong checksum | damage | truncate before it |
 //! | a misplaced batch, or one with an older epoch than its predecessor | damage | truncate before it |
 //! | a segment that is missing, or shorter than checkpointed | damage | truncate, and remove later segments |
+//! | padding, or bytes that the end file does not confirm (`end_file`) | damage | truncate |
 //! | a missing or mismatched index | rebuild | rebuild |
 //! | a segment that is not in the checkpoint and does not continue the log | remove | remove |
 //!
@@ -37,7 +38,9 @@ use highwater_wire::records::BatchHeader;
 use super::Log;
 use super::checkpoint::{Checkpoint, SegmentMark};
 use super::config::LogConfig;
+use super::direct::DirectAppends;
 use super::durability::Durability;
+use super::end_file::verified_end;
 use super::index::Index;
 use super::leader_epochs::LeaderEpochs;
 use super::names::{self, Generation, Kind};
@@ -104,14 +107,14 @@ impl Log {
         now: Now,
     ) -> Result<(Self, Recovery), OpenLogError> {
         let opening = Opening::begin(disk, dir, config, recovery_point)?;
-        let dir = opening.dir.clone();
+        let (dir, has_end_file) = (opening.dir.clone(), opening.ceiling.is_some());
         let (mut log, recovery) = opening.run(disk)?;
         log.silence_seen_at = Some(now.mono);
         if planted::is(Bug::ProducersExpireByTimestamp) {
             log.expire_producers(now);
         }
         let start = log.start;
-        log.finish_opening(disk, recovery).map_err(|error| match error.kind() {
+        log.finish_opening(disk, recovery, has_end_file).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => damaged(&dir, dir.clone(), 0, start, error.to_string()),
             _ => OpenLogError::Io { dir, error },
         })?;
@@ -119,7 +122,7 @@ impl Log {
     }
 
     /// Marks what is not known to be durable, and brings the small files in line with what was found.
-    fn finish_opening(&mut self, disk: &mut dyn Disk, recovery: Recovery) -> io::Result<()> {
+    fn finish_opening(&mut self, disk: &mut dyn Disk, recovery: Recovery, has_end_file: bool) -> io::Result<()> {
         let floor = self.synced_offset();
         let end = self.end_offset();
         if self.start > end {
@@ -144,6 +147,9 @@ impl Log {
         for file in truncated_to_floor.flat_map(|segment| [Some(segment.file), segment.index.file()]).flatten() {
             self.durability.touch_inherited(file);
         }
+        if has_end_file {
+            self.inherit_end_file(disk)?;
+        }
         self.check();
         Ok(())
     }
@@ -154,6 +160,8 @@ struct Opening {
     dir: LogPath,
     config: LogConfig,
     floor: Offset,
+    /// The offset from which on the segments may hold stale bytes.
+    ceiling: Option<Offset>,
     start: Option<Offset>,
     tombstones_from: Offset,
     checkpoint: Option<Checkpoint>,
@@ -188,6 +196,8 @@ impl Opening {
     ) -> Result<Self, OpenLogError> {
         let io = |error| OpenLogError::Io { dir: dir.clone(), error };
         let entries = disk.list(&dir).map_err(io)?;
+        let has_end_file = entries.iter().any(|entry| entry.name == names::END);
+        let ceiling = if has_end_file { verified_end(disk, &dir)? } else { None };
         let start = read_small(disk, &dir, names::START, start_from_bytes)?;
         let tombstones_from = read_small(disk, &dir, names::TOMBSTONES, tombstones_from_bytes)?.unwrap_or_default();
         let checkpoint = read_small(disk, &dir, names::CHECKPOINT, Checkpoint::from_bytes)?;
@@ -195,22 +205,21 @@ impl Opening {
         let (mut unread, mut stale_removed) = (Vec::new(), false);
         let is_there = |path: &LogPath| entries.binary_search_by(|entry| (*entry.name).cmp(path.name())).is_ok();
         for entry in &entries {
-            match names::parse(&entry.name) {
-                Kind::Log(base, generation) => unread.push((base, generation)),
+            let is_stale = match names::parse(&entry.name) {
+                Kind::Log(base, generation) => {
+                    unread.push((base, generation));
+                    false
+                }
                 // Losing power may bring back the name of an index, and not that of its segment.
-                Kind::Index(base, generation) if !is_there(&names::log(&dir, base, generation)) => {
-                    disk.remove(&dir.join(&entry.name)).map_err(io)?;
-                    stale_removed = true;
-                }
-                Kind::Snapshot(offset) if offset > floor => {
-                    disk.remove(&dir.join(&entry.name)).map_err(io)?;
-                    stale_removed = true;
-                }
-                Kind::LeaderEpochs if checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.epochs.is_some()) => {
-                    disk.remove(&dir.join(&entry.name)).map_err(io)?;
-                    stale_removed = true;
-                }
-                Kind::Snapshot(_) | Kind::Index(..) | Kind::LeaderEpochs | Kind::Other => {}
+                Kind::Index(base, generation) => !is_there(&names::log(&dir, base, generation)),
+                Kind::Snapshot(offset) => offset > floor,
+                Kind::LeaderEpochs => checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.epochs.is_some()),
+                Kind::Spare => true,
+                Kind::Other => false,
+            };
+            if is_stale {
+                disk.remove(&dir.join(&entry.name)).map_err(io)?;
+                stale_removed = true;
             }
         }
         unread.sort_unstable();
@@ -222,6 +231,7 @@ impl Opening {
         };
         Ok(Self {
             floor,
+            ceiling: ceiling.map(|ceiling| ceiling.max(floor)),
             start,
             tombstones_from,
             unread,
@@ -288,6 +298,8 @@ impl Opening {
             silence_seen_at: None,
             producers_from: Offset(0),
             durability,
+            direct: DirectAppends::default(),
+            recycling: None,
             prepared: None,
             checkpointed,
             checkpoint_change,
@@ -493,6 +505,9 @@ impl Opening {
 
     /// The next good batch of a segment; the end, or a tear, both of which end it; or damage.
     fn next_batch(&self, disk: &dyn Disk, scanner: &mut Scanner, segment: &Segment) -> Result<Scanned, OpenLogError> {
+        if self.ceiling.is_some_and(|ceiling| segment.next >= ceiling && !planted::is(Bug::EndFileIgnored)) {
+            return Ok(Scanned::End);
+        }
         let position = scanner.position();
         let reason = match scanner.next(disk).map_err(|error| self.io(error))? {
             Scanned::Batch(header) => match self.misplaced(&header, segment) {

@@ -2,7 +2,7 @@
 //!
 //! Each shard has one journal. A sync appends an entry for every log that the previous sync covered, and itself makes
 //! those entries durable. Every entry was true when it was written, so a torn journal is still correct, only older.
-//! Incomplete entries are skipped.
+//! Incomplete entries are skipped, and so is padding.
 //!
 //! Directories are not tied to shards, so a partition may have entries in several journals. The newest wins, by the
 //! number of the broker start that wrote it, and then by position.
@@ -26,6 +26,7 @@ use std::io;
 use highwater_base::ids::{FileId, Offset, PartitionId, PartitionIndex, ShardId, TopicId};
 use highwater_base::planted::{self, Bug};
 
+use super::direct::WritePath;
 use crate::disk::{Disk, LogPath, OpenMode, Pin, read_file};
 
 const DIRECTORY: &str = "recovery-points";
@@ -69,6 +70,7 @@ pub struct RecoveryPoints {
     inherited: BTreeSet<PartitionId>,
     file: FileId,
     len: u64,
+    write_path: WritePath,
     dirty: bool,
     dirty_directory: bool,
     /// The journals that were written again at startup, until a sync is to cover them.
@@ -107,7 +109,18 @@ impl RecoveryPoints {
             known.insert(DIRECTORY_NOTE, Point { generation, offset: Offset(0) });
         }
         let rewritten = if shard == ShardId::CONTROLLER { write_again(disk, &directory)? } else { Vec::new() };
-        Ok(Self { path, generation, known, inherited, file, len, dirty: true, dirty_directory: true, rewritten })
+        Ok(Self {
+            path,
+            generation,
+            known,
+            inherited,
+            file,
+            len,
+            write_path: WritePath::PageCache,
+            dirty: true,
+            dirty_directory: true,
+            rewritten,
+        })
     }
 
     /// The directory of the journals.
@@ -185,6 +198,11 @@ impl RecoveryPoints {
         self.known.get(&partition).is_some_and(|point| point.generation >= start)
     }
 
+    /// Appends directly from now on, so that the journal costs a sync of direct appends no fsync.
+    pub fn bypass_page_cache(&mut self) {
+        self.write_path = WritePath::Direct;
+    }
+
     /// Notes how far logs are durable, to be covered by the next sync. Lower than before is right after a truncation.
     ///
     /// # Errors
@@ -197,7 +215,7 @@ impl RecoveryPoints {
             return Ok(());
         }
         let bytes: Vec<u8> = fresh.iter().flat_map(|(partition, point)| entry_to_bytes(*partition, *point)).collect();
-        self.len = disk.append(self.file, &[&bytes])?;
+        self.len = self.write_path.append(disk, self.file, &[&bytes])?;
         self.known.extend(fresh);
         self.dirty = true;
         if self.len > JOURNAL_BYTES_MIN && self.len > 4 * (self.known.len() * ENTRY_LEN) as u64 {

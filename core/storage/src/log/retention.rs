@@ -213,14 +213,17 @@ impl Log {
         self.segments.range(..offset).any(|(_, segment)| !segment.is_empty()) || !self.removing.is_empty()
     }
 
-    /// Removes the files of segments that have left the log for good.
+    /// Takes a segment that has left the log for good.
+    pub(super) fn take_removable(&mut self) -> Option<Segment> {
+        let at = self.removing.iter().position(|removing| self.durability.is_change_synced(removing.change))?;
+        self.removing.remove(at).map(Removing::into_segment)
+    }
+
+    /// Removes the files of all such segments. A log that recycles them does that when it prepares a sync.
     pub(super) fn purge(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
-        let durability = &self.durability;
-        let (gone, waiting) = std::mem::take(&mut self.removing)
-            .into_iter()
-            .partition(|removing: &Removing| durability.is_change_synced(removing.change));
-        self.removing = waiting;
-        for Removing { segment, .. } in gone {
+        while !self.is_recycling()
+            && let Some(segment) = self.take_removable()
+        {
             if planted::is(Bug::SegmentFilesStay) {
                 segment.close(disk);
                 continue;
@@ -232,12 +235,20 @@ impl Log {
 
     /// Removes a segment's files.
     pub(super) fn remove_files(&mut self, disk: &mut dyn Disk, segment: Segment) -> io::Result<()> {
-        let (dir, base, generation) = (&self.dir, segment.base, segment.generation);
-        segment.files().for_each(|file| self.durability.forget(file));
-        segment.close(disk);
-        for path in [names::log(dir, base, generation), names::index(dir, base, generation)] {
-            remove_if_there(disk, &path)?;
+        self.durability.forget(segment.file);
+        disk.close(segment.file);
+        remove_if_there(disk, &segment.path(&self.dir))?;
+        self.remove_derived_files(disk, &segment)
+    }
+
+    /// Removes the index and the snapshot of a segment that has left the log.
+    pub(super) fn remove_derived_files(&mut self, disk: &mut dyn Disk, segment: &Segment) -> io::Result<()> {
+        let (dir, base) = (&self.dir, segment.base);
+        if let Some(index) = segment.index.file() {
+            self.durability.forget(index);
+            disk.close(index);
         }
+        remove_if_there(disk, &names::index(dir, base, segment.generation))?;
         // The state before this offset is still that of a segment that has taken this one's place.
         if !self.segments.contains_key(&base) {
             remove_if_there(disk, &names::snapshot(dir, base))?;

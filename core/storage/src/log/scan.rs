@@ -8,6 +8,7 @@ use highwater_wire::records::{BatchError, BatchHeader, Marker, crc32c, verify_cr
 
 use crate::disk::Disk;
 use crate::encryption::marker_of;
+use crate::wal::BLOCK_BYTES;
 
 /// Bytes that a walk over headers reads at once.
 const HEADERS_CHUNK_BYTES: usize = 4096;
@@ -152,6 +153,18 @@ impl Scanner {
         self.taken += need;
         self.position += need as u64;
         Ok(Scanned::Batch(header))
+    }
+
+    /// Whether the rest of the file is what preallocation leaves: zeros up to a block boundary.
+    pub fn is_at_padding(&self, disk: &dyn Disk) -> io::Result<bool> {
+        let mut chunk = vec![0; SCAN_CHUNK_BYTES];
+        for position in (self.position..self.len).step_by(SCAN_CHUNK_BYTES) {
+            let read = disk.read_at(self.file, position, &mut chunk)?;
+            if chunk[..read].iter().any(|byte| *byte != 0) {
+                return Ok(false);
+            }
+        }
+        Ok(self.len.is_multiple_of(BLOCK_BYTES))
     }
 
     /// The bytes of the batch that was read last.

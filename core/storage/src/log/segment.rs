@@ -5,6 +5,7 @@ use std::io;
 use highwater_base::ids::{FileId, Offset};
 use highwater_wire::records::{BatchHeader, verify_crc};
 
+use super::direct::WritePath;
 use super::index::{Index, IndexEntry};
 use super::names::{self, Generation};
 use super::scan::Headers;
@@ -105,11 +106,12 @@ impl Segment {
     pub fn append(
         &mut self,
         disk: &mut dyn Disk,
+        path: WritePath,
         parts: &[&[u8]],
         headers: &[BatchHeader],
         index_interval_bytes: u32,
     ) -> io::Result<()> {
-        let written = disk.append(self.file, parts)?;
+        let written = path.append(disk, self.file, parts)?;
         headers.iter().for_each(|header| self.note(header, index_interval_bytes));
         assert_eq!(written, self.size, "the file holds the segment's batches and nothing else");
         Ok(())

@@ -45,9 +45,12 @@ impl Log {
         Ok(end)
     }
 
-    /// Whether the log may be truncated to `offset` now, because nothing durable claims a higher offset.
+    /// Whether the log may be truncated to `offset` now, because nothing durable claims a higher offset. A log that
+    /// recycles segments needs two syncs for that.
     pub fn may_truncate_to(&self, offset: Offset) -> bool {
-        self.checkpointed <= offset && self.lowered.is_none_or(|change| self.durability.is_change_synced(change))
+        self.checkpointed <= offset
+            && !self.is_recycling()
+            && self.lowered.is_none_or(|change| self.durability.is_change_synced(change))
     }
 
     /// Truncates the log to `offset`, or to the start of the batch that contains it, and rolls back the derived state.
@@ -90,6 +93,7 @@ impl Log {
         }
         self.ended.truncate(end);
         self.durability.truncate(end);
+        self.direct.end = self.direct.end.min(end);
         Ok(earlier.unusable_snapshot)
     }
 

@@ -9,6 +9,7 @@
 //!
 //! Bit flips are stored beside the bytes: a process that reads the file sees them, the oracle sees what was written.
 
+mod direct;
 mod unwritten;
 
 use std::any::Any;
@@ -18,6 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use highwater_storage::disk::{FileBytes, Pin};
 
+use self::direct::Direct;
 use self::unwritten::Unwritten;
 use super::InodeId;
 use crate::rng::Stream;
@@ -121,6 +123,7 @@ pub(super) struct FileImage {
     content: Arc<Content>,
     unsynced: VecDeque<(u64, FileOp)>,
     unwritten: Unwritten,
+    direct: Direct,
     /// Whether it has a name. Unlinked bytes use no space.
     pub(super) linked: bool,
 }
@@ -135,7 +138,13 @@ impl FileImage {
     pub(super) fn rotten(inode: InodeId, bytes: Vec<u8>, mut flipped: Flipped) -> Self {
         flipped.split_off(&bytes.len());
         let content = Content::new(inode, bytes, flipped);
-        Self { content, unsynced: VecDeque::new(), unwritten: Unwritten::default(), linked: true }
+        Self {
+            content,
+            unsynced: VecDeque::new(),
+            unwritten: Unwritten::default(),
+            direct: Direct::default(),
+            linked: true,
+        }
     }
 
     /// A bit is another one from now on.
@@ -164,6 +173,11 @@ impl FileImage {
     }
 
     pub(super) fn len(&self) -> u64 {
+        self.direct.len.map_or_else(|| self.stored_len(), |len| len as u64)
+    }
+
+    /// The length with the padding.
+    pub(super) fn stored_len(&self) -> u64 {
         self.content.lock().bytes.len() as u64
     }
 
@@ -171,14 +185,13 @@ impl FileImage {
         self.unsynced.iter().map(|(_, op)| if let FileOp::Append { len, .. } = op { *len as u64 } else { 0 }).sum()
     }
 
-    pub(super) fn append(&mut self, seq: u64, parts: &[&[u8]]) -> u64 {
+    fn extend(&mut self, seq: u64, parts: &[&[u8]]) {
         let mut state = self.content.lock();
         let before = state.bytes.len();
         parts.iter().for_each(|part| state.bytes.extend_from_slice(part));
         let len = state.bytes.len();
         drop(state);
         self.unsynced.push_back((seq, FileOp::Append { at: before, len: len - before }));
-        len as u64
     }
 
     /// Writes over bytes that are there, also over those that have flipped.
@@ -195,8 +208,9 @@ impl FileImage {
     /// Reads the bytes as a process sees them, or as they were written.
     pub(super) fn read_at(&self, pos: u64, out: &mut [u8], as_written: bool) -> usize {
         let state = self.content.lock();
-        let start = usize::try_from(pos).unwrap_or(usize::MAX).min(state.bytes.len());
-        let len = out.len().min(state.bytes.len() - start);
+        let end = self.direct.len.unwrap_or(state.bytes.len());
+        let start = usize::try_from(pos).unwrap_or(usize::MAX).min(end);
+        let len = out.len().min(end - start);
         match as_written {
             true => out[..len].copy_from_slice(&state.bytes[start..start + len]),
             false => state.read(start, &mut out[..len]),
@@ -207,6 +221,7 @@ impl FileImage {
     /// Truncates the file. If it is pinned, the file continues with a copy of its bytes.
     pub(super) fn truncate(&mut self, seq: u64, len: u64) {
         let len = usize::try_from(len).expect("a length in memory fits");
+        self.direct = Direct::default();
         let mut state = self.content.lock();
         assert!(len <= state.bytes.len(), "truncation to {len} would extend a file of {}", state.bytes.len());
         let mut flipped = state.flipped.clone();

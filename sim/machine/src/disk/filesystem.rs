@@ -24,6 +24,9 @@ const CAPACITY: u64 = 1 << 40;
 /// The unit of allocation: a full disk has no space for a small file either.
 const BLOCK: u64 = 4096;
 
+/// How often a read of a file that was written directly finds nothing in memory.
+const CACHE_MISS_PER_MILLE: u32 = 30;
+
 /// The prefix of every injected I/O error.
 pub const INJECTED: &str = "injected";
 
@@ -86,6 +89,8 @@ pub(super) struct FileSystem {
     errors_fired: u64,
     refusals_fired: u64,
     pub(super) calls: Calls,
+    /// How many files were recycled.
+    pub(super) recycled: u64,
     sync_failed: bool,
     rng: Stream,
     digest: Digest,
@@ -116,6 +121,7 @@ impl FileSystem {
             errors_fired: 0,
             refusals_fired: 0,
             calls: Calls::default(),
+            recycled: 0,
             sync_failed: false,
             rng,
             digest: Digest::default(),
@@ -189,30 +195,57 @@ impl FileSystem {
         Ok(self.file(file).len())
     }
 
-    pub(super) fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
+    pub(super) fn append(&mut self, file: FileId, parts: &[&[u8]], is_direct: bool) -> io::Result<u64> {
         let len: usize = parts.iter().map(|part| part.len()).sum();
-        let before = self.file(file).len();
-        self.reserve(room(before + len as u64) - room(before))?;
+        let image = self.file(file);
+        self.reserve(room(image.len() + len as u64).saturating_sub(room(image.stored_len())))?;
         if let Err(error) = self.maybe_fail() {
             let torn = parts.concat();
             let written = self.rng.index(len + 1);
-            self.write(file, &[&torn[..written]]);
+            self.write(file, &[&torn[..written]], is_direct);
             return Err(error);
         }
-        Ok(self.write(file, parts))
+        Ok(self.write(file, parts, is_direct))
     }
 
-    fn write(&mut self, file: FileId, parts: &[&[u8]]) -> u64 {
+    fn write(&mut self, file: FileId, parts: &[&[u8]], is_direct: bool) -> u64 {
         parts.iter().for_each(|part| self.note(b"append", part));
+        self.change_file(file, |image, seq| match is_direct {
+            true => image.append_direct(seq, &parts.concat()),
+            false => image.append(seq, parts),
+        });
+        self.file(file).len()
+    }
+
+    /// Applies the next operation to a file, and accounts for its space.
+    fn change_file(&mut self, file: FileId, change: impl FnOnce(&mut FileImage, u64)) {
         self.seq += 1;
         let seq = self.seq;
         let image = self.file_mut(file);
-        let before = image.len();
-        let len = image.append(seq, parts);
+        let before = room(image.stored_len());
+        change(image, seq);
+        let after = room(image.stored_len());
         if image.linked {
-            self.used += room(len) - room(before);
+            self.used = self.used + after - before;
         }
-        len
+    }
+
+    pub(super) fn overwrite_direct(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
+        self.maybe_fail()?;
+        self.note(b"overwrite", bytes);
+        self.change_file(file, |image, seq| image.overwrite_direct(seq, pos, bytes));
+        Ok(())
+    }
+
+    pub(super) fn trim(&mut self, file: FileId) {
+        self.note(b"trim", &[]);
+        self.change_file(file, FileImage::trim);
+    }
+
+    pub(super) fn recycle(&mut self, file: FileId) -> bool {
+        let is_recycled = self.file_mut(file).recycle();
+        self.recycled += u64::from(is_recycled);
+        is_recycled
     }
 
     pub(super) fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
@@ -240,17 +273,14 @@ impl FileSystem {
         Ok(self.file(file).read_at(pos, out, self.is_undisturbed))
     }
 
+    pub(super) fn misses_cache(&mut self, file: FileId) -> bool {
+        self.file(file).may_be_cold() && self.rng.chance(CACHE_MISS_PER_MILLE)
+    }
+
     pub(super) fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {
         self.maybe_fail()?;
         self.note(b"truncate", &len.to_le_bytes());
-        self.seq += 1;
-        let seq = self.seq;
-        let image = self.file_mut(file);
-        let cut = room(image.len()) - room(len);
-        image.truncate(seq, len);
-        if image.linked {
-            self.used -= cut;
-        }
+        self.change_file(file, |image, seq| image.truncate(seq, len));
         Ok(())
     }
 
@@ -404,6 +434,14 @@ impl FileSystem {
     pub(super) fn kill(&mut self) -> bool {
         self.note(b"kill", &[]);
         self.open.clear();
+        for inode in self.inodes.values_mut() {
+            let Inode::File(file) = inode else { continue };
+            let before = room(file.stored_len());
+            file.lose_staged(&mut self.rng);
+            if file.linked {
+                self.used = self.used + room(file.stored_len()) - before;
+            }
+        }
         self.undo_replacements();
         std::mem::take(&mut self.sync_failed)
     }
@@ -426,7 +464,7 @@ impl FileSystem {
             self.unlink(inode);
             if let Some(Inode::File(file)) = earlier.and_then(|earlier| self.inodes.get_mut(&earlier)) {
                 file.linked = true;
-                self.used += room(file.len());
+                self.used += room(file.stored_len());
             }
         }
     }
@@ -554,7 +592,7 @@ impl FileSystem {
     fn unlink(&mut self, inode: InodeId) {
         if let Some(Inode::File(file)) = self.inodes.get_mut(&inode) {
             file.linked = false;
-            self.used -= room(file.len());
+            self.used -= room(file.stored_len());
         }
     }
 
@@ -597,7 +635,7 @@ fn surviving(
 
 /// The space that these files use.
 fn used(inodes: &BTreeMap<InodeId, Inode>) -> u64 {
-    inodes.values().map(|inode| if let Inode::File(file) = inode { room(file.len()) } else { 0 }).sum()
+    inodes.values().map(|inode| if let Inode::File(file) = inode { room(file.stored_len()) } else { 0 }).sum()
 }
 
 /// The space that a file of this length uses.

@@ -2,8 +2,8 @@
 //!
 //! * The process sees every operation at once. A sync makes durable what was done before it was *submitted*, and
 //!   nothing later.
-//! * A kill keeps everything, since the page cache survives a process. The exception is a replaced file, which may
-//!   revert to its old contents until its directory is synced.
+//! * A kill keeps everything, since the page cache survives a process. The exceptions are a replaced file, which may
+//!   revert to its old contents until its directory is synced, and unsynced direct writes.
 //! * A power loss keeps what is durable and any subset of the rest: sectors survive, vanish or tear in any order,
 //!   lengths and truncations may be undone, and directory entries may or may not appear. Only `replace` is atomic.
 //! * A failed sync behaves as on Linux: the pages stay readable and count as clean, but reach the medium only if they
@@ -32,7 +32,7 @@ use highwater_base::ids::FileId;
 use highwater_base::planted::{self, Bug};
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::Overwrite;
-use highwater_storage::disk::{DirEntry, FileSlice, LogPath, OpenMode, Pin, Space};
+use highwater_storage::disk::{Block, DirEntry, FileSlice, LogPath, OpenMode, Pin, Space};
 pub use pace::{Calls, Hang, Pace};
 
 use crate::rng::Stream;
@@ -149,6 +149,11 @@ impl SimDisk {
         self.lock().calls
     }
 
+    /// How many files were recycled so far.
+    pub fn recycled(&self) -> u64 {
+        self.lock().recycled
+    }
+
     /// The space used by files that have a name.
     pub fn used(&self) -> u64 {
         self.lock().used()
@@ -201,7 +206,7 @@ impl Disk for SimDisk {
     }
 
     fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
-        self.change().append(file, parts)
+        self.change().append(file, parts, false)
     }
 
     fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
@@ -210,6 +215,11 @@ impl Disk for SimDisk {
 
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
         self.read().read_at(file, pos, out)
+    }
+
+    fn read_cached(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
+        let mut files = self.read();
+        if files.misses_cache(file) { Err(io::ErrorKind::WouldBlock.into()) } else { files.read_at(file, pos, out) }
     }
 
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {
@@ -244,6 +254,26 @@ impl Disk for SimDisk {
 
     fn space(&self) -> io::Result<Space> {
         self.read().space()
+    }
+
+    fn has_direct_io(&self) -> bool {
+        true
+    }
+
+    fn append_direct(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
+        self.change().append(file, parts, true)
+    }
+
+    fn overwrite_direct(&mut self, file: FileId, pos: u64, block: &Block) -> io::Result<()> {
+        self.lock().overwrite_direct(file, pos, block)
+    }
+
+    fn trim(&mut self, file: FileId) {
+        self.lock().trim(file);
+    }
+
+    fn recycle(&mut self, file: FileId) -> bool {
+        self.lock().recycle(file)
     }
 }
 

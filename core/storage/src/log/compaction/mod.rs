@@ -39,6 +39,7 @@ use job::{Done, Rules, Task};
 use offset_map::OffsetMap;
 pub use plan::Cleanable;
 
+use super::direct::WritePath;
 use super::names::Generation;
 use super::transactions::AbortedBatches;
 use super::{Log, Segment};
@@ -241,9 +242,15 @@ impl Log {
                     return Err(io::Error::new(io::ErrorKind::InvalidData, message));
                 }
                 match self.encryptor.as_mut().filter(|_| !planted::is(Bug::CompactionUnsealed)) {
-                    None => output.append(disk, &[&bytes], &headers, interval)?,
+                    None => output.append(disk, WritePath::PageCache, &[&bytes], &headers, interval)?,
                     Some(encryptor) => {
-                        output.append_encrypted(disk, encryptor, with_records(&headers, &bytes), interval)?
+                        output.append_encrypted(
+                            disk,
+                            WritePath::PageCache,
+                            encryptor,
+                            with_records(&headers, &bytes),
+                            interval,
+                        )?;
                     }
                 }
                 self.durability.touch(output.file);
