@@ -1,8 +1,7 @@
 //! The core's [`Disk`] on the operating system's files.
 //!
-//! I/O goes through the page cache. The core must not assume that, so that a `Disk` which keeps the unsynced tail in
-//! its own aligned buffers and writes it with `O_DIRECT` could replace this one: [`OpenFile`] is the only type that
-//! knows where a file's bytes are.
+//! I/O goes through the page cache, unless the core asks for `direct` I/O. [`OpenFile`] is the only type that knows
+//! where a file's bytes are.
 //!
 //! Invariants:
 //! * The bytes visible through a pinned [`OpenFile`] never change: appends go after them, and [`Disk::truncate`]
@@ -12,9 +11,11 @@
 //! * Only a [`Syncer`], an [`Overwriter`] and the thread of `removal` block on the device. The exceptions are a read
 //!   that misses the page cache, which `cache` makes rare; a removal while descriptors are scarce; and a large
 //!   truncation, which frees its blocks synchronously. If more than `TRUNCATED_KEPT_BYTES_MAX` is truncated from a
-//!   pinned file, the file is replaced by a copy. A rename that `moves` has to emulate blocks too.
+//!   pinned file, the file is replaced by a copy. A rename that `moves` has to emulate blocks too, and so does any
+//!   other change of a file whose direct appends are unwritten.
 
 mod cache;
+mod direct;
 mod moves;
 mod names;
 mod open_file;
@@ -37,11 +38,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use highwater_core::Disk;
-use highwater_core::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
+use highwater_core::disk::{Block, DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 use rustix::io::Errno;
 
 pub use self::cache::{is_cached, prefetch, read_ahead_range};
+use self::direct::{DirectTail, SlabPool, Stager};
 pub(crate) use self::moves::complete_all as complete_moves;
 use self::names::Names;
 pub use self::open_file::{Descriptors, OpenFile, Source};
@@ -85,6 +87,8 @@ pub struct DirectoryDisk {
     /// Files opened since idle descriptors were last closed.
     opened: AtomicUsize,
     waiter: Waiter,
+    /// There if direct I/O is enabled.
+    stager: Option<Stager>,
 }
 
 /// A file's device and inode number, which are unique while the file is open or linked.
@@ -165,6 +169,7 @@ impl DirectoryDisk {
             descriptors: Descriptors::of_process(),
             opened: AtomicUsize::new(0),
             waiter: Waiter::default(),
+            stager: None,
         }
     }
 
@@ -172,6 +177,10 @@ impl DirectoryDisk {
     #[must_use]
     pub fn watched_by(self, waiter: Waiter) -> Self {
         Self { waiter, ..self }
+    }
+
+    fn with_direct_io(self, slabs: Option<SlabPool>) -> Self {
+        Self { stager: slabs.map(Stager::new), ..self }
     }
 
     /// A syncer for the files written through this disk.
@@ -197,6 +206,23 @@ impl DirectoryDisk {
 
     fn node_of(&mut self, inode: Inode) -> &mut Node {
         self.nodes.get_mut(&inode).expect("an open file has a node")
+    }
+
+    /// The tail of a file, ready for direct writes. `None` without direct I/O, or without a descriptor to spare.
+    fn active_tail(&mut self, file: FileId) -> io::Result<Option<Arc<DirectTail>>> {
+        let node = self.node(file);
+        let active = node.bytes.tail().filter(|tail| tail.is_active());
+        if active.is_some() || self.stager.is_none() {
+            return Ok(active.cloned());
+        }
+        let direct = direct::reopen(&*self.file_of(node)?).ok();
+        let Some(direct) = direct.filter(|direct| !self.descriptors.are_scarce(direct)) else { return Ok(None) };
+        let node = self.node_mut(file);
+        // From now on a trim releases the preallocated space.
+        node.reserved = 0;
+        let tail = node.bytes.tail_or_new(node.len);
+        tail.activate(&node.bytes, direct)?;
+        Ok(Some(Arc::clone(tail)))
     }
 
     /// A new file in the scratch directory.
@@ -332,7 +358,13 @@ impl DirectoryDisk {
     /// Keeps the paths of open files true after `from` has become `to`.
     fn note_rename(&mut self, from: &LogPath, to: &LogPath) {
         self.note_gone(to);
-        self.names.within(from).into_iter().for_each(|(path, inode)| self.set_path(inode, rebased(&path, from, to)));
+        for (path, inode) in self.names.within(from) {
+            self.set_path(inode, rebased(&path, from, to));
+            // A file inside a renamed directory may be a pending replacement, which has no path yet.
+            if path == *from {
+                self.nodes[&inode].bytes.move_to(self.absolute(to));
+            }
+        }
     }
 
     /// Checks that a file can be written at `path`: its directory exists, and it is not itself a directory.
@@ -402,6 +434,7 @@ impl Disk for DirectoryDisk {
         let _waits = self.waiter.wait();
         self.file_of(self.node(file))?;
         let node = self.node_mut(file);
+        node.bytes.tail().map_or(Ok(()), |tail| tail.deactivate(&node.bytes))?;
         node.reserve(parts.iter().map(|part| part.len() as u64).sum());
         let written = write_all_at(&*node.bytes.file_to_write()?, node.len, parts);
         match written {
@@ -414,6 +447,7 @@ impl Disk for DirectoryDisk {
                 return Err(error);
             }
         }
+        node.bytes.tail().inspect(|tail| tail.note_len(node.len));
         Ok(node.len)
     }
 
@@ -427,17 +461,16 @@ impl Disk for DirectoryDisk {
 
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
         let _waits = self.waiter.wait();
-        let file = self.file_of(self.node(file))?;
-        let mut filled = 0;
-        while filled < out.len() {
-            match file.read_at(&mut out[filled..], pos + filled as u64) {
-                Ok(0) => break,
-                Ok(read) => filled += read,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(filled)
+        let node = self.node(file);
+        self.file_of(node)?;
+        node.bytes.read_at(pos, out, File::read_at)
+    }
+
+    fn read_cached(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
+        let _waits = self.waiter.wait();
+        let node = self.node(file);
+        self.file_of(node)?;
+        node.bytes.read_at(pos, out, cache::read_cached)
     }
 
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {
@@ -445,6 +478,10 @@ impl Disk for DirectoryDisk {
         self.file_of(self.node(file))?;
         let node = self.node_mut(file);
         assert!(len <= node.len, "truncation to {len} cannot lengthen a file of {} bytes", node.len);
+        if let Some(tail) = node.bytes.tail() {
+            tail.request_trim();
+            tail.flush_now(&node.bytes)?;
+        }
         if len == node.len {
             return Ok(());
         }
@@ -456,6 +493,7 @@ impl Disk for DirectoryDisk {
             node.bytes = node.bytes.truncate(len, truncated as usize)?;
         }
         node.len = len;
+        node.bytes.tail().inspect(|tail| tail.reset(len, false));
         node.release_reserve()
     }
 
@@ -553,6 +591,42 @@ impl Disk for DirectoryDisk {
             total: stat.f_blocks.saturating_mul(stat.f_frsize),
             usable: stat.f_bavail.saturating_mul(stat.f_frsize),
         })
+    }
+
+    fn has_direct_io(&self) -> bool {
+        self.stager.is_some()
+    }
+
+    fn append_direct(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
+        let _waits = self.waiter.wait();
+        let tail = self.active_tail(file)?.zip(self.stager.as_mut());
+        let Some(len) = tail.and_then(|(tail, stager)| tail.append(stager, parts)) else {
+            return self.append(file, parts);
+        };
+        self.node_mut(file).len = len;
+        Ok(len)
+    }
+
+    fn overwrite_direct(&mut self, file: FileId, pos: u64, block: &Block) -> io::Result<()> {
+        let _waits = self.waiter.wait();
+        let Some(tail) = self.active_tail(file)? else { return self.overwrite(file, pos, block) };
+        tail.overwrite(pos, block);
+        Ok(())
+    }
+
+    fn trim(&mut self, file: FileId) {
+        self.node(file).bytes.tail().inspect(|tail| tail.request_trim());
+    }
+
+    fn recycle(&mut self, file: FileId) -> bool {
+        let is_enabled = self.has_direct_io();
+        let node = self.node_mut(file);
+        let is_free = is_enabled && Arc::get_mut(&mut node.bytes).is_some();
+        if is_free {
+            (node.len, node.reserved) = (0, 0);
+            node.bytes.tail_or_new(0).reset(0, true);
+        }
+        is_free
     }
 }
 

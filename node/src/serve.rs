@@ -167,7 +167,12 @@ fn start(setup: Setup) -> Exit {
         let config = Arc::clone(&config);
         move |disk| Shard::open(id, shards, config, Box::new(disk), seed()?, clock.now())
     };
-    let storage = DataDirectory::new(setup.root.clone());
+    let mut storage = DataDirectory::new(setup.root.clone());
+    if let Some(direct) = setup.config.direct_io
+        && let Err(reason) = storage.enable_direct_io(direct.cache_bytes, shards)
+    {
+        slog::info!(log, "direct I/O is unavailable, so all appends use the page cache"; "reason" => reason);
+    }
     let ended = host::block_on(broker::run(setup, storage, open_controller, open_shard));
     ended.flatten().unwrap_or_else(|error| {
         slog::crit!(log, "cannot start: {}", error);

@@ -1,6 +1,6 @@
-//! Checks whether a slice is in the page cache, and reads ahead of lagging consumers.
+//! Checks whether a slice is in memory, and reads ahead of lagging consumers.
 //!
-//! A shard finds the end of a fetch by reading batch headers, and would block on the disk for a lagging consumer. So
+//! A shard finds the end of a fetch by reading batch headers, which a lagging consumer would have to wait for. So
 //! before a slice of old records is sent, as many bytes after it are read on another thread, and the next fetch finds
 //! them cached.
 
@@ -9,7 +9,7 @@ use std::io::{self, IoSliceMut};
 use std::os::unix::fs::FileExt as _;
 
 use highwater_core::disk::FileSlice;
-use rustix::io::{Errno, ReadWriteFlags};
+use rustix::io::ReadWriteFlags;
 
 use super::{OpenFile, Source, is_unsupported};
 
@@ -27,8 +27,11 @@ const PIECE_BYTES: usize = 128 * 1024;
 pub fn is_cached(slice: &FileSlice) -> io::Result<bool> {
     // A simulated file is always in memory.
     let Some(bytes) = slice.bytes.as_any().downcast_ref::<OpenFile>() else { return Ok(true) };
-    let file = bytes.file()?;
-    Ok(is_byte_cached(&file, slice.pos)? && is_byte_cached(&file, slice.pos + slice.len - 1)?)
+    let is_cached = |pos| match bytes.read_at(pos, &mut [0], read_cached) {
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
+        read => read.map(|_| true),
+    };
+    Ok(is_cached(slice.pos)? && is_cached(slice.pos + slice.len - 1)?)
 }
 
 /// The range after a slice, of the same length. It may extend past the end of the file.
@@ -51,14 +54,13 @@ pub fn prefetch(slice: &FileSlice) -> io::Result<()> {
     })
 }
 
-fn is_byte_cached(file: &File, pos: u64) -> io::Result<bool> {
-    let mut byte = [0];
-    match rustix::io::preadv2(file, &mut [IoSliceMut::new(&mut byte)], pos, ReadWriteFlags::NOWAIT) {
-        Ok(_) => Ok(true),
-        Err(Errno::AGAIN) => Ok(false),
-        // Without the check, the slice is read directly.
-        Err(errno) if is_unsupported(errno) => Ok(true),
-        Err(errno) => Err(errno.into()),
+/// Reads from the page cache, or fails with [`io::ErrorKind::WouldBlock`]. Where the kernel cannot tell, it waits.
+pub(super) fn read_cached(file: &File, out: &mut [u8], pos: u64) -> io::Result<usize> {
+    match rustix::io::preadv2(file, &mut [IoSliceMut::new(out)], pos, ReadWriteFlags::NOWAIT) {
+        // Linux 5.9 and 5.10 may return 0 before the end of the file.
+        Ok(0) => file.read_at(out, pos),
+        Err(errno) if is_unsupported(errno) => file.read_at(out, pos),
+        read => Ok(read?),
     }
 }
 

@@ -4,29 +4,34 @@
 //! no unsynced writes can be closed, and is reopened by its path when needed.
 //!
 //! Invariants:
-//! * A file that may be unlinked or renamed is [kept open](OpenFile::keep) from then on, for its pins.
+//! * A file that may be unlinked or renamed is [kept open](OpenFile::keep) for its pins, until it has a new name.
 //! * Writes are fsynced before the descriptor is closed: otherwise a writeback error could be lost.
 //! * A pin that is older than a [truncation](OpenFile::truncate) reads the bytes that the file had before it.
 
 use std::any::Any;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io::{self, IoSlice, Write as _};
 use std::ops::Deref;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 use highwater_core::disk::{FileBytes, Pin};
 use rustix::process::{Resource, getrlimit};
+
+use super::direct::{DirectTail, Location};
 
 /// Maximum number of descriptors reserved for files.
 const FOR_FILES_MAX: u64 = 500;
 
 /// Maximum number of those that are reserved for short-lived opens.
 const FOR_MOMENTS_MAX: u64 = 100;
+
+/// A positioned read.
+type ReadFile = fn(&File, &mut [u8], u64) -> io::Result<usize>;
 
 /// The bytes of one file, shared between a disk and the threads that read or fsync it.
 #[derive(Debug)]
@@ -36,6 +41,8 @@ pub struct OpenFile {
     is_written: AtomicBool,
     /// Readers hold this lock while they read, so that the file is not truncated under them.
     truncation: RwLock<Option<Truncation>>,
+    /// There once the file was written directly.
+    tail: OnceLock<Arc<DirectTail>>,
 }
 
 /// What older pins read after the file was truncated.
@@ -58,8 +65,8 @@ impl fmt::Debug for Truncation {
 pub enum Source<'a> {
     /// In this file, which has this many of them.
     File(&'a File, usize),
-    /// In memory; empty behind the end.
-    Memory(&'a [u8]),
+    /// In these pieces of memory; empty behind the end.
+    Memory(&'a [IoSlice<'a>]),
 }
 
 /// A write in progress. A concurrent fsync may or may not cover it, so the file is marked dirty when the write ends.
@@ -94,7 +101,7 @@ impl OpenFile {
     /// A file that was opened at `path`, or that has no path to keep.
     pub(super) fn new(file: File, path: Option<PathBuf>) -> Self {
         let descriptor = Mutex::new(Descriptor { file: Some(Arc::new(file)), path });
-        Self { descriptor, is_written: AtomicBool::new(false), truncation: RwLock::default() }
+        Self { descriptor, is_written: AtomicBool::new(false), truncation: RwLock::default(), tail: OnceLock::new() }
     }
 
     /// The open file behind a pin.
@@ -112,15 +119,59 @@ impl OpenFile {
     pub fn with_source<T>(&self, pos: u64, len: usize, read: impl FnOnce(Source<'_>) -> T) -> io::Result<T> {
         let truncation = self.truncation.read().unwrap_or_else(PoisonError::into_inner);
         match &*truncation {
-            None => Ok(read(Source::File(&*self.file()?, len))),
+            None => match self.tail().map_or(Location::File(len), |tail| tail.locate(pos, len)) {
+                Location::File(len) => Ok(read(Source::File(&*self.file()?, len))),
+                Location::Memory(pieces) => {
+                    Ok(read(Source::Memory(&pieces.iter().map(|piece| IoSlice::new(piece)).collect::<Vec<_>>())))
+                }
+            },
             Some(truncation) if pos < truncation.at => {
                 truncation.head.with_source(pos, (truncation.at - pos).min(len as u64) as usize, read)
             }
             Some(truncation) => {
                 let rest = truncation.tail.get((pos - truncation.at) as usize..).unwrap_or_default();
-                Ok(read(Source::Memory(&rest[..len.min(rest.len())])))
+                Ok(read(Source::Memory(&[IoSlice::new(&rest[..len.min(rest.len())])])))
             }
         }
+    }
+
+    /// Reads from `pos` until `out` is full or the file ends, and returns how much that was. `read_file` reads what
+    /// is not in this process's memory.
+    pub(super) fn read_at(&self, pos: u64, out: &mut [u8], read_file: ReadFile) -> io::Result<usize> {
+        let mut filled = 0;
+        while filled < out.len() {
+            let (pos, mut rest) = (pos + filled as u64, &mut out[filled..]);
+            let read = self.with_source(pos, rest.len(), |source| match source {
+                Source::File(file, len) => read_file(file, &mut rest[..len], pos),
+                Source::Memory(pieces) => rest.write_vectored(pieces),
+            });
+            match read? {
+                Ok(0) => break,
+                Ok(read) => filled += read,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(filled)
+    }
+
+    /// Its direct appends, if it ever had any.
+    pub(super) fn tail(&self) -> Option<&Arc<DirectTail>> {
+        self.tail.get()
+    }
+
+    /// The same, for a file of `len` bytes that is about to have some.
+    pub(super) fn tail_or_new(&self, len: u64) -> &Arc<DirectTail> {
+        self.tail.get_or_init(|| {
+            let tail = Arc::<DirectTail>::default();
+            tail.note_len(len);
+            tail
+        })
+    }
+
+    /// Whether a sync needs more than its direct writes.
+    pub(super) fn needs_fsync(&self) -> bool {
+        self.tail().is_none() || self.is_written.load(Ordering::Acquire)
     }
 
     /// Keeps the last `len` bytes, from `at` on, in memory for existing pins. Returns the live file, which may then be
@@ -130,7 +181,12 @@ impl OpenFile {
         let mut tail = vec![0; len];
         file.read_exact_at(&mut tail, at)?;
         let descriptor = Mutex::new(Descriptor { file: Some(file), path: self.lock().path.take() });
-        let head = Arc::new(Self { descriptor, is_written: AtomicBool::new(true), truncation: RwLock::default() });
+        let head = Arc::new(Self {
+            descriptor,
+            is_written: AtomicBool::new(true),
+            truncation: RwLock::default(),
+            tail: OnceLock::new(),
+        });
         *self.truncation.write().unwrap_or_else(PoisonError::into_inner) =
             Some(Truncation { at, head: Arc::clone(&head), tail });
         Ok(head)
@@ -181,6 +237,11 @@ impl OpenFile {
         Ok(())
     }
 
+    /// The file was renamed, and can be opened again at `path`.
+    pub(super) fn move_to(&self, path: PathBuf) {
+        self.lock().path = Some(path);
+    }
+
     /// Closes the file until it is needed again, if it is idle.
     pub(super) fn close_if_idle(&self) {
         let mut descriptor = self.lock();
@@ -211,17 +272,12 @@ impl Drop for Descriptor {
 }
 
 impl FileBytes for OpenFile {
-    fn read_exact_at(&self, mut pos: u64, mut out: &mut [u8]) -> io::Result<()> {
-        while !out.is_empty() {
-            let read = self.with_source(pos, out.len(), |source| match source {
-                Source::File(file, len) => file.read_exact_at(&mut out[..len], pos).map(|()| len),
-                Source::Memory([]) => Err(io::ErrorKind::UnexpectedEof.into()),
-                Source::Memory(mut bytes) => bytes.read(out),
-            })??;
-            pos += read as u64;
-            out = &mut out[read..];
+    fn read_exact_at(&self, pos: u64, out: &mut [u8]) -> io::Result<()> {
+        if self.read_at(pos, out, File::read_at)? == out.len() {
+            Ok(())
+        } else {
+            Err(io::ErrorKind::UnexpectedEof.into())
         }
-        Ok(())
     }
 
     fn as_any(&self) -> &dyn Any {

@@ -8,6 +8,7 @@ use highwater_core::Disk;
 use highwater_core::disk::{LogPath, Pin};
 use highwater_core::outbox::Overwrite;
 
+use super::direct::{self, SlabPool};
 use super::{DirectoryDisk, DiskWaits, FileIds, Overwriter, Syncer, Thread};
 
 /// The storage that all shards of a broker share.
@@ -57,12 +58,23 @@ pub trait OverwriteDurably: Send + 'static {
 pub struct DataDirectory {
     root: PathBuf,
     ids: FileIds,
+    slabs: Option<SlabPool>,
 }
 
 impl DataDirectory {
     /// The directory `root`, which must exist.
     pub fn new(root: PathBuf) -> Self {
-        Self { root, ids: FileIds::default() }
+        Self { root, ids: FileIds::default(), slabs: None }
+    }
+
+    /// Lets the `shards` write directly, with `cache_bytes` of memory for all.
+    ///
+    /// # Errors
+    /// Why the system cannot do that.
+    pub fn enable_direct_io(&mut self, cache_bytes: u64, shards: u16) -> Result<(), String> {
+        direct::probe(&self.root)?;
+        self.slabs = Some(SlabPool::new(cache_bytes, shards));
+        Ok(())
     }
 }
 
@@ -72,7 +84,9 @@ impl Storage for DataDirectory {
     type Overwriter = Overwriter;
 
     fn of_shard(&self, waits: &DiskWaits) -> ShardStorage<DirectoryDisk, Syncer, Overwriter> {
-        let disk = DirectoryDisk::new(self.root.clone(), self.ids.clone()).watched_by(waits.waiter(Thread::Shard));
+        let disk = DirectoryDisk::new(self.root.clone(), self.ids.clone())
+            .with_direct_io(self.slabs.clone())
+            .watched_by(waits.waiter(Thread::Shard));
         let syncer = disk.syncer().watched_by(waits.waiter(Thread::Sync));
         ShardStorage { disk, syncer, overwriter: Overwriter::new(self.root.clone(), waits.waiter(Thread::Wal)) }
     }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use highwater_core::disk::{LogPath, Pin};
 
+use super::direct::DirectWriter;
 use super::parallel_sync::ParallelSync;
 use super::replacements::Replacements;
 use super::waits::Waiter;
@@ -19,11 +20,12 @@ pub struct Syncer {
     root: PathBuf,
     replacements: Replacements,
     threads: RefCell<ParallelSync>,
+    direct: RefCell<DirectWriter>,
 }
 
 impl Syncer {
     pub(super) fn new(root: PathBuf, replacements: Replacements) -> Self {
-        Self { root, replacements, threads: RefCell::default() }
+        Self { root, replacements, threads: RefCell::default(), direct: RefCell::default() }
     }
 
     /// Reports to `waiter` how long fsyncs block.
@@ -39,11 +41,13 @@ impl Syncer {
     /// An I/O error; the state on disk is then unknown.
     pub fn sync(&self, files: &[Pin], directories: &BTreeSet<LogPath>) -> io::Result<()> {
         let threads = &mut *self.threads.borrow_mut();
-        for pin in files {
+        self.direct.borrow_mut().flush(files, &threads.waiter)?;
+        let files: Vec<_> = files.iter().filter(|pin| OpenFile::of(pin).needs_fsync()).cloned().collect();
+        for pin in &files {
             let _waits = threads.waiter.wait();
             OpenFile::of(pin).begin_writeback()?;
         }
-        threads.sync(files, |pin| OpenFile::of(pin).sync())?;
+        threads.sync(&files, |pin| OpenFile::of(pin).sync())?;
         self.replacements.commit(&self.root, directories, threads)?;
         let directories: Vec<_> = directories.iter().map(|directory| absolute(&self.root, directory)).collect();
         threads.sync(&directories, |directory| sync_directory(directory))

@@ -97,7 +97,7 @@ impl Socket {
         let len = usize::try_from(slice.len).expect("one call's bytes fit");
         let sent = OpenFile::of(&slice.bytes).with_source(slice.pos, len, |source| match source {
             Source::File(file, len) => self.poll_send(cx, |socket| send_file(socket, file, slice.pos, len)),
-            Source::Memory(bytes) => self.poll_write(cx, &[IoSlice::new(bytes)], false),
+            Source::Memory(pieces) => self.poll_write(cx, pieces, false),
         });
         let sent = ready!(sent.map_err(SendError::File)?);
         Poll::Ready(match sent {

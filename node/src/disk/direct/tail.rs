@@ -1,0 +1,306 @@
+//! The part of a file that was appended directly and is still in memory.
+//!
+//! Whole blocks are in slabs. The last, partial block is kept apart, and each write adds a copy of it that is filled up
+//! with zeros. So an append never changes memory that the device may be reading.
+//!
+//! Invariants:
+//! * The file has all bytes below `written`, and memory has all bytes from the start of that block on.
+//! * Space is allocated before an append is accepted, so a write neither extends the file nor finds the disk full.
+//! * A file has one write at a time, since consecutive ones share a block. Nothing goes through the page cache while
+//!   bytes are unwritten. The kernel flushes and drops the cached pages that a direct write overlaps.
+//! * Stale bytes are never overwritten through the page cache: a socket may still hold their pages from `sendfile`.
+
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io::{self, IoSlice};
+use std::os::unix::fs::FileExt as _;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::{Buf, Bytes};
+use highwater_core::disk::Block;
+use rustix::fs::FallocateFlags;
+
+use super::slabs::Extent;
+use super::writer::{AlignedBlock, Write};
+use super::{BLOCK, Stager};
+use crate::disk::OpenFile;
+
+/// The bounds of preallocation; between them, half of the file's length.
+const AHEAD_BYTES_MIN: u64 = 256 * 1024;
+const AHEAD_BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+/// Pieces of memory that one read gets.
+const PIECES_MAX: usize = 64;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub struct DirectTail {
+    /// Held while the file is written or trimmed.
+    writing: Mutex<()>,
+    /// Never held across a wait for the device, except by the shard that owns the file.
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The descriptor for direct writes, while appends are direct.
+    file: Option<Arc<File>>,
+    len: u64,
+    written: u64,
+    /// The length that the file system knows.
+    allocated: u64,
+    /// By position.
+    cached: VecDeque<(u64, Extent)>,
+    /// The whole blocks from the one that holds `written` on.
+    unwritten: VecDeque<Bytes>,
+    /// The bytes after the last whole block, while appends are direct.
+    partial: Bytes,
+    overwrite: Option<(u64, Box<AlignedBlock>)>,
+    is_recycled: bool,
+    is_trim_due: bool,
+}
+
+/// Where a run of bytes begins.
+pub enum Location {
+    /// In the file, which has this many of them.
+    File(usize),
+    /// In these pieces; none behind the end.
+    Memory(Vec<Bytes>),
+}
+
+/// The permission to write a file, and what to write.
+pub struct Flush<'a> {
+    tail: &'a DirectTail,
+    owner: &'a OpenFile,
+    _writing: MutexGuard<'a, ()>,
+    pub(super) write: Option<Write>,
+    /// The file's length when this began.
+    len: u64,
+    is_trim_due: bool,
+}
+
+impl DirectTail {
+    /// Whether it takes direct appends.
+    pub fn is_active(&self) -> bool {
+        let state = self.lock();
+        state.file.is_some() && !state.is_trim_due
+    }
+
+    /// Begins to take direct appends through `direct`.
+    pub fn activate(&self, owner: &OpenFile, direct: File) -> io::Result<()> {
+        if self.lock().is_trim_due {
+            self.flush_now(owner)?;
+        }
+        let len = self.lock().len;
+        let mut partial = vec![0; (len - block_start(len)) as usize];
+        // This marks the file as written: an earlier process may have left changes that only an fsync covers.
+        owner.file_to_write()?.read_exact_at(&mut partial, block_start(len))?;
+        let (allocated, mut state) = (direct.metadata()?.len(), self.lock());
+        (state.file, state.partial, state.allocated) = (Some(Arc::new(direct)), partial.into(), allocated);
+        Ok(())
+    }
+
+    /// Returns to the page cache. Waits for the device only if a write or a trim is outstanding.
+    pub fn deactivate(&self, owner: &OpenFile) -> io::Result<()> {
+        let mut state = self.lock();
+        state.is_trim_due |= state.is_recycled;
+        if state.written < state.len || state.is_trim_due {
+            drop(state);
+            self.flush_now(owner)?;
+            state = self.lock();
+        }
+        let (partial, position) = (std::mem::take(&mut state.partial), block_start(state.len));
+        state.file = None;
+        drop(state);
+        if partial.is_empty() {
+            return Ok(());
+        }
+        // The kernel would read the block from the disk, if the next append wrote only a part of it.
+        owner.file_to_write()?.write_all_at(&AlignedBlock::padded(&partial).0, position)
+    }
+
+    /// Carries out what is outstanding on this thread, after a write that is under way.
+    pub fn flush_now(&self, owner: &OpenFile) -> io::Result<()> {
+        let flush = self.begin_flush(owner);
+        flush.write.iter().try_for_each(Write::run)?;
+        flush.finish()
+    }
+
+    /// Appends in memory, and returns the new length. `None` if there is no memory or no disk space for that.
+    pub fn append(self: &Arc<Self>, stager: &mut Stager, parts: &[&[u8]]) -> Option<u64> {
+        let (partial, before) = {
+            let state = self.lock();
+            (state.partial.clone(), state.len)
+        };
+        let mut slices: Vec<_> = [&*partial].iter().chain(parts).map(|part| IoSlice::new(part)).collect();
+        let mut bytes = Parts::new(&mut slices);
+        let len = block_start(before) + bytes.remaining() as u64;
+        if self.allocate(len).is_err() {
+            // The file system may have allocated a part, which others need more.
+            self.request_trim();
+            return None;
+        }
+        let mut staged = Vec::new();
+        while bytes.remaining() >= BLOCK {
+            staged.push(stager.stage(self, &mut bytes)?);
+        }
+        let (mut state, mut position) = (self.lock(), block_start(before));
+        for (extent, blocks) in staged {
+            state.cached.push_back((position, extent));
+            position += blocks.len() as u64;
+            state.unwritten.push_back(blocks);
+        }
+        (state.len, state.partial) = (len, bytes.copy_to_bytes(bytes.remaining()));
+        Some(len)
+    }
+
+    /// Makes the next flush overwrite a block, in a file that is not appended to.
+    pub fn overwrite(&self, position: u64, block: &Block) {
+        let earlier = self.lock().overwrite.replace((position, AlignedBlock::padded(block)));
+        assert!(earlier.is_none(), "a sync comes between two direct overwrites");
+    }
+
+    /// Makes the next flush remove the padding.
+    pub fn request_trim(&self) {
+        self.lock().is_trim_due = true;
+    }
+
+    /// The file has grown through the page cache.
+    pub fn note_len(&self, len: u64) {
+        let mut state = self.lock();
+        (state.len, state.written) = (len, len);
+    }
+
+    /// Forgets the contents of a file with nothing outstanding, which has `len` bytes from now on.
+    pub fn reset(&self, len: u64, is_recycled: bool) {
+        *self.lock() = State { len, written: len, is_recycled, ..State::default() };
+    }
+
+    /// Where the first of `len` bytes at `position` are.
+    pub fn locate(&self, position: u64, len: usize) -> Location {
+        let state = self.lock();
+        let (mut at, end) = (position, state.len.min(position.saturating_add(len as u64)));
+        let first = state.cached.partition_point(|(start, extent)| start + extent.len() as u64 <= position);
+        let extents = state.cached.range(first..).map_while(|(start, extent)| Some((*start, extent.hold()?)));
+        let mut runs = extents.chain([(block_start(state.len), state.partial.clone())]).take(PIECES_MAX);
+        let mut pieces = Vec::new();
+        while at < end
+            && let Some((start, run)) = runs.next().filter(|(start, run)| *start <= at && !run.is_empty())
+        {
+            let reached = end.min(start + run.len() as u64);
+            pieces.push(run.slice((at - start) as usize..(reached - start) as usize));
+            at = reached;
+        }
+        match pieces.is_empty() && position < end {
+            true => Location::File((end.min(state.written) - position) as usize),
+            false => Location::Memory(pieces),
+        }
+    }
+
+    /// Waits for a write that is under way, and takes what is outstanding.
+    pub fn begin_flush<'a>(&'a self, owner: &'a OpenFile) -> Flush<'a> {
+        let writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.lock();
+        let (write, len, is_trim_due) = (state.next_write(), state.len, state.is_trim_due);
+        let is_growing = state.written < len && !is_trim_due && !state.is_recycled;
+        drop(state);
+        if is_growing {
+            // An allocation waits for the file's writes, so the shard should not be the one to need it.
+            let _ = self.allocate(len + ahead_of(len) / 2);
+        }
+        Flush { tail: self, owner, _writing: writing, write, len, is_trim_due }
+    }
+
+    pub(super) fn forget_evicted(&self) {
+        let cached = &mut self.lock().cached;
+        while cached.pop_front_if(|(_, extent)| extent.is_evicted()).is_some() {}
+        if cached.is_empty() {
+            cached.shrink_to_fit();
+        }
+    }
+
+    /// Extends the file, unless it has whole blocks for `len` bytes.
+    fn allocate(&self, len: u64) -> io::Result<()> {
+        let state = self.lock();
+        let from = block_start(state.allocated);
+        let Some(file) = state.file.clone().filter(|_| from < len) else { return Ok(()) };
+        drop(state);
+        let end = block_start(len + ahead_of(len));
+        rustix::fs::fallocate(&file, FallocateFlags::empty(), from, end - from)?;
+        let allocated = &mut self.lock().allocated;
+        *allocated = end.max(*allocated);
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn next_write(&mut self) -> Option<Write> {
+        let file = self.file.clone()?;
+        if let Some((position, block)) = self.overwrite.take() {
+            assert_eq!(self.written, self.len, "a file is appended to or overwritten");
+            return Some(Write { file, position, blocks: Vec::new(), last: Some(block) });
+        }
+        (self.written < self.len).then(|| Write {
+            file,
+            position: block_start(self.written),
+            blocks: self.unwritten.iter().cloned().collect(),
+            last: (!self.partial.is_empty()).then(|| AlignedBlock::padded(&self.partial)),
+        })
+    }
+}
+
+impl Flush<'_> {
+    /// The write has completed. Trims the file if that was due, which then needs an fsync.
+    pub(super) fn finish(self) -> io::Result<()> {
+        if self.is_trim_due {
+            self.owner.file_to_write()?.set_len(self.len)?;
+        }
+        let mut state = self.tail.lock();
+        if let Some(write) = &self.write {
+            state.unwritten.drain(..write.blocks.len());
+            state.written = self.len;
+        }
+        if self.is_trim_due {
+            assert_eq!(state.len, self.len, "an append waits for a trim that is due");
+            let cached = std::mem::take(&mut state.cached);
+            *state = State { len: self.len, written: self.len, cached, ..State::default() };
+        }
+        Ok(())
+    }
+}
+
+/// Slices that are read one after the other.
+struct Parts<'a, 'b>(&'a mut [IoSlice<'b>]);
+
+impl<'a, 'b> Parts<'a, 'b> {
+    fn new(mut slices: &'a mut [IoSlice<'b>]) -> Self {
+        IoSlice::advance_slices(&mut slices, 0);
+        Self(slices)
+    }
+}
+
+impl Buf for Parts<'_, '_> {
+    fn remaining(&self) -> usize {
+        self.0.iter().map(|slice| slice.len()).sum()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        self.0.first().map_or(&[], |slice| slice)
+    }
+
+    fn advance(&mut self, count: usize) {
+        IoSlice::advance_slices(&mut self.0, count);
+    }
+}
+
+fn block_start(position: u64) -> u64 {
+    position - position % BLOCK as u64
+}
+
+fn ahead_of(len: u64) -> u64 {
+    (len / 2).clamp(AHEAD_BYTES_MIN, AHEAD_BYTES_MAX)
+}

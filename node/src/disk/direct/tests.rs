@@ -1,0 +1,131 @@
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Read as _;
+use std::os::unix::net::UnixStream;
+use std::sync::mpsc;
+
+use highwater_core::Disk as _;
+use highwater_core::disk::{FileSlice, LogPath, OpenMode, Pin};
+use highwater_core::ids::FileId;
+use tempfile::TempDir;
+
+use super::{BLOCK, SlabPool, probe};
+use crate::disk::{DirectoryDisk, FileIds};
+
+/// A file on a disk with the smallest cache, 4 MiB.
+struct Fixture {
+    root: TempDir,
+    disk: DirectoryDisk,
+    file: FileId,
+}
+
+impl Fixture {
+    fn new() -> Option<Self> {
+        let root = tempfile::tempdir().unwrap();
+        probe(root.path()).inspect_err(|reason| eprintln!("direct I/O is not tested: {reason}")).ok()?;
+        let disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
+        let mut disk = disk.with_direct_io(Some(SlabPool::new(0, 1)));
+        let file = disk.open(&LogPath::root().join("file"), OpenMode::New).unwrap();
+        Some(Self { root, disk, file })
+    }
+
+    /// What another process finds after a sync.
+    fn synced(&self) -> Vec<u8> {
+        self.disk.syncer().sync(&[self.disk.pin(self.file)], &BTreeSet::new()).unwrap();
+        self.stored()
+    }
+
+    fn stored(&self) -> Vec<u8> {
+        fs::read(self.root.path().join("file")).unwrap()
+    }
+}
+
+#[test]
+fn a_direct_append_reaches_the_file_with_its_sync_and_is_padded_until_a_trim() {
+    let Some(mut it) = Fixture::new() else { return };
+    it.disk.append(it.file, &[b"cached "]).unwrap();
+    it.disk.append_direct(it.file, &[b"direct"]).unwrap();
+    assert!(it.stored().starts_with(b"cached \0"));
+    assert!(it.synced().starts_with(b"cached direct\0"));
+    it.disk.append(it.file, &[b" cached"]).unwrap();
+    assert!(it.stored().starts_with(b"cached direct cached\0"));
+    it.disk.trim(it.file);
+    assert_eq!(it.synced(), b"cached direct cached");
+}
+
+#[test]
+fn a_direct_overwrite_changes_one_block() {
+    let Some(mut it) = Fixture::new() else { return };
+    it.disk.append(it.file, &[&[1; 2 * BLOCK]]).unwrap();
+    it.disk.overwrite_direct(it.file, BLOCK as u64, &[2; BLOCK]).unwrap();
+    assert_eq!(it.synced(), [[1; BLOCK], [2; BLOCK]].concat());
+}
+
+#[test]
+fn recycling_changes_neither_pinned_bytes_nor_pages_in_a_socket() {
+    for is_direct in [true, false] {
+        let Some(mut it) = Fixture::new() else { return };
+        it.disk.append(it.file, &[&[1; 4 * BLOCK]]).unwrap();
+        let (old, pin) = (it.synced(), it.disk.pin(it.file));
+        assert!(!it.disk.recycle(it.file));
+        let (sender, mut receiver) = UnixStream::pair().unwrap();
+        let source = fs::File::open(it.root.path().join("file")).unwrap();
+        assert_eq!(rustix::fs::sendfile(&sender, source, None, old.len()), Ok(old.len()));
+        drop((pin, sender));
+        assert!(it.disk.recycle(it.file));
+        if is_direct {
+            it.disk.append_direct(it.file, &[&[2; BLOCK + 1]]).unwrap();
+            assert_eq!(it.synced()[2 * BLOCK..], old[2 * BLOCK..], "the blocks are kept");
+        }
+        it.disk.append(it.file, &[&[3; 2 * BLOCK]]).unwrap();
+        assert!(!it.synced().contains(&1));
+        let mut received = Vec::new();
+        receiver.read_to_end(&mut received).unwrap();
+        assert_eq!(received, old);
+    }
+}
+
+#[test]
+fn any_mix_of_operations_reads_back_while_another_thread_syncs() {
+    let Some(mut it) = Fixture::new() else { return };
+    let (syncer, (requests, received)) = (it.disk.syncer(), mpsc::sync_channel::<(Pin, u64, Vec<u8>)>(1));
+    let thread = std::thread::spawn(move || {
+        for (pin, position, expected) in received {
+            syncer.sync(&[pin.clone(), pin.clone()], &BTreeSet::new()).unwrap();
+            assert!(FileSlice::new(pin, position, expected.len() as u64).read().unwrap() == expected);
+        }
+    });
+    let mut state = 1_u64;
+    let mut below = |end: usize| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (state >> 33) as usize % end
+    };
+    let (noise, mut model) = ((0..1_000_003).map(|_| below(256) as u8).collect::<Vec<_>>().repeat(7), Vec::new());
+    for step in 0..3000 {
+        let len = if step % 500 == 0 { 5 << 20 } else { [below(100), BLOCK, below(200_000)][below(3)] };
+        let bytes = &noise[below(1_000_000)..][..len];
+        let from = model.len().saturating_sub([below(20_000), below(6 << 20)][below(2)]);
+        let expected = model[from..model.len().min(from + 100_000)].to_vec();
+        let mut found = vec![0; 100_000];
+        let read = it.disk.read_at(it.file, from as u64, &mut found).unwrap();
+        assert!(found[..read] == expected, "step {step}");
+        match below(100) {
+            choice @ 0..70 => {
+                let append = if choice < 62 { DirectoryDisk::append_direct } else { DirectoryDisk::append };
+                model.extend_from_slice(bytes);
+                let parts = [&bytes[..len / 3], &bytes[len / 3..]];
+                assert_eq!(append(&mut it.disk, it.file, &parts).unwrap(), model.len() as u64);
+            }
+            70..95 => requests.send((it.disk.pin(it.file), from as u64, expected)).unwrap(),
+            95..98 => it.disk.trim(it.file),
+            _ => {
+                it.disk.truncate(it.file, from as u64).unwrap();
+                model.truncate(from);
+            }
+        }
+    }
+    drop(requests);
+    thread.join().unwrap();
+    it.disk.trim(it.file);
+    assert!(it.synced() == model);
+}
