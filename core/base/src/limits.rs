@@ -172,6 +172,10 @@ pub const CHECKPOINT_TURNS: u32 = 60;
 /// Logs of a shard that one sync covers at a stop: their files stay open until it has ended.
 pub const STOP_PORTION_LOGS: usize = 256;
 
+/// A shard with more logs than that stops without a checkpoint of those that have appended less than this since their
+/// last one. A checkpoint takes three fsyncs, and the next start reads so few bytes in less time.
+pub const STOP_CHECKPOINT_BYTES_MIN: u64 = 64 * 1024;
+
 /// Bytes appended to one log after which it writes a checkpoint at once.
 pub const CHECKPOINT_BYTES: u64 = 64 * 1024 * 1024;
 

@@ -329,6 +329,7 @@ impl Partitions {
             return out.halt(Halt::Stopped);
         }
         let mut logs = self.replicas.ids();
+        let are_many = logs.len() > limits::STOP_PORTION_LOGS;
         logs.retain(|id| Some(*id) > passed);
         logs.sort_unstable();
         let is_last = logs.len() <= limits::STOP_PORTION_LOGS;
@@ -337,7 +338,13 @@ impl Partitions {
             true => Readiness::Stopping { passes_left: passes_left - 1, passed: None },
             false => Readiness::Stopping { passes_left, passed: logs.last().copied() },
         };
-        logs.into_iter().for_each(|id| self.replicas.checkpoint(now, id, out));
+        for id in logs {
+            let replica = self.replicas.get_mut(id).expect("it was just listed");
+            match are_many && replica.bytes_since_checkpoint < limits::STOP_CHECKPOINT_BYTES_MIN {
+                true => self.replicas.lane.mark_dirty(id),
+                false => self.replicas.checkpoint(now, id, out),
+            }
+        }
         self.replicas.lane.mark_directory(LogPath::root());
     }
 
