@@ -350,6 +350,8 @@ pub struct FetchingReplica {
     pub wall: Option<WallMs>,
     /// The leader epoch in which it found its log to be damaged, if it is.
     pub damaged_in: Option<LeaderEpoch>,
+    /// The offset up to which its log is durable, if it fetches ahead of that.
+    pub synced_offset: Option<Offset>,
 }
 
 impl ShardMessage {

@@ -63,6 +63,8 @@ bugs! {
     EndFileRemovedEarly = "end-file-removed-early",
     /// With flush=page-cache, direct appends count before they have left the process.
     DirectCountsAsWritten = "direct-counts-as-written",
+    /// A leader counts the unsynced records of a follower that fetches ahead.
+    FetchAheadCounts = "fetch-ahead-counts",
     /// Recovery accepts batches with a wrong checksum.
     RecoveryWithoutChecksum = "recovery-without-checksum",
     /// Recovery leaves a torn tail in the file.

@@ -25,11 +25,13 @@ pub enum CapabilityLevel {
     Security = 2,
     /// The requests, fields and formats that were added after `Security`, which an older broker cannot read.
     Hardening = 3,
+    /// Fetches ahead of a follower's sync: an older leader would count the unsynced records.
+    FetchAhead = 4,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::Hardening;
+    pub const OWN: Self = Self::FetchAhead;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -42,7 +44,8 @@ impl CapabilityLevel {
             ..=0 => Self::Basics,
             1 => Self::Transactions,
             2 => Self::Security,
-            3.. => Self::OWN,
+            3 => Self::Hardening,
+            4.. => Self::OWN,
         }
     }
 }

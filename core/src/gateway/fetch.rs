@@ -421,6 +421,7 @@ fn row(
             log_start_offset: wanted.log_start_offset,
             high_watermark: wanted.high_watermark,
             damaged_in: epoch(wanted.damaged_in_epoch),
+            synced_offset: wanted.synced_offset,
         }),
         leader_only: context.version < FOLLOWER_VERSION,
         nearby: rack.and_then(|rack| nearby(context, partition, rack)),
@@ -451,6 +452,7 @@ fn session_request(version: i16, request: FetchRequest) -> SessionRequest {
                 log_start_offset: Offset(partition.log_start_offset),
                 high_watermark: Offset(partition.high_watermark),
                 damaged_in_epoch: partition.damaged_in_epoch,
+                synced_offset: Some(Offset(partition.synced_offset)).filter(|offset| offset.0 >= 0),
             };
             match places.get(&key) {
                 Some(&place) => wanted[place] = (key, want),

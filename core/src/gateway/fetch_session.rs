@@ -30,6 +30,7 @@ pub(super) struct Wanted {
     pub(super) log_start_offset: Offset,
     pub(super) high_watermark: Offset,
     pub(super) damaged_in_epoch: i32,
+    pub(super) synced_offset: Option<Offset>,
 }
 
 impl Wanted {
@@ -290,6 +291,7 @@ mod tests {
     fn wanted(offset: i64) -> Wanted {
         Wanted {
             damaged_in_epoch: -1,
+            synced_offset: None,
             offset: Offset(offset),
             bytes_max: 1,
             current_leader_epoch: -1,

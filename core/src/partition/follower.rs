@@ -16,6 +16,8 @@ use crate::disk::Disk;
 use crate::ids::{LeaderEpoch, Offset};
 use crate::log::{AppendError, Appended, DeleteRecordsError, History};
 use crate::message::FetchTarget;
+use crate::metadata::Image;
+use crate::metadata::features::CapabilityLevel;
 use crate::planted::{self, Bug, refuses};
 
 /// A partition that another broker leads.
@@ -53,14 +55,18 @@ impl Follower {
         self.replica.state = state;
     }
 
-    /// The position to fetch from. `None` until the log's end, its start and any truncation are durable enough to
-    /// count: the leader treats everything below the fetch offset as safe, and everything below the log start as
-    /// deleted.
-    pub(super) fn position(&self) -> Option<Position> {
+    /// The position to fetch from. `None` until the log's start and any truncation are durable enough to count: the
+    /// leader treats everything below the log start as deleted. The same holds for the log's end, unless the leader
+    /// knows of fetches ahead.
+    pub(super) fn position(&self, image: &Image) -> Option<Position> {
         let log = &self.replica.log;
         let end = log.end_offset();
         let is_start_safe = self.replica.state.counting == Counting::Written || log.is_start_synced();
-        if (self.replica.counted() < end || !is_start_safe) && !planted::is(Bug::FetchBeforeSync) {
+        let mut counted = self.replica.counted();
+        let leader = || self.replica.state.leader.and_then(|leader| image.broker(leader));
+        if (counted < end || !is_start_safe) && planted::is(Bug::FetchBeforeSync) {
+            counted = end;
+        } else if !is_start_safe || counted < end && leader()?.knowledge < CapabilityLevel::FetchAhead {
             return None;
         }
         if !log.is_truncation_synced() {
@@ -72,6 +78,7 @@ impl Follower {
         Some(Position {
             leader_epoch: self.replica.state.leader_epoch,
             offset: end,
+            counted,
             last_fetched_epoch: last,
             log_start_offset: log.start_offset(),
             high_watermark: self.replica.high_watermark,

@@ -107,6 +107,7 @@ pub fn variation_of(bug: Bug) -> Variation {
         | Bug::DirectCountsAsWritten => {
             return Variation { brokers: Some(1), direct_io: Some(true), ..Variation::default() };
         }
+        Bug::FetchAheadCounts => return Variation { direct_io: Some(true), ..of_three() },
         Bug::FlushedWalWritesNeeded => {
             return Variation { brokers: Some(1), ageing: true, write_ahead: Some(true), ..Variation::default() };
         }

@@ -1,6 +1,6 @@
 //! A leader's record of each follower's progress.
 //!
-//! A follower fetches from the end of its durable log, so everything below its fetch offset counts. Only fetches in
+//! Everything below a follower's fetch offset counts, unless the fetch names a lower synced offset. Only fetches in
 //! this leader epoch and from the follower's registered incarnation are recorded: an earlier incarnation's data may
 //! have been lost.
 //!
@@ -108,6 +108,8 @@ impl Followers {
         let continues =
             |before: Position| before.started_empty && before.broker_epoch == replica.broker_epoch && before.end <= end;
         let started_empty = end == replica.log_start_offset || progress.position.is_some_and(continues);
+        let synced = replica.synced_offset.filter(|_| !planted::is(Bug::FetchAheadCounts));
+        let end = synced.map_or(end, |synced| synced.min(end));
         // A fetch that arrives out of order must not lower the position.
         let end = progress.position.map_or(end, |before| before.end.max(end));
         progress.position = Some(Position {
@@ -201,7 +203,15 @@ mod tests {
 
     fn replica() -> FetchingReplica {
         let (log_start_offset, high_watermark) = (Offset(0), Offset(0));
-        FetchingReplica { broker: TWO, broker_epoch: 7, log_start_offset, high_watermark, wall: None, damaged_in: None }
+        FetchingReplica {
+            broker: TWO,
+            broker_epoch: 7,
+            log_start_offset,
+            high_watermark,
+            wall: None,
+            damaged_in: None,
+            synced_offset: None,
+        }
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! Applies fetch responses to the followers' logs.
 //!
-//! A follower fetches from its log end offset, and only once the whole log is durable, because the leader treats
-//! everything below the fetch offset as safe. Each response is one step:
+//! A follower fetches from its log end offset. Each response is one step:
 //!
 //! | the response has | the follower |
 //! |---|---|

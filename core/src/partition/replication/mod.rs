@@ -94,7 +94,7 @@ impl Replication {
         let me = Identity { broker: self.broker, broker_epoch: registered.epoch, wall: now.wall };
         #[cfg(planted)]
         let me = Identity { wall: super::planted::maybe_real(me.wall), ..me };
-        self.fetchers.poll(now.mono, me, |id| replicas.followers.get(&id).and_then(|follower| follower.position()))
+        self.fetchers.poll(now.mono, me, |id| replicas.followers.get(&id).and_then(|follower| follower.position(image)))
     }
 
     /// Borrows the logs in order to apply a fetch response to them.

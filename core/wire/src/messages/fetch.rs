@@ -97,6 +97,9 @@ pub struct FetchPartition {
     /// Highwater's own: the leader epoch in which the follower found its log to be damaged, -1 if it is intact.
     #[field(versions = 18.., tag = 10_000, default = -1, ignorable, own)]
     pub damaged_in_epoch: i32,
+    /// Highwater's own: the offset up to which the follower's log is durable, -1 if that is the fetch offset.
+    #[field(versions = 18.., tag = 10_001, default = -1, ignorable, own)]
+    pub synced_offset: i64,
 }
 
 /// Partitions to remove from the session.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, ReplicaState};
-use highwater_wire::{ErrorCode, Uuid};
+use highwater_wire::{ErrorCode, Records, Uuid};
 
 use super::{FetchNumber, FetchedRow, Identity, Position};
 use crate::config::FetcherConfig;
@@ -27,6 +27,8 @@ pub(super) struct Fetcher {
     in_flight: Option<InFlight>,
     /// No request is sent before this time.
     backoff_until: Instant,
+    /// The most bytes of one partition in the last response.
+    received_bytes_max: usize,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -132,22 +134,26 @@ impl Fetcher {
         self.backoff_until = Instant(0);
         self.end_pauses(now);
         let is_full = self.session.epoch == 0;
+        let is_behind = 2 * self.received_bytes_max > usize::try_from(config.partition_bytes_max).unwrap_or(0);
         let mut named = Vec::new();
         for (&id, entry) in self.partitions.iter().filter(|(id, _)| is_full || self.changed.contains(id)) {
             if entry.pause == Pause::No {
-                named.push((id, position(id)?));
+                named.push((id, position(id).filter(|position| entry.may_fetch_from(position, is_behind))?));
             }
         }
         if self.partitions.values().all(|entry| entry.pause != Pause::No) {
             return None;
         }
-        self.changed.clear();
+        self.changed =
+            named.iter().filter(|(_, position)| position.counted < position.offset).map(|(id, _)| *id).collect();
+        let wait_max = if self.changed.is_empty() { config.wait_max } else { Duration::ZERO };
+        self.received_bytes_max = 0;
         named.retain(|(id, position)| self.record_sent(*id, *position) || is_full);
         let forgotten = std::mem::take(&mut self.forgotten);
         self.in_flight = Some(InFlight { number, is_full });
         Some(FetchRequest {
             replica_state: ReplicaState { replica_id: me.broker.0, replica_epoch: me.broker_epoch, wall_ms: me.wall.0 },
-            max_wait_ms: i32::try_from(config.wait_max.as_millis()).unwrap_or(i32::MAX),
+            max_wait_ms: i32::try_from(wait_max.as_millis()).unwrap_or(i32::MAX),
             min_bytes: config.min_bytes,
             max_bytes: config.response_bytes_max,
             session_id: self.session.id,
@@ -214,6 +220,9 @@ impl Fetcher {
                 let partition = PartitionId { topic: topic_id, index: PartitionIndex(data.partition_index) };
                 let Some(sent) = self.sent_position(partition) else { continue };
                 self.changed.insert(partition);
+                if let Records::Inline(records) = &data.records {
+                    self.received_bytes_max = self.received_bytes_max.max(records.len());
+                }
                 rows.push(FetchedRow { partition, sent, data });
             }
         }
@@ -258,6 +267,16 @@ impl Fetcher {
     }
 }
 
+impl Entry {
+    /// At most the last response may be unsynced, and only if the leader has more or must learn of an earlier sync.
+    fn may_fetch_from(&self, position: &Position, is_behind: bool) -> bool {
+        let is_one_ahead =
+            |sent: &Position| sent.leader_epoch == position.leader_epoch && sent.offset <= position.counted;
+        position.counted >= position.offset
+            || self.sent.filter(is_one_ahead).is_some_and(|sent| is_behind || sent.counted < position.counted)
+    }
+}
+
 /// Groups by topic. `named` must be sorted.
 fn topics(named: Vec<(PartitionId, Position)>, bytes_max: i32) -> Vec<FetchTopic> {
     let mut topics: Vec<FetchTopic> = Vec::new();
@@ -276,6 +295,7 @@ fn topics(named: Vec<(PartitionId, Position)>, bytes_max: i32) -> Vec<FetchTopic
             partition_max_bytes: bytes_max,
             high_watermark: position.high_watermark.0,
             damaged_in_epoch: position.damaged_in.map_or(-1, |epoch| epoch.0),
+            synced_offset: if position.counted < position.offset { position.counted.0 } else { -1 },
             ..FetchPartition::default()
         });
     }

@@ -4,6 +4,10 @@
 //! data of the last response counts here, by default once it is durable: the fetch offset shows the leader what is
 //! safe. Requests and responses are plain values; the shard owns the connections.
 //!
+//! A loop that is behind its leader fetches one response ahead of its syncs, so that the network and the disk work at
+//! the same time. Such a request names the durable offset separately. It does not wait for records, because only the
+//! next one can report the end of the sync.
+//!
 //! Invariants, asserted by [`ReplicaFetchers::check`]:
 //! * A partition is fetched from at most one broker.
 //! * A response is used only for the request in flight, and only for partitions that are still in the leader epoch of
@@ -44,6 +48,8 @@ pub struct ReplicaFetch {
 pub(in crate::partition) struct Position {
     pub(in crate::partition) leader_epoch: LeaderEpoch,
     pub(in crate::partition) offset: Offset,
+    /// The offset up to which the log counts towards the high watermark. Below `offset` while a sync is outstanding.
+    pub(in crate::partition) counted: Offset,
     /// The epoch of the last record, if there is one.
     pub(in crate::partition) last_fetched_epoch: Option<LeaderEpoch>,
     pub(in crate::partition) log_start_offset: Offset,

@@ -23,6 +23,7 @@ fn at(offset: i64) -> Position {
         damaged_in: None,
         leader_epoch: LeaderEpoch(3),
         offset: Offset(offset),
+        counted: Offset(offset),
         last_fetched_epoch: None,
         log_start_offset: Offset(0),
         high_watermark: Offset(0),
@@ -99,6 +100,30 @@ fn nothing_is_fetched_before_what_the_last_response_brought_counts() {
     assert!(fetchers.poll(START, ME, unsynced).is_empty());
     assert_eq!(fetchers.poll_timeout(), None, "the end of a sync is an input of its own");
     assert!(next_request(&mut fetchers, START, 5).is_some());
+}
+
+#[test]
+fn a_loop_that_is_behind_fetches_one_response_ahead_and_reports_each_sync() {
+    let mut fetchers = fetchers(1);
+    // Returns the request's synced offset and wait, and responds with so many bytes.
+    let mut exchange = |counted, offset, bytes| {
+        let fetch = fetchers.poll(START, ME, |_| Some(Position { counted: Offset(counted), ..at(offset) })).pop()?;
+        let mut response = response(9, if bytes > 0 { &[0] } else { &[] });
+        for row in &mut response.responses[0].partitions {
+            row.records = highwater_wire::Records::Inline(vec![0; bytes].into());
+        }
+        used(&mut fetchers, fetch.number, response);
+        Some((fetch.request.topics[0].partitions[0].synced_offset, fetch.request.max_wait_ms))
+    };
+    assert_eq!(exchange(0, 0, 100), Some((-1, 500)));
+    assert_eq!(exchange(0, 1, 0), None, "the leader had no more");
+    assert_eq!(exchange(1, 1, 900), Some((-1, 500)));
+    assert_eq!(exchange(1, 10, 900), Some((1, 0)));
+    assert_eq!(exchange(1, 20, 0), None, "two responses are unsynced");
+    assert_eq!(exchange(10, 20, 100), Some((10, 0)));
+    assert_eq!(exchange(20, 21, 0), Some((20, 0)));
+    assert_eq!(exchange(20, 21, 0), None);
+    assert_eq!(exchange(21, 21, 0), Some((-1, 500)));
 }
 
 #[test]
