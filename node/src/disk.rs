@@ -215,7 +215,8 @@ impl DirectoryDisk {
         if active.is_some() || self.stager.is_none() {
             return Ok(active.cloned());
         }
-        let direct = direct::reopen(&*self.file_of(node)?).ok();
+        self.open_for_append(node)?;
+        let direct = direct::reopen(&*node.bytes.file()?).ok();
         let Some(direct) = direct.filter(|direct| !self.descriptors.are_scarce(direct)) else { return Ok(None) };
         let node = self.node_mut(file);
         // From now on a trim releases the preallocated space.
@@ -319,7 +320,22 @@ impl DirectoryDisk {
         }
         let file = self.with_descriptor(|| node.bytes.file())?;
         self.note_opened(&file);
-        Ok(file)
+        if self.descriptors.admit_file(&file).is_ok() {
+            return Ok(file);
+        }
+        drop(file);
+        self.close_idle();
+        self.with_descriptor(|| node.bytes.file())
+    }
+
+    /// Opens a file again for an append. It then keeps its descriptor until a sync, so it may take none of those that
+    /// the sync needs.
+    fn open_for_append(&self, node: &Node) -> io::Result<()> {
+        if node.bytes.is_open() {
+            return Ok(());
+        }
+        let admitted = self.descriptors.admit_file(&*self.file_of(node)?);
+        admitted.inspect_err(|_| node.bytes.close_if_idle())
     }
 
     /// Counts an opened file, and closes idle ones if descriptors are scarce.
@@ -432,7 +448,7 @@ impl Disk for DirectoryDisk {
 
     fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
         let _waits = self.waiter.wait();
-        self.file_of(self.node(file))?;
+        self.open_for_append(self.node(file))?;
         let node = self.node_mut(file);
         node.bytes.tail().map_or(Ok(()), |tail| tail.deactivate(&node.bytes))?;
         node.reserve(parts.iter().map(|part| part.len() as u64).sum());

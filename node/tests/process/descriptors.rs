@@ -42,6 +42,20 @@ fn a_killed_broker_recovers_more_partitions_than_it_has_descriptors() {
     assert_eq!(produce(&broker, 100), [6; 100]);
 }
 
+/// Appends reopened idle segments until no descriptor was left, and the broker halted when their sync needed one.
+#[test]
+fn appends_leave_descriptors_for_their_sync() {
+    let root = tempfile::tempdir().unwrap();
+    let broker = Broker::start(root.path());
+    assert_eq!(create_topic(&broker, "big", "600").code, Some(0));
+    assert_eq!(produce(&broker, 600), [0; 600]);
+    assert!(broker.terminate().success());
+    let broker = Broker::start_with_descriptors(root.path(), DESCRIPTORS);
+    let offsets = produce(&broker, 600);
+    assert!(offsets.contains(&1) && offsets.contains(&-1), "some are appended, and the others rejected: {offsets:?}");
+    assert!(broker.terminate().success());
+}
+
 /// The broker halted when it had no descriptor for the next log, and at every start from then on.
 #[test]
 fn a_topic_has_more_partitions_than_the_broker_has_descriptors() {
