@@ -206,6 +206,7 @@ const EXPECTED: &[&str] = &[
     "replication throttled",
     "retired keys erased",
     "segment deleted",
+    "segment file recycled",
     "segment rolled",
     "zombie rejected",
     "topic deleted for recreation",

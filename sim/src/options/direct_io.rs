@@ -1,12 +1,15 @@
 //! Which brokers append directly and fetch ahead. Their thresholds are low, so that small batches take every path.
 
-use super::{Options, Variation};
+use super::{Kind, Options, Variation};
 use crate::rng::{Concern, Stream};
 
 /// Runs per mille.
 const PER_MILLE: u32 = 500;
 
-const FETCH_BYTES: u32 = 8192;
+/// Of the plain runs among those, the ones that recycle segments all the time.
+const RECYCLING_PER_MILLE: u32 = 600;
+
+const FETCH_BYTES: u32 = 1024;
 
 impl Options {
     /// Enables direct I/O on all brokers, or on none.
@@ -23,6 +26,22 @@ impl Options {
             let fetch_bytes = ("replica.fetch.max.bytes", FETCH_BYTES.to_string());
             broker.configs.extend((is_enabled && rng.chance(500)).then_some(fetch_bytes));
         }
+        let is_plain =
+            self.kind == Kind::Plain && !self.is_ageing && variation.story.is_none() && variation.steady.is_none();
+        if is_enabled && is_plain && rng.chance(RECYCLING_PER_MILLE) {
+            self.shorten_retention(rng);
+        }
         self
+    }
+
+    fn shorten_retention(&mut self, rng: &mut Stream) {
+        for topic in self.topics.iter_mut().filter(|topic| !topic.compact && !topic.page_cache) {
+            topic.retention = true;
+            for key in ["internal.segment.bytes", "retention.bytes"] {
+                topic.configs.retain(|(other, _)| *other != key);
+                topic.configs.push((key, self.segment_bytes_min.to_string()));
+            }
+        }
+        self.configure_brokers(&[("log.retention.check.interval.ms", rng.skewed(10, 50))]);
     }
 }

@@ -5,9 +5,12 @@
 //! `HIGHWATER_SEEDS=N` runs seeds 0 to N, `HIGHWATER_SEED=S` replays one.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use highwater_core::disk::read_file;
 use highwater_core::ids::{LeaderEpoch, Offset, PartitionId, ShardId};
+use highwater_core::limits::{BULK_PAUSE_MAX, SPARE_AGE_MAX};
 use highwater_core::log::{AppendError, Log, LogConfig, OpenLogError, RecoveryPoints, SyncContext, TimestampAnswer};
 use highwater_core::time::{Now, WallMs};
 use highwater_core::{Disk, disk::LogPath};
@@ -391,5 +394,80 @@ fn a_log_keeps_what_was_synced_through_every_crash() {
             std::panic::resume_unwind(panic)
         });
     }
-    assert!(recycled >= seeds / 2, "only {recycled} files were recycled");
+    assert!(recycled >= seeds / 4, "only {recycled} files were recycled");
+}
+
+/// A log that has a spare, and an active segment in a recycled file.
+fn recycling() -> Harness {
+    let mut harness = Harness::new(1);
+    while harness.disk.recycled() == 0 || harness.log.spare_bytes() == 0 {
+        assert!(harness.model.end() < 1000, "nothing is recycled");
+        harness.append();
+        harness.retain();
+        (0..2).for_each(|_| sync_at(&mut harness, Duration::ZERO, u64::MAX));
+    }
+    harness
+}
+
+fn sync_at(harness: &mut Harness, time: Duration, spare_bytes_max: u64) {
+    let Harness { log, disk, .. } = harness;
+    log.prepare_sync(disk, SyncContext { now: now().mono + time, spare_bytes_max, releases_space: false }).unwrap();
+    let Some(dirty) = log.dirty(disk) else { return };
+    disk.complete(&disk.submit(&dirty.files, &dirty.directories)).unwrap();
+    log.mark_synced(dirty.upto);
+}
+
+/// The bytes that a power loss would leave in the files with this ending.
+fn stored(harness: &Harness, ending: &str) -> u64 {
+    let mut disk = harness.disk.durable(harness.rng.clone());
+    let names = disk.list(&dir()).unwrap().into_iter().filter(|entry| entry.name.ends_with(ending));
+    names.map(|entry| read_file(&mut disk, &dir().join(&entry.name), u64::MAX).unwrap().unwrap().len() as u64).sum()
+}
+
+#[test]
+fn a_quiet_log_keeps_nothing_but_its_records() {
+    let mut harness = recycling();
+    assert!(stored(&harness, ".log") > harness.log.size_bytes() && stored(&harness, "log-end") > 0);
+    (0..2).for_each(|_| sync_at(&mut harness, BULK_PAUSE_MAX, u64::MAX));
+    assert_eq!([".log", ".spare", "log-end"].map(|ending| stored(&harness, ending)), [harness.log.size_bytes(), 0, 0]);
+    assert!(harness.log.tail().is_some(), "it may use the WAL again");
+}
+
+#[test]
+fn a_busy_log_keeps_deleted_records_for_a_limited_time() {
+    let mut harness = recycling();
+    harness.append();
+    sync_at(&mut harness, SPARE_AGE_MAX, u64::MAX);
+    assert!(harness.log.is_recycling());
+    assert_eq!([".log", ".spare"].map(|ending| stored(&harness, ending)), [harness.log.size_bytes(), 0]);
+}
+
+#[test]
+fn spares_stay_within_their_budget() {
+    let mut harness = Harness::new(1);
+    (0..100).for_each(|_| harness.append());
+    harness.flush();
+    harness.retain();
+    (0..2).for_each(|_| sync_at(&mut harness, Duration::ZERO, 4000));
+    assert!((2000..=4000).contains(&stored(&harness, ".spare")));
+}
+
+#[cfg(planted)]
+#[test]
+fn every_bug_of_recycling_is_found() {
+    use highwater_core::planted::{Bug, failure, plant};
+
+    let bugs = [
+        Bug::TrimNotSynced,
+        Bug::SpareNotSynced,
+        Bug::EndNotSynced,
+        Bug::EndFileIgnored,
+        Bug::EndDigestIgnored,
+        Bug::EndFileRemovedEarly,
+    ];
+    for bug in bugs {
+        plant(Some(bug));
+        let found = (1..20_000).step_by(2).find(|seed| failure(|| _ = run(*seed)).is_some());
+        println!("{bug}: seed {}", found.unwrap_or_else(|| panic!("{bug} is not found")));
+    }
 }

@@ -18,6 +18,9 @@ use crate::commands::planted::by_variation;
 /// Bugs that runs expose too rarely, if at all. They are searched for only by name.
 const TOO_RARE: &[Bug] = &[
     Bug::SnapshotCountsUnsynced,
+    Bug::SpareNotSynced,
+    Bug::EndFileRemovedEarly,
+    Bug::DirectCountsAsWritten,
     Bug::LaggingMemberKept,
     Bug::EpochNotEnded,
     Bug::RecoveryPointKept,
