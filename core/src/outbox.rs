@@ -267,7 +267,7 @@ pub enum Job {
     Compact(crate::log::CompactionStep),
     /// A step of a log's scrub.
     Scrub(crate::log::ScrubStep),
-    /// Bring bytes that a fetch needs into memory.
+    /// Bring bytes that a fetch or a truncation needs into memory.
     Prefetch(FileSlice),
     /// Hash a password, or check a signature.
     CheckCredentials(Check),
@@ -286,7 +286,7 @@ pub enum JobOutput {
     Compacted(crate::log::CompactionStepDone),
     /// The end of [`Job::Scrub`].
     Scrubbed(crate::log::ScrubStepDone),
-    /// The end of [`Job::Prefetch`]. If that has failed, the fetch finds out why.
+    /// The end of [`Job::Prefetch`]. If that has failed, the next read finds out why.
     Prefetched,
     /// The response to [`Job::CheckCredentials`].
     CredentialsChecked(Step),
@@ -301,8 +301,8 @@ impl Job {
             Self::LoadTransactions(slices) => JobOutput::TransactionsLoaded(Replay::read(&slices)),
             Self::Compact(step) => JobOutput::Compacted(step.run()),
             Self::Scrub(step) => JobOutput::Scrubbed(step.run()),
-            Self::Prefetch(slice) => {
-                let _ = slice.read();
+            Self::Prefetch(mut slice) => {
+                while slice.len > 0 && slice.take_front(crate::limits::PREFETCH_CHUNK_BYTES).is_ok() {}
                 JobOutput::Prefetched
             }
             Self::CheckCredentials(check) => JobOutput::CredentialsChecked(check.run()),

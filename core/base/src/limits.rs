@@ -132,6 +132,9 @@ pub const SPARE_FREE_SPACE_FACTOR: u64 = 4;
 /// Prefetches for one partition of a fetch, after which the shard reads for itself: enough for three searches of an index.
 pub const CACHE_MISSES_MAX: u8 = 32;
 
+/// Bytes that a prefetch reads at once.
+pub const PREFETCH_CHUNK_BYTES: u64 = 256 * 1024;
+
 /// Bytes of one WAL write.
 pub const WAL_WRITE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 

@@ -75,7 +75,9 @@ impl Partitions {
     /// Prepares to truncate a follower's log, and pauses its fetches until that is done.
     fn begin_truncation(&mut self, now: Now, id: PartitionId, offset: Offset, out: &mut Outbox) {
         self.replication.fetchers_mut().pause(id);
-        if let Err(error) = self.durability.truncations_mut().begin_truncation(id, offset, &mut self.replicas) {
+        if let Err(error) =
+            self.durability.truncations_mut().begin_truncation(id, offset, &mut self.replicas, &mut self.jobs, out)
+        {
             self.replication.fetchers_mut().back_off(now.mono, id);
             self.replicas.handle_io_error(id, "cannot prepare to truncate", error, out);
         }

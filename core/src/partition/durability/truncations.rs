@@ -22,10 +22,10 @@ use std::time::Duration;
 use super::SyncLane;
 use crate::disk::{Disk, LogPath};
 use crate::event::{Event, IntegrityEvent};
-use crate::ids::{Offset, PartitionId};
-use crate::outbox::Outbox;
+use crate::ids::{JobId, Offset, PartitionId};
+use crate::outbox::{Job, Outbox};
 use crate::partition::replicas::Replicas;
-use crate::partition::{Assignment, damage, directory, halt_of};
+use crate::partition::{Assignment, JobIds, damage, directory, halt_of};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Reason};
 
@@ -37,6 +37,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub(in crate::partition) struct Truncations {
     truncations: BTreeMap<PartitionId, Truncation>,
     removals: BTreeMap<PartitionId, Removal>,
+    /// The logs that are being read, so that their truncation will not wait for the disk.
+    prefetches: BTreeMap<JobId, PartitionId>,
     /// When to request another fsync, because the disk was too full to write the recovery points for the last one.
     retry_at: Option<Instant>,
 }
@@ -95,7 +97,8 @@ impl Truncations {
         self.removals.keys().copied()
     }
 
-    /// Prepares to truncate a follower's log to `offset`.
+    /// Prepares to truncate a follower's log to `offset`. If that would read much from the disk, it only starts a
+    /// prefetch, after which the follower fetches again and learns of the divergence once more.
     ///
     /// # Errors
     /// An I/O error. Nothing is pending then.
@@ -104,12 +107,28 @@ impl Truncations {
         id: PartitionId,
         offset: Offset,
         replicas: &mut Replicas,
+        jobs: &mut JobIds,
+        out: &mut Outbox,
     ) -> io::Result<()> {
         let follower = replicas.followers.get_mut(&id).expect("only followers truncate");
+        let epoch = follower.replica.state.leader_epoch;
+        if follower.prefetched_in.replace(epoch) != Some(epoch)
+            && let Some(slice) = follower.replica.log.read_by_truncation(&mut replicas.disk, offset)?
+        {
+            let job = jobs.issue();
+            self.prefetches.insert(job, id);
+            out.jobs.push((job, Job::Prefetch(slice)));
+            return Ok(());
+        }
         let end = follower.replica.log.prepare_truncation(&mut replicas.disk, offset)?;
         self.truncations.insert(id, Truncation { offset, end, preparation: Preparation::Written });
         replicas.lane.mark_awaited(id);
         Ok(())
+    }
+
+    /// The log that a job has read, if it was one of those prefetches.
+    pub(in crate::partition) fn take_prefetch(&mut self, job: JobId) -> Option<PartitionId> {
+        self.prefetches.remove(&job)
     }
 
     /// Cancels a pending truncation.

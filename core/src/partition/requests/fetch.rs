@@ -159,7 +159,7 @@ impl<'a> Reader<'a> {
                     let job = self.jobs.issue();
                     read.misses += 1;
                     self.cold.0.insert(job, (read, targets[at..].to_vec()));
-                    return out.jobs.push((job, Job::Prefetch(slice)));
+                    return out.jobs.push((job, Job::Prefetch(*slice)));
                 }
             }
         }

@@ -184,7 +184,7 @@ impl Disk for DiskWithReserve {
         }
         self.disk.read_cached(file, pos, out).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => {
-                io::Error::other(CacheMiss(FileSlice::new(self.pin(file), pos, out.len() as u64)))
+                io::Error::other(CacheMiss(FileSlice::new(self.pin(file), pos, out.len() as u64).into()))
             }
             _ => error,
         })

@@ -38,7 +38,7 @@ pub struct Unreadable {
 /// The cause of an [`io::Error`] from a read that was not to wait for the device: these bytes are not in memory.
 #[derive(Debug, thiserror::Error)]
 #[error("the bytes are not cached")]
-pub struct CacheMiss(pub FileSlice);
+pub struct CacheMiss(pub Box<FileSlice>);
 
 /// Whether an error says that a file does not hold what was written to it.
 pub fn is_corruption(error: &io::Error) -> bool {

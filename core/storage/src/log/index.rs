@@ -134,6 +134,13 @@ impl Index {
         Ok(Some(Self { base, file: Some(file), written: entries, memory: Some(memory) }))
     }
 
+    /// An index without a file for the first `size` bytes of the active segment.
+    pub fn before(&self, size: u64) -> Self {
+        let entries = &self.memory.as_ref().expect("the segment is active").entries;
+        let entries = entries[..entries.partition_point(|entry| u64::from(entry.position) < size)].to_vec();
+        Self { memory: Some(Memory { entries, recent: VecDeque::new() }), ..Self::new(self.base) }
+    }
+
     /// The file, for syncs and removal.
     pub fn file(&self) -> Option<FileId> {
         self.file

@@ -584,7 +584,7 @@ impl Opening {
 }
 
 /// A segment as its checkpoint remembers it.
-fn marked_segment(mark: &SegmentMark, file: FileId, index: Index) -> Segment {
+pub(super) fn marked_segment(mark: &SegmentMark, file: FileId, index: Index) -> Segment {
     let SegmentMark { base, generation, next, size, max_timestamp, first_timestamp, undated_since, .. } = *mark;
     let empty = Segment::empty(base, generation, file);
     Segment { next, size, max_timestamp, first_timestamp, undated_since, index, ..empty }
