@@ -8,7 +8,7 @@
 //! * Nothing is durable until a *later* [`SyncRequest`] that names the file (for its bytes and length) or the directory
 //!   (for its entries) has completed.
 //! * After power loss, any subset of the unsynced sectors, lengths, truncations and names may have survived.
-//! * Only `append`, `open` with a creating mode, `create_dir` and `replace` may fail for lack of space
+//! * Only `append`, `open` with a creating mode, `create_dir`, `rename` and `replace` may fail for lack of space
 //!   ([`io::ErrorKind::StorageFull`]), and then they change nothing. The same holds for any operation that hits the
 //!   limit of open files ([`io::ErrorKind::QuotaExceeded`], whose message names the limit).
 //!

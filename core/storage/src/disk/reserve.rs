@@ -207,7 +207,7 @@ impl Disk for DiskWithReserve {
     }
 
     fn rename(&mut self, from: &LogPath, to: &LogPath) -> io::Result<()> {
-        self.disk.rename(from, to)
+        self.with_reserve(|disk| disk.rename(from, to))
     }
 
     /// Removes an entry, and refills the reserve from the freed space before anything else can take it.
