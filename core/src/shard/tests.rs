@@ -714,7 +714,9 @@ fn a_stopped_shard_has_synced_what_it_accepted() {
 fn a_stop_checkpoints_many_logs_in_portions() {
     let (mut world, logs) = (World::new(), crate::limits::STOP_PORTION_LOGS as i32 + 10);
     world.create_topic("many", logs);
-    (0..logs).for_each(|partition| world.send(produce(0, "many", partition, batch(&["a"])), 12));
+    let large = batch(&[&"a".repeat(crate::limits::STOP_CHECKPOINT_BYTES_MIN as usize)]);
+    world.send(produce(0, "many", 0, batch(&["too little for a checkpoint"])), 12);
+    (1..logs).for_each(|partition| world.send(produce(0, "many", partition, large.clone()), 12));
     world.sync_all();
     world.handle(Input::Stop);
     while let Some(sync) = world.out.syncs.pop() {
@@ -724,7 +726,7 @@ fn a_stop_checkpoints_many_logs_in_portions() {
     assert!(matches!(world.halt, Some(Halt::Stopped)));
     let (disk, root) = (world.shard.partitions.memory_disk(), LogPath::root().join("partitions"));
     let has_checkpoint = |name: &str| disk.list(&root.join(name)).unwrap().iter().any(|file| file.name == "checkpoint");
-    assert_eq!(disk.list(&root).unwrap().iter().filter(|log| has_checkpoint(&log.name)).count(), logs as usize);
+    assert_eq!(disk.list(&root).unwrap().iter().filter(|log| has_checkpoint(&log.name)).count(), logs as usize - 1);
 }
 
 #[test]
