@@ -1,8 +1,7 @@
 """Measures two clusters in turns, or reports what was measured; run it through ./run.
 
-A round makes a topic, waits until the cluster is calm and the disk is synced (for a p99: steady), writes for a second to warm up, measures, and deletes
-the topic; one of 1,000 partitions or more serves all rounds. CPU is the user and system time of all brokers, for all bytes of the round.
-Each cluster takes 3 GB before the first round.
+A round waits until the cluster is calm and the disk is synced (for a p99: steady), writes to warm up, and measures. CPU is the user and
+system time of all brokers, for all bytes of the round. Before the first round, each cluster is loaded until its rate is level.
 """
 
 import argparse
@@ -11,18 +10,22 @@ import json
 import os
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from statistics import median
+from statistics import mean
 
 import machine
 import report
-from cases import CASES, FLOOD, Case
+from cases import CASES, FLOOD, PUBLISHED, Case
 from compare import MB, RECORD_BYTES, Broker
 
-WARM_UP_BYTES, TIMEOUT_S = 3e9, 120
+TIMEOUT_S = 120
+SEGMENT_BYTES, RETENTION_BYTES = 128 * MB, 256 * MB
+# A rate is level when two such steps in a row gain less than this factor on the best before them.
+WARM_UP_STEP_S, WARM_UP_GAIN, WARM_UP_STEPS_MAX = 5, 1.05, 30
 BACKLOG = "backlog"
 # Kafka refuses to make 10,000 with one request.
-PARTITIONS_AT_ONCE_MAX, KEPT_PARTITIONS_MIN = 5000, 1000
+PARTITIONS_AT_ONCE_MAX = 5000
 
 
 class Cluster:
@@ -31,7 +34,7 @@ class Cluster:
     def __init__(self, text, options):
         self.name, self.address, pids = text.split("=")
         self.brokers = [Broker(f"{self.name}={self.address}={pid}") for pid in pids.split(",")]
-        self.options, self.topics, self.backlog_read = options, 0, 0
+        self.options, self.topics, self.steady, self.java_rates = options, 0, {}, {}
 
     def cpu_s(self):
         return sum(broker.cpu_s() for broker in self.brokers)
@@ -54,17 +57,28 @@ class Cluster:
                 break
         os.sync()
 
-    @contextlib.contextmanager
-    def topic(self, case, name=None):
-        """A new topic, for as long as it is needed."""
-        self.topics += 1
-        name, first = name or f"bench-{self.topics}", min(case.partitions, PARTITIONS_AT_ONCE_MAX)
-        config = ["--config", f"flush={case.flush}"] if case.flush and self.name != "kafka" else []
-        self.ask("topic", "create", name, "--partitions", first, "--replication-factor", case.brokers, *config)
+    def create(self, case, name, configs=()):
+        first = min(case.partitions, PARTITIONS_AT_ONCE_MAX)
+        self.ask("topic", "create", name, "--partitions", first, "--replication-factor", case.brokers, *(f"--config={it}" for it in configs))
         self.await_calm()
         if first < case.partitions:
             self.ask("topic", "alter", name, "--partitions", case.partitions)
             self.await_calm()
+
+    def steady_topic(self, case, configs=()):
+        """A topic that has reached its retention limit. Cases share it."""
+        if configs not in self.steady:
+            self.steady[configs] = f"steady-{len(self.steady)}"
+            self.create(case, self.steady[configs], configs + (f"segment.bytes={SEGMENT_BYTES}", f"retention.bytes={RETENTION_BYTES}"))
+            self.fill(self.steady[configs], case.partitions * (RETENTION_BYTES + SEGMENT_BYTES))
+        return self.steady[configs]
+
+    @contextlib.contextmanager
+    def topic(self, case, configs=(), name=None):
+        """A new topic, for as long as it is needed."""
+        self.topics += 1
+        name = name or f"bench-{self.topics}"
+        self.create(case, name, configs)
         yield name
         self.ask("topic", "delete", name)
         self.await_calm()
@@ -83,26 +97,32 @@ class Cluster:
             finally:
                 reader.terminate()
 
+    def write_with_java(self, topic, case):
+        """ProducerPerformance takes a number of records, so each round goes by the rate of the one before."""
+        rate = self.java_rates.get(case.says) or self.brokers[0].produce(topic, 500_000)["produce MB/s"] * 1.5
+        before, records = self.cpu_s(), int(self.options.seconds * rate * MB / RECORD_BYTES)
+        self.java_rates[case.says] = rate = self.brokers[0].produce(topic, records)["produce MB/s"]
+        return {"MB/s": rate, "CPU s/GB": (self.cpu_s() - before) / (records * RECORD_BYTES / 1e9)}
+
     def write(self, topic, case, flags):
-        if case.java_records:
-            before, row = self.cpu_s(), self.brokers[0].produce(topic, case.java_records)
-            return {"MB/s": row["produce MB/s"], "CPU s/GB": (self.cpu_s() - before) / (case.java_records * RECORD_BYTES / 1e9)}
-        warm_up = 1 + min(case.partitions // 500, 4)
+        if case.is_java:
+            return self.write_with_java(topic, case)
+        warm_up, written = 1 + min(case.partitions // 500, 4), machine.bytes_written(self.options.dir)
         row, cpu = self.timed("write", topic, "--warm-up", warm_up, "--seconds", self.options.seconds, *case.flags, *flags)
+        if "disk bytes per byte" in case.figures:
+            os.sync()
+            row["disk bytes per byte"] = (machine.bytes_written(self.options.dir) - written) / row["bytes_in_all"]
+        row |= {f"end to end {name.replace('_', ' ')}": ms for name, ms in row.get("end_to_end", {}).items()}
         return row | {"MB/s": row["mb_per_s"], "CPU s/GB": cpu, "p50 ms": row["p50_ms"], "p99 ms": row["p99_ms"]}
 
-    def write_beside_backlog(self, topic, case):
-        """Writes until the group has read this round's part of the backlog. Returns the writers' median p99, and the group's MB/s."""
+    def write_beside_backlog(self, topic, case, flags):
+        """Writes until a consumer has read the whole backlog."""
         machine.forget(self.options.dir, BACKLOG)
-        part = case.backlog_bytes / self.options.pairs
-        lap, goal = int(self.backlog_read // case.backlog_bytes), (self.backlog_read // part + 1) * part
-        with self.reading(BACKLOG, f"{BACKLOG}-{lap}") as records:
-            began, before, p99s = time.monotonic(), records(), []
-            while not p99s or self.backlog_read + records() * RECORD_BYTES < goal:
-                assert time.monotonic() < began + TIMEOUT_S, "the group does not catch up"
-                p99s.append(self.write(topic, case, ())["p99 ms"])
-            self.backlog_read += records() * RECORD_BYTES
-            return median(p99s), (records() - before) * RECORD_BYTES / MB / (time.monotonic() - began)
+        with ThreadPoolExecutor() as threads:
+            reading, rates = threads.submit(self.ask, "bench", "read", BACKLOG), []
+            while not reading.done():
+                rates.append(self.ask("bench", "write", topic, "--warm-up", 0, "--seconds", 2, *case.flags, *flags)["mb_per_s"])
+        return {"read MB/s": reading.result()["mb_per_s"], "MB/s": mean(rates)}
 
     def measure(self, topic, case, flags):
         if "p99 ms" in case.figures:
@@ -114,57 +134,53 @@ class Cluster:
                 self.ask("bench", "write", topic, "--rate", 1, "--warm-up", 0, "--seconds", 1)
             for group in range(case.groups):
                 company.enter_context(self.reading(topic, f"{topic}-{group}"))
-            row = self.write(topic, case, flags)
-        row["memory MiB"] = sum(broker.rss_mib() for broker in self.brokers)
-        if "read CPU s/GB" in case.figures:
-            row["read CPU s/GB"] = self.timed("read", topic)[1]
-        if case.backlog_bytes:
-            p99_ms, row["read MB/s"] = self.write_beside_backlog(topic, case)
-            row["p99 over p99 alone"] = p99_ms / row["p99 ms"]
-        return row
+            row = (self.write_beside_backlog if case.backlog_bytes else self.write)(topic, case, flags)
+        return row | {"memory MiB": sum(broker.rss_mib() for broker in self.brokers)}
 
-    def round(self, case, *flags):
-        with self.topic(case) as topic:
-            return self.measure(topic, case, flags)
-
-    def rounds(self, case, flags):
-        """One round whenever one is asked for, and a last step that tidies up. Many partitions take long to make, and serve all rounds."""
+    def rounds(self, case, flags, configs=()):
+        """One round whenever one is asked for, and a last step that tidies up."""
+        if case.flush and self.name != "kafka":
+            configs += (f"flush={case.flush}",)
         with contextlib.ExitStack() as kept:
             if case.backlog_bytes:
-                # A group reads on for a moment after it was last counted.
-                self.fill(kept.enter_context(self.topic(case, BACKLOG)), 1.1 * case.backlog_bytes)
-            topic = kept.enter_context(self.topic(case)) if case.partitions >= KEPT_PARTITIONS_MIN else None
+                self.fill(kept.enter_context(self.topic(case, name=BACKLOG)), case.backlog_bytes)
             for _ in range(self.options.pairs):
-                if topic:
+                with contextlib.nullcontext(self.steady_topic(case, configs)) if case.is_steady else self.topic(case, configs) as topic:
                     row = self.measure(topic, case, flags)
-                    self.await_calm()
-                else:
-                    row = self.round(case, *flags)
+                self.await_calm()
                 yield row
 
     def fill(self, topic, size):
         while size > 0:
-            size -= self.ask("bench", "write", topic, "--warm-up", 0, "--seconds", 2, *FLOOD)["bytes_in_all"]
+            size -= self.ask("bench", "write", topic, "--warm-up", 0, "--seconds", 2, "--batch-bytes", 500_000, *FLOOD)["bytes_in_all"]
+        self.await_calm()
 
     def warm_up(self):
         """Lets a JVM compile what is hot, for large batches and for small ones. Returns the most records that a second took."""
-        rounds = []
-        while sum(row["bytes_in_all"] for row in rounds) * len(self.brokers) < WARM_UP_BYTES:
-            rounds.append(self.round(Case("", (), brokers=len(self.brokers))))
-        self.round(Case("", (), ("--rate", 10000), brokers=len(self.brokers)))
-        return max(row["records_per_s"] for row in rounds)
+        topic, rates = self.steady_topic(Case("", (), brokers=len(self.brokers))), []
+        step = ("bench", "write", topic, "--warm-up", 0, "--seconds", WARM_UP_STEP_S)
+        while len(rates) < WARM_UP_STEPS_MAX and (len(rates) < 3 or max(rates[-2:]) > WARM_UP_GAIN * max(rates[:-2])):
+            rates.append(self.ask(*step, *FLOOD)["records_per_s"])
+        print(f"{self.name} warms up, records/s:", *(f"{rate:.0f}" for rate in rates), flush=True)
+        for _ in range(3 if self.name == "kafka" else 0):
+            self.ask(*step, "--rate", 10000, "--end-to-end")
+        self.await_calm()
+        return max(rates)
 
 
 def measure(options, cases, results):
     """Appends a line to `results` for each figure of the cases that are for so many brokers."""
     clusters = [Cluster(text, options) for text in options.cluster]
-    peak = [cluster.warm_up() for cluster in clusters][1]
+    peak = [cluster.warm_up() for cluster in clusters][0]
     for case in (case for case in cases if case.brokers == len(clusters[0].brokers)):
         flags = ("--rate", int(peak / 2)) if case.is_half_of_peak else ()
-        pairs = list(zip(*(cluster.rounds(case, flags) for cluster in clusters), strict=True))
+        sides = [cluster.rounds(case, flags) for cluster in clusters]
+        if case.has_synced_kafka and clusters[1].name == "kafka":
+            sides.append(clusters[1].rounds(case, flags, ("flush.messages=1",)))
+        pairs = list(zip(*sides, strict=True))
         for figure in case.figures:
             row = {"case": case.says, "figure": figure, "pairs": [[side[figure] for side in pair] for pair in pairs]}
-            print(f"{case.says}, {figure}:", *(f"{ours:.3g}/{other:.3g}" for ours, other in row["pairs"]), flush=True)
+            print(f"{case.says}, {figure}:", *("/".join(f"{side:.3g}" for side in pair) for pair in row["pairs"]), flush=True)
             with results.open("a") as file:
                 print(json.dumps(row | {"other": clusters[1].name}), file=file)
 
@@ -178,7 +194,8 @@ def failover(options):
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--pairs", type=int, default=5)
-    parser.add_argument("--seconds", type=int, default=3)
+    parser.add_argument("--seconds", type=int, default=20)
+    parser.add_argument("--brokers-only", action="store_true")
     parser.add_argument("--docs", action="store_true")
     parser.add_argument("--program", help="./run says")
     parser.add_argument("--dir", type=Path, help="./run says")
@@ -188,14 +205,15 @@ def main():
     options = parser.parse_args()
     if unknown := set(options.case) - set(CASES):
         parser.error(f"there is no case {unknown.pop()}, but {', '.join(CASES)}")
-    cases, results = [CASES[name] for name in options.case or CASES], options.dir / "results.jsonl"
+    cases, results = [CASES[name] for name in options.case or PUBLISHED], options.dir / "results.jsonl"
     if options.sizes:
         print(*sorted({case.brokers for case in cases}))
     elif options.cluster:
         measure(options, cases, results)
     else:
         rows = [json.loads(line) for line in results.read_text().splitlines()]
-        report.show(rows, machine.limits(options.dir), [] if options.case else failover(options), options.docs)
+        report.show(rows, {} if options.brokers_only else machine.limits(options.dir),
+                    [] if options.case or options.brokers_only else failover(options), options.docs)
 
 
 if __name__ == "__main__":

@@ -53,6 +53,13 @@ def neighbour(directory):
             is_over.set()
 
 
+def bytes_written(directory):
+    """What the device of a directory has written since it was attached."""
+    device = os.stat(directory).st_dev
+    with open(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat") as counters:
+        return 512 * int(counters.read().split()[6])
+
+
 def forget(directory, topic):
     """Takes a topic's segments out of the page cache."""
     os.sync()

@@ -12,7 +12,7 @@ WIDTH, ROW, MIDDLE, DOUBLING, DOUBLINGS = 890, 18, 690, 42, 4
 
 
 def ratios(row):
-    return sorted(ours / max(other, 1e-9) for ours, other in row["pairs"])
+    return sorted(ours / max(other, 1e-9) for ours, other, *_ in row["pairs"])
 
 
 def number(value):
@@ -20,12 +20,12 @@ def number(value):
 
 
 def table(rows):
-    lines = [f"| Workload | Metric | Highwater | {rows[0]['other'].capitalize()} | Ratio | Range of ratios |", "|---" * 6 + "|"]
+    lines = [f"| Workload | Metric | Highwater | {rows[0]['other'].capitalize()} | Ratio | Range of ratios | Kafka, synced |", "|---" * 7 + "|"]
     for before, row in zip([{}] + rows, rows):
         medians = [number(median(side)) for side in zip(*row["pairs"])]
         spread = f"{number(ratios(row)[0])} to {number(ratios(row)[-1])}"
         case = "" if before.get("case") == row["case"] else row["case"]
-        lines.append(f"| {' | '.join([case, row['figure'], *medians, number(median(ratios(row))), spread])} |")
+        lines.append(f"| {' | '.join([case, row['figure'], *medians[:2], number(median(ratios(row))), spread, ''.join(medians[2:])])} |")
     return "\n".join(lines) + "\n"
 
 
@@ -100,7 +100,7 @@ def failover_table(lines):
 
 
 def show(rows, limits, failover, writes_docs):
-    tables = "\n".join(filter(None, [table(rows), limits_table(limits), failover and failover_table(failover)]))
+    tables = "\n".join(filter(None, [table(rows), limits and limits_table(limits), failover and failover_table(failover)]))
     print("\n" + tables, end="")
     if writes_docs:
         page = DOCS / "benchmarks.md"
