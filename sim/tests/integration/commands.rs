@@ -16,7 +16,10 @@ fn a_replay_prints_the_faults_the_end_of_the_run_and_the_verdict() {
     let (code, text) = sim(&["replay", CASE]);
     assert_eq!(code, Some(0), "{text}");
     assert!(text.lines().count() < 60, "{text}");
-    assert!(text.starts_with("seed 3 --story last-leader-wiped --write-ahead false: 3 brokers, "), "{text}");
+    assert!(
+        text.starts_with("seed 3 --story last-leader-wiped --direct-io false --write-ahead false: 3 brokers, "),
+        "{text}"
+    );
     assert!(text.contains("\n2 faults scheduled before the end of the run, all healed at 5s\n"), "{text}");
     assert!(text.contains("\n  1s everybody Kill down=2s\n"), "{text}");
     assert!(text.ends_with(&format!("\n{CASE} holds\n")), "{text}");
