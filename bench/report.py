@@ -105,5 +105,10 @@ def show(rows, limits, failover, writes_docs):
     if writes_docs:
         page = DOCS / "benchmarks.md"
         before, rest = page.read_text().split(BEGIN)
-        page.write_text(before + BEGIN + PLOT + tables + END + rest.split(END)[1])
+        old, after = rest.split(END)
+        # What this run has not measured stays as it is.
+        limits_at, failover_at = old.index("### Hardware limits"), old.index("## Failover")
+        sections = [table(rows), limits_table(limits) if limits else old[limits_at:failover_at - 1],
+                    failover_table(failover) if failover else old[failover_at:]]
+        page.write_text(before + BEGIN + PLOT + "\n".join(sections) + END + after)
         (DOCS / "images/benchmarks.svg").write_text(plot(rows))
