@@ -328,6 +328,13 @@ impl DirectoryDisk {
         self.with_descriptor(|| node.bytes.file())
     }
 
+    fn read_with(&self, file: FileId, pos: u64, out: &mut [u8], read_file: open_file::ReadFile) -> io::Result<usize> {
+        let _waits = self.waiter.wait();
+        let node = self.node(file);
+        self.file_of(node)?;
+        node.bytes.read_at(pos, out, read_file)
+    }
+
     /// Opens a file again for an append. It then keeps its descriptor until a sync, so it may take none of those that
     /// the sync needs.
     fn open_for_append(&self, node: &Node) -> io::Result<()> {
@@ -476,17 +483,11 @@ impl Disk for DirectoryDisk {
     }
 
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
-        let _waits = self.waiter.wait();
-        let node = self.node(file);
-        self.file_of(node)?;
-        node.bytes.read_at(pos, out, File::read_at)
+        self.read_with(file, pos, out, File::read_at)
     }
 
     fn read_cached(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
-        let _waits = self.waiter.wait();
-        let node = self.node(file);
-        self.file_of(node)?;
-        node.bytes.read_at(pos, out, cache::read_cached)
+        self.read_with(file, pos, out, cache::read_cached)
     }
 
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {

@@ -31,7 +31,7 @@ const FOR_FILES_MAX: u64 = 500;
 const FOR_MOMENTS_MAX: u64 = 100;
 
 /// A positioned read.
-type ReadFile = fn(&File, &mut [u8], u64) -> io::Result<usize>;
+pub(super) type ReadFile = fn(&File, &mut [u8], u64) -> io::Result<usize>;
 
 /// The bytes of one file, shared between a disk and the threads that read or fsync it.
 #[derive(Debug)]

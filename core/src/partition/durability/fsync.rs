@@ -40,7 +40,7 @@ pub(in crate::partition) struct SyncLane {
     submitted_at: Instant,
     /// Whether much was accepted while the last fsync ran.
     is_bulk: bool,
-    /// Whether the next fsync must not linger. A follower, for example, fetches nothing more until its data is durable.
+    /// Whether the next fsync must not linger. A follower's next fetch, for example, usually waits for it.
     is_awaited: bool,
     /// The durations of fsyncs.
     latencies: Histogram,

@@ -1,4 +1,4 @@
-//! Divides a shard's share of `log.direct.io.spare.bytes` among the logs that recycle segments, first come first served.
+//! Divides a shard's share of `log.direct.io.spare.bytes` among its logs, first come first served.
 
 use std::collections::BTreeMap;
 

@@ -9,6 +9,7 @@
 //! Source: KIP-227 (sessions live in the gateway), KIP-320 (epochs of readers), KIP-392 (followers), KIP-595
 //! (divergence).
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use highwater_wire::{ErrorCode, Isolation};
@@ -39,7 +40,7 @@ pub(in crate::partition) struct Reader<'a> {
     jobs: &'a mut JobIds,
 }
 
-/// The reads that wait for a prefetch, with their remaining targets.
+/// The reads that wait for a prefetch, with their targets.
 #[derive(Default)]
 pub(in crate::partition) struct ColdReads(BTreeMap<JobId, (PendingRead, Vec<FetchTarget>)>);
 
@@ -75,7 +76,7 @@ impl<'a> Reader<'a> {
             respond(caller, PartitionResponse::Probed(outcomes), out);
             return false;
         };
-        self.continue_read(now, PendingRead::new(caller, Some(budget.max_bytes)), &watch.targets, out);
+        self.continue_read(now, PendingRead::new(caller, Some(budget.max_bytes)), Cow::Borrowed(&watch.targets), out);
         true
     }
 
@@ -138,18 +139,18 @@ impl<'a> Reader<'a> {
         targets: &[FetchTarget],
         out: &mut Outbox,
     ) {
-        self.continue_read(now, PendingRead::new(caller, None), targets, out);
+        self.continue_read(now, PendingRead::new(caller, None), Cow::Borrowed(targets), out);
     }
 
     /// Continues the read that has waited for this job.
     pub(in crate::partition) fn handle_prefetched(&mut self, now: Now, job: JobId, out: &mut Outbox) {
         let (read, targets) = self.cold.0.remove(&job).expect("each prefetch has its read");
-        self.continue_read(now, read, &targets, out);
+        self.continue_read(now, read, Cow::Owned(targets), out);
     }
 
-    /// Reads the remaining `targets` and responds, unless it must wait for a prefetch first.
-    fn continue_read(&mut self, now: Now, mut read: PendingRead, targets: &[FetchTarget], out: &mut Outbox) {
-        for (at, target) in targets.iter().enumerate() {
+    /// Reads the `targets` that have no outcome yet and responds, unless it must wait for a prefetch first.
+    fn continue_read(&mut self, now: Now, mut read: PendingRead, targets: Cow<'_, [FetchTarget]>, out: &mut Outbox) {
+        while let Some(target) = targets.get(read.outcomes.len()) {
             self.replicas.disk.set_nonblocking(read.misses < CACHE_MISSES_MAX);
             let outcome = self.read(now, &read.within_budget(target), out);
             self.replicas.disk.set_nonblocking(false);
@@ -158,7 +159,7 @@ impl<'a> Reader<'a> {
                 Err(CacheMiss(slice)) => {
                     let job = self.jobs.issue();
                     read.misses += 1;
-                    self.cold.0.insert(job, (read, targets[at..].to_vec()));
+                    self.cold.0.insert(job, (read, targets.into_owned()));
                     return out.jobs.push((job, Job::Prefetch(*slice)));
                 }
             }
