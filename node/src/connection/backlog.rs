@@ -1,8 +1,8 @@
 //! Read-ahead for lagging consumers, throttled to leave disk time for writes.
 //!
-//! While an fsync is in progress, a shard's reads run one at a time, each followed by a pause. With a share of 25 %, a
-//! read of 2 ms is followed by a pause of 6 ms. Followers are never throttled: until one has caught up, its partition
-//! is under-replicated.
+//! While an fsync is in progress, a shard's reads run one at a time, with pauses between them. With a share of 25 %,
+//! the next read begins 6 ms after one of 2 ms, whose records are sent meanwhile. Followers are never throttled: until
+//! one has caught up, its partition is under-replicated.
 
 use std::io;
 use std::sync::Arc;
@@ -17,19 +17,24 @@ use crate::disk::{DiskWaits, prefetch};
 /// Caps the pause, so that one read that hit a disk stall does not delay readers for several times as long.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
+/// How much of an overlong pause is deducted from the next ones. Timers are late by up to a millisecond, and a consumer
+/// takes a few to send its next fetch.
+const CREDIT_MAX: Duration = Duration::from_millis(10);
+
 /// The reads of one shard's connections that the page cache cannot serve.
 #[derive(Debug)]
 pub struct Backlog {
     waits: Arc<DiskWaits>,
     /// How much of the time reads may take while syncs wait (`fetch.backlog.disk.percent`).
     percent: u32,
-    turn: Mutex<()>,
+    /// When the pause after the last read ends.
+    resumes_at: Mutex<Instant>,
 }
 
 impl Backlog {
     /// `waits` reports when an fsync is in progress.
     pub fn new(waits: Arc<DiskWaits>, percent: u32) -> Self {
-        Self { waits, percent, turn: Mutex::new(()) }
+        Self { waits, percent, resumes_at: Mutex::new(Instant::now()) }
     }
 
     /// Brings a slice into the page cache.
@@ -41,10 +46,14 @@ impl Backlog {
         if is_for_replica || self.percent == 100 || !self.waits.is_syncing() {
             return read.await;
         }
-        let _turn = self.turn.lock().await;
+        let mut resumes_at = self.resumes_at.lock().await;
+        if Instant::now() < *resumes_at {
+            tokio::time::sleep_until(*resumes_at).await;
+        }
         let began = Instant::now();
         let outcome = read.await;
-        tokio::time::sleep((began.elapsed() * (100 - self.percent) / self.percent).min(PAUSE_MAX)).await;
+        let pause = (began.elapsed() * (100 - self.percent) / self.percent).min(PAUSE_MAX);
+        *resumes_at = Instant::now() + pause - (began - *resumes_at).min(CREDIT_MAX);
         outcome
     }
 }
@@ -72,8 +81,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn consumers_together_keep_to_their_share_while_a_sync_waits() {
-        assert_eq!(two_reads(Thread::Sync, 25, false).await, 80);
-        assert_eq!(two_reads(Thread::Sync, 1, false).await, 2 * (10 + PAUSE_MAX.as_millis()));
+        assert_eq!(two_reads(Thread::Sync, 25, false).await, 10 + 30 + 10);
+        assert_eq!(two_reads(Thread::Sync, 1, false).await, 10 + PAUSE_MAX.as_millis() + 10);
     }
 
     #[tokio::test(start_paused = true)]
