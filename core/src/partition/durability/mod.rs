@@ -114,6 +114,10 @@ impl Durability {
 
     /// Checkpoints the next share of the logs.
     pub(super) fn checkpoint_next(&mut self, now: Now, replicas: &mut Replicas, out: &mut Outbox) {
+        // The next portion of a recovery would wait for their fsyncs.
+        if self.portions.has_deferred() {
+            return;
+        }
         if self.checkpoints.is_first_turn() {
             self.wal.flush_periodically(&mut replicas.lane);
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::ids::PartitionId;
 use crate::limits::RECOVERY_PORTION_LOGS;
-use crate::log::Recovery;
+use crate::log::{Log, Recovery};
 
 /// See the [module](self).
 pub(in crate::partition) struct RecoveryPortions {
@@ -24,9 +24,17 @@ impl RecoveryPortions {
         Self { logs_max: RECOVERY_PORTION_LOGS.div_ceil(shards.into()), logs: 0, deferred: BTreeSet::new() }
     }
 
-    /// Counts a log that was opened.
-    pub(super) fn count(&mut self, recovery: Recovery) {
-        self.logs += usize::from(recovery != Recovery::default());
+    /// Counts a log that was opened, if its recovery may have written to it.
+    pub(super) fn count(&mut self, log: &Log, recovery: Recovery) {
+        let Recovery { bytes_read, bytes_truncated, files_rebuilt } = recovery;
+        // Unsynced records are written again, and so are the indexes of closed segments.
+        let has_rewritten = bytes_read > 0 && (log.synced_offset() < log.end_offset() || log.segment_count() > 1);
+        self.logs += usize::from(has_rewritten || bytes_truncated > 0 || files_rebuilt > 0);
+    }
+
+    /// Whether any log waits for a later portion.
+    pub(super) fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
     }
 
     /// Ends the portion early, because descriptors have run out. Returns false if its sync would free none.
@@ -47,11 +55,31 @@ impl RecoveryPortions {
     /// Begins the next portion, after a sync. Returns whether any log is deferred.
     pub(in crate::partition) fn begin_next(&mut self) -> bool {
         self.logs = 0;
-        !self.deferred.is_empty()
+        self.has_deferred()
     }
 
     /// The next deferred log, unless the portion is full.
     pub(in crate::partition) fn take_next(&mut self) -> Option<PartitionId> {
         (self.logs < self.logs_max).then(|| self.deferred.pop_first())?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::LogPath;
+    use crate::disk::memory::MemoryDisk;
+    use crate::log::LogConfig;
+
+    /// Regression: a start after a clean shutdown waited for an fsync after every 128 logs without a checkpoint.
+    #[test]
+    fn logs_that_were_only_read_fill_no_portion() {
+        let log = Log::create(&mut MemoryDisk::new(), LogPath::root().join("log"), LogConfig::default()).unwrap();
+        let read = Recovery { bytes_read: 100, ..Recovery::default() };
+        for (recovery, is_full) in [(read, false), (Recovery { bytes_truncated: 1, ..read }, true)] {
+            let mut portions = RecoveryPortions::new(1);
+            (0..RECOVERY_PORTION_LOGS).for_each(|_| portions.count(&log, recovery));
+            assert_eq!(portions.maybe_defer(PartitionId::default()), is_full);
+        }
     }
 }

@@ -39,7 +39,7 @@ impl Durability {
             return replicas.disk.growing(|disk| Log::create_at(disk, path.clone(), config, at)).map(Some).map_err(io);
         }
         let (log, recovery) = Log::open(&mut replicas.disk, path.clone(), assignment.log.clone(), recovery_point, now)?;
-        self.portions.count(recovery);
+        self.portions.count(&log, recovery);
         out.events.push(Event::LogRecovered {
             partition: id,
             topic: topic.to_string(),
