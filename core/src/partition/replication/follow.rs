@@ -28,6 +28,7 @@ use crate::limits;
 use crate::log::{AppendError, Appended, History};
 use crate::outbox::Outbox;
 use crate::partition::durability::Wal;
+use crate::partition::replica::Counting;
 use crate::partition::replicas::Replicas;
 use crate::partition::requests::Watches;
 use crate::planted::{self, Bug};
@@ -200,7 +201,8 @@ impl FetchApplier<'_> {
         let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");
         let before = follower.replica.log.end_offset();
         let appended = self.replicas.disk.growing(|disk| follower.append(disk, records, history));
-        if follower.replica.log.end_offset() > before && !self.wal.maybe_append(id, self.replicas) {
+        let needs_sync = follower.replica.log.end_offset() > before && follower.replica.counting() == Counting::Synced;
+        if needs_sync && !self.wal.maybe_append(id, self.replicas) {
             self.replicas.lane.mark_awaited(id);
         }
         match appended {

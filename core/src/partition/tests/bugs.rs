@@ -35,6 +35,7 @@ fn every_bug_of_replication_is_found() {
         Bug::FetchToLogEnd,
         Bug::RecoveredCountsAsSynced,
         Bug::AckBeforeSync,
+        Bug::DirectCountsAsWritten,
     ];
     let mut missed = Vec::new();
     for bug in bugs {

@@ -794,6 +794,10 @@ pub(super) const SCENARIOS: &[(&str, fn())] = &[
         "all_brokers_lose_power_at_once_and_nothing_acknowledged_is_lost",
         all_brokers_lose_power_at_once_and_nothing_acknowledged_is_lost,
     ),
+    (
+        "a_direct_append_waits_for_its_sync_after_a_switch_to_the_page_cache",
+        a_direct_append_waits_for_its_sync_after_a_switch_to_the_page_cache,
+    ),
 ];
 
 /// Regression: a former leader returned with batches that no other replica had, at offsets that were deleted by then.
@@ -866,6 +870,39 @@ fn a_leader_reports_when_all_have_synced_what_was_only_written() {
     cluster.pass(Duration::from_secs(1));
     assert!(!cluster.controller.is_cached());
     assert_eq!(cluster.controller.isr(), [1, 2]);
+}
+
+/// A direct append is only in the process's memory, where `kill -9` would lose it.
+#[test]
+fn a_direct_append_waits_for_its_sync_after_a_switch_to_the_page_cache() {
+    let mut cluster = Cluster::new(1, 1);
+    cluster.kill(1, false);
+    cluster.node(1).has_direct_io = true;
+    cluster.start(1);
+    cluster.elect(1);
+    cluster.settle();
+    cluster.stuck_disks = vec![1];
+    cluster.produce(&"a".repeat(100_000));
+    cluster.controller.set_flush("page-cache");
+    cluster.publish();
+    cluster.settle();
+    assert_eq!(cluster.high_watermark(1), 0);
+    cluster.stuck_disks.clear();
+    cluster.settle();
+    assert_eq!(cluster.high_watermark(1), 1);
+}
+
+/// Regression: followers of a topic with `flush=page-cache` fsynced after every fetch.
+#[test]
+fn no_replica_syncs_a_record_that_counts_once_it_is_written() {
+    let mut cluster = Cluster::new(2, 2);
+    cluster.controller.set_flush("page-cache");
+    cluster.publish();
+    cluster.settle();
+    cluster.produce("a");
+    cluster.settle();
+    assert_eq!(cluster.acknowledged(), ["a"]);
+    assert_eq!([1, 2].map(|id| cluster.node(id).replica().log.synced_offset()), [Offset(0); 2]);
 }
 
 /// Regression: the retry of an earlier proposal came due while a later one was in flight, which was thus sent twice.
