@@ -267,8 +267,10 @@ pub enum Job {
     Compact(crate::log::CompactionStep),
     /// A step of a log's scrub.
     Scrub(crate::log::ScrubStep),
-    /// Bring bytes that a fetch or a truncation needs into memory.
+    /// Bring bytes that a fetch needs into memory.
     Prefetch(FileSlice),
+    /// Read what a truncation needs to know.
+    ScanForRollback(Box<crate::log::RollbackScan>),
     /// Hash a password, or check a signature.
     CheckCredentials(Check),
 }
@@ -288,6 +290,8 @@ pub enum JobOutput {
     Scrubbed(crate::log::ScrubStepDone),
     /// The end of [`Job::Prefetch`]. If that has failed, the next read finds out why.
     Prefetched,
+    /// The result of [`Job::ScanForRollback`].
+    ScannedForRollback(Option<Box<crate::log::RollbackPoint>>),
     /// The response to [`Job::CheckCredentials`].
     CredentialsChecked(Step),
 }
@@ -305,6 +309,7 @@ impl Job {
                 while slice.len > 0 && slice.take_front(crate::limits::PREFETCH_CHUNK_BYTES).is_ok() {}
                 JobOutput::Prefetched
             }
+            Self::ScanForRollback(scan) => JobOutput::ScannedForRollback(scan.run()),
             Self::CheckCredentials(check) => JobOutput::CredentialsChecked(check.run()),
         }
     }

@@ -23,8 +23,8 @@ use crate::planted::{self, Bug, refuses};
 /// A partition that another broker leads.
 pub(super) struct Follower {
     pub(super) replica: Replica,
-    /// The leader epoch in which the log was last read in preparation for a truncation.
-    pub(super) prefetched_in: Option<LeaderEpoch>,
+    /// The leader epoch in which the log was scanned for a truncation that is not prepared yet.
+    pub(super) scanned_in: Option<LeaderEpoch>,
     /// The offset below which the leader has dropped tombstones, as last reported.
     leaders_tombstones_from: Offset,
     /// Whether the leader also led the previous epoch. Only a planted bug trusts it more for that.
@@ -37,7 +37,7 @@ impl Follower {
     pub(super) fn new(replica: Replica) -> Self {
         Self {
             replica,
-            prefetched_in: None,
+            scanned_in: None,
             leaders_tombstones_from: Offset(0),
             #[cfg(planted)]
             has_same_leader: false,

@@ -104,10 +104,10 @@ impl Replica {
         self.log.last_stable_offset(self.high_watermark)
     }
 
-    /// When its bytes count. After a switch to `flush=page-cache`, the last direct appends still need their sync.
+    /// When its bytes count. With `flush=page-cache`, a lazy truncation and earlier direct appends need their sync.
     pub(super) fn counting(&self) -> Counting {
-        let is_switching = self.state.counting == Counting::Written && self.log.depends_on_sync();
-        if is_switching && !planted::is(Bug::DirectCountsAsWritten) { Counting::Synced } else { self.state.counting }
+        let must_wait = self.state.counting == Counting::Written && self.log.depends_on_sync();
+        if must_wait && !planted::is(Bug::DirectCountsAsWritten) { Counting::Synced } else { self.state.counting }
     }
 
     /// The offset up to which this replica counts towards the high watermark.

@@ -126,7 +126,7 @@ pub struct Space {
     pub usable: u64,
 }
 
-/// The bytes of one file. They stay readable while they are held, even if the file is removed or truncated.
+/// The bytes of one file. They never change while they are held, even if the file is removed or truncated.
 pub trait FileBytes: Any + Send + Sync + fmt::Debug {
     /// Fills `out` from `pos` on.
     ///
@@ -138,7 +138,7 @@ pub trait FileBytes: Any + Send + Sync + fmt::Debug {
     fn as_any(&self) -> &dyn Any;
 }
 
-/// A reference to a file's bytes that keeps them readable after the file is removed or truncated.
+/// A reference to a file's bytes that keeps them readable after the file is removed or [truncated](Disk::truncate).
 pub type Pin = Arc<dyn FileBytes>;
 
 /// A file system, seen from below one data directory. See the module's contract.
@@ -186,11 +186,21 @@ pub trait Disk: Any + fmt::Debug {
         self.read_at(file, pos, out)
     }
 
-    /// Truncates the file to `len`, which is at most its length. Pinned bytes are unaffected.
+    /// Truncates the file to `len`, which is at most its length. Pins keep the truncated bytes, unless those are
+    /// megabytes: then the file may end at `len` for them, whatever is appended later.
     ///
     /// # Errors
     /// An I/O error.
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()>;
+
+    /// The same, but the file's next sync frees the blocks. Until then, a killed process may leave the file as it was,
+    /// and any other change of it may have to wait for the device.
+    ///
+    /// # Errors
+    /// An I/O error.
+    fn truncate_lazily(&mut self, file: FileId, len: u64) -> io::Result<()> {
+        self.truncate(file, len)
+    }
 
     /// Pins the file's bytes, for slices that outlive this call.
     fn pin(&self, file: FileId) -> Pin;

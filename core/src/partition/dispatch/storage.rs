@@ -62,11 +62,12 @@ impl Partitions {
             JobOutput::FoundTimestamp(found) => {
                 self.requests.searches.handle_found(job, found, &mut self.replicas, out)
             }
-            JobOutput::Prefetched => match self.durability.truncations_mut().take_prefetch(job) {
-                Some(id) if self.durability.truncations().contains(id) => {}
-                Some(id) => self.replication.fetchers_mut().resume(id),
-                None => self.watches().1.handle_prefetched(now, job, out),
-            },
+            JobOutput::Prefetched => self.watches().1.handle_prefetched(now, job, out),
+            JobOutput::ScannedForRollback(point) => {
+                if let Some(id) = self.durability.truncations_mut().handle_scanned(job, point, &mut self.replicas) {
+                    self.replication.fetchers_mut().resume(id);
+                }
+            }
             JobOutput::Compacted(done) => self.compaction().handle_step(now, job, done, out),
             JobOutput::Scrubbed(done) => {
                 self.scrubber.handle_step(

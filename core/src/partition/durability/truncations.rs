@@ -23,6 +23,7 @@ use super::SyncLane;
 use crate::disk::{Disk, LogPath};
 use crate::event::{Event, IntegrityEvent};
 use crate::ids::{JobId, Offset, PartitionId};
+use crate::log::RollbackPoint;
 use crate::outbox::{Job, Outbox};
 use crate::partition::replicas::Replicas;
 use crate::partition::{Assignment, JobIds, damage, directory, halt_of};
@@ -38,7 +39,7 @@ pub(in crate::partition) struct Truncations {
     truncations: BTreeMap<PartitionId, Truncation>,
     removals: BTreeMap<PartitionId, Removal>,
     /// The logs that are being read, so that their truncation will not wait for the disk.
-    prefetches: BTreeMap<JobId, PartitionId>,
+    scans: BTreeMap<JobId, PartitionId>,
     /// When to request another fsync, because the disk was too full to write the recovery points for the last one.
     retry_at: Option<Instant>,
 }
@@ -98,7 +99,7 @@ impl Truncations {
     }
 
     /// Prepares to truncate a follower's log to `offset`. If that would read much from the disk, it only starts a
-    /// prefetch, after which the follower fetches again and learns of the divergence once more.
+    /// scan, after which the follower fetches again and learns of the divergence once more.
     ///
     /// # Errors
     /// An I/O error. Nothing is pending then.
@@ -112,23 +113,34 @@ impl Truncations {
     ) -> io::Result<()> {
         let follower = replicas.followers.get_mut(&id).expect("only followers truncate");
         let epoch = follower.replica.state.leader_epoch;
-        if follower.prefetched_in.replace(epoch) != Some(epoch)
-            && let Some(slice) = follower.replica.log.read_by_truncation(&mut replicas.disk, offset)?
+        if follower.scanned_in.replace(epoch) != Some(epoch)
+            && let Some(scan) = follower.replica.log.rollback_scan(&mut replicas.disk, offset)?
         {
             let job = jobs.issue();
-            self.prefetches.insert(job, id);
-            out.jobs.push((job, Job::Prefetch(slice)));
+            self.scans.insert(job, id);
+            out.jobs.push((job, Job::ScanForRollback(Box::new(scan))));
             return Ok(());
         }
+        // The next fetch may show a divergence in an older epoch.
+        follower.scanned_in = None;
         let end = follower.replica.log.prepare_truncation(&mut replicas.disk, offset)?;
         self.truncations.insert(id, Truncation { offset, end, preparation: Preparation::Written });
         replicas.lane.mark_awaited(id);
         Ok(())
     }
 
-    /// The log that a job has read, if it was one of those prefetches.
-    pub(in crate::partition) fn take_prefetch(&mut self, job: JobId) -> Option<PartitionId> {
-        self.prefetches.remove(&job)
+    /// Passes the result of a scan to its log. Returns the partition, if it may be fetched again.
+    pub(in crate::partition) fn handle_scanned(
+        &mut self,
+        job: JobId,
+        point: Option<Box<RollbackPoint>>,
+        replicas: &mut Replicas,
+    ) -> Option<PartitionId> {
+        let id = self.scans.remove(&job).expect("a job ends once");
+        if let Some((follower, point)) = replicas.followers.get_mut(&id).zip(point) {
+            follower.replica.log.set_rollback_point(point);
+        }
+        (!self.contains(id)).then_some(id)
     }
 
     /// Cancels a pending truncation.

@@ -194,6 +194,10 @@ impl Disk for DiskWithReserve {
         self.disk.truncate(file, len)
     }
 
+    fn truncate_lazily(&mut self, file: FileId, len: u64) -> io::Result<()> {
+        self.disk.truncate_lazily(file, len)
+    }
+
     fn pin(&self, file: FileId) -> Pin {
         self.disk.pin(file)
     }

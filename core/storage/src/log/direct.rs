@@ -59,6 +59,8 @@ pub(super) struct DirectAppends {
     pending_bytes: u64,
     /// The offset after the last direct append.
     pub end: Offset,
+    /// The change of the last truncation that, like a direct append, was left to a sync.
+    pub lazy_truncation: u64,
     /// Whether the active segment may be padded.
     pub is_padded: bool,
     /// Whether there was bulk traffic since the last sync was submitted.
@@ -68,9 +70,12 @@ pub(super) struct DirectAppends {
 }
 
 impl Log {
-    /// Whether a killed process could lose the records that are not synced.
+    /// Whether a killed process could lose the records that are not synced. If it undid a lazy truncation, a
+    /// segment created since would no longer continue the log.
     pub fn depends_on_sync(&self) -> bool {
-        self.direct.end > self.flushed_offset() || self.is_recycling()
+        self.direct.end > self.flushed_offset()
+            || self.is_recycling()
+            || !self.durability.is_change_synced(self.direct.lazy_truncation)
     }
 
     /// Whether it occupies space that [`SyncContext::releases_space`] would free.

@@ -74,6 +74,7 @@ pub use recovery_points::{RecoveryPoints, RecoveryPointsError};
 use recycling::Recycling;
 use retention::Removing;
 pub use retention::{DeleteRecordsError, RemovedSegment};
+pub use rollback::{RollbackPoint, RollbackScan};
 pub use scrub::{Corruption, Scrub, ScrubStep, ScrubStepDone};
 pub use search::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use segment::Segment;
@@ -130,6 +131,8 @@ pub struct Log {
     replaced: Vec<Segment>,
     /// The change that lowered the checkpoint for a truncation to come; until then there is no new one.
     lowered: Option<u64>,
+    /// What was read in the background for that truncation.
+    rollback_point: Option<Box<RollbackPoint>>,
     /// The change that last truncated the log.
     truncation_change: u64,
     /// Segments that are out of the log, whose files stay until that is durable.
@@ -201,6 +204,7 @@ impl Log {
             is_uncleanable: false,
             replaced: Vec::new(),
             lowered: None,
+            rollback_point: None,
             truncation_change: 0,
             removing: VecDeque::new(),
         })

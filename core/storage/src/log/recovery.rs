@@ -310,6 +310,7 @@ impl Opening {
             is_uncleanable: false,
             replaced: Vec::new(),
             lowered: None,
+            rollback_point: None,
             truncation_change: 0,
             removing,
         };

@@ -1,32 +1,60 @@
-//! Works out what a log was before an offset, for a truncation. Nothing here changes the log.
+//! Works out what a log was before an offset, for a truncation. Nothing here changes its records.
 //!
 //! The producers' state is a snapshot plus the batches since. An unusable snapshot is replaced by an older one only if
 //! the batches in between are all still there. Otherwise the result could have a transaction open whose marker
 //! compaction has dropped, or lack a producer whose records were deleted, so the log counts as damaged.
 //!
-//! A log that appends directly has little in the page cache, so it begins at its checkpoint if that is nearer.
+//! The shard reads only the batches after a [`RollbackPoint`]: the checkpoint, or the result of a [`RollbackScan`],
+//! which runs in the background.
 //!
-//! Deliberately absent: the checksums of large batches, except next to the cut. A truncation blocks its shard, and
-//! should not read a whole segment.
+//! Deliberately absent: the checksums of large batches, except next to the truncation point.
 
 use std::io;
 
 use highwater_base::ids::Offset;
-use highwater_wire::records::BatchHeader;
 
-use super::checkpoint::{Checkpoint, SegmentMark};
+use super::checkpoint::Checkpoint;
 use super::names::{self, Generation};
 use super::producers::Producers;
 use super::recovery::marked_segment;
 use super::scan::Headers;
 use super::{Log, Segment};
-use crate::disk::{Disk, FileSlice, LogPath, read_file};
+use crate::disk::{Disk, LogPath, Pin, read_file};
 
 /// Bytes of a snapshot that is worth reading.
 const SNAPSHOT_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// A truncation may wait for the disk to read the headers of so many direct appends.
-const COLD_APPENDS_MAX: u64 = 16;
+/// A truncation may wait for the disk to read or free so many direct appends.
+const INLINE_APPENDS_MAX: u64 = 16;
+
+/// The same in bytes, for a log that is written through the page cache.
+const INLINE_BYTES_MAX: u64 = 1024 * 1024;
+
+/// A segment and the producers as they were at the end of one of its batches.
+#[derive(Debug)]
+pub struct RollbackPoint {
+    segment: Segment,
+    producers: Producers,
+    /// The log's last truncation. Another one may replace the batches that this was read from.
+    truncation: u64,
+}
+
+/// Advances a [`RollbackPoint`] to the offset of a truncation, without access to the log.
+#[derive(Debug)]
+pub struct RollbackScan {
+    point: RollbackPoint,
+    bytes: Pin,
+    len: u64,
+    target: Target,
+}
+
+/// How far a segment is read.
+#[derive(Clone, Copy, Debug)]
+struct Target {
+    offset: Offset,
+    segment_end: Offset,
+    index_interval_bytes: u32,
+}
 
 /// The producers' state before an offset.
 pub(super) struct EarlierProducers {
@@ -36,46 +64,52 @@ pub(super) struct EarlierProducers {
 }
 
 impl Log {
-    /// The bytes that a truncation to `offset` reads, if they are worth reading in the background first.
+    /// The reads of a truncation to `offset`, if they are worth doing in the background first.
     ///
     /// # Errors
-    /// An I/O error.
-    pub fn read_by_truncation(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<FileSlice>> {
-        let Some((_, segment)) = self.segments.range(..=offset).next_back() else { return Ok(None) };
-        let from = self.checkpoint_before(disk, offset)?.map_or(0, |(mark, _)| mark.size);
-        let len = segment.estimate(offset).saturating_sub(from);
-        let is_long = self.config.direct_bytes_min.is_some_and(|append| len > COLD_APPENDS_MAX * append);
-        Ok(is_long.then(|| FileSlice::new(disk.pin(segment.file), from, len)))
+    /// An I/O error; [`io::ErrorKind::InvalidData`] if the producers' state cannot be known.
+    pub fn rollback_scan(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<RollbackScan>> {
+        let Some((&base, segment)) = self.segments.range(..=offset).next_back() else { return Ok(None) };
+        let nearest = self.point_before(disk, offset)?;
+        let from = nearest.as_ref().map_or(0, |point| point.segment.size);
+        if self.is_inline(segment.estimate(offset).saturating_sub(from)) {
+            return Ok(None);
+        }
+        let point = match nearest {
+            Some(point) => point,
+            None => {
+                // The truncation itself reports an unusable snapshot.
+                let (_, EarlierProducers { producers, unusable_snapshot: None }) = self.snapshot_before(disk, base)?
+                else {
+                    return Ok(None);
+                };
+                self.point(Segment::empty(base, segment.generation, segment.file), producers)
+            }
+        };
+        let target = self.target(segment, offset);
+        Ok(Some(RollbackScan { point, bytes: disk.pin(segment.file), len: segment.size, target }))
+    }
+
+    /// Keeps the result of a scan for the next truncation, which ignores it if it no longer applies.
+    pub fn set_rollback_point(&mut self, point: Box<RollbackPoint>) {
+        self.rollback_point = Some(point);
+    }
+
+    /// Whether a truncation may read or free so many bytes on the caller's thread.
+    pub(super) fn is_inline(&self, bytes: u64) -> bool {
+        bytes <= self.config.direct_bytes_min.map_or(INLINE_BYTES_MAX, |append| INLINE_APPENDS_MAX * append)
     }
 
     /// A segment as it was when its last batch ended at or below `offset`.
     ///
     /// # Errors
-    /// An I/O error; [`io::ErrorKind::InvalidData`] if a corrupt batch would move the cut.
+    /// An I/O error; [`io::ErrorKind::InvalidData`] if a corrupt batch would move the truncation point.
     pub(super) fn segment_before(&self, disk: &mut dyn Disk, segment: &Segment, offset: Offset) -> io::Result<Segment> {
-        let mut kept = match self.checkpoint_before(disk, offset)? {
-            Some((mark, _)) => marked_segment(&mark, segment.file, segment.index.before(mark.size)),
+        let mut kept = match self.point_before(disk, offset)? {
+            Some(point) => point.segment,
             None => Segment::empty(segment.base, segment.generation, segment.file),
         };
-        let mut headers = Headers::new(disk, segment.file, segment.size);
-        let mut last = None;
-        while kept.next < offset
-            && let Some(header) = headers.at(kept.size)?
-        {
-            if header.next_offset() > offset.0 {
-                headers.verify(kept.size, &header)?;
-                break;
-            }
-            if header.base_offset < kept.next.0 || header.last_offset_delta < 0 || header.next_offset() > segment.next.0
-            {
-                return Err(invalid(format!("the batch at byte {} has offsets that cannot be there", kept.size)));
-            }
-            last = Some((kept.size, header));
-            kept.note(&header, self.config.index_interval_bytes);
-        }
-        if let Some((position, header)) = last {
-            headers.verify(position, &header)?;
-        }
+        extend(&mut kept, Headers::new(disk, segment.file, segment.size), self.target(segment, offset))?;
         Ok(kept)
     }
 
@@ -84,36 +118,52 @@ impl Log {
     /// # Errors
     /// An I/O error; [`io::ErrorKind::InvalidData`] if the state cannot be known.
     pub(super) fn producers_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<EarlierProducers> {
-        let (resumed, (from, mut earlier)) = match self.checkpoint_before(disk, offset)? {
-            Some((mark, producers)) => {
-                (Some((mark.size, mark.next)), (mark.base, EarlierProducers { producers, unusable_snapshot: None }))
+        let (resumed, (from, mut earlier)) = match self.point_before(disk, offset)? {
+            Some(RollbackPoint { segment: Segment { base, size, next, .. }, producers, .. }) => {
+                (Some((size, next)), (base, EarlierProducers { producers, unusable_snapshot: None }))
             }
             None => (None, self.snapshot_before(disk, offset)?),
         };
         for segment in self.segments.range(from..offset.max(from)).map(|(_, segment)| segment) {
-            let mut headers = Headers::new(disk, segment.file, segment.size);
-            let (mut position, mut next) = resumed.unwrap_or((0, segment.base));
-            while next < offset
-                && let Some(header) = headers.at(position)?.filter(|header| header.next_offset() <= offset.0)
-            {
-                headers.verify_if_small(position, &header)?;
-                earlier.producers.update(&header, headers.marker_at(position, &header)?);
-                (position, next) = after(position, &header);
-            }
+            let headers = Headers::new(disk, segment.file, segment.size);
+            replay(&mut earlier.producers, headers, resumed.unwrap_or((0, segment.base)), offset)?;
         }
         Ok(earlier)
     }
 
-    /// The active segment and the producers as of the checkpoint, if that lies between its base and `offset`.
-    fn checkpoint_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<(SegmentMark, Producers)>> {
+    /// A known point at or below `offset`, in the segment that holds it.
+    fn point_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<RollbackPoint>> {
+        let holder = self.segments.range(..=offset).next_back().map(|(&base, segment)| (base, segment.file));
+        if let Some(RollbackPoint { segment, producers, truncation }) = self.rollback_point.as_deref()
+            && holder == Some((segment.base, segment.file))
+            && segment.next <= offset
+            && *truncation == self.truncation_change
+        {
+            let segment = Segment { index: segment.index.before(segment.size), ..*segment };
+            return Ok(Some(self.point(segment, producers.clone())));
+        }
+        self.checkpoint_before(disk, offset)
+    }
+
+    /// The checkpoint, if it lies between the active segment's base and `offset`, and saves reads from the disk.
+    fn checkpoint_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<RollbackPoint>> {
         let active = self.active();
-        if self.config.direct_bytes_min.is_none() || self.checkpointed <= active.base || offset < self.checkpointed {
+        let is_cheap = self.config.direct_bytes_min.is_none() && self.is_inline(active.size);
+        if is_cheap || self.checkpointed <= active.base || offset < self.checkpointed {
             return Ok(None);
         }
         let bytes = read_file(disk, &self.dir.join(names::CHECKPOINT), SNAPSHOT_BYTES_MAX)?.unwrap_or_default();
         let Ok(Checkpoint { mut segments, producers, .. }) = Checkpoint::from_bytes(&bytes) else { return Ok(None) };
         let mark = segments.pop().filter(|mark| (mark.base, mark.generation) == (active.base, active.generation));
-        Ok(mark.map(|mark| (mark, producers)))
+        Ok(mark.map(|mark| self.point(marked_segment(&mark, active.file, active.index.before(mark.size)), producers)))
+    }
+
+    fn point(&self, segment: Segment, producers: Producers) -> RollbackPoint {
+        RollbackPoint { segment, producers, truncation: self.truncation_change }
+    }
+
+    fn target(&self, segment: &Segment, offset: Offset) -> Target {
+        Target { offset, segment_end: segment.next, index_interval_bytes: self.config.index_interval_bytes }
     }
 
     /// The newest usable snapshot at or below `offset`, and where it was taken.
@@ -145,8 +195,48 @@ impl Log {
     }
 }
 
-fn after(position: u64, header: &BatchHeader) -> (u64, Offset) {
-    (position + header.size_in_bytes() as u64, Offset(header.next_offset()))
+impl RollbackScan {
+    /// Reads the batches. `None` if that fails: the truncation then reads for itself, and reports the error.
+    pub fn run(self) -> Option<Box<RollbackPoint>> {
+        let Self { mut point, bytes, len, target } = self;
+        let from = (point.segment.size, point.segment.next);
+        extend(&mut point.segment, Headers::pinned(&bytes, len), target).ok()?;
+        replay(&mut point.producers, Headers::pinned(&bytes, len), from, point.segment.next).ok()?;
+        Some(Box::new(point))
+    }
+}
+
+/// Adds the batches that end at or below the target to `kept`.
+fn extend(kept: &mut Segment, mut headers: Headers<'_>, target: Target) -> io::Result<()> {
+    let mut last = None;
+    while kept.next < target.offset
+        && let Some(header) = headers.at(kept.size)?
+    {
+        let end = Offset(header.next_offset());
+        if end > target.offset {
+            headers.verify(kept.size, &header)?;
+            break;
+        }
+        if header.base_offset < kept.next.0 || header.last_offset_delta < 0 || end > target.segment_end {
+            return Err(invalid(format!("the batch at byte {} has offsets that cannot be there", kept.size)));
+        }
+        last = Some((kept.size, header));
+        kept.note(&header, target.index_interval_bytes);
+    }
+    last.map_or(Ok(()), |(position, header)| headers.verify(position, &header))
+}
+
+/// Applies the batches to `producers` that begin at a position and offset, and end at or below `end`.
+fn replay(producers: &mut Producers, mut headers: Headers<'_>, from: (u64, Offset), end: Offset) -> io::Result<()> {
+    let (mut position, mut next) = from;
+    while next < end
+        && let Some(header) = headers.at(position)?.filter(|header| header.next_offset() <= end.0)
+    {
+        headers.verify_if_small(position, &header)?;
+        producers.update(&header, headers.marker_at(position, &header)?);
+        (position, next) = (position + header.size_in_bytes() as u64, Offset(header.next_offset()));
+    }
+    Ok(())
 }
 
 fn invalid(reason: String) -> io::Error {

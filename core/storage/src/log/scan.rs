@@ -6,7 +6,7 @@ use highwater_base::ids::FileId;
 use highwater_base::planted::{self, Bug};
 use highwater_wire::records::{BatchError, BatchHeader, Marker, crc32c, verify_crc};
 
-use crate::disk::Disk;
+use crate::disk::{Disk, Pin};
 use crate::encryption::marker_of;
 use crate::wal::BLOCK_BYTES;
 
@@ -18,17 +18,26 @@ const SCAN_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// Reads headers at growing positions; neighbours share a read.
 pub(super) struct Headers<'a> {
-    disk: &'a dyn Disk,
-    file: FileId,
+    file: Source<'a>,
     /// Where the part of the file that counts ends.
     end: u64,
     chunk: Vec<u8>,
     chunk_at: u64,
 }
 
+enum Source<'a> {
+    Open(&'a dyn Disk, FileId),
+    Pinned(&'a Pin),
+}
+
 impl<'a> Headers<'a> {
     pub fn new(disk: &'a dyn Disk, file: FileId, end: u64) -> Self {
-        Self { disk, file, end, chunk: Vec::new(), chunk_at: 0 }
+        Self { file: Source::Open(disk, file), end, chunk: Vec::new(), chunk_at: 0 }
+    }
+
+    /// The same for a job, which has no disk.
+    pub fn pinned(bytes: &'a Pin, end: u64) -> Self {
+        Self { file: Source::Pinned(bytes), end, chunk: Vec::new(), chunk_at: 0 }
     }
 
     /// The header at `position`, where a batch must start; none at the end.
@@ -56,7 +65,7 @@ impl<'a> Headers<'a> {
             return Ok(None);
         }
         let mut batch = vec![0; header.size_in_bytes()];
-        self.disk.read_at(self.file, position, &mut batch)?;
+        self.file.read_at(position, &mut batch)?;
         Ok(marker_of(header, &batch))
     }
 
@@ -86,9 +95,18 @@ impl<'a> Headers<'a> {
         let want = self.end.saturating_sub(position).min(HEADERS_CHUNK_BYTES.max(len) as u64);
         self.chunk.resize(usize::try_from(want).expect("it is at most `len`"), 0);
         self.chunk_at = position;
-        let read = self.disk.read_at(self.file, position, &mut self.chunk)?;
+        let read = self.file.read_at(position, &mut self.chunk)?;
         self.chunk.truncate(read);
         Ok(&self.chunk)
+    }
+}
+
+impl Source<'_> {
+    fn read_at(&self, position: u64, out: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Open(disk, file) => disk.read_at(*file, position, out),
+            Self::Pinned(bytes) => bytes.read_exact_at(position, out).map(|()| out.len()),
+        }
     }
 }
 

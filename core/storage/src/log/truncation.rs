@@ -74,6 +74,7 @@ impl Log {
             self.segments.range(..=offset).next_back().expect("a log is not truncated below its first segment");
         let truncated = self.segment_before(disk, last, offset)?;
         let earlier = self.producers_before(disk, truncated.next)?;
+        self.rollback_point = None;
         let removed = self.segments.split_off(&Offset(base.0 + 1));
         for (_, segment) in removed {
             self.remove_files(disk, segment)?;
@@ -100,8 +101,12 @@ impl Log {
     /// Truncates the last segment to `truncated`, which becomes active.
     fn truncate_last(&mut self, disk: &mut dyn Disk, truncated: Segment) -> io::Result<()> {
         let dir = self.dir.clone();
+        let is_inline = self.is_inline(self.active().size - truncated.size);
+        match is_inline {
+            true => disk.truncate(truncated.file, truncated.size)?,
+            false => disk.truncate_lazily(truncated.file, truncated.size)?,
+        }
         let last = self.active_mut();
-        disk.truncate(last.file, truncated.size)?;
         if let Some(file) = last.index.file() {
             disk.close(file);
         }
@@ -117,6 +122,9 @@ impl Log {
         // A checkpoint counts entries of the new index: the old one must not come back in its place.
         self.rolled_at = self.durability.touch_directory();
         self.truncation_change = self.rolled_at;
+        if !is_inline {
+            self.direct.lazy_truncation = self.rolled_at;
+        }
         Ok(())
     }
 }

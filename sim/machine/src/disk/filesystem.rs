@@ -277,10 +277,10 @@ impl FileSystem {
         self.file(file).may_be_cold() && self.rng.chance(CACHE_MISS_PER_MILLE)
     }
 
-    pub(super) fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {
+    pub(super) fn truncate(&mut self, file: FileId, len: u64, apply: fn(&mut FileImage, u64, u64)) -> io::Result<()> {
         self.maybe_fail()?;
         self.note(b"truncate", &len.to_le_bytes());
-        self.change_file(file, |image, seq| image.truncate(seq, len));
+        self.change_file(file, |image, seq| apply(image, seq, len));
         Ok(())
     }
 

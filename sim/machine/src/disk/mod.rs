@@ -9,7 +9,7 @@
 //! * A failed sync behaves as on Linux: the pages stay readable and count as clean, but reach the medium only if they
 //!   are written again. A kill keeps them, and a power loss reveals the medium.
 //! * A sync through a pin whose file has been truncated covers nothing after the truncation, because the real disk
-//!   continues with another file.
+//!   tracks later writes apart from that pin.
 //! * Every process reads a flipped bit until its file is removed or truncated. [`SimDisk::undisturbed`] shows what was
 //!   written.
 //!
@@ -25,7 +25,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use differential::differential;
-use file::{AsWritten, Content};
+use file::{AsWritten, Content, FileImage};
 use filesystem::FileSystem;
 pub use filesystem::{DiskFaults, INJECTED, OUT_OF_DESCRIPTORS, SyncScope};
 use highwater_base::ids::FileId;
@@ -223,7 +223,11 @@ impl Disk for SimDisk {
     }
 
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {
-        self.change().truncate(file, len)
+        self.change().truncate(file, len, FileImage::truncate)
+    }
+
+    fn truncate_lazily(&mut self, file: FileId, len: u64) -> io::Result<()> {
+        self.change().truncate(file, len, FileImage::truncate_lazily)
     }
 
     fn pin(&self, file: FileId) -> Pin {

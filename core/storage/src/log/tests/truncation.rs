@@ -110,6 +110,52 @@ fn a_truncated_log_is_as_if_it_had_never_been_longer() {
     }
 }
 
+/// A log of one segment with 40,000 batches of two records, which is too long to read on a shard.
+fn long() -> (Log, MemoryDisk) {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), LogConfig::default()).unwrap();
+    (0..40_000).for_each(|at| _ = append(&mut log, &mut disk, &produced(1, 0, 2 * at, 2)));
+    (log, disk)
+}
+
+/// Regression: the shard read the whole segment three times.
+#[test]
+fn a_truncation_reads_nothing_that_its_scan_has_read() {
+    let ((mut log, mut disk), (mut expected, mut other)) = (long(), long());
+    let offset = Offset(70_001);
+    log.set_rollback_point(log.rollback_scan(&mut disk, offset).unwrap().unwrap().run().unwrap());
+    expected.truncate_to(&mut other, offset).unwrap();
+    disk.bytes_mut(&log.active().path(&dir())).unwrap()[..expected.active().size as usize].fill(0);
+    assert_eq!(log.prepare_truncation(&mut disk, offset).unwrap(), Offset(70_000));
+    log.truncate_to(&mut disk, offset).unwrap();
+    log.check();
+    assert_eq!(
+        (SegmentMark::of(log.active()), producers(&log)),
+        (SegmentMark::of(expected.active()), producers(&expected))
+    );
+}
+
+/// With `flush=page-cache`, a new leader would acknowledge records in a segment that recovery removes after `kill -9`.
+#[test]
+fn a_log_depends_on_the_sync_of_a_large_truncation() {
+    let (mut log, mut disk) = long();
+    log.truncate_to(&mut disk, Offset(10)).unwrap();
+    assert!(log.depends_on_sync());
+    sync(&mut log, &disk);
+    assert!(!log.depends_on_sync());
+}
+
+#[test]
+fn a_scan_of_batches_that_were_replaced_meanwhile_is_ignored() {
+    let (mut log, mut disk) = long();
+    let point = log.rollback_scan(&mut disk, Offset(70_000)).unwrap().unwrap().run().unwrap();
+    log.truncate_to(&mut disk, Offset(69_998)).unwrap();
+    append(&mut log, &mut disk, &batch(5, 1000));
+    log.set_rollback_point(point);
+    log.truncate_to(&mut disk, Offset(70_000)).unwrap();
+    assert_eq!(log.end_offset(), Offset(69_998));
+}
+
 #[test]
 fn readers_keep_bytes_that_are_truncated_under_them() {
     let (mut log, mut disk) = followed();

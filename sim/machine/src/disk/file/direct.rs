@@ -72,6 +72,11 @@ impl FileImage {
         self.direct = Direct { staged_from: self.direct.staged_from.or(Some(seq)), ..Direct::default() };
     }
 
+    pub(in crate::disk) fn truncate_lazily(&mut self, seq: u64, len: u64) {
+        self.truncate(seq, len);
+        self.direct.staged_from = Some(seq);
+    }
+
     pub(in crate::disk) fn recycle(&mut self) -> bool {
         if Arc::strong_count(&self.content) > 1 {
             return false;
