@@ -4,20 +4,20 @@
 //! where a file's bytes are.
 //!
 //! Invariants:
-//! * The bytes visible through a pinned [`OpenFile`] never change: appends go after them, and [`Disk::truncate`]
-//!   preserves the truncated bytes for existing pins.
+//! * The bytes visible through a pinned [`OpenFile`] never change: appends go after them, and an existing pin either
+//!   keeps the truncated bytes or ends before them.
 //! * Names in the root that start with a dot belong to this module and to [`crate::data_dir`]; the core never sees
 //!   them.
-//! * Only a [`Syncer`], an [`Overwriter`] and the thread of `removal` block on the device. The exceptions are a read
-//!   that misses the page cache, which `cache` makes rare; a removal while descriptors are scarce; and a large
-//!   truncation, which frees its blocks synchronously. If more than `TRUNCATED_KEPT_BYTES_MAX` is truncated from a
-//!   pinned file, the file is replaced by a copy. A rename that `moves` has to emulate blocks too, and so does any
-//!   other change of a file whose direct appends are unwritten.
+//! * Only a [`Syncer`], an [`Overwriter`] and the threads of `removal` and `writeback` block on the device. The
+//!   exceptions are a read that misses the page cache, which `cache` makes rare; a removal while descriptors are
+//!   scarce; a truncation that is not lazy; a rename that `moves` has to emulate; and any other change of a file whose
+//!   direct appends or lazy truncation are outstanding.
 
 mod cache;
 mod direct;
 mod moves;
 mod names;
+mod node;
 mod open_file;
 mod overwriter;
 mod parallel_sync;
@@ -26,12 +26,12 @@ mod replacements;
 mod storage;
 mod syncer;
 mod waits;
+mod writeback;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::io::IoSlice;
-use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -46,6 +46,7 @@ pub use self::cache::{is_cached, prefetch, read_ahead_range};
 use self::direct::{DirectTail, SlabPool, Stager};
 pub(crate) use self::moves::complete_all as complete_moves;
 use self::names::Names;
+use self::node::Node;
 pub use self::open_file::{Descriptors, OpenFile, Source};
 pub use self::overwriter::Overwriter;
 use self::replacements::Replacements;
@@ -55,16 +56,6 @@ pub use self::waits::{DiskWaits, Thread, Waited, Waiter};
 
 /// The subdirectory in which files are written before they replace others.
 pub(crate) const SCRATCH_DIRECTORY: &str = ".scratch";
-
-/// The file length at which preallocation starts.
-const RESERVE_FROM_BYTES: u64 = 4 * 1024 * 1024;
-
-/// Maximum preallocation; below that, a quarter of the file's length.
-const RESERVE_BYTES_MAX: u64 = 8 * 1024 * 1024;
-
-/// Maximum truncated bytes of a pinned file that are kept in memory. A deposed leader truncates its uncommitted
-/// records, which is usually less; an unclean election may discard whole segments.
-const TRUNCATED_KEPT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Parts of one vectored write: the kernel takes at most 1024 (`IOV_MAX`).
 const PARTS_PER_WRITE: usize = 1024;
@@ -105,53 +96,6 @@ pub struct FileIds(Arc<AtomicU64>);
 impl FileIds {
     fn draw(&self) -> u64 {
         self.0.fetch_add(1, Ordering::Relaxed)
-    }
-}
-
-/// A file that is open once or several times. Its preallocated space is released on drop.
-#[derive(Debug)]
-struct Node {
-    bytes: Arc<OpenFile>,
-    /// Where it is now, `None` once it was removed or another file took its name.
-    path: Option<LogPath>,
-    len: u64,
-    /// The end of the preallocated space.
-    reserved: u64,
-    handles: usize,
-}
-
-impl Node {
-    /// Preallocates space for a growing file, so that the file system need not allocate blocks at every fsync.
-    fn reserve(&mut self, additional: u64) {
-        let end = self.len + additional;
-        if end <= self.reserved || end < RESERVE_FROM_BYTES {
-            return;
-        }
-        self.reserved = end + (end / 4).min(RESERVE_BYTES_MAX);
-        // If this fails, the write itself reports a full disk.
-        let Ok(file) = self.bytes.file() else { return };
-        let _ = rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::KEEP_SIZE, self.len, self.reserved - self.len);
-    }
-
-    /// Truncates the file to its length, which releases the preallocated space.
-    fn release_reserve(&mut self) -> io::Result<()> {
-        self.bytes.file_to_write()?.set_len(self.len)?;
-        self.reserved = self.len;
-        Ok(())
-    }
-
-    /// Releases preallocated space after the last append. On failure, the space is freed with the file.
-    fn stop_growing(&mut self) {
-        if self.reserved > self.len {
-            let _ = self.release_reserve();
-            self.reserved = self.len;
-        }
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.stop_growing();
     }
 }
 
@@ -233,44 +177,6 @@ impl DirectoryDisk {
         let path = directory.join(self.ids.draw().to_string());
         let file = self.with_descriptor(|| File::options().read(true).write(true).create_new(true).open(&path))?;
         Ok((path, file))
-    }
-
-    /// Durably replaces a pinned file with a copy of its first `len` bytes. What was durable before the truncation
-    /// stays so, and later appends need only an fsync of the copy.
-    fn continue_as_copy(&mut self, file: FileId, len: u64) -> io::Result<()> {
-        let (scratch, copy) = self.scratch()?;
-        let node = self.node(file);
-        node.bytes.keep()?;
-        let original = node.bytes.file()?;
-        let copied = copy_prefix(&original, &copy, len).and_then(|()| copy.sync_data());
-        let placed = copied.and_then(|()| match &node.path {
-            None => fs::remove_file(&scratch),
-            Some(path) => {
-                let mut waiting = self.replacements.lock();
-                fs::rename(&scratch, self.absolute(path))?;
-                waiting.forget(path);
-                syncer::sync_directory(&self.absolute(&path.parent().unwrap_or_else(LogPath::root)))
-            }
-        });
-        if let Err(error) = placed {
-            discard(&scratch);
-            return Err(storage_full_or(error));
-        }
-        self.exchange(file, copy, len)
-    }
-
-    /// Redirects all handles of `file` to `copy`.
-    fn exchange(&mut self, file: FileId, copy: File, len: u64) -> io::Result<()> {
-        let (old, new) = (self.inode(file), inode_of(&copy.metadata()?));
-        let mut node = self.nodes.remove(&old).expect("an open file has a node");
-        let path = node.path.as_ref().map(|path| absolute(&self.root, path));
-        node.bytes = Arc::new(OpenFile::new(copy, path));
-        (node.len, node.reserved) = (len, len);
-        self.names.note(old, node.path.clone(), None);
-        self.names.note(new, None, node.path.clone());
-        self.nodes.insert(new, node);
-        self.files.values_mut().filter(|inode| **inode == old).for_each(|inode| *inode = new);
-        Ok(())
     }
 
     /// Opens a file, and returns the path at which it can be reopened; `None` for a pending replacement.
@@ -456,22 +362,7 @@ impl Disk for DirectoryDisk {
     fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
         let _waits = self.waiter.wait();
         self.open_for_append(self.node(file))?;
-        let node = self.node_mut(file);
-        node.bytes.tail().map_or(Ok(()), |tail| tail.deactivate(&node.bytes))?;
-        node.reserve(parts.iter().map(|part| part.len() as u64).sum());
-        let written = write_all_at(&*node.bytes.file_to_write()?, node.len, parts);
-        match written {
-            Ok(end) => node.len = end,
-            Err(error) => {
-                let error = storage_full_or(error);
-                if error.kind() == io::ErrorKind::StorageFull {
-                    node.release_reserve()?;
-                }
-                return Err(error);
-            }
-        }
-        node.bytes.tail().inspect(|tail| tail.note_len(node.len));
-        Ok(node.len)
+        self.node_mut(file).append(parts)
     }
 
     fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
@@ -494,24 +385,17 @@ impl Disk for DirectoryDisk {
         let _waits = self.waiter.wait();
         self.file_of(self.node(file))?;
         let node = self.node_mut(file);
-        assert!(len <= node.len, "truncation to {len} cannot lengthen a file of {} bytes", node.len);
-        if let Some(tail) = node.bytes.tail() {
-            tail.request_trim();
-            tail.flush_now(&node.bytes)?;
+        if node.shorten(len)? { node.release_reserve() } else { Ok(()) }
+    }
+
+    fn truncate_lazily(&mut self, file: FileId, len: u64) -> io::Result<()> {
+        let _waits = self.waiter.wait();
+        self.file_of(self.node(file))?;
+        let node = self.node_mut(file);
+        if node.shorten(len)? {
+            node.bytes.tail_or_new(len).request_trim();
         }
-        if len == node.len {
-            return Ok(());
-        }
-        if Arc::get_mut(&mut node.bytes).is_none() {
-            let truncated = node.len - len;
-            if truncated > TRUNCATED_KEPT_BYTES_MAX {
-                return self.continue_as_copy(file, len);
-            }
-            node.bytes = node.bytes.truncate(len, truncated as usize)?;
-        }
-        node.len = len;
-        node.bytes.tail().inspect(|tail| tail.reset(len, false));
-        node.release_reserve()
+        Ok(())
     }
 
     fn pin(&self, file: FileId) -> Pin {
@@ -647,17 +531,6 @@ impl Disk for DirectoryDisk {
     }
 }
 
-/// Starts writeback of a file's dirty pages without waiting, so that several files are written concurrently before
-/// their fsyncs. It makes nothing durable.
-fn begin_writeback(file: &File) -> io::Result<()> {
-    // SAFETY: the call takes a descriptor, which is open for as long as `file` lives, and no memory.
-    let result = unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
-    match (result != 0).then(io::Error::last_os_error) {
-        Some(error) if !Errno::from_io_error(&error).is_some_and(is_unsupported) => Err(error),
-        _ => Ok(()),
-    }
-}
-
 /// Whether a call that is only an optimization failed because the kernel, a sandbox or the file system lacks it.
 pub fn is_unsupported(errno: Errno) -> bool {
     matches!(errno, Errno::NOSYS | Errno::OPNOTSUPP | Errno::INVAL | Errno::PERM | Errno::ACCESS)
@@ -699,19 +572,6 @@ fn write_all_at(file: &File, mut pos: u64, parts: &[&[u8]]) -> io::Result<u64> {
         }
     }
     Ok(pos)
-}
-
-/// Copies the first `len` bytes of one file into an empty other one.
-fn copy_prefix(from: &File, to: &File, len: u64) -> io::Result<()> {
-    let mut buffer = vec![0; usize::try_from(len.min(1 << 20)).expect("at most 1 MiB")];
-    let mut pos = 0;
-    while pos < len {
-        let step = buffer.len().min(usize::try_from(len - pos).unwrap_or(usize::MAX));
-        from.read_exact_at(&mut buffer[..step], pos)?;
-        to.write_all_at(&buffer[..step], pos)?;
-        pos += step as u64;
-    }
-    Ok(())
 }
 
 /// Removes a scratch file after an error; what stays behind is swept away at the next start.
@@ -784,7 +644,7 @@ mod tests {
         let [mut first, mut second] = [(); 2].map(|()| DirectoryDisk::new(root.path().to_owned(), FileIds::default()));
         let path = LogPath::root().join("segment");
         let file = first.open(&path, OpenMode::New).unwrap();
-        first.append(file, &[&vec![7; RESERVE_FROM_BYTES as usize]]).unwrap();
+        first.append(file, &[&vec![7; node::RESERVE_FROM_BYTES as usize]]).unwrap();
         let pin = first.pin(file);
         first.close(file);
         let file = second.open(&path, OpenMode::Existing).unwrap();
@@ -822,19 +682,31 @@ mod tests {
         }
     }
 
+    /// The shard copied and fsynced the whole segment if it was pinned, and otherwise freed its blocks.
     #[test]
-    fn a_cut_too_large_for_memory_leaves_the_old_file_to_its_readers() {
-        let root = tempfile::tempdir().unwrap();
-        let path = root.path().join("log");
-        let sparse = File::create(&path).unwrap();
-        sparse.write_all_at(b"ab", 0).and_then(|()| sparse.write_all_at(b"end", TRUNCATED_KEPT_BYTES_MAX)).unwrap();
-        let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
-        let file = disk.open(&LogPath::root().join("log"), OpenMode::Existing).unwrap();
-        let (pin, inode) = (disk.pin(file), disk.inode(file));
-        disk.truncate(file, 2).unwrap();
-        assert_ne!(disk.inode(file), inode);
-        assert_eq!(fs::read(path).unwrap(), b"ab");
-        assert_eq!(read_pinned(&pin, TRUNCATED_KEPT_BYTES_MAX, 3).unwrap(), "end");
+    fn a_lazy_truncation_is_left_to_the_next_sync_or_append() {
+        for (is_pinned, is_synced) in [(false, false), (false, true), (true, false), (true, true)] {
+            let root = tempfile::tempdir().unwrap();
+            let path = root.path().join("log");
+            let sparse = File::create(&path).unwrap();
+            sparse.write_all_at(b"abc", 0).and_then(|()| sparse.set_len(1 << 30)).unwrap();
+            let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
+            let file = disk.open(&LogPath::root().join("log"), OpenMode::Existing).unwrap();
+            let pin = is_pinned.then(|| disk.pin(file));
+            disk.truncate_lazily(file, 2).unwrap();
+            assert_eq!((disk.len(file).unwrap(), disk.read_at(file, 0, &mut [0; 9]).unwrap()), (2, 2));
+            assert_eq!(fs::metadata(&path).unwrap().len(), 1 << 30);
+            if is_synced {
+                disk.syncer().sync(&[disk.pin(file)], &BTreeSet::new()).unwrap();
+                assert_eq!(fs::read(&path).unwrap(), b"ab");
+            }
+            disk.append(file, &[b"xy"]).unwrap();
+            assert_eq!(fs::read(&path).unwrap(), b"abxy");
+            if let Some(pin) = pin {
+                assert_eq!(read_pinned(&pin, 0, 2).unwrap(), "ab");
+                assert_eq!(read_pinned(&pin, 2, 1).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+            }
+        }
     }
 
     /// Every checkpoint of a log blocked the shard on an fsync.

@@ -6,7 +6,7 @@
 //! Invariants:
 //! * A file that may be unlinked or renamed is [kept open](OpenFile::keep) for its pins, until it has a new name.
 //! * Writes are fsynced before the descriptor is closed: otherwise a writeback error could be lost.
-//! * A pin that is older than a [truncation](OpenFile::truncate) reads the bytes that the file had before it.
+//! * A pin that is older than a [truncation](OpenFile::truncate) never reads bytes that were appended after it.
 
 use std::any::Any;
 use std::fmt;
@@ -41,7 +41,7 @@ pub struct OpenFile {
     is_written: AtomicBool,
     /// Readers hold this lock while they read, so that the file is not truncated under them.
     truncation: RwLock<Option<Truncation>>,
-    /// There once the file was written directly.
+    /// There once the file was written directly or truncated lazily.
     tail: OnceLock<Arc<DirectTail>>,
 }
 
@@ -50,7 +50,7 @@ struct Truncation {
     at: u64,
     /// The live file, which has the bytes before `at`.
     head: Arc<OpenFile>,
-    /// The truncated bytes.
+    /// The truncated bytes, if they were kept.
     tail: Vec<u8>,
 }
 
@@ -174,7 +174,7 @@ impl OpenFile {
         self.tail().is_none() || self.is_written.load(Ordering::Acquire)
     }
 
-    /// Keeps the last `len` bytes, from `at` on, in memory for existing pins. Returns the live file, which may then be
+    /// Keeps `len` bytes from `at` on in memory for existing pins. Returns the live file, which may then be
     /// truncated.
     pub(super) fn truncate(&self, at: u64, len: usize) -> io::Result<Arc<Self>> {
         let file = self.file()?;
@@ -211,7 +211,7 @@ impl OpenFile {
     /// Starts writeback without waiting for it, if the file is open. It makes nothing durable.
     pub(super) fn begin_writeback(&self) -> io::Result<()> {
         let file = self.lock().file.clone();
-        file.map_or(Ok(()), |file| super::begin_writeback(&file))
+        file.map_or(Ok(()), |file| super::writeback::begin_all(&file))
     }
 
     /// Makes durable what was written before. A file that was closed is closed again after that.

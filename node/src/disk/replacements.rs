@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use highwater_core::disk::{DirEntry, LogPath};
 
 use super::parallel_sync::ParallelSync;
-use super::{absolute, begin_writeback, discard, rebased};
+use super::{absolute, discard, rebased, writeback};
 
 /// The replaced files of one disk, shared by the shard that replaces them and the thread that syncs.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +60,7 @@ impl Replacements {
         let concerned = self.lock().choose(belongs);
         for file in concerned.iter().filter_map(|contents| contents.file.as_deref()) {
             let _waits = threads.waiter.wait();
-            begin_writeback(file)?;
+            writeback::begin_all(file)?;
         }
         let synced = sync(concerned, |all| threads.sync(all, Contents::sync))?;
         let _waits = threads.waiter.wait();
@@ -180,7 +180,7 @@ fn sync(
 
 /// A shard starts no threads for this.
 fn one_by_one(all: &[Contents]) -> io::Result<()> {
-    all.iter().filter_map(|contents| contents.file.as_deref()).try_for_each(begin_writeback)?;
+    all.iter().filter_map(|contents| contents.file.as_deref()).try_for_each(writeback::begin_all)?;
     all.iter().try_for_each(Contents::sync)
 }
 

@@ -53,6 +53,10 @@ impl DirectWriter {
     }
 
     fn write(&mut self, writes: &[&Write]) -> io::Result<()> {
+        // Files are trimmed without direct I/O too, where io_uring may be forbidden.
+        if writes.is_empty() {
+            return Ok(());
+        }
         self.ring = self.ring.take().or_else(|| IoUring::new(IN_FLIGHT_MAX).ok());
         let Some(ring) = &mut self.ring else { return writes.iter().try_for_each(|write| write.run()) };
         writes.iter().zip(submit(ring, writes)).try_for_each(|(write, result)| match result {

@@ -1,0 +1,62 @@
+//! Starts the writeback of dirty pages before their fsync. Nothing here makes them durable, or consumes the error of a
+//! failed write: both are left to that fsync.
+//!
+//! A topic with `flush=page-cache` is fsynced only at its checkpoints. A shard has one fsync at a time, so all its
+//! other topics would wait while that writes tens of megabytes. Instead, a thread follows the appends in small steps.
+//!
+//! Sources: RocksDB's `bytes_per_sync`, PostgreSQL's `checkpoint_flush_after`.
+
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::os::fd::AsRawFd as _;
+use std::sync::mpsc::{self, SyncSender};
+use std::sync::{Arc, LazyLock, Weak};
+use std::thread;
+
+use rustix::io::Errno;
+
+use super::{OpenFile, is_unsupported};
+
+/// A multiple of the largest folio, so that no append has to wait for one that is being written.
+const STEP_BYTES: u64 = 2 * 1024 * 1024;
+
+/// Further steps are skipped while the device is this far behind.
+const QUEUED_STEPS_MAX: usize = 256;
+
+/// Bytes of a file, which may be closed before they have their turn.
+struct Step(Weak<File>, Range<u64>);
+
+/// If the thread cannot be spawned, sending fails.
+static STEPS: LazyLock<SyncSender<Step>> = LazyLock::new(|| {
+    let (sender, steps) = mpsc::sync_channel(QUEUED_STEPS_MAX);
+    let run = move || steps.iter().for_each(|Step(file, range)| drop(file.upgrade().map(|file| begin(&file, range))));
+    let _ = thread::Builder::new().name("writeback".to_owned()).spawn(run);
+    sender
+});
+
+/// Queues the steps that an append has completed.
+pub(super) fn after_append(bytes: &OpenFile, appended: Range<u64>) {
+    let [start, end] = [appended.start, appended.end].map(|position| position - position % STEP_BYTES);
+    if start < end
+        && let Ok(file) = bytes.file()
+    {
+        let _ = STEPS.try_send(Step(Arc::downgrade(&file), start..end));
+    }
+}
+
+/// Submits all dirty pages of a file, so that several files are written concurrently before their fsyncs.
+pub(super) fn begin_all(file: &File) -> io::Result<()> {
+    begin(file, 0..0)
+}
+
+/// Waits only while the device's queue is full. An empty range reaches to the end of the file.
+fn begin(file: &File, range: Range<u64>) -> io::Result<()> {
+    let (start, len) = (range.start.cast_signed(), (range.end - range.start).cast_signed());
+    // SAFETY: the call takes a descriptor, which is open for as long as `file` lives, and no memory.
+    let result = unsafe { libc::sync_file_range(file.as_raw_fd(), start, len, libc::SYNC_FILE_RANGE_WRITE) };
+    match (result != 0).then(io::Error::last_os_error) {
+        Some(error) if !Errno::from_io_error(&error).is_some_and(is_unsupported) => Err(error),
+        _ => Ok(()),
+    }
+}
