@@ -22,7 +22,9 @@ from compare import MB, RECORD_BYTES, Broker
 TIMEOUT_S = 120
 SEGMENT_BYTES, RETENTION_BYTES = 128 * MB, 256 * MB
 # A rate is level when two such steps in a row gain less than this factor on the best before them.
-WARM_UP_STEP_S, WARM_UP_GAIN, WARM_UP_STEPS_MAX = 5, 1.05, 30
+WARM_UP_STEP_S, WARM_UP_GAIN, WARM_UP_STEPS_MAX = 5, 1.05, 40
+# JVMs that share the cores compile so slowly that noise hides their gain in a step.
+WARM_UP_STEPS_PER_JVM = 8
 BACKLOG = "backlog"
 # Kafka refuses to make 10,000 with one request.
 PARTITIONS_AT_ONCE_MAX = 5000
@@ -159,7 +161,8 @@ class Cluster:
         """Lets a JVM compile what is hot, for large batches and for small ones. Returns the most records that a second took."""
         topic, rates = self.steady_topic(Case("", (), brokers=len(self.brokers))), []
         step = ("bench", "write", topic, "--warm-up", 0, "--seconds", WARM_UP_STEP_S)
-        while len(rates) < WARM_UP_STEPS_MAX and (len(rates) < 3 or max(rates[-2:]) > WARM_UP_GAIN * max(rates[:-2])):
+        steps_min = WARM_UP_STEPS_PER_JVM * len(self.brokers) if self.name == "kafka" else 3
+        while len(rates) < WARM_UP_STEPS_MAX and (len(rates) < steps_min or max(rates[-2:]) > WARM_UP_GAIN * max(rates[:-2])):
             rates.append(self.ask(*step, *FLOOD)["records_per_s"])
         print(f"{self.name} warms up, records/s:", *(f"{rate:.0f}" for rate in rates), flush=True)
         for _ in range(3 if self.name == "kafka" else 0):

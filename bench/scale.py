@@ -9,6 +9,7 @@ from pathlib import Path
 from statistics import median
 from urllib.request import ProxyHandler, build_opener
 
+import machine
 import report
 from compare import Broker
 from ports import free_ports
@@ -73,6 +74,8 @@ def with_partitions(node, count):
 
 
 def with_producers(node, count):
+    os.sync()
+    machine.await_steady(Path(node.directory).parent)
     before = node.usage.cpu_s()
     row = node.ask("bench", "write", "load", "--producers", count, "--rate", 3000, "--record-bytes", 100, "--warm-up", 5, "--seconds", 3)
     cpu_us = 1e6 * (node.usage.cpu_s() - before) / row["records_in_all"]
