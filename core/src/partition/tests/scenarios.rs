@@ -137,11 +137,18 @@ fn a_follower_that_lags_leaves_the_isr_and_what_waits_for_it_is_acknowledged() {
 
 #[test]
 fn what_waits_for_the_only_follower_is_acknowledged_when_that_leaves_the_isr() {
-    let mut cluster = Cluster::new(2, 1);
-    cluster.partitioned = vec![2];
-    cluster.produce("a");
-    cluster.pass(2 * LAG_MAX);
-    assert_eq!((cluster.isr(), cluster.acknowledged()), (vec![1], vec!["a"]));
+    for is_fenced in [false, true] {
+        let mut cluster = Cluster::new(2, 1);
+        cluster.partitioned = vec![2];
+        cluster.produce("a");
+        cluster.settle();
+        match is_fenced {
+            true => cluster.fence(2),
+            false => cluster.pass(2 * LAG_MAX),
+        }
+        cluster.settle();
+        assert_eq!((cluster.isr(), cluster.acknowledged()), (vec![1], vec!["a"]));
+    }
 }
 
 #[test]
@@ -337,6 +344,7 @@ fn a_response_of_an_earlier_leader_is_not_applied() {
     cluster.settle();
     cluster.produce("y");
     late.into_iter().for_each(|message| cluster.deliver(message));
+    assert!(cluster.log(2).is_empty(), "a later truncation would hide the record");
     cluster.pass(Duration::from_secs(1));
     assert_eq!((cluster.log(2), cluster.acknowledged()), (vec!["y".to_owned()], vec!["y"]));
 }
