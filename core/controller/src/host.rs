@@ -27,7 +27,7 @@ use highwater_metadata::config::BrokerConfig;
 use highwater_metadata::record::Record;
 use highwater_metadata::replicated::{Decision, LogRecord, Origin, RecordError, Refusal, StateMachine};
 use highwater_storage::Halt;
-use highwater_storage::disk::{Disk, LogPath};
+use highwater_storage::disk::{Disk, LogPath, is_corruption};
 use highwater_storage::log::{Dirty, Recovery};
 use prost::Message as _;
 
@@ -567,7 +567,12 @@ impl QuorumHost {
     }
 
     fn io(&self, action: &'static str, error: io::Error) -> Halt {
-        Halt::Io { action, path: self.quorum.dir().to_string(), error }
+        let dir = self.quorum.dir();
+        // A truncation reads older entries, and so may find corruption.
+        if is_corruption(&error) {
+            return OpenQuorumError::Damaged { dir: dir.clone(), file: dir.clone(), reason: error.to_string() }.into();
+        }
+        Halt::Io { action, path: dir.to_string(), error }
     }
 }
 
