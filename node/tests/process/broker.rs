@@ -3,8 +3,10 @@
 use std::cell::{Cell, OnceCell};
 use std::io::{BufRead as _, BufReader};
 use std::net::{SocketAddr, TcpListener};
+use std::ops::Range;
 use std::path::Path;
 use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
@@ -13,6 +15,9 @@ use serde_json::Value;
 
 /// How long a broker may take to serve or to end. Generous, since test machines are slow.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Ports that neither the kernel nor `highwater cluster` gives to another test while their broker is down.
+const PORTS: Range<u16> = 2000..8000;
 
 /// A running broker; killed when dropped.
 #[derive(Debug)]
@@ -189,7 +194,10 @@ pub fn serve(data: &Path, flags: &[&str]) -> Command {
 
 /// A port that was free a moment ago, for a listener whose address others must know before it is there.
 pub fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+    static TRIED: AtomicUsize = AtomicUsize::new(0);
+    let next = |_| (std::process::id() as usize + TRIED.fetch_add(1, Ordering::Relaxed)) % PORTS.len();
+    let mut ports = PORTS.map(next).map(|index| PORTS.start + index as u16);
+    ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).expect("a port is free")
 }
 
 /// The binary, without arguments.
