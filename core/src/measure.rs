@@ -47,6 +47,8 @@ pub enum Gauge {
     Connections,
     /// Bytes of requests that are not answered yet.
     RequestBytesInProgress,
+    /// Connections whose next produce request waits for admission.
+    WaitingProducers,
     /// Replicas on this broker, leaders and followers.
     Replicas,
     /// Partitions that are led.
@@ -72,6 +74,8 @@ pub struct RequestTimes {
     pub sends: BTreeMap<ApiKey, Histogram>,
     /// The parts of produce requests that wrote something, in the order of [`Parts::NAMES`].
     pub produce_parts: [Histogram; Parts::NAMES.len()],
+    /// How long queued requests have waited for admission.
+    pub admission_waits: Histogram,
 }
 
 /// What a driver needs to time the sending of a response.
@@ -150,6 +154,7 @@ impl RequestTimes {
             more.iter().for_each(|(api, times)| sum.entry(*api).or_default().add(times));
         }
         self.produce_parts.iter_mut().zip(&other.produce_parts).for_each(|(sum, times)| sum.add(times));
+        self.admission_waits.add(&other.admission_waits);
     }
 }
 

@@ -39,6 +39,12 @@ pub trait Machine {
     /// call.
     fn note_handled(&mut self, _now: Instant) {}
 
+    /// Bytes of the requests that the machine holds in memory until it admits them. It pauses their connections, but
+    /// only the driver can keep further connections from adding a request each.
+    fn queued_request_bytes(&self) -> usize {
+        0
+    }
+
     /// When [`Input::Timeout`] is due next, and for what; `None` if only another input can bring work.
     fn poll_timeout(&self) -> Option<(Instant, Reason)>;
 }

@@ -269,6 +269,10 @@ impl Machine for Shard {
         self.partitions.note_handled(now);
     }
 
+    fn queued_request_bytes(&self) -> usize {
+        self.gateway.queued_request_bytes()
+    }
+
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let leaders = self.leaders.poll_timeout().map(|at| (at, "connection to a leader"));
         let rpcs = self.txn_rpc_sender.poll_timeout().map(|at| (at, "connection for transactions"));

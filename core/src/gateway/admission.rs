@@ -12,6 +12,7 @@ use highwater_wire::api::Asker;
 use highwater_wire::frame::HeaderError;
 use highwater_wire::{AnyRequest, ApiKey, DecodeError, Decoder, RequestHeader, SaslAuthenticateRequest};
 
+use super::backpressure::Queued;
 use super::call::{Caller, Outcome};
 use super::connection::Connection;
 use super::{AuthenticationFailure, Gateway, QuotaUse, Sender, api_versions, authentication};
@@ -123,6 +124,7 @@ impl Gateway {
             version: if matches!(request, Decoded::Request(_)) { version } else { 0 },
             correlation_id,
             request_bytes: frame.len(),
+            admitted_bytes: 0,
             connection: Some(id),
             listener,
             client_id,
@@ -144,9 +146,11 @@ impl Gateway {
         let begin = if is_multiplexed(caller) { Connection::begin_multiplexed } else { Connection::begin };
         let sender = Sender::Connection(id, begin(connection, caller.request_bytes, out));
         self.bytes_in_progress += caller.request_bytes;
-        if self.bytes_in_progress as u64 > self.config.queued_max_unsynced_bytes {
-            connection.hold(true, out);
-            self.held.insert(id);
+
+        // Requests other than Produce may wait for each other, as in a rebalance, so each connection keeps one.
+        let other_bytes = self.bytes_in_progress - self.backpressure.bytes();
+        if other_bytes as u64 > self.config.queued_max_unsynced_bytes && !caller.is_node() {
+            connection.pause_until_idle(out);
         }
         sender
     }
@@ -154,7 +158,7 @@ impl Gateway {
     pub(super) fn serve(&mut self, now: Now, id: ConnectionId, caller: Caller, request: Decoded, out: &mut Outbox) {
         let sender = self.take_slot(id, &caller, out);
         match request {
-            Decoded::Request(request) => self.begin(now, sender, caller, *request, out),
+            Decoded::Request(request) => self.admit_or_queue(now, id, Queued { sender, caller, request }, out),
             Decoded::UnsupportedApiVersions => {
                 self.finish(now, sender, &caller, api_versions::unsupported_version().into(), out)
             }

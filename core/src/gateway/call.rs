@@ -43,6 +43,8 @@ pub(super) struct Caller {
     pub(super) version: i16,
     pub(super) correlation_id: i32,
     pub(super) request_bytes: usize,
+    /// What the request holds of `queued.max.unsynced.bytes`.
+    pub(super) admitted_bytes: usize,
     /// None for the gateway's own shard.
     pub(super) connection: Option<ConnectionId>,
     /// Which listener the client came through.
@@ -75,6 +77,7 @@ impl Caller {
             version: *api.versions().end(),
             correlation_id: 0,
             request_bytes: 0,
+            admitted_bytes: 0,
             connection: None,
             listener: 0,
             client_id: None,

@@ -39,8 +39,10 @@ pub(super) struct Connection {
     multiplexed: (usize, usize),
     bytes_in_progress: usize,
     paused: bool,
-    /// Not to be read until the gateway as a whole has less in progress.
+    /// Not to be read until its queued produce requests are admitted.
     held: bool,
+    /// Not to be read until all its requests are answered.
+    draining: bool,
     /// Not to be read until its client has paused for a quota.
     muted: bool,
     closing: Option<CloseReason>,
@@ -73,6 +75,7 @@ impl Connection {
             bytes_in_progress: 0,
             paused: false,
             held: false,
+            draining: false,
             muted: false,
             closing: None,
         }
@@ -110,9 +113,15 @@ impl Connection {
         self.bytes_in_progress
     }
 
-    /// Reads no more, or again, for the gateway's reasons.
+    /// Reads no more, or again, for backpressure.
     pub(super) fn hold(&mut self, held: bool, out: &mut Outbox) {
         self.held = held;
+        self.adjust_flow(out);
+    }
+
+    /// Reads no more until all requests in progress are answered.
+    pub(super) fn pause_until_idle(&mut self, out: &mut Outbox) {
+        self.draining = true;
         self.adjust_flow(out);
     }
 
@@ -164,7 +173,8 @@ impl Connection {
 
     /// Pauses and resumes; what was paused for having too much in progress resumes at half of that.
     fn adjust_flow(&mut self, out: &mut Outbox) {
-        let must_pause = self.held || self.muted || self.is_over(if self.paused { 2 } else { 1 });
+        self.draining &= self.is_waiting();
+        let must_pause = self.held || self.draining || self.muted || self.is_over(if self.paused { 2 } else { 1 });
         if must_pause != self.paused {
             self.paused = must_pause;
             out.flow.push((self.id, if must_pause { Flow::Pause } else { Flow::Resume }));

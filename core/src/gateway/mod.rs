@@ -14,12 +14,14 @@ mod alarms;
 mod api_versions;
 mod authentication;
 mod authorization;
+mod backpressure;
 mod call;
 mod configs;
 mod connection;
 mod deferred;
 mod describe;
 mod envelope;
+mod fair_queue;
 mod fetch;
 mod fetch_session;
 mod find_coordinator;
@@ -48,9 +50,11 @@ use std::sync::Arc;
 pub use api_versions::{advertised, served};
 use authentication::Authenticator;
 pub use authentication::{AuthenticationFailure, ListenerAccounts, identify};
+use backpressure::Backpressure;
 use call::{CallId, Caller, Context, Outcome, Tickets};
 use connection::{Connection, Slot};
 use deferred::Deferred;
+pub use fair_queue::{FairQueue, QueuePosition};
 use fetch_session::FetchSessions;
 pub use highwater_base::frame::{FrameError, FrameReader};
 use highwater_wire::describe_activity::ActivitySample;
@@ -101,8 +105,7 @@ pub struct Gateway {
     activity: Vec<Arc<ActivitySample>>,
     /// Bytes of all unanswered requests.
     bytes_in_progress: usize,
-    /// Connections that are not read until that is less.
-    held: BTreeSet<ConnectionId>,
+    backpressure: Backpressure,
     /// Responses to the shard itself that it has not taken yet.
     own_answers: Vec<(Ticket, AnyResponse)>,
     stopping: bool,
@@ -135,6 +138,7 @@ impl Gateway {
             is_adopted: false,
             is_first_shard: shard == ShardId(1),
             is_image_stale: false,
+            backpressure: Backpressure::new(config.queued_max_unsynced_bytes),
             config,
             connections: BTreeMap::new(),
             calls: BTreeMap::new(),
@@ -151,7 +155,6 @@ impl Gateway {
             requests: RequestTimes::default(),
             activity: Vec::new(),
             bytes_in_progress: 0,
-            held: BTreeSet::new(),
             own_answers: Vec::new(),
             stopping: false,
         }
@@ -197,6 +200,7 @@ impl Gateway {
             ConnectionInput::Frame(frame, since) => {
                 self.handle_frame(now, id, &frame, now.mono - since.unwrap_or(now.mono), out)
             }
+            ConnectionInput::Closed if self.backpressure.postpone_close(id) => {}
             ConnectionInput::Closed => self.handle_closed(now, &[id].into(), out),
         }
     }
@@ -269,12 +273,14 @@ impl Gateway {
         let request = self.deadlines.first().map(|&(deadline, _)| (deadline, "deadline of a request"));
         let login = self.authenticator.poll_timeout().map(|at| (at, "deadline of a login"));
         let quota = self.throttle.poll_timeout().map(|at| (at, "quota"));
-        [request, login, quota].into_iter().flatten().min()
+        let admission = self.backpressure.is_due().then_some((Instant(0), "queued produce request"));
+        [request, login, quota, admission].into_iter().flatten().min()
     }
 
-    /// Completes the requests whose deadline has passed.
+    /// Admits queued requests, and completes those whose deadline has passed.
     pub fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
         self.handle_alarms(now, out);
+        self.admit_queued(now, out);
         while let Some(&(deadline, call)) = self.deadlines.first() {
             if deadline > now.mono {
                 return;
@@ -286,6 +292,7 @@ impl Gateway {
     /// Completes the requests in progress, accepts no new ones, and closes every connection.
     pub fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
         self.stopping = true;
+        self.admit_queued(now, out);
         for (_, call) in self.deadlines.clone() {
             self.advance(now, call, out, |work, context| work.handle_deadline(context));
         }
@@ -295,14 +302,19 @@ impl Gateway {
     }
 
     /// Its state in numbers.
-    fn gauges(&self) -> [(Gauge, usize); 2] {
-        [(Gauge::Connections, self.connections.len()), (Gauge::RequestBytesInProgress, self.bytes_in_progress)]
+    fn gauges(&self) -> [(Gauge, usize); 3] {
+        [
+            (Gauge::Connections, self.connections.len()),
+            (Gauge::RequestBytesInProgress, self.bytes_in_progress),
+            (Gauge::WaitingProducers, self.backpressure.waiting_connections()),
+        ]
     }
 
     /// Asserts the invariants of everything in here.
     pub fn check(&self) {
         self.sessions.check();
         self.deferred.check();
+        self.backpressure.check(self.calls.values().map(|call| &call.caller));
         for connection in self.connections.values() {
             connection.check();
         }
@@ -328,11 +340,10 @@ impl Gateway {
 
     /// A client that went away wants no responses.
     fn handle_closed(&mut self, now: Now, ids: &BTreeSet<ConnectionId>, out: &mut Outbox) {
-        let mut bytes = 0;
         for &id in ids {
             let connection = self.connections.remove(&id);
-            bytes += connection.as_ref().map_or(0, |connection| connection.bytes_in_progress());
-            self.held.remove(&id);
+            self.bytes_in_progress -= connection.as_ref().map_or(0, |connection| connection.bytes_in_progress());
+            self.backpressure.close(id);
             if let Some((reason, connection)) = self.authenticator.close(id).zip(connection) {
                 let (listener, peer) = (self.config.listeners[connection.listener].name.clone(), connection.peer);
                 out.events.push(Event::Access(AccessEvent::AuthenticationFailed { listener, peer, reason }));
@@ -341,7 +352,6 @@ impl Gateway {
             self.deferred.take(id);
             self.validation.close(id);
         }
-        self.free(bytes, out);
         let calls = self
             .calls
             .extract_if(.., |_, call| matches!(call.sender, Sender::Connection(from, _) if ids.contains(&from)))
@@ -350,6 +360,7 @@ impl Gateway {
             if let Some(deadline) = call.deadline {
                 self.deadlines.remove(&(deadline, call_id));
             }
+            self.backpressure.release(&call.caller);
             // Its records are written whether or not the client waits for the response.
             self.throttle.charge_request(now.mono, self.image.access(), &call.caller, 0);
             let mut context = self.context(now, call_id, &call.caller, out);
@@ -397,6 +408,7 @@ impl Gateway {
                 return self.own_answers.push((ticket, answer.response));
             }
         };
+        self.backpressure.release(caller);
         report_denials(caller, out);
         let answered = Some(self.note_time(now.mono, caller, out));
         if self.image.access().has_quotas() {
@@ -409,22 +421,9 @@ impl Gateway {
         let before = connection.bytes_in_progress();
         let (reply, closing) = outcome.into_reply(caller);
         connection.finish(slot, reply.map(|reply| Reply { answered, ..reply }), out);
-        let freed = before - connection.bytes_in_progress();
+        self.bytes_in_progress -= before - connection.bytes_in_progress();
         if let Some(reason) = closing {
             self.close(id, reason, out);
-        }
-        self.free(freed, out);
-    }
-
-    /// Releases the bytes of completed requests, and resumes all connections once enough are free.
-    fn free(&mut self, bytes: usize, out: &mut Outbox) {
-        self.bytes_in_progress -= bytes;
-        if self.bytes_in_progress as u64 > self.config.queued_max_unsynced_bytes / 2 {
-            return;
-        }
-        for id in std::mem::take(&mut self.held) {
-            let connection = self.connections.get_mut(&id).expect("a connection that goes away is not held");
-            connection.hold(false, out);
         }
     }
 

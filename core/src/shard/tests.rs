@@ -36,6 +36,7 @@ macro_rules! ask {
 
 mod authentication;
 mod authorization;
+mod backpressure;
 mod followers;
 mod full_disk;
 mod groups;

@@ -81,9 +81,9 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Long,
         Some("67108864"),
         Check::AtLeast(1024 * 1024),
-        "The backpressure limit of each shard: the bytes of requests in progress, such as produce requests that wait \
-         for an fsync. Above the limit, the shard stops reading from a connection after its next request, until the \
-         total has fallen to half. Highwater's own key.",
+        "The backpressure limit of each shard: the bytes of produce requests that wait for an fsync or for \
+         replication. Further produce requests are queued, and their connections are not read. Other requests do not \
+         wait for this limit. Highwater's own key.",
     )
     .read_only(),
     Key::new(
