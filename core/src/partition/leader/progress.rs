@@ -44,6 +44,9 @@ struct Position {
     fetched_at: Instant,
     /// The leader's log end offset at that time.
     leader_end: Offset,
+    /// For an ISR member, a log end offset of the leader that it has yet to reach, and when the log ended there. Behind
+    /// a standing backlog it never reaches `leader_end` with one fetch, although it lags by only a moment.
+    milestone: Option<(Offset, Instant)>,
     /// Whether its log was empty when it began to fetch, so that all its records came from this leader.
     started_empty: bool,
 }
@@ -105,6 +108,10 @@ impl Followers {
         } else if let Some(before) = progress.position.filter(|before| end >= before.leader_end) {
             progress.caught_up_at = progress.caught_up_at.max(Some(before.fetched_at));
         }
+        let mut milestone = progress.position.and_then(|before| before.milestone);
+        if let Some((_, at)) = milestone.take_if(|(offset, _)| end >= *offset) {
+            progress.caught_up_at = progress.caught_up_at.max(Some(at));
+        }
         let continues =
             |before: Position| before.started_empty && before.broker_epoch == replica.broker_epoch && before.end <= end;
         let started_empty = end == replica.log_start_offset || progress.position.is_some_and(continues);
@@ -118,6 +125,7 @@ impl Followers {
             log_start: replica.log_start_offset,
             fetched_at: now,
             leader_end,
+            milestone: milestone.or(progress.is_in_sync.then_some((leader_end, now))),
             started_empty,
         });
         progress.is_eligible = image.is_active(replica.broker);
@@ -230,6 +238,22 @@ mod tests {
         assert_eq!(followers.lowest_end(at(36), timeout), Offset(i64::MAX));
         assert!(!followers.is_bootstrapping(&replica(), Offset(3)), "what has gone meanwhile it will not learn");
         assert!(followers.is_bootstrapping(&replica(), Offset(0)), "it has begun again");
+    }
+
+    /// Regression: producers kept more in flight than one fetch returns, so no follower ever counted as caught up.
+    #[test]
+    fn an_isr_member_behind_a_standing_backlog_is_judged_by_its_lag_in_time() {
+        let at = |seconds: i64| Instant::default() + Duration::from_secs(seconds.unsigned_abs());
+        for (is_in_sync, backlog_seconds, expected) in [(true, 3, true), (true, 31, false), (false, 3, false)] {
+            let mut followers = Followers::default();
+            followers.reset(at(0), [(TWO, is_in_sync)].into_iter());
+            for second in 0..100 {
+                let leader_end = Offset(second + backlog_seconds);
+                followers.note_fetch(at(second), &image(false), &replica(), Offset(second), leader_end);
+                let is_caught_up = followers.is_caught_up(TWO, at(second), Duration::from_secs(30), leader_end);
+                assert!(second <= 30 || is_caught_up == expected, "{backlog_seconds} s behind at {second} s");
+            }
+        }
     }
 
     /// Regression: the high watermark waited `replica.lag.time.max.ms` for a killed follower that was already fenced.
