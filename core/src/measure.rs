@@ -76,6 +76,8 @@ pub struct RequestTimes {
     pub produce_parts: [Histogram; Parts::NAMES.len()],
     /// How long queued requests have waited for admission.
     pub admission_waits: Histogram,
+    /// The throttle times of producers that wrote faster than their partitions committed.
+    pub commit_lag_throttles: Histogram,
 }
 
 /// What a driver needs to time the sending of a response.
@@ -155,6 +157,7 @@ impl RequestTimes {
         }
         self.produce_parts.iter_mut().zip(&other.produce_parts).for_each(|(sum, times)| sum.add(times));
         self.admission_waits.add(&other.admission_waits);
+        self.commit_lag_throttles.add(&other.commit_lag_throttles);
     }
 }
 

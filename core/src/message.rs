@@ -4,6 +4,7 @@
 //! repeats. Requests to the gateway's own shard take the same path without leaving it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_wire::describe_producers::ProducerState;
@@ -263,6 +264,8 @@ pub struct Produced {
     pub written_at: Instant,
     /// When the leader's replica had it; the time it was taken, if the response did not wait for that.
     pub counted_at: Instant,
+    /// How long its producer must pause, because it writes faster than the partition commits.
+    pub throttle_time: Duration,
 }
 
 /// A rejected batch.

@@ -97,6 +97,18 @@ pub const CONNECTION_REQUESTS_MAX: usize = 128;
 /// Bytes of the requests in progress on one connection, above which reading pauses. One request may be larger.
 pub const CONNECTION_REQUEST_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// How long records with `acks=0` or `acks=1` may wait for their commit before their producers are throttled.
+pub const COMMIT_LAG_MAX: Duration = Duration::from_secs(1);
+
+/// The longest throttle time for that. Clients give up on a request after 30 s by default.
+pub const COMMIT_LAG_THROTTLE_MAX: Duration = Duration::from_secs(10);
+
+/// Bytes of such records between two samples of a partition's commit lag.
+pub const COMMIT_LAG_SAMPLE_BYTES: u64 = 256 * 1024;
+
+/// Samples of one partition's commit lag.
+pub const COMMIT_LAG_SAMPLES_MAX: usize = 1024;
+
 /// Partitions that one fetch may read, sessions included.
 pub const FETCH_PARTITIONS_MAX: usize = 100_000;
 

@@ -59,7 +59,7 @@ pub(super) struct Caller {
     pub(super) is_behind: bool,
     /// Denials that are not reported yet. A cell, because authorization runs in read-only code.
     pub(super) denials: RefCell<Vec<AccessEvent>>,
-    /// The throttle time for the partitions that it has created or deleted.
+    /// The throttle time for the partitions that it has created or deleted, or whose commits lag behind its writes.
     pub(super) pause: Cell<Duration>,
     /// When the gateway got its request.
     pub(super) began: Instant,

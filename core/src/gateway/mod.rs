@@ -411,7 +411,7 @@ impl Gateway {
         self.backpressure.release(caller);
         report_denials(caller, out);
         let answered = Some(self.note_time(now.mono, caller, out));
-        if self.image.access().has_quotas() {
+        if self.image.access().has_quotas() || !caller.pause.get().is_zero() {
             self.charge(now.mono, id, caller, &mut outcome, out);
         }
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");

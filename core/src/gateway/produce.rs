@@ -208,6 +208,8 @@ impl ProduceCall {
         let mut outcomes = self.gather.finish().into_iter();
         let parts = parts(context, outcomes.as_slice());
         context.caller.parts.set(parts);
+        let throttle_time = outcomes.as_slice().iter().flatten().map(|batch| batch.throttle_time).max();
+        context.caller.pause.set(throttle_time.unwrap_or_default());
         if self.acks == Acks::None {
             let refused = outcomes.find_map(Result::err);
             return refused.map_or(Outcome::Silent, |rejection| {

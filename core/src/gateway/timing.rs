@@ -21,6 +21,9 @@ impl Gateway {
     pub(super) fn note_time(&mut self, now: Instant, caller: &Caller, out: &mut Outbox) -> Answered {
         let (api, took, parts) = (caller.api, caller.read + (now - caller.began), caller.parts.get());
         self.requests.note(api, took, parts);
+        if api == ApiKey::Produce && !caller.pause.get().is_zero() {
+            self.requests.commit_lag_throttles.note(caller.pause.get());
+        }
         let slow_after = (!waits_on_purpose(api) && !caller.is_node()).then_some(self.config.request_slow);
         if slow_after.is_some_and(|limit| took > limit) {
             let client_id = caller.client_id.clone().unwrap_or_default();

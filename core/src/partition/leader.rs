@@ -11,6 +11,7 @@
 //! Sources: KIP-497 (maximal ISR), KIP-101 (leader epochs), KIP-966 (no progress below `min.insync.replicas`).
 //! Deliberately absent: truncation (a leader never truncates, see `follower`).
 
+mod commit_lag;
 mod isr;
 mod last_error;
 mod leadership_check;
@@ -21,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use commit_lag::CommitLag;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
 use isr::Pending;
@@ -55,6 +57,7 @@ pub(super) struct Leader {
     epoch_start: Offset,
     /// The offset up to which the local log counted at the last progress update.
     counted_before: Offset,
+    commit_lag: CommitLag,
     followers: Followers,
     pending: Pending,
     waiting_for_watermark: BTreeMap<Offset, Vec<Parked>>,
@@ -92,6 +95,7 @@ impl Leader {
             leadership_checks: LeadershipChecks::default(),
             last_retriable_error: LastRetriableError::default(),
             repairs: Repairs::default(),
+            commit_lag: CommitLag::default(),
             followers: Followers::default(),
             pending: Pending::default(),
             waiting_for_watermark: BTreeMap::new(),
@@ -168,6 +172,9 @@ impl Leader {
         let epoch = self.state().leader_epoch;
         let appended = self.replica.log.append_as_leader(disk, codecs, epoch, batch, now)?;
         self.replica.bytes_since_checkpoint += batch.len() as u64;
+        if acks != Acks::All && !appended.duplicate {
+            self.commit_lag.note_append(now.mono, batch.len() as u64, self.replica.log.end_offset());
+        }
         Ok(self.accept(now.mono, appended, acks, caller))
     }
 
@@ -194,7 +201,11 @@ impl Leader {
         acks: Acks,
         (produce, index): (ProduceId, usize),
     ) -> Acceptance {
-        let parked = Parked { produce, index, produced: produced(now, &appended) };
+        let throttle_time = match acks {
+            Acks::None | Acks::Leader => self.commit_lag.throttle_time(now, self.replica.counted()),
+            Acks::All => Duration::ZERO,
+        };
+        let parked = Parked { produce, index, produced: produced(now, &appended, throttle_time) };
         let is_parked = !(appended.duplicate && planted::is(Bug::DuplicateAnsweredAtOnce))
             && self.maybe_park(acks, appended.last_offset.advanced(1), parked);
         Acceptance { response: (!is_parked).then_some(parked.produced), rolled: appended.rolled }
@@ -267,6 +278,7 @@ impl Leader {
         let Some(offset) = self.reached(now).filter(|&offset| offset > self.replica.high_watermark) else { return };
         assert!(offset <= self.replica.log.end_offset(), "a replica cannot be ahead of its leader's log");
         self.replica.high_watermark = offset;
+        self.commit_lag.note_commit(now, offset);
     }
 
     /// The lowest position of the replicas that count. `None` if one of them has not fetched in this epoch.
@@ -528,7 +540,7 @@ fn others(state: &PartitionState, me: BrokerId) -> impl Iterator<Item = (BrokerI
     others.into_iter()
 }
 
-fn produced(now: Instant, appended: &Appended) -> Produced {
+fn produced(now: Instant, appended: &Appended, throttle_time: Duration) -> Produced {
     Produced {
         base_offset: appended.base_offset,
         log_append_time: appended.log_append_time.map(WallMs),
@@ -536,6 +548,7 @@ fn produced(now: Instant, appended: &Appended) -> Produced {
         taken_at: now,
         written_at: now,
         counted_at: now,
+        throttle_time,
     }
 }
 

@@ -215,3 +215,20 @@ fn above_the_limit_of_other_requests_a_client_waits_only_for_its_own() {
     shard.sync_all();
     assert_eq!([20, 21].map(|id| shard.paused[&id]), [true, false]);
 }
+
+#[test]
+fn a_producer_with_acks_0_cannot_outrun_the_disk() {
+    let mut world = World::new();
+    let request = || produce(0, "t", 0, batch(&[&"x".repeat(LARGE)]));
+    world.send(request(), 12);
+    world.advance(3 * crate::limits::COMMIT_LAG_MAX);
+    assert_eq!(world.flow, []);
+
+    world.send(request(), 12);
+    assert_eq!(world.flow, [Flow::Pause]);
+
+    world.advance(2 * crate::limits::COMMIT_LAG_MAX);
+    world.sync_all();
+    world.send(request(), 12);
+    assert_eq!(world.flow, [Flow::Pause, Flow::Resume]);
+}
