@@ -438,6 +438,7 @@ fn epoch(value: i32) -> Option<LeaderEpoch> {
 /// What a request says of its session. A partition that it names twice counts once, as it stands last.
 fn session_request(version: i16, request: FetchRequest) -> SessionRequest {
     let by_topic_id = version >= TOPIC_ID_VERSION;
+    let is_follower = replica_of(&request).is_some();
     let mut places = BTreeMap::new();
     let mut wanted: Vec<(PartitionKey, Wanted)> = Vec::new();
     for topic in request.topics {
@@ -468,6 +469,7 @@ fn session_request(version: i16, request: FetchRequest) -> SessionRequest {
         topic.partitions.into_iter().map(move |partition| (reference.clone(), partition))
     });
     SessionRequest {
+        is_follower,
         id: request.session_id,
         epoch: request.session_epoch,
         by_topic_id,

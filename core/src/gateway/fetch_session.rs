@@ -56,6 +56,7 @@ pub(super) type PartitionKey = (TopicRef, i32);
 /// One reader's partitions.
 #[derive(Debug)]
 struct Session {
+    is_follower: bool,
     by_topic_id: bool,
     next_epoch: i32,
     last_used: Instant,
@@ -98,6 +99,7 @@ pub(super) enum SessionUse {
 
 /// What a request says of its session.
 pub(super) struct SessionRequest {
+    pub(super) is_follower: bool,
     pub(super) id: i32,
     pub(super) epoch: i32,
     pub(super) by_topic_id: bool,
@@ -171,10 +173,11 @@ impl FetchSessions {
     }
 
     fn open(&mut self, request: &SessionRequest, now: Instant) -> i32 {
-        if !self.make_room(now) {
+        if !self.make_room(now, request.is_follower) {
             return 0;
         }
         let mut session = Session {
+            is_follower: request.is_follower,
             by_topic_id: request.by_topic_id,
             next_epoch: INITIAL_EPOCH + 1,
             last_used: now,
@@ -201,15 +204,16 @@ impl FetchSessions {
         }
     }
 
-    fn make_room(&mut self, now: Instant) -> bool {
+    /// A follower may evict any consumer. Without a session its partitions are served in a fixed order, and under load
+    /// the last ones would never be replicated.
+    fn make_room(&mut self, now: Instant, is_for_follower: bool) -> bool {
         if self.sessions.len() < self.slots {
             return true;
         }
-        let oldest = self.sessions.iter().min_by_key(|(_, session)| session.last_used);
-        let Some((&id, session)) = oldest else { return false };
-        if now.since(session.last_used) < EVICTION_AGE_MIN {
-            return false;
-        }
+        let evictable = self.sessions.iter().filter(|(_, session)| {
+            now.since(session.last_used) >= EVICTION_AGE_MIN || is_for_follower && !session.is_follower
+        });
+        let Some((&id, _)) = evictable.min_by_key(|(_, session)| session.last_used) else { return false };
         self.sessions.remove(&id);
         true
     }
@@ -218,8 +222,8 @@ impl FetchSessions {
     pub(super) fn tell(&mut self, used: SessionUse, key: &PartitionKey, outcome: &ReadOutcome) -> bool {
         let (SessionUse::Full { id } | SessionUse::Incremental { id }) = used;
         let is_full = matches!(used, SessionUse::Full { .. });
-        // A reader whose session is closed or evicted has no use for its changes.
-        let Some(session) = self.sessions.get_mut(&id) else { return is_full };
+        // A session may be evicted while its fetch waits. Nothing is known to be unchanged then.
+        let Some(session) = self.sessions.get_mut(&id) else { return true };
         let Some(entry) = session.partitions.get_mut(key) else { return is_full };
         let last_sent = LastSent { high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset };
         let (failed, records) = (outcome.code != ErrorCode::None, !outcome.records.is_empty());
@@ -318,7 +322,7 @@ mod tests {
     }
 
     fn request(id: i32, epoch: i32, wanted: Vec<(PartitionKey, Wanted)>) -> SessionRequest {
-        SessionRequest { id, epoch, by_topic_id: false, wanted, forgotten: Vec::new() }
+        SessionRequest { is_follower: false, id, epoch, by_topic_id: false, wanted, forgotten: Vec::new() }
     }
 
     fn opened(sessions: &mut FetchSessions) -> i32 {
@@ -433,6 +437,16 @@ mod tests {
         assert_eq!(rejection(id, 2), ErrorCode::InvalidFetchSessionEpoch);
         let by_id = SessionRequest { by_topic_id: true, ..request(id, 1, Vec::new()) };
         assert_eq!(sessions.begin(by_id, NOW).unwrap_err(), ErrorCode::FetchSessionTopicIdError);
+    }
+
+    #[test]
+    fn a_follower_evicts_a_consumer_but_no_other_follower() {
+        let mut sessions = FetchSessions::new(ShardId(1), 1);
+        opened(&mut sessions);
+        let of_follower = || SessionRequest { is_follower: true, ..request(0, 0, vec![(key(0), wanted(0))]) };
+        assert_ne!(sessions.begin(of_follower(), NOW).unwrap().0, SessionUse::Full { id: 0 });
+        assert_eq!(sessions.begin(of_follower(), NOW).unwrap().0, SessionUse::Full { id: 0 });
+        sessions.check();
     }
 
     #[test]
