@@ -138,7 +138,9 @@ impl<P> Peers<P> {
         events
     }
 
-    /// Sends a request as soon as there is a connection. At most [`PEER_REQUESTS_WAITING_MAX`] wait for one.
+    /// Sends a request as soon as there is a connection. It is lost if [`PEER_REQUESTS_WAITING_MAX`] wait before it.
+    ///
+    /// The broker's own requests overtake those that it forwards for clients, which must not hold up a heartbeat.
     pub fn send(
         &mut self,
         now: Instant,
@@ -151,10 +153,12 @@ impl<P> Peers<P> {
             return vec![lost(purpose, "the broker's address is not known")];
         }
         let waiting = self.waiting.entry(to).or_default();
-        if waiting.len() >= PEER_REQUESTS_WAITING_MAX {
+        let is_own = |request: &AnyRequest| !matches!(request, AnyRequest::Envelope(_));
+        let place = if is_own(&request) { waiting.partition_point(|(other, _)| is_own(other)) } else { waiting.len() };
+        if place >= PEER_REQUESTS_WAITING_MAX {
             return vec![lost(purpose, "too many requests are waiting for the connection")];
         }
-        waiting.push_back((request, purpose));
+        waiting.insert(place, (request, purpose));
         self.drive(now, out)
     }
 
@@ -390,6 +394,20 @@ mod tests {
         assert_eq!(net.hear(100, PeerInput::Frame(answer)), ["who: answered"]);
         assert_eq!(net.ask("again"), [""; 0]);
         assert_eq!(net.effects(), ["100 sends api 60"]);
+    }
+
+    #[test]
+    fn the_brokers_own_request_overtakes_a_full_queue_of_forwarded_ones() {
+        let mut net = Net::new();
+        for waiting in 0..=PEER_REQUESTS_WAITING_MAX {
+            let envelope = highwater_wire::EnvelopeRequest::default().into();
+            let lost = net.peers.send(net.now, Peer::Broker(TWO), envelope, "forwarded", &mut net.out);
+            assert_eq!(lost.len(), usize::from(waiting == PEER_REQUESTS_WAITING_MAX));
+        }
+        assert_eq!(net.ask("own"), [""; 0]);
+
+        net.connect(100);
+        assert_eq!(net.effects()[2..4], ["100 sends api 60", "100 sends api 58"]);
     }
 
     #[test]
