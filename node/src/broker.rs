@@ -227,6 +227,8 @@ impl Broker {
                 idle_max: setup.config.connections_max_idle,
                 tls: setup.tls.clone(),
                 has_sasl: setup.config.listeners.iter().map(|listener| listener.protocol.has_sasl()).collect(),
+                is_internal: (0..setup.config.listeners.len()).map(|index| setup.config.is_internal(index)).collect(),
+                unsynced_bytes_max: setup.config.queued_max_unsynced_bytes,
                 disk_waits: Arc::clone(&self.disk_waits),
                 backlog_percent: setup.config.fetch_backlog_disk_percent,
             },

@@ -77,6 +77,11 @@ impl FrameReader {
         self.body_len.unwrap_or(0)
     }
 
+    /// What has arrived of the frame in progress, without its length prefix.
+    pub fn received(&self) -> &[u8] {
+        &self.body
+    }
+
     /// How many bytes the frame in progress still lacks; 0 between frames.
     pub fn missing(&self) -> usize {
         self.body_len.map_or(0, |len| len - self.body.len())

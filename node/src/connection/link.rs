@@ -9,6 +9,7 @@ use highwater_core::outbox::{CloseReason, Flow, Reply};
 use tokio::time::Instant;
 
 use super::backlog::Backlog;
+use super::budget::Reservation;
 use super::writer::Writer;
 
 /// One connection, as its shard's loop sees it.
@@ -21,8 +22,8 @@ pub struct Link {
     pub(super) closing: RefCell<Option<Closing>>,
     /// When a byte last came or went.
     pub(super) active_at: Cell<Instant>,
-    /// When the large frame in progress reserved its memory.
-    pub(super) large_frame_since: Cell<Option<Instant>>,
+    /// The memory for the frame in progress, if that needs a reservation.
+    pub(super) reservation: RefCell<Option<Reservation>>,
     task: RefCell<Option<Waker>>,
     /// Present if the peer has presented a certificate.
     revocation: Option<RevocationCheck>,
@@ -54,7 +55,7 @@ impl Link {
             is_authenticated: Cell::new(is_authenticated),
             closing: RefCell::new(None),
             active_at: Cell::new(Instant::now()),
-            large_frame_since: Cell::new(None),
+            reservation: RefCell::new(None),
             task: RefCell::new(None),
             revocation,
         }
@@ -86,9 +87,9 @@ impl Link {
         }
     }
 
-    /// Closes the connection if it has held a reservation for a large frame since `limit`.
+    /// Closes the connection if it has held memory since `limit` that others wait for.
     pub fn close_if_slow_since(&self, limit: Instant) {
-        if self.large_frame_since.get().is_some_and(|since| since < limit) {
+        if self.reservation.borrow().as_ref().is_some_and(|reservation| reservation.blocks_others_since(limit)) {
             self.close_now(Closing::Slow);
         }
     }

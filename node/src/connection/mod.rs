@@ -1,11 +1,13 @@
 //! One client connection: reads frames for the shard's machine, and writes responses.
 //!
 //! A connection is one task on its shard's thread. It makes no decisions about requests. It only stops reading when the
-//! core pauses it, when the client does not read its responses, or when the shard's frame queue is full.
+//! core pauses it, when the client does not read its responses, when the shard's frame queue is full, or when its
+//! frame has to wait for memory.
 //!
 //! Invariants:
 //! * A connection between frames holds no buffer: all connections of a shard share one. With TLS, rustls keeps 4 KiB.
 //! * One turn of the task reads at most `BYTES_PER_TURN`.
+//! * A frame that holds a reservation is read to its end even during a pause, since others may wait for its memory.
 //! * The machine receives `Opened` first and `Closed` last, each exactly once.
 
 mod backlog;
@@ -27,11 +29,12 @@ use bytes::{Bytes, BytesMut};
 use highwater_core::gateway::{FrameError, FrameReader};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::ConnectionInput;
+use highwater_wire::ApiKey;
 use tokio::time::Instant;
 
 pub use self::backlog::Backlog;
-pub use self::budget::FrameBudget;
-use self::budget::{Reservation, SMALL_FRAME_BYTES};
+pub use self::budget::FrameBudgets;
+use self::budget::Reservation;
 pub use self::handshake::{Established, HandshakeError, HandshakeOutcome, accept_tls};
 pub use self::link::{Closing, Link};
 pub use self::stream::Stream;
@@ -48,6 +51,8 @@ const UNSENT_BYTES_MAX: u64 = 4 * 1024 * 1024;
 const DIRECT_BYTES_MIN: usize = 32 * 1024;
 /// The buffer that all connections of a shard read into.
 const SCRATCH_BYTES: usize = 64 * 1024;
+/// The length prefix and the API key of a frame, which determine its budget.
+const HEAD_BYTES: usize = 6;
 
 /// The read buffer of a shard.
 pub type Scratch = Rc<RefCell<Box<[u8]>>>;
@@ -94,10 +99,12 @@ pub struct Connection {
     pub scratch: Scratch,
     /// Its slot under the connection limits.
     pub permit: ConnectionPermit,
-    /// The memory budget for large frames.
-    pub budget: Rc<FrameBudget>,
-    /// The reservation for the frame in progress, if that is a large one.
-    pub reservation: Option<Reservation>,
+    /// The memory budgets for frames.
+    pub budgets: FrameBudgets,
+    /// Whether it came through the inter-node listener.
+    pub is_from_node: bool,
+    /// Whether its latest frame is a produce request.
+    pub is_producing: bool,
     /// When the first byte of the frame in progress was read.
     pub frame_since: Option<highwater_core::time::Instant>,
     /// The clock and the send latency histograms.
@@ -166,31 +173,49 @@ impl Connection {
     }
 
     fn may_read(&mut self, cx: &Context<'_>) -> bool {
-        !self.link.paused.get()
-            && self.link.writer.borrow().queued() < UNSENT_BYTES_MAX
-            && self.frames.has_capacity_or_wakes(cx.waker())
-            && self.has_memory_for_frame(cx)
+        self.has_memory_for_frame(cx) && self.frames.has_capacity_or_wakes(self.is_producing, cx.waker())
     }
 
-    /// Whether more of the frame in progress may be read: a large one must reserve its full length first.
+    fn is_paused(&self) -> bool {
+        self.link.paused.get() || self.link.writer.borrow().queued() >= UNSENT_BYTES_MAX
+    }
+
+    /// Whether the frame in progress has its reservation or needs none. A paused connection gets no new memory.
     fn has_memory_for_frame(&mut self, cx: &Context<'_>) -> bool {
-        let len = self.reader.frame_len();
-        if len <= SMALL_FRAME_BYTES {
-            self.reservation = None;
-            self.link.large_frame_since.set(None);
-            return true;
+        let mut reservation = self.link.reservation.borrow_mut();
+        if self.is_paused() {
+            reservation.take_if(|reservation| !reservation.poll_granted());
+            return reservation.is_some();
         }
-        if self.reservation.is_none() {
-            self.reservation = self.budget.reserve_or_wake(len, cx.waker());
-            self.link.large_frame_since.set(self.reservation.is_some().then(Instant::now));
+
+        if reservation.is_none()
+            && let Some(is_produce) = is_produce(self.reader.received())
+        {
+            self.is_producing = is_produce && self.link.is_authenticated.get();
+            let len = self.reader.frame_len();
+            let budget = self.budgets.for_frame(len, self.is_producing, self.is_from_node);
+            *reservation = budget.map(|budget| budget.reserve(len, cx.waker()));
         }
-        self.reservation.is_some()
+        reservation.as_mut().is_none_or(Reservation::poll_granted)
+    }
+
+    /// The most that the next read may take. While memory is scarce, it ends with the head of the next frame.
+    fn read_bytes_max(&self) -> usize {
+        let missing = self.reader.missing();
+        if missing > 0 && is_produce(self.reader.received()).is_none() {
+            HEAD_BYTES
+        } else if self.is_paused() || self.budgets.produce.is_scarce() && !self.is_from_node {
+            (missing + HEAD_BYTES).min(SCRATCH_BYTES)
+        } else {
+            SCRATCH_BYTES
+        }
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, Ended>> {
         self.reader.expect_login(!self.link.is_authenticated.get());
         let missing = self.reader.missing();
-        if missing >= DIRECT_BYTES_MIN {
+        let bytes_max = self.read_bytes_max();
+        if missing.min(bytes_max) >= DIRECT_BYTES_MIN {
             let read = ready!(self.stream.poll_read_into(cx, self.reader.body_mut(), missing))?;
             if let Some(frame) = self.reader.take_whole() {
                 self.pass_on(frame);
@@ -199,7 +224,7 @@ impl Connection {
         }
         let scratch = Rc::clone(&self.scratch);
         let mut scratch = scratch.borrow_mut();
-        let read = ready!(self.stream.poll_read(cx, &mut scratch))?;
+        let read = ready!(self.stream.poll_read(cx, &mut scratch[..bytes_max]))?;
         self.take(&scratch[..read])?;
         Poll::Ready(if read == 0 { Err(Ended::ByClient) } else { Ok(read) })
     }
@@ -216,6 +241,16 @@ impl Connection {
     }
 
     fn pass_on(&mut self, frame: Bytes) {
+        self.is_producing = is_produce(&frame) == Some(true);
+        if self.is_producing {
+            self.budgets.produce.add_queued(frame.len());
+        }
+        self.link.reservation.take();
         self.frames.push(self.id, ConnectionInput::Frame(frame, self.frame_since.take()));
     }
+}
+
+/// Whether a frame that begins with these bytes is a produce request; `None` if they do not include its API key.
+pub fn is_produce(frame: &[u8]) -> Option<bool> {
+    frame.first_chunk().map(|key| i16::from_be_bytes(*key) == ApiKey::Produce as i16)
 }

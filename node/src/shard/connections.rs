@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use super::frames::FrameQueue;
 use super::inbox::Accepted;
 use crate::connection::{
-    self, Backlog, Closing, Connection, Ended, Established, FrameBudget, HandshakeError, HandshakeOutcome, Link,
+    self, Backlog, Closing, Connection, Ended, Established, FrameBudgets, HandshakeError, HandshakeOutcome, Link,
     Scratch, SocketTimes,
 };
 use crate::disk::DiskWaits;
@@ -41,6 +41,10 @@ pub struct ConnectionConfig {
     pub tls: Tls,
     /// Whether each listener requires SASL authentication.
     pub has_sasl: Vec<bool>,
+    /// Whether each listener is the one between nodes.
+    pub is_internal: Vec<bool>,
+    /// `queued.max.unsynced.bytes`.
+    pub unsynced_bytes_max: u64,
     /// The wait markers of the threads that use the disk.
     pub disk_waits: Arc<DiskWaits>,
     /// How much of the disk's time old records may take while syncs wait (`fetch.backlog.disk.percent`).
@@ -51,8 +55,6 @@ pub struct ConnectionConfig {
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a large request may take to arrive while others wait for the memory that it holds.
 const LARGE_REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
-/// Bytes of large requests that may be arriving at once; more if a single one may be larger.
-const ARRIVING_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// The first bytes of a TLS handshake, in the position of a frame's length.
 const HANDSHAKE_MARK: [u8; 2] = [0x16, 0x03];
@@ -64,7 +66,7 @@ pub struct Connections {
     open: Rc<Table>,
     frames: Rc<FrameQueue>,
     scratch: Scratch,
-    budget: Rc<FrameBudget>,
+    budgets: FrameBudgets,
     backlog: Rc<Backlog>,
     times: Rc<SocketTimes>,
     log: Logger,
@@ -91,11 +93,11 @@ impl Connections {
     /// No connections yet.
     pub fn new(config: ConnectionConfig, clock: Clock, log: Logger) -> Self {
         let open = Rc::new(Table::default());
-        let budget = FrameBudget::new(ARRIVING_BYTES_MAX.max(config.request_bytes_max as usize));
-        tokio::task::spawn_local(sweep(Rc::downgrade(&open), Rc::clone(&budget), config.idle_max));
+        let budgets = FrameBudgets::new(config.unsynced_bytes_max);
+        tokio::task::spawn_local(sweep(Rc::downgrade(&open), config.idle_max));
         let times = Rc::new(SocketTimes::new(clock, log.clone()));
         let backlog = Rc::new(Backlog::new(Arc::clone(&config.disk_waits), config.backlog_percent));
-        Self { config, open, frames: Rc::default(), scratch: connection::scratch(), budget, backlog, times, log }
+        Self { config, open, frames: Rc::default(), scratch: connection::scratch(), budgets, backlog, times, log }
     }
 
     /// The send latency of their responses.
@@ -106,6 +108,16 @@ impl Connections {
     /// What the connections have for the machine.
     pub fn frames(&self) -> Rc<FrameQueue> {
         Rc::clone(&self.frames)
+    }
+
+    /// Takes the bytes of the requests that wait in the machine, which count against the memory for produce requests.
+    pub fn set_queued_request_bytes(&self, bytes: usize) {
+        self.budgets.produce.set_queued(bytes + self.frames.produce_bytes());
+    }
+
+    /// The number of connections whose produce request waits for memory.
+    pub fn waiting_producers(&self) -> usize {
+        self.budgets.produce.waiting()
     }
 
     /// Takes over an accepted connection.
@@ -136,8 +148,9 @@ impl Connections {
             frames: Rc::clone(&self.frames),
             scratch: Rc::clone(&self.scratch),
             permit,
-            budget: Rc::clone(&self.budget),
-            reservation: None,
+            budgets: self.budgets.clone(),
+            is_from_node: self.config.is_internal[listener],
+            is_producing: false,
             frame_since: None,
             times: Rc::clone(&self.times),
         };
@@ -225,7 +238,7 @@ fn explain(error: FrameError) -> String {
 }
 
 /// Closes idle, slow and revoked connections, for as long as the table exists.
-async fn sweep(table: Weak<Table>, budget: Rc<FrameBudget>, idle_max: Option<Duration>) {
+async fn sweep(table: Weak<Table>, idle_max: Option<Duration>) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let Some(table) = table.upgrade() else { return };
@@ -235,7 +248,7 @@ async fn sweep(table: Weak<Table>, budget: Rc<FrameBudget>, idle_max: Option<Dur
         if let Some(limit) = idle_max.and_then(|idle_max| now.checked_sub(idle_max)) {
             links.values().for_each(|link| link.close_if_idle_since(limit));
         }
-        if let Some(limit) = now.checked_sub(LARGE_REQUEST_TIME_MAX).filter(|_| budget.is_contended()) {
+        if let Some(limit) = now.checked_sub(LARGE_REQUEST_TIME_MAX) {
             links.values().for_each(|link| link.close_if_slow_since(limit));
         }
     }

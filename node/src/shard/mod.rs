@@ -22,7 +22,7 @@ use std::time::Duration;
 use highwater_client::Clock;
 use highwater_core::event::Event;
 use highwater_core::ids::{JobId, ShardId};
-use highwater_core::measure::Measures;
+use highwater_core::measure::{Gauge, Measures};
 use highwater_core::message::ShardMessage;
 use highwater_core::metadata::Image;
 use highwater_core::metadata::validation::ValidationRequest;
@@ -181,6 +181,7 @@ impl<M: Machine> Shard<M> {
             if let Some(halt) = self.deliver() {
                 return halt;
             }
+            self.connections.set_queued_request_bytes(self.machine.queued_request_bytes());
             // Connections read and write between two batches.
             tokio::task::yield_now().await;
         }
@@ -289,6 +290,7 @@ impl<M: Machine> Shard<M> {
         }
         for mut measures in self.out.measures.drain(..) {
             measures.requests.sends = self.connections.times().sends();
+            *measures.gauges.entry(Gauge::WaitingProducers).or_default() += self.connections.waiting_producers();
             // The scrape may have timed out.
             let _ = self.measuring.pop_front().expect("a machine measures when it is asked to").send(measures);
         }
