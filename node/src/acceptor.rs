@@ -71,11 +71,12 @@ impl Acceptor {
         Rc::clone(&self.is_rejecting)
     }
 
-    /// Accepts on one socket until the task is dropped.
-    pub async fn run(self: Rc<Self>, socket: TcpListener, listener: usize) {
+    /// Accepts on one socket until the task is dropped. The connection limits do not apply if its listener
+    /// `is_internal`: clients must not lock out followers and the controller.
+    pub async fn run(self: Rc<Self>, socket: TcpListener, listener: usize, is_internal: bool) {
         loop {
             match socket.accept().await {
-                Ok((stream, peer)) => self.admit(listener, stream, peer),
+                Ok((stream, peer)) => self.admit(listener, is_internal, stream, peer),
                 Err(error) if is_about_one_connection(&error) => {
                     debug!(self.log, "connection lost"; "reason" => %error)
                 }
@@ -87,15 +88,15 @@ impl Acceptor {
         }
     }
 
-    fn admit(&self, listener: usize, stream: TcpStream, peer: SocketAddr) {
+    fn admit(&self, listener: usize, is_internal: bool, stream: TcpStream, peer: SocketAddr) {
         if self.is_rejecting.get() {
             return;
         }
-        let permit = match self.limits.admit(peer.ip()) {
+        let permit = match (!is_internal).then(|| self.limits.admit(peer.ip())).transpose() {
             Ok(permit) => permit,
             Err(refused) => return self.refuse(&format!("connection from {} refused", peer.ip()), &refused),
         };
-        let socket = match self.sockets.take(stream) {
+        let socket = match self.sockets.take(stream, is_internal) {
             Ok(socket) => socket,
             Err(error) if error.kind() == io::ErrorKind::QuotaExceeded => {
                 return self.refuse(&format!("connection from {} refused", peer.ip()), &error);

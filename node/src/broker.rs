@@ -291,7 +291,8 @@ impl Broker {
     /// Starts accepting on the wanted addresses that are not accepting yet.
     fn accept(&mut self, setup: &mut Setup, wanted: impl Fn(&Bound) -> bool) -> io::Result<()> {
         for bound in setup.bound.extract_if(.., |bound| wanted(bound)) {
-            let accepting = Rc::clone(&self.acceptor).run(host::listen(bound.socket)?, bound.listener);
+            let is_internal = setup.config.is_internal(bound.listener);
+            let accepting = Rc::clone(&self.acceptor).run(host::listen(bound.socket)?, bound.listener, is_internal);
             self.accepting.push(tokio::task::spawn_local(accepting).abort_handle());
         }
         Ok(())

@@ -97,8 +97,8 @@ pub struct Connection {
     pub frames: Rc<FrameQueue>,
     /// What it reads into.
     pub scratch: Scratch,
-    /// Its slot under the connection limits.
-    pub permit: ConnectionPermit,
+    /// Its slot under the connection limits, if they apply.
+    pub permit: Option<ConnectionPermit>,
     /// The memory budgets for frames.
     pub budgets: FrameBudgets,
     /// Whether it came through the inter-node listener.

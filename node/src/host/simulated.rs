@@ -76,7 +76,7 @@ pub struct Handed {
 
 impl OpenSockets {
     /// Takes a connection that was accepted.
-    pub fn take(&self, stream: TcpStream) -> io::Result<Handed> {
+    pub fn take(&self, stream: TcpStream, _is_from_node: bool) -> io::Result<Handed> {
         Ok(Handed { stream, sockets: self.clone(), hung_up_before: self.0.load(Ordering::Relaxed) })
     }
 

@@ -85,7 +85,7 @@ struct Arrival {
     id: ConnectionId,
     listener: usize,
     peer: IpAddr,
-    permit: ConnectionPermit,
+    permit: Option<ConnectionPermit>,
     log: Logger,
 }
 

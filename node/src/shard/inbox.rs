@@ -45,8 +45,8 @@ pub struct Accepted {
     pub listener: usize,
     /// The peer.
     pub peer: IpAddr,
-    /// Its slot under the connection limits.
-    pub permit: ConnectionPermit,
+    /// Its slot under the connection limits, if they apply.
+    pub permit: Option<ConnectionPermit>,
 }
 
 /// The sending side of an inbox.

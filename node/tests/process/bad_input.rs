@@ -1,12 +1,13 @@
 //! Input from the network is untrusted: a bad client is disconnected, and no other is affected.
 
 use std::fs;
-use std::net::Shutdown;
+use std::net::{Shutdown, SocketAddr};
+use std::process::Command;
 
 use highwater_tests::client::Client;
 use highwater_wire::api_versions::ApiVersionsRequest;
 
-use crate::broker::Broker;
+use crate::broker::{Broker, free_port, serve};
 
 fn serves(client: &mut Client) -> bool {
     let request = ApiVersionsRequest { client_software_name: "t".into(), client_software_version: "1".into() };
@@ -132,5 +133,30 @@ fn connections_beyond_the_limits_are_refused_and_logged() {
         // A closed connection frees its slot as soon as the broker notices.
         drop(first);
         while !serves(&mut connect()) {}
+    }
+}
+
+#[test]
+fn clients_at_the_connection_limits_do_not_lock_out_other_nodes() {
+    // In the last case, the descriptors run out first.
+    for limit in ["max.connections=1", "max.connections.per.ip=1", "max.connections=1000"] {
+        let root = tempfile::tempdir().unwrap();
+        let [public, internal] = [free_port(), free_port()].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let listeners = format!("PLAINTEXT://{public},INTERNAL://{internal}");
+        let command = serve(root.path(), &["--listen", &listeners, "--set", limit, "--set", "num.shards=1"]);
+        let mut limited = Command::new("sh");
+        limited.args(["-c", "ulimit -n 256 && exec \"$0\" \"$@\""]);
+        limited.arg(command.get_program()).args(command.get_args());
+        let broker = Broker::launch(limited);
+        broker.wait_for_log("serving on");
+
+        let served = |address| {
+            let mut client = Client::connect(address).unwrap();
+            serves(&mut client).then_some(client)
+        };
+        let clients: Vec<_> = std::iter::from_fn(|| served(public)).collect();
+        let nodes: Vec<_> = std::iter::from_fn(|| served(internal)).take(10).collect();
+        assert!(!clients.is_empty(), "{limit}");
+        assert_eq!(nodes.len(), 10, "{limit}");
     }
 }

@@ -15,6 +15,9 @@ use tokio::net::TcpStream;
 use super::Handed;
 use crate::disk::Descriptors;
 
+/// Connections of other nodes that may use descriptors which are kept for files.
+const NODE_RESERVE: usize = 32;
+
 /// The list of a broker's sockets. Touched when one opens or closes, never on the data path.
 #[derive(Clone, Debug)]
 pub struct OpenSockets {
@@ -42,9 +45,16 @@ impl OpenSockets {
     /// # Errors
     /// [`QuotaExceeded`](io::ErrorKind::QuotaExceeded) if it has got a descriptor that is kept for files; else it has
     /// ended.
-    pub fn take(&self, stream: TcpStream) -> io::Result<Handed> {
-        self.descriptors.admit_connection(&stream)?;
+    pub fn take(&self, stream: TcpStream, is_from_node: bool) -> io::Result<Handed> {
+        if !is_from_node || self.on_file_descriptors() >= NODE_RESERVE {
+            self.descriptors.admit_connection(&stream)?;
+        }
         stream.into_std().map(|socket| self.list(socket))
+    }
+
+    /// The number of sockets that use a descriptor which is kept for files. Those are the highest.
+    fn on_file_descriptors(&self) -> usize {
+        self.lock().iter().rev().take_while(|socket| self.descriptors.admit_connection(*socket).is_err()).count()
     }
 
     /// Puts a socket on the list for as long as it is open.

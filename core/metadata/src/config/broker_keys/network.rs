@@ -65,7 +65,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some(MAX_INT),
         Check::AtLeast(0),
-        "The maximum number of open connections to the broker. Further connections are closed immediately.",
+        "The maximum number of open connections to the broker. Further connections are closed immediately. \
+         Those of the inter-broker listener do not count.",
     )
     .read_only(),
     Key::new(
@@ -73,7 +74,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some(MAX_INT),
         Check::AtLeast(0),
-        "The maximum number of open connections to the broker from one IP address.",
+        "The maximum number of open connections to the broker from one IP address. \
+         Those of the inter-broker listener do not count.",
     )
     .read_only(),
     Key::new(
