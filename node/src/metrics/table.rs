@@ -144,6 +144,29 @@ pub const METRICS: &[Metric] = &[
         },
     ),
     gauge(
+        "highwater_waiting_producers",
+        &[],
+        "Connections whose next produce request waits because the broker is overloaded.",
+        |it, out| it.gauge(out, Gauge::WaitingProducers),
+    ),
+    times(
+        "highwater_backpressure_seconds",
+        &["cause"],
+        "Delays of producers under overload: queue times (`admission`), and throttle times with acks=0 or 1 \
+         (`commit_lag`).",
+        |it, out| {
+            out.put_times(&["admission"], &it.measures.requests.admission_waits);
+            out.put_times(&["commit_lag"], &it.measures.requests.commit_lag_throttles);
+        },
+    )
+    .alerts(
+        "BrokerOverloaded",
+        "rate($_sum[5m]) > 1",
+        "15m",
+        "Producers send more than {{ $labels.instance }} can sync and replicate, and are slowed down. Check its disk \
+         and its followers, spread the partitions, or set quotas.",
+    ),
+    gauge(
         "kafka_server_replicamanager_partitioncount",
         &[],
         "Partition replicas on this broker, leaders and followers.",
