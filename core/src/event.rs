@@ -96,7 +96,7 @@ pub enum Event {
         topic: String,
         /// Bytes that were read and checked past the last checkpoint.
         bytes_read: u64,
-        /// Bytes of a torn tail that were truncated.
+        /// Bytes of a torn tail that were truncated. Padding after a whole batch does not count.
         bytes_truncated: u64,
         /// The log's end afterwards.
         log_end_offset: Offset,

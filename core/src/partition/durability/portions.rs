@@ -26,10 +26,10 @@ impl RecoveryPortions {
 
     /// Counts a log that was opened, if its recovery may have written to it.
     pub(super) fn count(&mut self, log: &Log, recovery: Recovery) {
-        let Recovery { bytes_read, bytes_truncated, files_rebuilt } = recovery;
         // Unsynced records are written again, and so are the indexes of closed segments.
-        let has_rewritten = bytes_read > 0 && (log.synced_offset() < log.end_offset() || log.segment_count() > 1);
-        self.logs += usize::from(has_rewritten || bytes_truncated > 0 || files_rebuilt > 0);
+        let has_rewritten =
+            recovery.bytes_read > 0 && (log.synced_offset() < log.end_offset() || log.segment_count() > 1);
+        self.logs += usize::from(has_rewritten || recovery.has_changed_files());
     }
 
     /// Whether any log waits for a later portion.

@@ -103,11 +103,21 @@ impl EndFile {
     }
 }
 
-/// The offset from which on the files of the log in `dir` may hold stale bytes. `None` if it has no end file.
-pub(super) fn verified_end(disk: &mut dyn Disk, dir: &LogPath) -> Result<Option<Offset>, OpenLogError> {
+/// Where a log ends according to its end file.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct VerifiedEnd {
+    /// The offset from which on the segments may hold stale bytes.
+    pub offset: Offset,
+    /// Whether the last sync had batches beyond it, which are not all intact.
+    pub is_torn: bool,
+}
+
+/// Compares the end file of the log in `dir` with its segments. `None` if it has no end file.
+pub(super) fn verified_end(disk: &mut dyn Disk, dir: &LogPath) -> Result<Option<VerifiedEnd>, OpenLogError> {
     let Some(entry) = read_small(disk, dir, names::END, Entry::newest)? else { return Ok(None) };
     let is_complete = entry.is_complete(disk, dir).map_err(|error| OpenLogError::Io { dir: dir.clone(), error })?;
-    Ok(Some(if is_complete || planted::is(Bug::EndDigestIgnored) { entry.end } else { entry.from }))
+    let offset = if is_complete || planted::is(Bug::EndDigestIgnored) { entry.end } else { entry.from };
+    Ok(Some(VerifiedEnd { offset, is_torn: !is_complete }))
 }
 
 impl Entry {

@@ -61,10 +61,19 @@ const SMALL_FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 pub struct Recovery {
     /// Bytes of batches that were read and checked.
     pub bytes_read: u64,
-    /// Bytes of torn writes that were truncated.
+    /// Bytes that were truncated from a torn write on.
     pub bytes_truncated: u64,
+    /// Bytes of padding that were truncated after a whole batch: preallocated zeros, or a recycled file's old records.
+    pub bytes_padding: u64,
     /// Indexes and other files that were missing or unusable, and were rebuilt.
     pub files_rebuilt: u32,
+}
+
+impl Recovery {
+    /// Whether a file was truncated, removed or rebuilt.
+    pub fn has_changed_files(&self) -> bool {
+        self.bytes_truncated > 0 || self.bytes_padding > 0 || self.files_rebuilt > 0
+    }
 }
 
 /// Why a log cannot be opened.
@@ -136,7 +145,7 @@ impl Log {
         // Of a file without a synced batch even the name may not be durable.
         let loose: Vec<_> =
             self.segments.values().filter(|segment| segment.next > floor || segment.base >= floor).collect();
-        if !loose.is_empty() || recovery.bytes_truncated > 0 || recovery.files_rebuilt > 0 {
+        if !loose.is_empty() || recovery.has_changed_files() {
             self.rolled_at = self.durability.touch_parent();
         }
         for file in loose.iter().flat_map(|segment| [Some(segment.file), segment.index.file()]).flatten() {
@@ -162,6 +171,8 @@ struct Opening {
     floor: Offset,
     /// The offset from which on the segments may hold stale bytes.
     ceiling: Option<Offset>,
+    /// Whether the end file shows that the last sync is incomplete.
+    is_last_sync_torn: bool,
     start: Option<Offset>,
     tombstones_from: Offset,
     checkpoint: Option<Checkpoint>,
@@ -197,7 +208,7 @@ impl Opening {
         let io = |error| OpenLogError::Io { dir: dir.clone(), error };
         let entries = disk.list(&dir).map_err(io)?;
         let has_end_file = entries.iter().any(|entry| entry.name == names::END);
-        let ceiling = if has_end_file { verified_end(disk, &dir)? } else { None };
+        let end = if has_end_file { verified_end(disk, &dir)? } else { None };
         let start = read_small(disk, &dir, names::START, start_from_bytes)?;
         let tombstones_from = read_small(disk, &dir, names::TOMBSTONES, tombstones_from_bytes)?.unwrap_or_default();
         let checkpoint = read_small(disk, &dir, names::CHECKPOINT, Checkpoint::from_bytes)?;
@@ -231,7 +242,8 @@ impl Opening {
         };
         Ok(Self {
             floor,
-            ceiling: ceiling.map(|ceiling| ceiling.max(floor)),
+            ceiling: end.map(|end| end.offset.max(floor)),
+            is_last_sync_torn: end.is_some_and(|end| end.is_torn),
             start,
             tombstones_from,
             unread,
@@ -475,12 +487,12 @@ impl Opening {
         }
         self.require_floor()?;
         for &file in files {
-            self.recovery.bytes_truncated += self.remove_segment(disk, file)?;
+            self.remove_segment(disk, file)?;
         }
         Ok(())
     }
 
-    /// Reads batches to the segment's end, and truncates a torn write.
+    /// Reads batches to the segment's end, and truncates a torn write or padding.
     fn scan(&mut self, disk: &mut dyn Disk, base: Offset, mut scanner: Scanner) -> Result<(), OpenLogError> {
         let interval = self.config.index_interval_bytes;
         let from = scanner.position();
@@ -494,12 +506,27 @@ impl Opening {
             self.epochs.assign(LeaderEpoch(header.partition_leader_epoch), Offset(header.base_offset));
         }
         self.recovery.bytes_read += scanner.position() - from;
-        let torn = scanner.len() - scanner.position();
-        if torn > 0 && !planted::is(Bug::TornTailKept) {
+        if scanner.position() < scanner.len() && !planted::is(Bug::TornTailKept) {
+            self.count_rest(disk, &scanner, self.next).map_err(|error| self.io(error))?;
             let file = self.segments.get(&base).expect("as above").file;
             disk.truncate(file, scanner.position()).map_err(|error| self.io(error))?;
             self.truncated.push(file);
-            self.recovery.bytes_truncated += torn;
+        }
+        Ok(())
+    }
+
+    /// Counts the rest of a file, where the batch at `next` would begin, as padding or as a torn write.
+    fn count_rest(&mut self, disk: &dyn Disk, scanner: &Scanner, next: Offset) -> io::Result<()> {
+        let is_padding = match self.ceiling.filter(|ceiling| next >= *ceiling) {
+            // A sync's batches may have reached the disk without its entry in the end file.
+            Some(_) => !self.is_last_sync_torn && !scanner.is_at_offset(disk, next)?,
+            None => scanner.is_at_padding(disk)?,
+        };
+
+        let bytes = scanner.len() - scanner.position();
+        match is_padding {
+            true => self.recovery.bytes_padding += bytes,
+            false => self.recovery.bytes_truncated += bytes,
         }
         Ok(())
     }
@@ -552,16 +579,19 @@ impl Opening {
         Ok(())
     }
 
-    fn remove_segment(&mut self, disk: &mut dyn Disk, name: (Offset, Generation)) -> Result<u64, OpenLogError> {
+    fn remove_segment(&mut self, disk: &mut dyn Disk, name: (Offset, Generation)) -> Result<(), OpenLogError> {
         let (base, generation) = name;
-        let (file, len) = self.open_file(disk, &names::log(&self.dir, base, generation))?;
+        let (file, _) = self.open_file(disk, &names::log(&self.dir, base, generation))?;
+        let counted = Scanner::new(disk, file, 0).and_then(|scanner| self.count_rest(disk, &scanner, base));
         disk.close(file);
+        counted.map_err(|error| self.io(error))?;
+
         self.stale_removed = true;
         let own = [names::log(&self.dir, base, generation), names::index(&self.dir, base, generation)];
         for path in own.into_iter().chain([names::snapshot(&self.dir, base)]) {
             remove_if_there(disk, &path).map_err(|error| self.io(error))?;
         }
-        Ok(len)
+        Ok(())
     }
 
     /// All that was synced must have been found.

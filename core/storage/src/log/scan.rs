@@ -2,7 +2,7 @@
 
 use std::io;
 
-use highwater_base::ids::FileId;
+use highwater_base::ids::{FileId, Offset};
 use highwater_base::planted::{self, Bug};
 use highwater_wire::records::{BatchError, BatchHeader, Marker, crc32c, verify_crc};
 
@@ -183,6 +183,13 @@ impl Scanner {
             }
         }
         Ok(self.len.is_multiple_of(BLOCK_BYTES))
+    }
+
+    /// Whether the next bytes are the base offset of a batch at `offset`, whatever follows them.
+    pub fn is_at_offset(&self, disk: &dyn Disk, offset: Offset) -> io::Result<bool> {
+        let mut found = [0; size_of::<i64>()];
+        let read = disk.read_at(self.file, self.position, &mut found)?;
+        Ok(found[..read] == offset.0.to_be_bytes())
     }
 
     /// The bytes of the batch that was read last.

@@ -129,6 +129,24 @@ fn zeros_and_garbage_after_the_last_batch_are_truncated() {
     }
 }
 
+/// Regression: every crash under direct I/O was logged as a torn tail, which hid the real ones.
+#[test]
+fn preallocated_zeros_are_a_torn_tail_only_after_part_of_a_batch() {
+    const FILE_BYTES: usize = 64 * 1024;
+    let written = written(&LogConfig::default(), true);
+    let rest = (FILE_BYTES - written.all.len()) as u64;
+    for (tail, expected) in [(&[][..], (0, rest)), (&written.all[..30], (rest, 0))] {
+        let mut disk = written.disk.clone();
+        let bytes = disk.bytes_mut(&segment(0)).unwrap();
+        bytes.extend_from_slice(tail);
+        bytes.resize(FILE_BYTES, 0);
+
+        let (_, recovery) = open(&mut disk, written.synced).unwrap();
+        assert_eq!((recovery.bytes_truncated, recovery.bytes_padding), expected);
+        assert_eq!(disk.bytes(&segment(0)).unwrap(), &written.all[..]);
+    }
+}
+
 #[test]
 fn nothing_that_was_recovered_counts_as_synced_until_it_is() {
     let written = written(&LogConfig::default(), false);
