@@ -5,7 +5,8 @@
 //!
 //! Invariants:
 //! * A spare stays in its log's directory. No other partition gets its bytes, and it is deleted with its topic.
-//! * A spare is reused only when its name and the log's [`EndFile`] are durable, and no reader pins it.
+//! * A spare is reused only when its name and the log's [`EndFile`] are durable, and nothing else refers to it: no
+//!   pin, no hard link, no other process. Otherwise it is unlinked with its bytes unchanged.
 //! * The end file is removed only when the removal of all stale bytes is durable.
 //! * The batches of the end file's last durable entry stay in place: the log is not truncated while the file exists,
 //!   and segments are removed only after a newer entry.
@@ -86,6 +87,11 @@ impl Log {
         self.phase() == Some(Phase::Trimmed)
     }
 
+    /// Whether its next sync may keep the file of a deleted segment as a spare.
+    pub fn wants_spares(&self) -> bool {
+        self.direct.is_padded && !self.config.compact && !self.removing.is_empty()
+    }
+
     /// The bytes of its spare files.
     pub fn spare_bytes(&self) -> u64 {
         self.recycling.iter().flat_map(|recycling| &recycling.spares).map(|spare| spare.bytes).sum()
@@ -148,16 +154,32 @@ impl Log {
 
     /// Turns a spare into the empty segment at `base`, if one can be used.
     pub(super) fn reuse_spare(&mut self, disk: &mut dyn Disk, base: Offset) -> io::Result<Option<Segment>> {
-        let Some(recycling) = &mut self.recycling else { return Ok(None) };
-        let is_ready =
-            |spare: &Spare| self.durability.is_change_synced(spare.change) || planted::is(Bug::SpareNotSynced);
-        let Some(at) = recycling.spares.iter().position(|spare| is_ready(spare) && disk.recycle(spare.file)) else {
-            return Ok(None);
-        };
-        disk.rename(&recycling.spares[at].path, &names::log(&self.dir, base, Generation::ORIGINAL))?;
-        let spare = recycling.spares.remove(at).expect("it was found there");
-        recycling.stale_since = Some(spare.since);
-        Ok(Some(Segment::empty(base, Generation::ORIGINAL, spare.file)))
+        while let Some(spare) = self.take_ready_spare() {
+            if !disk.recycle(spare.file) {
+                self.remove_spare(disk, spare)?;
+                continue;
+            }
+            if let Err(error) = disk.rename(&spare.path, &names::log(&self.dir, base, Generation::ORIGINAL)) {
+                self.recycling_mut().spares.push_front(spare);
+                return Err(error);
+            }
+            self.recycling_mut().stale_since = Some(spare.since);
+            return Ok(Some(Segment::empty(base, Generation::ORIGINAL, spare.file)));
+        }
+        Ok(None)
+    }
+
+    /// Takes the oldest spare, if its name is durable.
+    fn take_ready_spare(&mut self) -> Option<Spare> {
+        let spares = &mut self.recycling.as_mut()?.spares;
+        spares.pop_front_if(|spare| self.durability.is_change_synced(spare.change) || planted::is(Bug::SpareNotSynced))
+    }
+
+    fn remove_spare(&mut self, disk: &mut dyn Disk, spare: Spare) -> io::Result<()> {
+        disk.close(spare.file);
+        self.durability.forget(spare.file);
+        self.durability.touch_derived();
+        unless_exhausted(disk.remove(&spare.path))
     }
 
     fn record_end(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
@@ -217,10 +239,7 @@ impl Log {
             self.trim_active(disk);
         }
         while let Some(spare) = self.recycling_mut().spares.pop_front_if(|spare| is_due(spare.since)) {
-            disk.close(spare.file);
-            self.durability.forget(spare.file);
-            self.durability.touch_derived();
-            unless_exhausted(disk.remove(&spare.path))?;
+            self.remove_spare(disk, spare)?;
         }
         Ok(())
     }
@@ -242,6 +261,14 @@ impl Log {
     fn recycling_mut(&mut self) -> &mut Recycling {
         self.recycling.as_mut().expect("the log has an end file")
     }
+}
+
+/// Whether the files of the log in `dir` may hold stale records after its end.
+///
+/// # Errors
+/// An I/O error.
+pub fn has_recycled_segments(disk: &dyn Disk, dir: &LogPath) -> io::Result<bool> {
+    Ok(disk.list(dir)?.iter().any(|entry| entry.name == names::END))
 }
 
 /// A file that cannot be removed for lack of descriptors is removed at the next start.
