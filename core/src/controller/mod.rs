@@ -16,6 +16,9 @@ mod shard;
 mod tests;
 
 pub use highwater_controller::*;
-pub use identity::{KAFKA_FILE, META_FILE, check_directory, raise_format_for_encryption};
+pub(crate) use identity::raise_format_for_recycling;
+pub use identity::{
+    ABANDONED_FILE, KAFKA_FILE, META_FILE, check_directory, copy_identity, raise_format_for_encryption,
+};
 pub use recovery::{RecoveredQuorum, recover_quorum, reset_quorum};
 pub use shard::ControllerShard;

@@ -23,14 +23,14 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use super::QuorumHost;
 use super::adoption::Adoption;
 use super::cluster::{Cluster, ForwardedResponse, Local};
-use super::identity::{FORMAT, Identity, IdentityError};
+use super::identity::{Identity, IdentityError, META_FILE, maybe_lower_format};
 use super::inventory::{Inventory, wal_events};
 use super::quorum::{Member, Quorum, QuorumConfig};
 use super::{ControllerRequest, METADATA_LOG, clean_stop, page_cache};
 use super::{METADATA_FEATURE, Registration, Request};
 use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
-use crate::disk::{Disk, LogPath, Pin};
+use crate::disk::{Disk, LogPath, Pin, is_resource_exhausted};
 use crate::event::Event;
 use crate::ids::{BootId, Incarnation, Offset, RaftId, ShardId, SyncToken};
 use crate::limits::RESERVE_INTERVAL;
@@ -519,6 +519,7 @@ impl ControllerShard {
             StopState::Draining if is_durable => {
                 self.host.checkpoint(&mut self.disk, now)?;
                 self.record_clean_stop()?;
+                self.maybe_lower_format()?;
                 self.stop = StopState::Checkpointing;
                 self.sync.is_due = true;
             }
@@ -541,6 +542,19 @@ impl ControllerShard {
             Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
             Err(error) => Err(Halt::Io { action: "cannot write to", path: "clean-stop".into(), error }),
             Ok(()) => Ok(()),
+        }
+    }
+
+    /// Returns to the format without recycled segments, if all data shards have stopped.
+    fn maybe_lower_format(&mut self) -> Result<(), Halt> {
+        if self.stopped < self.adoption.shards().count() {
+            return Ok(());
+        }
+        self.directories.push(LogPath::root());
+        match maybe_lower_format(&mut self.disk) {
+            // The higher format is always safe, and the next clean shutdown lowers it.
+            Err(error) if is_resource_exhausted(&error) => Ok(()),
+            lowered => lowered.map_err(|error| Halt::Io { action: "cannot write to", path: META_FILE.into(), error }),
         }
     }
 
@@ -699,8 +713,8 @@ fn load_or_create_identity(
         return Ok(identity);
     }
     let identity = match image.broker(config.node_id).or_else(|| image.brokers().next()) {
-        Some(broker) => Identity { format: FORMAT, cluster_id, node_id: broker.id, directory_id: broker.directory_id },
-        None => Identity { format: FORMAT, cluster_id, node_id: config.node_id, directory_id: draw_id(random) },
+        Some(broker) => Identity::new(cluster_id, broker.id, broker.directory_id),
+        None => Identity::new(cluster_id, config.node_id, draw_id(random)),
     };
     identity.check(config.node_id, config.cluster_id.as_deref())?;
     Ok(identity)

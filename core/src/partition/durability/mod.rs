@@ -22,6 +22,7 @@ pub(super) use wal::Wal;
 
 use super::replicas::Replicas;
 use super::{PartitionsConfig, earliest, halt_of};
+use crate::controller::META_FILE;
 use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
 use crate::ids::{Offset, PartitionId, SyncToken};
@@ -147,6 +148,12 @@ impl Durability {
             let Some((replica, disk)) = replicas.on_disk(id) else { continue };
             if !self.truncations.contains(id) {
                 points.push((id, replica.log.flushed_offset()));
+            }
+            if replica.log.wants_spares()
+                && !releases_space
+                && let Err(error) = self.spares.maybe_enable(disk, &mut directories)
+            {
+                return out.halt(halt_of("cannot write to", META_FILE, error));
             }
             let context = SyncContext { now, spare_bytes_max: self.spares.allowance(id), releases_space };
             if let Err(error) = replica.log.prepare_sync(disk, context) {
