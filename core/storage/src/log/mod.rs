@@ -23,6 +23,8 @@ mod append;
 mod checkpoint;
 mod compaction;
 mod config;
+pub mod copy;
+pub mod cut;
 mod direct;
 mod durability;
 mod encryption;

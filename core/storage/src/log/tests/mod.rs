@@ -1,11 +1,14 @@
 //! The log as its owner sees it: a script of calls on a disk in memory.
 
 mod compaction;
+mod copy;
+mod cut;
 mod damage;
 mod encryption;
 mod history;
 mod produce;
 mod recovery;
+mod recycling;
 mod retention;
 mod search;
 mod transactions;
