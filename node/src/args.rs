@@ -9,7 +9,7 @@ use highwater_cli as cli;
 use highwater_cli_bench as bench;
 use highwater_security::Secret;
 
-use crate::commands::{hand_over, log, metrics, quorum};
+use crate::commands::{backup, hand_over, log, metrics, quorum};
 use crate::exit;
 use crate::serve;
 use crate::tls::cluster::{MalformedToken, Token};
@@ -41,6 +41,14 @@ enum Command {
     /// Dump or verify a data directory or a segment file, offline.
     #[command(subcommand)]
     Log(log::Command),
+    /// Copy the data directory of a single node consistently, while it serves or is stopped.
+    ///
+    /// Run this on the node's machine. The backup has every record that was acknowledged before the command began, whole
+    /// transactions, and the groups, users, ACLs and schemas. Master keys are needed only if __transaction_state is
+    /// encrypted.
+    Backup(backup::BackupArgs),
+    /// Verify a backup, and create a data directory from it.
+    Restore(backup::RestoreArgs),
     /// Benchmark the produce and consume performance of Highwater or any Kafka-compatible cluster.
     #[command(subcommand)]
     Bench(bench::Command),
@@ -109,6 +117,8 @@ pub fn run() -> ExitCode {
         Some(Command::Cli(command)) => cli::run(command),
         Some(Command::Quorum(command)) => cli::report(quorum::run(command)),
         Some(Command::Log(command)) => cli::report(log::run(&command)),
+        Some(Command::Backup(args)) => cli::report(backup::run(&args)),
+        Some(Command::Restore(args)) => cli::report(backup::restore(&args)),
         Some(Command::Bench(command)) => cli::report(cli::wait_for(bench::run(command))),
         Some(Command::Metrics(command)) => cli::report(metrics::run(&command)),
         Some(Command::Connect(_)) => cli::report(hand_over::run("highwater-connect")),

@@ -1,4 +1,4 @@
-//! The keys with which `log dump|verify` read encrypted topics: the operator's master keys unwrap the data keys in the
+//! The keys with which `log` and `backup` read encrypted topics: the operator's master keys unwrap the data keys in the
 //! data directory.
 
 use std::collections::BTreeMap;

@@ -5,6 +5,7 @@ use highwater_base::features::TRANSACTIONS_BUMP_EPOCHS;
 use highwater_base::ids::{Producer, ProducerEpoch, ProducerId};
 use highwater_base::time::WallMs;
 use highwater_metadata::replicated::{LogRecord, RecordError};
+use highwater_wire::records::ControlType;
 use highwater_wire::transaction_records::{
     PartitionsSchema, TransactionLogKey, TransactionLogValue, TransactionRecord,
 };
@@ -14,6 +15,19 @@ use super::{PartitionNames, Status, TransactionalId, TxnState};
 /// The new state of an id; `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TxnRecord(pub(super) TransactionalId, pub(super) Option<TxnState>);
+
+impl TxnRecord {
+    /// The record that aborts an open transaction and fences its producer, as its timeout would.
+    pub fn abort(id: TransactionalId, open: &TxnState, now: WallMs) -> Self {
+        assert_eq!(open.status, Status::Ongoing, "a decision is final");
+        Self(id, Some(TxnState { updated: now, ..open.prepared(ControlType::Abort, true, None) }))
+    }
+
+    /// The id and its new state.
+    pub fn into_parts(self) -> (TransactionalId, Option<TxnState>) {
+        (self.0, self.1)
+    }
+}
 
 impl LogRecord for TxnRecord {
     fn to_key_value(&self) -> (Option<Bytes>, Option<Bytes>) {
