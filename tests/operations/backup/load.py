@@ -19,6 +19,9 @@ KEYS = 50
 LEDGER = [TopicPartition("ledger", index) for index in range(3)]
 TELLERS = ["ann", "bob", "cem"]
 
+# On a fast machine, retention would otherwise replace the whole topic between two reads of a slowed backup.
+BULK_PAUSE = 0.01
+
 
 def value_at(topic: str, offset: int) -> bytes:
     return b"%08d" % offset * NUMBERED[topic]
@@ -140,7 +143,7 @@ class Load:
 
     def run(self, name: str) -> None:
         with closing(self.clients[name]) as client:
-            while not self.stopping.is_set():
+            while not self.stopping.wait(BULK_PAUSE if name == "bulk" else 0):
                 self.acknowledged[name] = next(client)
 
     def await_progress(self) -> dict[str, int]:

@@ -24,7 +24,7 @@ COPIES = [TopicPartition("copies", index) for index in range(3)]
 PARTITIONS = [TopicPartition(topic, 0) for topic in [*NUMBERED, "typed", "unfinished"]] + LEDGER + COPIES
 
 # Slow listings let transactions, retention and compaction happen between the reads of two logs, as on a large node.
-SLOWLY = ["strace", "--output=/dev/null", "--trace=getdents64", "--inject=getdents64:delay_exit=3ms"]
+SLOWLY = "strace -f --seccomp-bpf --output=/dev/null --trace=getdents64 --inject=getdents64:delay_exit=2ms".split()
 
 Records = dict[tuple[str, int], list[Message]]
 

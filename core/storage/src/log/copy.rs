@@ -5,7 +5,7 @@
 //! segments that this still lists.
 //!
 //! Invariants:
-//! * The source is only read, one file at a time.
+//! * The source is only read. At most one of its files stays open between calls.
 //! * After [`LogCopy::advance`] the target is a log that recovery opens without truncating anything. It has every batch
 //!   that was acknowledged before the call, verified by its checksum, and no padding.
 //! * Without a restart, the copy only gains batches as they were appended. No later compaction shows in it.
@@ -44,6 +44,8 @@ pub struct LogCopy {
     /// The end of a copy without segments.
     origin: Offset,
     producers: Producers,
+    /// An open segment of the source, which stays readable when it is removed.
+    held: Option<(SegmentName, FileId)>,
 }
 
 /// The two disks of a copy.
@@ -106,7 +108,14 @@ struct Layout {
 impl LogCopy {
     /// The empty copy of the log in `dir`, whose parent must exist in the target.
     pub fn new(dir: LogPath) -> Self {
-        Self { dir, is_started: false, segments: BTreeMap::new(), origin: Offset(0), producers: Producers::default() }
+        Self {
+            dir,
+            is_started: false,
+            segments: BTreeMap::new(),
+            origin: Offset(0),
+            producers: Producers::default(),
+            held: None,
+        }
     }
 
     /// The log's directory.
@@ -147,6 +156,23 @@ impl LogCopy {
             }
         }
         Err(CopyError::Outpaced(self.dir.clone()))
+    }
+
+    /// Keeps the source's last segment open, so that its compaction causes no restart. The log must be a compacted one,
+    /// whose files no version recycles.
+    pub fn hold_last_segment(&mut self, source: &mut dyn Disk) {
+        self.release(source);
+        let Some(&(base, generation)) = self.segments.keys().next_back() else { return };
+        // After an error, the next advance opens the file by its name.
+        let file = source.open(&names::log(&self.dir, base, generation), OpenMode::Existing).ok();
+        self.held = file.map(|file| ((base, generation), file));
+    }
+
+    /// Closes that segment.
+    pub fn release(&mut self, source: &mut dyn Disk) {
+        if let Some((_, file)) = self.held.take() {
+            source.close(file);
+        }
     }
 
     /// Ends the copy at `end`. Only batches that the last advance has [appended](Advanced::Appended) may be removed.
@@ -240,7 +266,8 @@ impl LogCopy {
     fn follow(&mut self, transfer: &mut Transfer<'_>, recovery_point: Offset) -> Result<(), CopyError> {
         // The listing comes first. The end file then covers each recycled segment in it, and the checkpoint each
         // segment that was removed from it.
-        let listed = list_segments(transfer.source, &self.dir)?;
+        let mut listed = list_segments(transfer.source, &self.dir)?;
+        listed.extend(self.held.map(|(name, _)| name));
         let ceiling = verified_end(transfer.source, &self.dir)?.map_or(Offset(i64::MAX), |end| end.offset);
         let checkpoint = read_small(transfer.source, &self.dir, names::CHECKPOINT, Checkpoint::from_bytes)?;
         let durable = checkpoint.map_or(recovery_point, |checkpoint| checkpoint.offset.max(recovery_point));
@@ -274,7 +301,11 @@ impl LogCopy {
             None => (Extent { next: name.0, size: 0, previous_size: 0 }, OpenMode::New),
         };
 
-        let original = open_segment(transfer.source, &path)?;
+        let held = self.held.take_if(|(held, _)| *held == name);
+        let original = match held {
+            Some((_, file)) => file,
+            None => open_segment(transfer.source, &path)?,
+        };
         let copied = transfer.target.open(&path, mode).and_then(|copy| {
             let copied = self.copy_batches(transfer, (original, copy), extent, end);
             transfer.target.close(copy);
@@ -284,8 +315,10 @@ impl LogCopy {
         let extent = copied?;
 
         // Earlier versions recycle a file although it is open here. It loses its name before that.
-        let unchanged = open_segment(transfer.source, &path)?;
-        transfer.source.close(unchanged);
+        if held.is_none() {
+            let unchanged = open_segment(transfer.source, &path)?;
+            transfer.source.close(unchanged);
+        }
         self.segments.insert(name, extent);
         Ok(extent)
     }

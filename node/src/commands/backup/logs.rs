@@ -24,6 +24,7 @@ use highwater_core::time::WallMs;
 use highwater_core::{Disk, Now};
 use highwater_security::encryption::MasterKeys;
 use highwater_wire::records::BatchHeader;
+use rustix::process::{Resource, getrlimit};
 
 use super::Failure;
 use super::manifest::Summary;
@@ -33,6 +34,9 @@ use crate::commands::data_keys::DataKeys;
 
 /// The rounds after which a backup gives up.
 const ROUNDS_MAX: usize = 100;
+
+/// The file descriptors that are not used to hold segments.
+const DESCRIPTORS_RESERVED: u64 = 64;
 
 /// The resolution of timestamps.
 const TICK: Duration = Duration::from_millis(1);
@@ -127,6 +131,7 @@ impl<'a> Logs<'a> {
         let mut partitions: Vec<_> = image.partitions().collect();
         partitions.sort_by_key(|(topic, ..)| (&*topic.name == SCHEMAS_TOPIC, !topic.config.cleanup_policy.compact));
 
+        let mut holdable = held_segments_max();
         for (topic, index, _) in partitions {
             let id = PartitionId { topic: topic.id, index };
             if !self.exists(id) {
@@ -139,6 +144,9 @@ impl<'a> Logs<'a> {
                 if self.exists(id) {
                     return Err(error.into());
                 }
+            } else if topic.config.cleanup_policy.compact && holdable > 0 {
+                holdable -= 1;
+                self.partitions.get_mut(&id).expect("it has advanced").copy.hold_last_segment(self.source);
             }
         }
         self.refresh_metadata()?;
@@ -157,7 +165,8 @@ impl<'a> Logs<'a> {
             return Err(Failure::failed("the node was started during the backup; run the command again"));
         }
 
-        for (_, deleted) in self.partitions.extract_if(.., |id, _| metadata.image.partition(*id).is_none()) {
+        for (_, mut deleted) in self.partitions.extract_if(.., |id, _| metadata.image.partition(*id).is_none()) {
+            deleted.copy.release(self.source);
             deleted.copy.discard(self.target)?;
         }
         self.metadata = metadata;
@@ -263,7 +272,8 @@ impl<'a> Logs<'a> {
 
     fn finish(mut self, cut: Cut, instant: Now) -> Result<Summary, Failure> {
         for (id, end) in &cut.ends {
-            let partition = self.partitions.remove(id).expect("the cut is of these partitions");
+            let mut partition = self.partitions.remove(id).expect("the cut is of these partitions");
+            partition.copy.release(self.source);
             partition.copy.finish(self.target, *end)?;
         }
 
@@ -284,6 +294,11 @@ impl<'a> Logs<'a> {
             aborted_transactions,
         })
     }
+}
+
+/// How many segments a round may keep open. Those of the previous round are closed only as it proceeds.
+fn held_segments_max() -> u64 {
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).saturating_sub(DESCRIPTORS_RESERVED) / 2
 }
 
 fn millis(duration: Duration) -> i64 {

@@ -95,6 +95,20 @@ fn a_compaction_shows_in_a_copy_only_after_a_restart() {
     pair.assert_equal();
 }
 
+/// Regression: with several logs that were compacted every second, no round of a backup was free of restarts.
+#[test]
+fn a_held_segment_is_copied_after_its_compaction() {
+    let mut pair = Pair::new(compacted());
+    pair.append(2);
+    pair.advance().unwrap();
+    pair.copy.hold_last_segment(&mut pair.source);
+
+    pair.append(8);
+    compact_all(&mut pair.log, &mut pair.source, 2000);
+    flush(&mut pair.log, &mut pair.source);
+    assert_eq!(pair.advance().unwrap(), (Advanced::Appended, (2..10).collect()));
+}
+
 #[test]
 fn an_unfinished_write_is_left_out_but_corruption_is_an_error() {
     for is_checkpointed in [false, true] {
