@@ -12,7 +12,7 @@ from pathlib import Path
 
 from confluent_kafka import KafkaException
 from load import send, write_numbered
-from node import HIGHWATER, TIMEOUT, Node, highwater, wait_until
+from secure_node import HIGHWATER, TIMEOUT, Node, highwater, wait_until
 
 ORDERS = [f"order {number}" for number in range(100)]
 FEW_DESCRIPTORS = ["prlimit", "--nofile=16"]

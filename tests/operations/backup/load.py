@@ -11,7 +11,7 @@ from typing import Self
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from node import TIMEOUT, Node, wait_until
+from secure_node import TIMEOUT, Node, wait_until
 
 # The topics whose values repeat their offsets, with the number of repetitions.
 NUMBERED = {"plain": 1, "secret": 1, "table": 400, "bulk": 4000}

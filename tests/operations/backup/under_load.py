@@ -8,7 +8,7 @@ from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, Message, TopicPartition
 from load import KEYS, LEDGER, NUMBERED, TELLERS, Load, copy_ledger, send, value_at
-from node import TIMEOUT, Node, highwater, wait_until
+from secure_node import TIMEOUT, Node, highwater, wait_until
 
 TOPICS = {
     "plain": "",
