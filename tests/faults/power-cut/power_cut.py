@@ -1,66 +1,126 @@
 """`power_cut.py HIGHWATER DIR ADDRESS CUTS SEED`. See `run`.
 
-A cut shuts the file system down without flushing its journal, and continues with a copy of its image. That loses the
-page cache, the running journal transaction and the writes that are not submitted yet. It does not tear a write or lose
-a device's cache, which the simulator does.
+A cut interrupts a flush of the device. That loses the page cache and the running journal transaction, and loses or
+tears the writes in the device's cache.
 """
 
 import contextlib
-import fcntl
 import os
 import random
 import struct
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, Producer, TopicPartition
+from volatile_disk import Damage, PowerCut, VolatileDisk, attach
 
 BINARY, WORK, ADDRESS = sys.argv[1], Path(sys.argv[2]), sys.argv[3]
 IMAGE, MOUNT, LOG = WORK / "image", WORK / "mount", WORK / "log"
-FS_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
 # One partition has only large records, one only small ones, and one changes between them.
 SIZES = [[30_000], [200], [30_000] * 20 + [200] * 40]
 CLIENT = {"bootstrap.servers": ADDRESS, "log_level": 0}
+IN_FLIGHT_MAX = 4 * len(SIZES)
 
 
-def run(*words):
+class RecordsLost(AssertionError):
+    """A partition ends below an acknowledged record."""
+
+
+@dataclass(frozen=True)
+class Setup:
+    file_system: str
+    sector_bytes: int
+    is_direct: bool
+    flush: str = "sync"
+
+
+class Load:
+    """A producer that continues each partition from its end."""
+
+    def __init__(self, disk: VolatileDisk, ends: list[int]) -> None:
+        self.acknowledged = list(ends)
+        self._sent = list(ends)
+        self._disk = disk
+        self._producer = Producer(CLIENT | {"enable.idempotence": True, "linger.ms": 0})
+
+    def produce(self) -> None:
+        """Sends a record to each partition."""
+        for index, offset in enumerate(self._sent):
+            self._producer.produce("t", value(index, offset), partition=index, on_delivery=self._handle_delivery)
+            self._sent[index] += 1
+        while len(self._producer) > IN_FLIGHT_MAX and not self._disk.damage():
+            self._producer.poll(0.001)
+
+    def produce_until(self, cut: PowerCut) -> Damage:
+        self._disk.schedule(cut)
+        deadline = time.monotonic() + 60
+        while not (damage := self._disk.damage()):
+            assert time.monotonic() < deadline, "the broker does not flush the device"
+            self.produce()
+
+        # An acknowledgement counts even if it is sent after the failed flush.
+        self._producer.flush(0.2)
+        # No retry may reach the next broker.
+        self._producer.purge()
+        self._producer.poll(0)
+        return damage
+
+    def _handle_delivery(self, error: KafkaError | None, record: Message) -> None:
+        if error:
+            assert self._disk.damage(), error
+        else:
+            self.acknowledged[record.partition()] = record.offset() + 1
+
+
+def run(*words: str | Path) -> None:
     subprocess.run(words, check=True, stdout=subprocess.DEVNULL, timeout=120)
 
 
-def value(partition, offset):
+def value(partition: int, offset: int) -> bytes:
     sizes = SIZES[partition]
     return struct.pack(">ii", partition, offset) * (sizes[offset % len(sizes)] // 8)
 
 
+def unmount() -> None:
+    # The kernel releases the files of a killed process's io_uring asynchronously.
+    deadline = time.monotonic() + 60
+    while (result := subprocess.run(["umount", MOUNT], capture_output=True, text=True)).returncode:
+        assert time.monotonic() < deadline, result.stderr
+        time.sleep(0.01)
+
+
 @contextlib.contextmanager
-def broker(is_direct):
-    run("mount", "-o", "loop", IMAGE, MOUNT)
-    settings = [f"log.direct.io.enable={str(is_direct).lower()}", "log.retention.check.interval.ms=20"]
+def broker(setup: Setup) -> Iterator[VolatileDisk]:
+    """Powers the device on, mounts it and starts a broker."""
+    settings = [f"log.direct.io.enable={str(setup.is_direct).lower()}", "log.retention.check.interval.ms=20"]
     settings += ["log.write.ahead.bytes=1048576", "log.direct.io.cache.bytes=0", "metrics.listener=", "http.listeners="]
     command = [BINARY, "serve", "--data", MOUNT / "data", "--listen", ADDRESS, *(f"--set={it}" for it in settings)]
-    with LOG.open("w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
-        try:
-            deadline = time.monotonic() + 60
-            while "serving on" not in LOG.read_text():
-                assert process.poll() is None and time.monotonic() < deadline, LOG.read_text()
-                time.sleep(0.01)
-            yield
-        finally:
-            process.kill()
-    run("cp", "--sparse=always", IMAGE, WORK / "copy")
-    run("umount", MOUNT)
-    (WORK / "copy").rename(IMAGE)
+    with attach(IMAGE, setup.sector_bytes) as disk, LOG.open("w") as log, contextlib.ExitStack() as cleanup:
+        run("mount", disk.path, MOUNT)
+        cleanup.callback(unmount)
+        process = cleanup.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
+        cleanup.callback(process.kill)
+
+        deadline = time.monotonic() + 60
+        while "serving on" not in LOG.read_text():
+            assert process.poll() is None and time.monotonic() < deadline, LOG.read_text()
+            time.sleep(0.01)
+        yield disk
 
 
-def verify(acknowledged):
+def verify(acknowledged: list[int]) -> list[int]:
     """Returns where the partitions end."""
     settings = {"group.id": "none", "enable.auto.commit": False, "auto.offset.reset": "earliest", "check.crcs": True}
     with contextlib.closing(Consumer(CLIENT | settings | {"fetch.wait.max.ms": 10})) as consumer:
         partitions = [TopicPartition("t", index, OFFSET_BEGINNING) for index in range(len(SIZES))]
         reached, ends = map(list, zip(*(consumer.get_watermark_offsets(it, 30) for it in partitions), strict=True))
-        assert all(map(int.__ge__, ends, acknowledged)), f"{acknowledged} were acknowledged, and {ends} are left"
+        if any(map(int.__lt__, ends, acknowledged)):
+            raise RecordsLost(f"{acknowledged} were acknowledged, and {ends} are left")
+
         consumer.assign(partitions)
         while reached != ends:
             record = consumer.poll(30)
@@ -72,47 +132,69 @@ def verify(acknowledged):
     return ends
 
 
-def produce_until_cut(ends, rounds):
-    """Returns the acknowledged ends, and whether a log was recycling its segments."""
-    acknowledged, producer = list(ends), Producer(CLIENT | {"enable.idempotence": True, "linger.ms": 0})
-
-    def delivered(error, record):
-        assert not error, error
-        acknowledged[record.partition()] = record.offset() + 1
-
-    for number in range(rounds):
-        for index, end in enumerate(ends):
-            producer.produce("t", value(index, end + number), partition=index, on_delivery=delivered)
-        while len(producer) > 4 * len(ends):
-            producer.poll(0.001)
-    is_recycling, mount = any(MOUNT.glob("data/partitions/*/log-end")), os.open(MOUNT, os.O_RDONLY)
-    producer.poll(0)
-    fcntl.ioctl(mount, FS_IOC_SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
-    os.close(mount)
-    return acknowledged, is_recycling
-
-
-def test(file_system, is_direct, cuts):
+def prepare(setup: Setup) -> None:
+    """Creates the file system and the topic."""
     IMAGE.write_bytes(b"")
     os.truncate(IMAGE, 600 << 20)
-    run(f"mkfs.{file_system}", "-q", IMAGE)
-    acknowledged, recycling = [0] * len(SIZES), 0
-    with broker(is_direct):
+    options = {"ext4": ["-b", "4096"], "xfs": ["-s", f"size={setup.sector_bytes}"]}
+    run(f"mkfs.{setup.file_system}", "-q", *options[setup.file_system], IMAGE)
+    with broker(setup):
         configs = ["--config=segment.bytes=1048576", "--config=retention.bytes=4194304"]
+        configs += [f"--config=flush={setup.flush}"]
         run(BINARY, "topic", "create", "t", f"--partitions={len(SIZES)}", *configs, "--bootstrap", ADDRESS)
+
+
+def random_cut() -> PowerCut:
+    return PowerCut(
+        survival=random.choice([0, 0.3, 0.6, 0.9]),
+        seed=random.getrandbits(64),
+        after_flushes=random.randrange(10),
+        cached_bytes_min=random.choice([1, 16 << 10, 16 << 10]),
+    )
+
+
+def test(setup: Setup, cuts: int) -> None:
+    prepare(setup)
+    acknowledged = [0] * len(SIZES)
+    damages = []
+    recycling = 0
     for _ in range(cuts):
-        with broker(is_direct):
-            acknowledged, is_recycling = produce_until_cut(verify(acknowledged), random.randrange(100, 800))
-            recycling += is_recycling
-    with broker(is_direct):
+        with broker(setup) as disk:
+            load = Load(disk, verify(acknowledged))
+            for _ in range(random.randrange(100, 800)):
+                load.produce()
+            recycling += any(MOUNT.glob("data/partitions/*/log-end"))
+            damages.append(load.produce_until(random_cut()))
+            acknowledged = load.acknowledged
+    with broker(setup):
         verify(acknowledged)
-    assert bool(recycling) == is_direct, LOG.read_text()
-    path = f"direct I/O, {recycling} of them while recycling" if is_direct else "the page cache"
-    print(f"{file_system}: {sum(acknowledged)} records, none lost in {cuts} cuts with {path}", flush=True)
+
+    assert bool(recycling) == setup.is_direct, LOG.read_text()
+    path = f"direct I/O, {recycling} of them while recycling" if setup.is_direct else "the page cache"
+    lost = sum(damage.lost for damage in damages)
+    torn = sum(damage.torn for damage in damages)
+    print(f"{setup.file_system}: {sum(acknowledged)} records, none lost in {cuts} cuts with {path}")
+    print(f"  the device, with sectors of {setup.sector_bytes} bytes, lost {lost} writes and tore {torn}", flush=True)
 
 
-MOUNT.mkdir()
-random.seed(sys.argv[5])
-for name in ("ext4", "xfs"):
-    for direct in (True, False):
-        test(name, direct, int(sys.argv[4]))
+def control() -> None:
+    """The same test must fail for a topic whose records are acknowledged without a sync."""
+    try:
+        test(Setup("ext4", 512, is_direct=False, flush="page-cache"), cuts=10)
+    except RecordsLost as loss:
+        print(f"control, flush=page-cache: {loss}", flush=True)
+    else:
+        raise AssertionError("the cuts do not lose unsynced records")
+
+
+def main() -> None:
+    MOUNT.mkdir()
+    random.seed(sys.argv[5])
+    control()
+    for file_system in ("ext4", "xfs"):
+        for is_direct, sector_bytes in [(True, 512), (True, 4096), (False, 512)]:
+            test(Setup(file_system, sector_bytes, is_direct), int(sys.argv[4]))
+
+
+if __name__ == "__main__":
+    main()
