@@ -1,7 +1,8 @@
 //! Bugs that are planted on purpose, to see whether the simulator finds them.
 //!
 //! They exist only in a build with `--cfg planted`, which has a target folder of its own; there one is chosen at run
-//! time. In every other build the guard is a constant, and nothing of this is left in the binary.
+//! time, by `plant` or by the environment variable `PLANTED_BUG`. In every other build the guard is a constant, and
+//! nothing of this is left in the binary.
 //!
 //! A guard asks [`is`] last, when the answer would change something: a search runs a world with a bug only if the world has asked for it.
 
@@ -193,7 +194,7 @@ bugs! {
     MovedReplicaKept = "moved-replica-kept",
     /// A leader that steps down keeps an epoch in which it wrote nothing.
     EpochNotEnded = "epoch-not-ended",
-    /// A log's recovery point outlives the log.
+    /// The cleared recovery point of a removed log stays in memory and in the journal.
     RecoveryPointKept = "recovery-point-kept",
     /// A log that diverges from the leader's before its own start is truncated instead of started over.
     CutBelowStart = "cut-below-start",
@@ -388,10 +389,17 @@ mod chosen {
     use super::Bug;
 
     thread_local! {
-        static CHOSEN: Cell<Option<Bug>> = const { Cell::new(None) };
+        static CHOSEN: Cell<Option<Bug>> = Cell::new(from_environment());
         static SWITCHED_OFF: Cell<Option<&'static str>> = const { Cell::new(None) };
         static MET: RefCell<[bool; Bug::ALL.len()]> = const { RefCell::new([false; _]) };
         static REFUSALS: RefCell<BTreeSet<&'static str>> = const { RefCell::new(BTreeSet::new()) };
+    }
+
+    /// The bug that every thread starts with, so that a broker or an ordinary test can run with it.
+    #[allow(clippy::disallowed_methods, reason = "an ordinary build does not contain this")]
+    fn from_environment() -> Option<Bug> {
+        let name = std::env::var("PLANTED_BUG").ok()?;
+        Some(name.parse().unwrap_or_else(|hint| panic!("PLANTED_BUG={name}: {hint}")))
     }
 
     /// Plants a bug in everything that this thread runs from now on.
