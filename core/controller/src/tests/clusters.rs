@@ -566,6 +566,22 @@ fn an_unclean_restart_counts_as_loss_only_under_page_cache() {
     cluster.check("alone", "on 1 isr 1 led by 1 in 4");
 }
 
+/// A power loss can bring back the record of a clean shutdown that the following start had removed.
+#[test]
+fn a_clean_shutdown_counts_only_for_the_latest_broker_epoch() {
+    let mut cluster = Cluster::new(2);
+    cluster.create("t", &[1, 2]);
+    cluster.set("t", "flush", Some("page-cache"));
+    let first_epoch = cluster.running[&1];
+    cluster.kill(&[2]);
+    cluster.start(1, Start::Clean);
+    cluster.check("t", "on 1,2 isr 1 led by 1 in 2");
+
+    let registration = Registration { previous_epoch: Some(first_epoch), ..without(&mut cluster, 1, &[]) };
+    cluster.ask(ControllerRequest::BrokerRegistration(registration.to_request("cluster")));
+    cluster.check("t", "on 1,2 led by nobody in 3");
+}
+
 /// All replicas of a partition are killed, but no machine loses data. The partition must get a leader again.
 #[test]
 fn who_was_killed_has_lost_nothing_under_page_cache() {

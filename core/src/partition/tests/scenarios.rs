@@ -839,6 +839,34 @@ fn a_replica_that_diverges_below_the_leaders_start_keeps_no_producer_state() {
     }
 }
 
+/// A truncation would leave the follower without the records that only it has deleted.
+#[test]
+fn a_follower_that_diverges_below_its_own_start_replicates_the_whole_log() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.kill(2, false);
+    cluster.fence(2);
+    cluster.settle();
+
+    let now = cluster.now;
+    for value in ["b", "c", "d"] {
+        cluster.produce_at(1, value, Acks::Leader);
+    }
+    cluster.settle();
+    cluster.node(1).delete_records(now, 3);
+    cluster.settle();
+    assert_eq!(cluster.log(1), ["d"]);
+
+    cluster.kill(1, false);
+    cluster.fence(1);
+    cluster.start(2);
+    cluster.controller.elect_uncleanly(2);
+    cluster.start(1);
+    cluster.pass(Duration::from_secs(2));
+    assert_eq!([cluster.log(1), cluster.log(2)], [["a"]; 2]);
+}
+
 /// Regression: a sole replica has no ISR to change, so it never reported that it had recovered.
 #[test]
 fn a_leader_says_that_it_serves_after_an_unclean_election() {

@@ -93,3 +93,32 @@ fn a_broker_starts_on_a_full_disk_again_and_again_and_serves_what_it_has() {
     pass(&mut world);
     assert!(world.events.iter().any(|event| matches!(event, Event::SegmentDeleted { .. })));
 }
+
+#[test]
+fn a_deleted_topic_leaves_no_entry_in_the_rewritten_journal() {
+    // Obsolete entries bring the journal of recovery points close to the size at which it is rewritten.
+    let obsolete = PartitionId { topic: TopicId(99), index: PartitionIndex(0) };
+    let mut world = World::new().restart_on(|disk| {
+        let mut points = RecoveryPoints::open(disk, SHARD).unwrap();
+        points.record(disk, &vec![(obsolete, Offset(0)); 26_000]).unwrap();
+    });
+    let has_entry = |world: &World, topic| {
+        let points = RecoveryPoints::read(&mut world.shard.partitions.memory_disk().clone()).unwrap();
+        points.keys().any(|partition| partition.topic == topic)
+    };
+
+    world.create_topic("old", 1);
+    let deleted = world.controller.image().topic("old").unwrap().id;
+    ask!(world, Produce, produce(-1, "old", 0, batch(&["a"])), 12);
+    let request = DeleteTopicsRequest { topic_names: vec!["old".into()], timeout_ms: 1000, ..Default::default() };
+    ask!(world, DeleteTopics, request, 5);
+    assert!(has_entry(&world, deleted));
+
+    for _ in 0..300 {
+        world.append(0, &["a"]);
+    }
+    let journal = RecoveryPoints::directory().join(&SHARD.to_string());
+    let journal_len = world.shard.partitions.memory_disk().bytes(&journal).unwrap().len();
+    assert!(journal_len < 100_000, "the journal is rewritten");
+    assert!(!has_entry(&world, deleted), "the journal does not grow with every topic that ever existed");
+}

@@ -85,6 +85,25 @@ fn the_next_transaction_waits_for_the_markers_of_the_last_and_keeps_its_order() 
     assert_eq!(read_committed(&mut world), (2, 4, 0));
 }
 
+/// A coordinator that lost the decision in a crash could abort what a partition has already committed.
+#[test]
+fn no_marker_is_written_before_the_decision_is_committed() {
+    let mut world = world();
+    ask!(world, Produce, write(0, 0), 12);
+    let topic = world.controller.image().topic("t").unwrap().id;
+    let partition = PartitionId { topic, index: PartitionIndex(0) };
+    let segment = directory::path_of("t", partition).join("00000000000000000000.log");
+    let segment_len = |world: &World| world.shard.partitions.memory_disk().bytes(&segment).unwrap().len();
+    let len_without_marker = segment_len(&world);
+
+    world.send(end(0, true), 5);
+    assert_eq!(segment_len(&world), len_without_marker, "the decision is not synced yet");
+
+    world.sync_all();
+    assert!(segment_len(&world) > len_without_marker);
+    assert_eq!(read_committed(&mut world), (2, 2, 0));
+}
+
 /// A request that waited for replication delayed those of all other transactions behind it.
 #[test]
 fn a_broker_that_multiplexes_gets_each_response_when_it_is_ready() {

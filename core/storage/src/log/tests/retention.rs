@@ -227,3 +227,43 @@ fn records_without_timestamps_are_as_old_as_the_time_since_they_were_seen() {
     assert!(!retain(&mut log, &mut disk, DAY + 5001, 121).is_empty(), "a restart makes nothing younger");
     assert!(log.start_offset() < Offset(121), "what was written to since is not that old");
 }
+
+fn prepare_sync(log: &mut Log, disk: &mut MemoryDisk, releases_space: bool) {
+    log.prepare_sync(disk, SyncContext { now: Instant(0), spare_bytes_max: u64::MAX, releases_space }).unwrap();
+}
+
+/// A log that has just renamed a deleted segment to a spare, and created its end file.
+fn with_unsynced_spare() -> (Log, MemoryDisk) {
+    let config = LogConfig { retention_ms: Some(DAY), direct_bytes_min: Some(1), ..LogConfig::default() };
+    let (mut log, mut disk) = five(config);
+    assert_eq!(retain(&mut log, &mut disk, DAY + 1001, 50), [0]);
+    sync(&mut log, &disk);
+    prepare_sync(&mut log, &mut disk, false);
+    assert!(log.spare_bytes() > 0);
+    (log, disk)
+}
+
+/// After a power loss, its stale bytes could otherwise be in a segment that no end file limits.
+#[test]
+fn a_roll_does_not_take_a_spare_before_its_sync() {
+    let (mut log, mut disk) = with_unsynced_spare();
+    let spare_bytes = log.spare_bytes();
+    assert!(append(&mut log, &mut disk, &batch(10, 6000)).rolled.is_some());
+    assert_eq!(log.spare_bytes(), spare_bytes);
+}
+
+/// A power loss could otherwise keep the stale bytes, and lose the file that excludes them.
+#[test]
+fn the_end_file_outlasts_the_sync_that_removes_the_stale_bytes() {
+    let (mut log, mut disk) = with_unsynced_spare();
+    let end_file = dir().join(names::END);
+    sync(&mut log, &disk);
+
+    prepare_sync(&mut log, &mut disk, true);
+    assert_eq!(log.spare_bytes(), 0);
+    assert!(disk.bytes(&end_file).is_some(), "the removal of the stale bytes is not durable yet");
+
+    sync(&mut log, &disk);
+    prepare_sync(&mut log, &mut disk, true);
+    assert!(disk.bytes(&end_file).is_none());
+}
