@@ -17,7 +17,7 @@ use highwater_sim::plant::Bug;
 /// without a planted bug.
 #[derive(Debug, clap::Args)]
 pub struct Hunt {
-    /// Search only for these bugs.
+    /// Search only for these bugs. The default is every bug for which the page lists no directed test.
     #[arg(long, value_delimiter = ',', value_name = "NAME,...")]
     only: Vec<Bug>,
     /// The number of seeds after which a search gives up.
@@ -26,6 +26,9 @@ pub struct Hunt {
     /// The number of searches for each bug.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100))]
     searches: u64,
+    /// Do not search for the required fault classes. Each row keeps those that it has.
+    #[arg(long)]
+    skip_classes: bool,
     /// Stop after this many minutes. Rows with unfinished searches stay unchanged.
     #[arg(long)]
     minutes: Option<f64>,

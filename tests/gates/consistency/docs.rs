@@ -55,7 +55,7 @@ fn the_table_of_other_kafka_keys_is_what_is_accepted() {
 }
 
 /// Compares the rows of the table that begins with `head`, or writes them.
-fn check(page: &str, head: &str, rows: &str) {
+pub(crate) fn check(page: &str, head: &str, rows: &str) {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs").join(page);
     let text = std::fs::read_to_string(&path).unwrap();
     let (before, after) = text.split_once(head).unwrap_or_else(|| panic!("{page} has no table {head}"));

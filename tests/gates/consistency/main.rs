@@ -7,5 +7,6 @@ mod differences;
 mod disk;
 mod docs;
 mod manual;
+mod planted;
 mod released;
 mod timeline;

@@ -15,29 +15,6 @@ use super::{Hunt, SEEDS_MAX};
 use crate::commands::flaws::{Flaw, Search, search};
 use crate::commands::planted::by_variation;
 
-/// Bugs that runs expose too rarely, if at all. They are searched for only by name.
-const TOO_RARE: &[Bug] = &[
-    Bug::SnapshotCountsUnsynced,
-    Bug::SpareNotSynced,
-    Bug::EndFileRemovedEarly,
-    Bug::DirectCountsAsWritten,
-    Bug::LaggingMemberKept,
-    Bug::EpochNotEnded,
-    Bug::RecoveryPointKept,
-    Bug::SameTermAfterMove,
-    Bug::UnfencedBeforeCaughtUp,
-    Bug::CleanStopOfAnyStart,
-    Bug::ExpiresWhileUsed,
-    Bug::FailureToldOnce,
-    Bug::LackNotTold,
-    Bug::CachedRecordsForgotten,
-    Bug::ProducersCompactedAway,
-    Bug::CutBelowStart,
-    Bug::MarkersBeforeDecision,
-    Bug::MarkerAckedUnreplicated,
-    Bug::StaleCoordinatorAccepted,
-];
-
 /// A search without one fault class takes this multiple of the median number of seeds.
 const WITHOUT_CLASS_TIMES: u64 = 10;
 
@@ -49,11 +26,11 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
     let until = hunt.minutes.map(|minutes| Instant::now() + Duration::from_secs_f64(minutes * 60.0));
     let mut table = Table::read()?;
     let is_wanted = |plant: &Bug| match hunt.only.is_empty() {
-        true => !TOO_RARE.contains(plant),
+        true => !table.has_directed_test(*plant),
         false => hunt.only.contains(plant),
     };
     let mut wanted: Vec<Bug> = Bug::ALL.iter().copied().filter(is_wanted).collect();
-    wanted.sort_by_key(|plant| table.has_row(*plant));
+    wanted.sort_by_key(|plant| table.row(*plant).is_some());
     let mut is_green = true;
     for (variation, plants) in by_variation(wanted.into_iter()) {
         let Some(hunted) = hunt_together(hunt, &plants, &variation, until) else {
@@ -63,7 +40,10 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
         // Another hunt may have written rows meanwhile.
         table = Table::read()?;
         for hunted in hunted {
-            let row = hunted.row(&variation);
+            let mut row = hunted.row(&variation);
+            if hunt.skip_classes {
+                row.needs = table.row(row.plant).map_or("not measured", |known| &known.needs).to_owned();
+            }
             println!("{row}");
             is_green &= !hunted.has_red_seed && hunted.seeds().iter().all(Option::is_some);
             table.set(row);
@@ -97,7 +77,9 @@ fn hunt_together(hunt: &Hunt, plants: &[Bug], variation: &Variation, until: Opti
         }
         hunted.iter_mut().zip(done).for_each(|(hunted, search)| hunted.add(search));
     }
-    learn_classes(&mut hunted, variation, until);
+    if !hunt.skip_classes {
+        learn_classes(&mut hunted, variation, until);
+    }
     (!is_late()).then_some(hunted)
 }
 

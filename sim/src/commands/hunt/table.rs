@@ -85,9 +85,14 @@ impl Table {
         self.rows.sort_by_key(place);
     }
 
-    /// Whether a bug has a row.
-    pub fn has_row(&self, plant: Bug) -> bool {
-        self.rows.iter().any(|row| row.plant == plant)
+    /// The row of a bug, if it has one.
+    pub fn row(&self, plant: Bug) -> Option<&Row> {
+        self.rows.iter().find(|row| row.plant == plant)
+    }
+
+    /// Whether the page lists a test for a bug, because random seeds expose it too rarely.
+    pub fn has_directed_test(&self, plant: Bug) -> bool {
+        self.after.contains(&format!("\n| `{plant}` |"))
     }
 
     /// The names that no row has in a column.
@@ -101,16 +106,13 @@ impl Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rows = String::new();
         self.rows.iter().try_for_each(|row| writeln!(rows, "{row}"))?;
-        let bugs = self.rows.len();
-        let missed = self.rows.iter().filter(|row| row.median.starts_with('>')).count();
-        let sum = format!("\n{bugs} bugs, of which {missed} are missed by most searches.\n");
         let idle = format!(
-            "\nFault classes that none of these bugs requires: {}.\n\n\
+            "\nFault classes that none of these bugs is known to require: {}.\n\n\
              Properties that none of them violates first: {}.\n",
             self.unnamed(FaultClass::ALL.map(|class| class.to_string()).into(), |row| &row.needs),
             self.unnamed(properties(), |row| &row.properties)
         );
-        write!(f, "{}{BEGIN}{HEAD}{rows}{sum}{idle}{END}{}", self.before, self.after)
+        write!(f, "{}{BEGIN}{HEAD}{rows}{idle}{END}{}", self.before, self.after)
     }
 }
 
