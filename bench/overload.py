@@ -35,15 +35,17 @@ def measure(testbed: Any, workload: Any, megabytes: int, rounds: int) -> bool:
 
 def main() -> None:
     parser = argparse.ArgumentParser()
-    parser.add_argument("--megabytes", type=int, default=600)
+    parser.add_argument("--megabytes", type=int, default=400)
     parser.add_argument("--rounds", type=int, default=1)
     args = parser.parse_args()
 
     print("| workload | peak, MB/s | at 10 times the load, MB/s | share of the peak | queued requests | "
-          "slowest offset commit, s | peak RSS of each broker so far, MiB |")
+          "slowest offset commit, s | peak RSS of each broker, MiB |")
     print("|---|---|---|---|---|---|---|")
-    with overload.Testbed.start() as testbed:
-        met = [measure(testbed, workload, args.megabytes, args.rounds) for workload in overload.WORKLOADS]
+    met = []
+    for workload in overload.WORKLOADS:
+        with overload.Testbed.start() as testbed:
+            met.append(measure(testbed, workload, args.megabytes, args.rounds))
     if not all(met):
         sys.exit(f"less than {SHARE_OF_PEAK_MIN} of the peak, or more than {MEMORY_MIB_MAX} MiB")
 

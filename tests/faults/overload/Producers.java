@@ -13,8 +13,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /** Default Java producers: {@code java Producers.java BOOTSTRAP}. Generator in overload.py describes input and output. */
 public class Producers {
-    static final int RECORD_BYTES = 4000;
-    static final int TRANSACTION_RECORDS = 2000;
+    static final int RECORD_BYTES = 16000;
+    static final int TRANSACTION_RECORDS = 500;
 
     public static void main(String[] arguments) throws Exception {
         Thread.setDefaultUncaughtExceptionHandler((thread, failure) -> fail(failure));

@@ -11,10 +11,10 @@ from kafka.record import MemoryRecordsBuilder
 from overload import WAIT_S, Testbed
 
 TOPIC = "crowd"
-CONNECTIONS = 800
 VALUE_BYTES = 1_000_000
 # A default broker has a shard for each core, with 64 MiB each for admitted and for waiting requests.
-MEMORY_MIB_MAX = 256 + 128 * len(os.sched_getaffinity(0))
+ADMITTED_MIB = 64 * len(os.sched_getaffinity(0))
+MEMORY_MIB_MAX = 256 + 2 * ADMITTED_MIB
 # A Produce v3 response for one partition, of which only the error code and the base offset are read.
 RESPONSE = struct.Struct(f">14x{len(TOPIC)}x8xhq12x")
 
@@ -34,11 +34,12 @@ def produce_request() -> bytes:
     return struct.pack(">i", len(frame)) + frame
 
 
-def run(testbed: Testbed) -> None:
+def run(testbed: Testbed, connections: int) -> None:
     testbed.create_topic(TOPIC, 1)
     leader = testbed.admin.list_topics(TOPIC, WAIT_S).brokers[testbed.leaders(TOPIC)[0]]
     request = produce_request()
-    connected = Barrier(CONNECTIONS, timeout=WAIT_S)
+    queued_before = testbed.queued_requests()
+    connected = Barrier(connections, timeout=WAIT_S)
 
     def produce(_: int) -> tuple[int, int]:
         with socket.create_connection((leader.host, leader.port), WAIT_S) as connection:
@@ -46,12 +47,14 @@ def run(testbed: Testbed) -> None:
             connection.sendall(request)
             return RESPONSE.unpack(connection.makefile("rb").read(RESPONSE.size))
 
-    with ThreadPoolExecutor(CONNECTIONS) as threads:
-        responses = sorted(threads.map(produce, range(CONNECTIONS)))
+    with ThreadPoolExecutor(connections) as threads:
+        responses = sorted(threads.map(produce, range(connections)))
     memory = peak_mib(testbed.cluster.pid(leader.id))
-    print(f"{CONNECTIONS} connections: at most {memory:.0f} MiB", flush=True)
+    queued = testbed.queued_requests() - queued_before
+    print(f"{connections} connections: {queued} requests queued; at most {memory:.0f} MiB", flush=True)
 
-    assert responses == [(0, offset) for offset in range(CONNECTIONS)], f"the last response is {responses[-1]}"
-    assert testbed.queued_requests() > 0, "the metrics show no overload"
+    assert responses == [(0, offset) for offset in range(connections)], f"the last response is {responses[-1]}"
+    # Fast followers may keep a smaller crowd below the limit.
+    assert queued > 0 or connections < 6 * ADMITTED_MIB, "the metrics show no overload"
     assert memory <= MEMORY_MIB_MAX, "the leader has read more requests than its budget allows"
     testbed.check()

@@ -27,8 +27,8 @@ from producers import RECORD_BYTES, value_of
 HERE = Path(__file__).parent
 BROKERS = (1, 2, 3)
 WAIT_S = 180
-# Producers for each multiple of the capacity.
-PRODUCERS = 4
+# Producers for each multiple of the capacity. A Java producer has only 80 KiB in flight to a partition.
+PRODUCERS = {"librdkafka": 4, "java": 12}
 # The size of each client's bursts, so that they take similar times. Java's batches are far smaller.
 BURST_SCALE = {"librdkafka": 1.0, "java": 0.25}
 WARM_UP_MEGABYTES = 40
@@ -91,7 +91,7 @@ class Generator:
 
 
 class Testbed:
-    """Three default brokers with their clients."""
+    """Three default brokers with their clients. They keep all records, so long runs need several testbeds."""
 
     @classmethod
     @contextmanager
@@ -122,11 +122,12 @@ class Testbed:
 
     def saturate(self, workload: Workload, megabytes: int) -> Result:
         """Measures the capacity: a few producers send as fast as they can."""
-        return self.burst(workload, megabytes, PRODUCERS, 0)
+        return self.burst(workload, megabytes, PRODUCERS[workload.client], 0)
 
     def overload(self, workload: Workload, megabytes: int, capacity: float, factor: int) -> Result:
         """`factor` times as many producers offer `factor` times the `capacity`, which is in MB/s."""
-        return self.burst(workload, megabytes, factor * PRODUCERS, PRODUCERS * RECORD_BYTES / (capacity * 1e6))
+        producers = PRODUCERS[workload.client]
+        return self.burst(workload, megabytes, factor * producers, producers * RECORD_BYTES / (capacity * 1e6))
 
     def burst(self, workload: Workload, megabytes: int, producers: int, interval: float) -> Result:
         self.bursts += 1
@@ -144,7 +145,6 @@ class Testbed:
         verify(self.cluster.bootstrap, topic, workload, keys)
         self.check()
         assert self.leaders(topic) == leaders, "a leader has moved"
-        self.admin.delete_topics([topic])[topic].result()
         return result
 
     def measure(self, generator: Generator, records: int) -> Result:

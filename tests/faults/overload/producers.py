@@ -1,13 +1,15 @@
 """Default librdkafka producers: `producers.py BOOTSTRAP`. `Generator` in overload.py describes input and output."""
 
+import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import KafkaError, Message, Producer
 
-RECORD_BYTES = 4000
-TRANSACTION_RECORDS = 2000
+# As large as a default batch of Java allows, so that the clients leave the CPU to the brokers.
+RECORD_BYTES = 16000
+TRANSACTION_RECORDS = 500
 
 
 def value_of(key: bytes) -> bytes:
@@ -26,7 +28,11 @@ class Writer:
         config = {"bootstrap.servers": sys.argv[1], "log_level": 3}
         if is_transactional:
             config["transactional.id"] = f"{topic}-{name}"
-        self.producer = Producer(config)
+
+        # A transactional producer's threads spin while they wait for the broker. They inherit a low priority from the
+        # thread that creates it, so that forty of them do not take the CPU from the brokers.
+        with ThreadPoolExecutor(1, initializer=os.nice, initargs=(19 if is_transactional else 0,)) as thread:
+            self.producer = thread.submit(Producer, config).result()
 
     def connect(self) -> None:
         self.producer.list_topics(self.topic)
