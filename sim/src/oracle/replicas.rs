@@ -75,8 +75,8 @@ struct Seen {
     high_watermark: Offset,
     log_start: Offset,
     log_end: Offset,
-    /// The bytes of its log, if that is compacted.
-    compacted_bytes: u64,
+    /// The bytes of its log.
+    bytes: u64,
     /// Whether all its records are durably deleted, while a transaction is open.
     is_emptied: bool,
     /// Whether its broker has found corruption in it.
@@ -412,7 +412,7 @@ impl Seen {
             high_watermark,
             log_start,
             log_end,
-            compacted_bytes: if view.log.config().compact { view.log.size_bytes() } else { 0 },
+            bytes: view.log.size_bytes(),
             is_emptied: log_start == log_end
                 && (view.log.is_start_synced() || before.is_emptied)
                 && view.log.describe_producers().iter().any(|producer| producer.current_txn_start_offset >= 0),

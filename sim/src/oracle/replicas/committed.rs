@@ -94,7 +94,7 @@ impl Committed {
             self.compacted = Some(Compacted::default());
         }
         // What a compaction has left of transactions is read before the next one can remove it.
-        let has_shrunk = seen.compacted_bytes < before.compacted_bytes && !self.transactions.is_empty();
+        let has_shrunk = view.log.config().compact && seen.bytes < before.bytes && !self.transactions.is_empty();
         if seen.era != self.era || has_shrunk || seen.log_end < seen.compared {
             (seen.era, seen.compared) = (self.era, Offset(0));
         }
@@ -170,7 +170,12 @@ impl Committed {
         if self.compacted.is_some() || before.incarnation == 0 || to <= from {
             return Ok(());
         }
-        let mut kept = view.log.size_bytes();
+        let mut kept = seen.bytes;
+        if to > self.end {
+            // Batches that were committed and deleted in one turn were never recorded, but they counted for the size.
+            let recorded = self.batches.range(before.log_start.0..).map(|(_, batch)| batch.bytes + view.log.overhead());
+            kept += before.bytes.saturating_sub(recorded.sum());
+        }
         for (base, batch) in self.batches.range(from.0..to.0).rev() {
             let may_go = |rule: &Retention| rule.takes(latest_ms, batch.max_timestamp, kept);
             if ![before.retention, seen.retention].iter().any(may_go) {
