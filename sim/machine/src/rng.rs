@@ -42,6 +42,8 @@ pub enum Concern {
     Transactions,
     /// Whether a run has users, ACLs and quotas, and what their clients do.
     Access,
+    /// Overload, and the faults around segment recycling.
+    Stress,
 }
 
 /// The number of streams reserved for one concern.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::InodeId;
 
 /// A change to a directory's entries since its last sync.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct NameOp {
     seq: u64,
     /// The changed names, and their new inodes.
@@ -15,7 +15,7 @@ struct NameOp {
 }
 
 /// A directory and its unsynced operations.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct DirectoryImage {
     live: BTreeMap<String, InodeId>,
     durable: BTreeMap<String, InodeId>,
@@ -25,6 +25,12 @@ pub(super) struct DirectoryImage {
 impl DirectoryImage {
     pub(super) fn names(&self) -> &BTreeMap<String, InodeId> {
         &self.live
+    }
+
+    /// The inodes that may have a name here after a crash.
+    pub(super) fn reachable(&self) -> BTreeSet<InodeId> {
+        let unsynced = self.unsynced.iter().flat_map(|op| &op.changes).filter_map(|(_, inode)| *inode);
+        self.durable.values().chain(self.live.values()).copied().chain(unsynced).collect()
     }
 
     /// Undoes the replacement of a file, so that its name leads to `earlier` again. Returns whether the name was in

@@ -20,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use highwater_storage::disk::{FileBytes, Pin};
 
 use self::direct::Direct;
+pub(super) use self::direct::ForgedBatches;
 use self::unwritten::Unwritten;
 use super::InodeId;
 use crate::rng::Stream;
@@ -107,7 +108,7 @@ impl FileBytes for Content {
 }
 
 /// A change to a file since its last sync.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum FileOp {
     /// The file grew by `len` bytes from `at` on.
     Append { at: usize, len: usize },
@@ -147,6 +148,18 @@ impl FileImage {
         }
     }
 
+    /// An independent copy, with the same unsynced operations.
+    pub(super) fn fork(&self) -> Self {
+        let bytes = self.content.lock().bytes.clone();
+        Self {
+            content: Content::new(self.content.inode, bytes, self.flipped()),
+            unsynced: self.unsynced.clone(),
+            unwritten: self.unwritten.clone(),
+            direct: self.direct.clone(),
+            linked: self.linked,
+        }
+    }
+
     /// A bit is another one from now on.
     pub(super) fn flip(&mut self, at: u64, bit: u8) {
         let mut state = self.content.lock();
@@ -166,6 +179,22 @@ impl FileImage {
     /// Whether it has changes that no sync has covered.
     pub(super) fn is_dirty(&self) -> bool {
         !self.unsynced.is_empty()
+    }
+
+    /// Whether it has such changes, or some that a failed sync has dropped.
+    pub(super) fn differs_from_medium(&self) -> bool {
+        self.is_dirty() || !self.unwritten.is_empty()
+    }
+
+    /// The bytes that a sync up to an operation has to write.
+    pub(super) fn bytes_to_write(&self, upto: u64) -> u64 {
+        let covered = self.unsynced.iter().take_while(|(seq, _)| *seq <= upto);
+        let lengths = covered.map(|(_, op)| match op {
+            FileOp::Append { len, .. } => *len,
+            FileOp::Overwrite { old, .. } => old.len(),
+            FileOp::Truncate { .. } => 0,
+        });
+        lengths.sum::<usize>() as u64
     }
 
     pub(super) fn content(&self) -> &Arc<Content> {

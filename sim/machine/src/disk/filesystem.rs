@@ -1,6 +1,7 @@
 //! The tree of files and directories behind every [`SimDisk`](super::SimDisk) of one broker.
 
 mod damage;
+mod unsynced;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -11,8 +12,9 @@ use highwater_storage::disk::{DirEntry, LogPath, OpenMode, Pin, Space};
 
 use super::InodeId;
 use super::directory::DirectoryImage;
-use super::file::{Content, FileImage};
+use super::file::{Content, FileImage, ForgedBatches};
 use super::pace::Calls;
+use super::steps::LogStep;
 use crate::digest::Digest;
 use crate::rng::Stream;
 
@@ -61,7 +63,7 @@ enum Inode {
 }
 
 /// Whose name a file has taken.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Replaced {
     /// The number of the change.
     seq: u64,
@@ -91,6 +93,11 @@ pub(super) struct FileSystem {
     pub(super) calls: Calls,
     /// How many files were recycled.
     pub(super) recycled: u64,
+    pub(super) forged: ForgedBatches,
+    /// The steps that logs have taken since the simulation last asked.
+    pub(super) steps: BTreeSet<LogStep>,
+    /// How many calls failed for lack of descriptors.
+    pub(super) descriptors_denied: u64,
     sync_failed: bool,
     rng: Stream,
     digest: Digest,
@@ -122,6 +129,9 @@ impl FileSystem {
             refusals_fired: 0,
             calls: Calls::default(),
             recycled: 0,
+            forged: ForgedBatches::default(),
+            steps: BTreeSet::new(),
+            descriptors_denied: 0,
             sync_failed: false,
             rng,
             digest: Digest::default(),
@@ -239,11 +249,14 @@ impl FileSystem {
 
     pub(super) fn trim(&mut self, file: FileId) {
         self.note(b"trim", &[]);
+        self.steps.extend(self.file(file).has_old_contents().then_some(LogStep::TrimsOldContents));
         self.change_file(file, FileImage::trim);
     }
 
     pub(super) fn recycle(&mut self, file: FileId) -> bool {
-        let is_recycled = self.file_mut(file).recycle();
+        let forged = self.forged.clone();
+        let is_recycled = self.file_mut(file).recycle(forged);
+        self.steps.extend(is_recycled.then_some(LogStep::ReusesSpare));
         self.recycled += u64::from(is_recycled);
         is_recycled
     }
@@ -519,6 +532,7 @@ impl FileSystem {
             return Ok(());
         }
         self.refusals_fired += 1;
+        self.descriptors_denied += 1;
         Err(io::Error::new(ErrorKind::QuotaExceeded, OUT_OF_DESCRIPTORS))
     }
 

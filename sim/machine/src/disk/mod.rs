@@ -20,7 +20,9 @@ mod directory;
 mod file;
 mod filesystem;
 mod pace;
+mod steps;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -34,6 +36,8 @@ use highwater_storage::disk::Disk;
 use highwater_storage::disk::Overwrite;
 use highwater_storage::disk::{Block, DirEntry, FileSlice, LogPath, OpenMode, Pin, Space};
 pub use pace::{Calls, Hang, Pace};
+use steps::END_FILE;
+pub use steps::LogStep;
 
 use crate::rng::Stream;
 
@@ -98,6 +102,36 @@ impl SimDisk {
     /// A copy of the disk with the data that is certain to survive a power loss now.
     pub fn durable(&self, rng: Stream) -> Self {
         Self(Arc::new(Mutex::new(self.lock().durable(rng))))
+    }
+
+    /// A disk without faults whose root is a copy of a directory of files. A crash has the same possible outcomes there.
+    pub fn fork(&self, directory: &LogPath, rng: Stream) -> Self {
+        Self(Arc::new(Mutex::new(self.lock().fork(directory, rng))))
+    }
+
+    /// Whether a power loss could change a directory or one of its files.
+    pub fn has_unsynced(&self, directory: &LogPath) -> bool {
+        self.lock().has_unsynced(directory)
+    }
+
+    /// The bytes that a submitted sync has to write.
+    pub fn bytes_to_write(&self, scope: &SyncScope) -> u64 {
+        self.lock().bytes_to_write(scope)
+    }
+
+    /// Whether a stored batch is one that the disk has put among the old contents of a recycled file.
+    pub fn is_forged(&self, batch: &[u8]) -> bool {
+        self.lock().forged.contains(batch)
+    }
+
+    /// Takes the steps of all logs since the last call.
+    pub fn take_steps(&self) -> BTreeSet<LogStep> {
+        std::mem::take(&mut self.lock().steps)
+    }
+
+    /// How many calls have failed for lack of descriptors.
+    pub fn descriptors_denied(&self) -> u64 {
+        self.lock().descriptors_denied
     }
 
     /// Flips a bit of a file. False if the file is not there, or ends before.
@@ -174,6 +208,13 @@ impl SimDisk {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Records a step if the file of this name is a log's end file.
+    fn note_end_file(&self, name: &str, step: LogStep) {
+        if name == END_FILE && !self.lock().is_undisturbed {
+            self.lock().steps.insert(step);
+        }
+    }
+
     /// For a read-only call.
     fn read(&self) -> MutexGuard<'_, FileSystem> {
         let mut files = self.lock();
@@ -227,6 +268,7 @@ impl Disk for SimDisk {
     }
 
     fn truncate_lazily(&mut self, file: FileId, len: u64) -> io::Result<()> {
+        self.lock().steps.insert(LogStep::TruncatesLazily);
         self.change().truncate(file, len, FileImage::truncate_lazily)
     }
 
@@ -239,7 +281,11 @@ impl Disk for SimDisk {
     }
 
     fn list(&self, dir: &LogPath) -> io::Result<Vec<DirEntry>> {
-        self.read().list(dir)
+        let entries = self.read().list(dir)?;
+        for entry in &entries {
+            self.note_end_file(&entry.name, LogStep::FindsEndFile);
+        }
+        Ok(entries)
     }
 
     fn rename(&mut self, from: &LogPath, to: &LogPath) -> io::Result<()> {
@@ -247,10 +293,12 @@ impl Disk for SimDisk {
     }
 
     fn remove(&mut self, path: &LogPath) -> io::Result<()> {
+        self.note_end_file(path.name(), LogStep::RemovesEndFile);
         self.change().remove(path)
     }
 
     fn replace(&mut self, path: &LogPath, bytes: &[u8]) -> io::Result<()> {
+        self.note_end_file(path.name(), LogStep::CreatesEndFile);
         let mut files = self.change();
         files.calls.syncs += u64::from(planted::is(Bug::ReplaceSyncsInline));
         files.replace(path, bytes)

@@ -1,8 +1,11 @@
-//! The latency of the disk calls that block a shard's thread, and the periods in which the disk hangs.
+//! The latency of the disk calls that block a shard's thread, the disk's write rate, and the periods in which it hangs.
 
 use std::time::Duration;
 
 use crate::clock::SimTime;
+
+/// The bytes that a device writes for one thread before it serves the next.
+const PORTION_BYTES: u64 = 8 * 1024;
 
 /// Counts of disk calls.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,6 +36,8 @@ pub struct Pace {
     pub call: Duration,
     hang: Hang,
     hangs_until: SimTime,
+    /// When the device has written what it was given.
+    busy_until: SimTime,
 }
 
 impl Calls {
@@ -57,7 +62,20 @@ impl Calls {
 impl Pace {
     /// A disk that does not hang.
     pub fn new(call: Duration) -> Self {
-        Self { call, hang: Hang::Syncs, hangs_until: SimTime::default() }
+        Self { call, hang: Hang::Syncs, hangs_until: SimTime::default(), busy_until: SimTime::default() }
+    }
+
+    /// Queues the next portion of `bytes` on a device of this rate, and subtracts it. Returns when it is written.
+    pub fn write_portion(&mut self, bytes: &mut u64, bytes_per_s: u64, now: SimTime) -> SimTime {
+        let portion = PORTION_BYTES.min(*bytes);
+        *bytes -= portion;
+        self.busy_until = self.busy_until.max(now) + Duration::from_micros(portion * 1_000_000 / bytes_per_s);
+        self.busy_until
+    }
+
+    /// Whether a write has to queue behind another.
+    pub fn is_busy(&self, now: SimTime) -> bool {
+        self.busy_until > now
     }
 
     /// Hangs the disk until the given time.
@@ -94,6 +112,16 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_small_write_waits_for_one_portion_of_a_large_one() {
+        let mut pace = Pace::new(Duration::ZERO);
+        let mut large = 3 * PORTION_BYTES;
+        let mut small = PORTION_BYTES / 2;
+        assert_eq!(pace.write_portion(&mut large, PORTION_BYTES, SimTime(0)), SimTime(1_000_000_000));
+        assert_eq!(pace.write_portion(&mut small, PORTION_BYTES, SimTime(0)), SimTime(1_500_000_000));
+        assert_eq!((large, small), (2 * PORTION_BYTES, 0));
+    }
 
     #[test]
     fn a_disk_that_hangs_keeps_whom_it_concerns_waiting() {

@@ -4,8 +4,9 @@
 //! The old contents of a recycled file are the worst that clients could have written: where a batch is appended, there
 //! already is a valid one with the same offset and leader epoch.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::{Content, FileImage, FileOp, SECTOR};
 use crate::rng::Stream;
@@ -18,8 +19,11 @@ const OFFSET: Range<usize> = 0..8;
 const LENGTH: Range<usize> = 8..12;
 const EPOCH: Range<usize> = 12..16;
 
+/// Where the checksum of a batch ends.
+const CHECKSUM_END: usize = 21;
+
 /// What only the running process knows about a file.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Direct {
     /// The file's length without its padding, if it has any.
     pub len: Option<usize>,
@@ -29,6 +33,22 @@ pub(super) struct Direct {
     stale_batch: Option<Vec<u8>>,
     /// Where the last copy of it ends.
     forged_until: usize,
+    /// Where the copies are recorded.
+    forged: Option<ForgedBatches>,
+}
+
+/// The batches that were forged in the files of one disk, each identified by its bytes up to the end of its checksum.
+#[derive(Clone, Debug, Default)]
+pub(in crate::disk) struct ForgedBatches(Arc<Mutex<BTreeSet<[u8; CHECKSUM_END]>>>);
+
+impl ForgedBatches {
+    pub(in crate::disk) fn contains(&self, batch: &[u8]) -> bool {
+        batch.first_chunk::<CHECKSUM_END>().is_some_and(|head| self.lock().contains(head))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<[u8; CHECKSUM_END]>> {
+        self.0.lock().expect("no thread panics while it holds the set")
+    }
 }
 
 impl FileImage {
@@ -41,6 +61,11 @@ impl FileImage {
         }
         self.overwrite_direct(seq, at as u64, bytes);
         self.direct.len = Some(end);
+    }
+
+    /// Whether it was recycled, and not trimmed or truncated since.
+    pub(in crate::disk) fn has_old_contents(&self) -> bool {
+        self.direct.stale_batch.is_some()
     }
 
     /// Whether it was written past the page cache, and may not be in memory.
@@ -77,7 +102,7 @@ impl FileImage {
         self.direct.staged_from = Some(seq);
     }
 
-    pub(in crate::disk) fn recycle(&mut self) -> bool {
+    pub(in crate::disk) fn recycle(&mut self, forged: ForgedBatches) -> bool {
         if Arc::strong_count(&self.content) > 1 {
             return false;
         }
@@ -85,7 +110,8 @@ impl FileImage {
         state.flipped.clear();
         let length = state.bytes.get(LENGTH).and_then(|field| field.try_into().ok()).map_or(0, u32::from_be_bytes);
         let first = state.bytes.get(..LENGTH.end + length as usize).unwrap_or_default();
-        self.direct = Direct { len: Some(0), stale_batch: Some(first.to_vec()), ..Direct::default() };
+        self.direct =
+            Direct { len: Some(0), stale_batch: Some(first.to_vec()), forged: Some(forged), ..Direct::default() };
         true
     }
 
@@ -120,5 +146,8 @@ impl FileImage {
         place.copy_from_slice(stale);
         [OFFSET, EPOCH].into_iter().for_each(|field| place[field.clone()].copy_from_slice(&batch[field]));
         self.direct.forged_until = at + stale.len();
+        if let Some(forged) = &self.direct.forged {
+            forged.lock().extend(place.first_chunk::<CHECKSUM_END>());
+        }
     }
 }

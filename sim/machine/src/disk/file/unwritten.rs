@@ -9,10 +9,14 @@ use super::SECTOR;
 use crate::rng::Stream;
 
 /// The sectors in which the medium differs from the page cache, with the bytes that the medium has.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unwritten(BTreeMap<usize, Vec<u8>>);
 
 impl Unwritten {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// A sync from the state `medium` to the state `cache` has failed. Some or all of the changed sectors stay behind.
     pub(super) fn add(&mut self, medium: &[u8], cache: &[u8], rng: &mut Stream) {
         let lost_per_mille = *rng.pick(&[300, 1000]);
