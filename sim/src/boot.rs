@@ -80,6 +80,9 @@ pub fn boot(broker: &mut Broker, at: SimTime) -> Result<Vec<Box<dyn BrokerMachin
 /// The configuration of this start.
 fn config_of_incarnation(broker: &Broker) -> Arc<BrokerConfig> {
     let mut config = Arc::clone(&broker.config);
+    if let Some(bytes) = broker.limits.bytes_in_progress {
+        Arc::make_mut(&mut config).queued_max_unsynced_bytes = bytes;
+    }
     if broker.has_new_master_key {
         Arc::make_mut(&mut config).encryption.master_keys =
             MasterKeys::parse(MASTER_KEYS_LATER).expect("the master keys are valid");

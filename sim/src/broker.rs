@@ -17,7 +17,7 @@ use highwater_core::{Input, Now, wal};
 use crate::clock::{BrokerClock, SimTime};
 use crate::disk::{DiskFaults, Pace, SimDisk, SyncScope};
 use crate::faults::Death;
-use crate::options::BrokerOptions;
+use crate::options::{BrokerOptions, Limits};
 use crate::rng::{Concern, Stream};
 use crate::topology::node_address;
 use crate::wal_writes::WalWrites;
@@ -54,6 +54,8 @@ pub struct Broker {
     pub has_new_master_key: bool,
     /// How many shards own partitions.
     pub shards: u16,
+    /// Its resources.
+    pub limits: Limits,
     /// Its file system.
     pub disk: SimDisk,
     /// The current faults of the file system.
@@ -161,6 +163,8 @@ pub struct Hosted {
     pub image_seen: Option<Offset>,
     /// Syncs in progress, in order; the first is being carried out.
     pub lane: VecDeque<(SyncToken, SyncScope)>,
+    /// The number of coming syncs during which copies of its logs are certain to be crashed.
+    pub syncs_to_crash: u32,
     /// The WAL write in flight.
     pub wal_write: Option<SyncScope>,
     /// Its outbox, held back until its blocking disk calls return, and when they do.
@@ -176,6 +180,8 @@ impl Broker {
         // The first node has a list only if that names it too.
         let at_first = listed.filter(|_| index > 0 || servers.starts_with(&node_address(1)));
         let no_delay = (index == 0).then_some(("controller.quorum.founding.delay.ms", "0"));
+        let disk = SimDisk::new(Stream::new(seed, Concern::Disk, number));
+        disk.set_faults(DiskFaults { descriptors: options.limits.descriptors, ..DiskFaults::default() });
         Self {
             config: config(index, options, at_first.into_iter().chain(no_delay)),
             config_after_loss: config(index, options, listed),
@@ -183,7 +189,8 @@ impl Broker {
             host: index + 1,
             has_new_master_key: false,
             shards: options.shards,
-            disk: SimDisk::new(Stream::new(seed, Concern::Disk, number)),
+            limits: options.limits,
+            disk,
             disk_faults: DiskFaults::default(),
             wal_writes: WalWrites::default(),
             intact_disk: None,
@@ -269,7 +276,7 @@ impl Broker {
     /// Sets the faults of the file system.
     pub fn set_disk_faults(&mut self, faults: DiskFaults) {
         self.disk_faults = faults;
-        self.disk.set_faults(faults);
+        self.disk.set_faults(DiskFaults { descriptors: faults.descriptors.or(self.limits.descriptors), ..faults });
     }
 }
 
@@ -311,6 +318,12 @@ impl Process {
         self.disk_waits = (since(is_held || is_syncing, any), since(is_held, held));
         let wait = |since: Option<SimTime>| since.map_or(Duration::ZERO, |since| now.since(since));
         (wait(self.disk_waits.0), wait(self.disk_waits.1))
+    }
+
+    /// The device has written something, so the threads that wait for a sync are not hung.
+    pub fn note_disk_progress(&mut self) {
+        let (any, held) = &mut self.disk_waits;
+        *any = *held;
     }
 
     /// A shard of the process.
@@ -358,6 +371,7 @@ impl Hosted {
             runs_unchecked: 0,
             image_seen: None,
             lane: VecDeque::new(),
+            syncs_to_crash: 0,
             wal_write: None,
             held: None,
         }

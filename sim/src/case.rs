@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use crate::clock::SimTime;
 pub use crate::faults::{Fault, FaultClass, ScheduledFault, Target};
-use crate::options::{Options, Variation};
+use crate::options::{Options, Stress, Variation};
 use crate::plant::while_planted;
 use crate::report::Outcome;
 use crate::runner::{run_once, run_simulation};
@@ -32,6 +32,8 @@ pub struct Case {
     pub left_out: BTreeSet<usize>,
     /// Whether it has users, ACLs and quotas.
     pub is_secured: bool,
+    /// What it stresses.
+    pub stress: Stress,
     /// When all faults are healed.
     pub heal_at: SimTime,
     /// The fault schedule.
@@ -50,6 +52,7 @@ impl Case {
             rng_seed: None,
             left_out: BTreeSet::new(),
             is_secured: drawn.access.is_some(),
+            stress: drawn.stress,
             heal_at: drawn.heal_at,
             schedule: drawn.faults,
             shows: None,
@@ -104,7 +107,8 @@ impl Case {
     }
 
     fn drawn(&self) -> Options {
-        Options::draw(self.seed, &self.variation).with_access(self.seed, self.is_secured)
+        let variation = Variation { stress: Some(self.stress), ..self.variation.clone() };
+        Options::draw(self.seed, &variation).with_access(self.seed, self.is_secured)
     }
 }
 

@@ -50,6 +50,8 @@ pub struct Connection {
     pub unread: VecDeque<Bytes>,
     /// Whether the broker does not read.
     pub paused: bool,
+    /// The requests that the broker has read and not responded to.
+    pub requests_in_progress: usize,
     /// Whether the client still listens.
     pub client_listens: bool,
     /// Until when a response arrives piece by piece.
@@ -127,6 +129,7 @@ impl Network {
             reader: FrameReader::new(self.frame_bytes_max),
             unread: VecDeque::new(),
             paused: false,
+            requests_in_progress: 0,
             client_listens: true,
             trickles_until: SimTime::default(),
             to_broker,
@@ -166,6 +169,12 @@ impl Network {
     pub fn of_broker(&self, broker: usize) -> Vec<ConnectionId> {
         let here = |(id, connection): (&ConnectionId, &Connection)| (connection.broker == broker).then_some(*id);
         self.connections.iter().filter_map(here).collect()
+    }
+
+    /// The open connections that an incarnation of a broker has accepted.
+    pub fn accepted_by(&self, broker: usize, incarnation: u64) -> impl Iterator<Item = &Connection> {
+        let to_broker = self.connections.values().filter(move |connection| connection.broker == broker);
+        to_broker.filter(move |connection| connection.accepted.is_some_and(|(by, _)| by == incarnation))
     }
 
     /// When each piece of some bytes arrives at the broker.

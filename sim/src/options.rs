@@ -17,6 +17,7 @@ mod overrides;
 mod replaced;
 mod secured;
 mod steady;
+mod stress;
 mod transactions;
 mod triggered;
 mod variation;
@@ -35,6 +36,7 @@ pub use self::kind::Kind;
 pub use self::library::LibraryOptions;
 pub use self::operators::Duty;
 pub use self::secured::AccessOptions;
+pub use self::stress::{Bursts, Limits, Stress};
 pub use self::transactions::{TransactionOptions, Transactor};
 pub use self::variation::{Variation, parse_brokers};
 use crate::clock::SimTime;
@@ -85,6 +87,10 @@ pub struct Options {
     pub job: Range,
     /// How its faults were drawn.
     pub kind: Kind,
+    /// What it stresses.
+    pub stress: Stress,
+    /// When a client opens all the connections that a broker allows, if one does.
+    pub connection_flood_at: Option<SimTime>,
     /// The fault schedule.
     pub faults: Vec<ScheduledFault>,
     /// When everything is healed.
@@ -133,6 +139,8 @@ pub struct BrokerOptions {
     pub wall_offset_ms: i64,
     /// How long each of its shards waits for a call that changes files.
     pub disk_call: Duration,
+    /// Its resources.
+    pub limits: Limits,
     /// Its configuration, beside what every broker needs.
     pub configs: Vec<(&'static str, String)>,
     /// The addresses of the other brokers, or of all. Empty if there is only one.
@@ -181,8 +189,10 @@ pub struct ProducerOptions {
     pub value_bytes_max: u64,
     /// The maximum number of requests in flight.
     pub in_flight_max: usize,
-    /// Batches that it sends in all.
+    /// Batches that it sends at its own pace.
     pub batches: u32,
+    /// Its bursts, if it has any.
+    pub bursts: Option<Bursts>,
     /// How long it thinks between two requests.
     pub think: Range,
     /// Its request timeout.
@@ -248,6 +258,7 @@ impl Options {
             .with_encryption(seed, variation)
             .with_write_ahead(seed, variation)
             .with_direct_io(seed, variation)
+            .with_stress(seed, variation)
             .maybe_with_access(seed, variation);
         // As a replay does, so that the options allow for the faults that were drawn last too.
         let schedule = std::mem::take(&mut options.faults);
@@ -310,6 +321,8 @@ impl Options {
             sync: Range::draw((50, 10_000), 10, rng),
             job: Range::draw((10, 10_000), 10, rng),
             kind: Kind::Plain,
+            stress: Stress::None,
+            connection_flood_at: None,
             faults: Vec::new(),
             heal_at,
             is_ageing: false,
@@ -463,6 +476,7 @@ impl BrokerOptions {
             drift_ppm: rng.between(0, 2 * u64::from(DRIFT_PPM_MAX)) as i32 - DRIFT_PPM_MAX as i32,
             wall_offset_ms: rng.between(0, 20_000) as i64 - 10_000,
             disk_call: Duration::ZERO,
+            limits: Limits::default(),
             configs: Vec::new(),
             bootstrap_servers: String::new(),
         }
@@ -554,6 +568,7 @@ impl ProducerOptions {
             value_bytes_max: rng.skewed(16, 1500),
             in_flight_max: rng.between(1, 5) as usize,
             batches: batches as u32,
+            bursts: None,
             think: Range { from: Duration::from_micros(think_us / 4), to: Duration::from_micros(think_us) },
             timeout: Duration::from_millis(rng.skewed(30, 3000)),
             abandons: rng.chance(500),

@@ -12,8 +12,8 @@
 //! * **LogStart**: nothing before the log start offset is read, and it advances only as far as requested.
 //! * **FetchFenced**: a broker rejects a fetch with a leader epoch that it knows to be stale (KIP-320).
 //! * **TimestampLookup**: a lookup finds the first record at or after a timestamp.
-//! * Those of [`access`], [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`reassignments`], [`quorum`] and
-//!   [`replicas`].
+//! * Those of [`access`], [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`reassignments`], [`quorum`],
+//!   [`replicas`] and [`stability`].
 
 pub mod access;
 mod audit;
@@ -34,6 +34,7 @@ mod reads;
 mod reassignments;
 mod recreated_topics;
 mod replicas;
+mod stability;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +56,7 @@ use recreated_topics::RecreatedTopics;
 use replicas::Replicas;
 
 use crate::clock::SimTime;
-use crate::options::{Judge, Options};
+use crate::options::{Judge, Options, Stress};
 use crate::records::Writer;
 
 /// The property that every phase finishes.
@@ -138,6 +139,8 @@ pub struct Oracle {
     forgets: bool,
     /// When a message was last damaged on its way.
     noisy_at: Option<SimTime>,
+    /// Whether the run has only load, which must not disturb the cluster.
+    expects_stability: bool,
     acked_records: u64,
     counts: BTreeMap<&'static str, u64>,
     /// Whether only the history checkers judge the run, so that the oracle reports liveness alone.
@@ -187,6 +190,7 @@ impl Oracle {
             is_answer_damaged: false,
             forgets: options.forgets,
             noisy_at: None,
+            expects_stability: options.stress == Stress::Overload && options.faults.is_empty(),
             acked_records: 0,
             counts: BTreeMap::new(),
             is_blind: options.judge == Judge::History,

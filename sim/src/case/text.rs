@@ -5,6 +5,7 @@
 //! seed 158
 //! options --brokers 3
 //! secured
+//! stress overload-with-faults
 //! without-clients 0 4 5
 //! dice 2
 //! heals 2.5s
@@ -15,17 +16,17 @@
 //! ```
 //!
 //! Only the seed is required. Anything not given is drawn from the seed, except the faults: a case has exactly those
-//! that its file lists. And it has users, ACLs and quotas only if it says `secured`.
+//! that its file lists. It has users, ACLs and quotas only if it says `secured`, and a stress only if it names one.
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 
 use super::Case;
 use crate::clock::SimTime;
 use crate::faults::{ScheduledFault, parse_duration};
-use crate::options::Variation;
+use crate::options::{Stress, Variation};
 
 /// A syntax or range error in a case file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +55,9 @@ impl Case {
         let seed =
             lines.take("seed", parse_number)?.ok_or_else(|| ParseError::at(1, "a line `seed NUMBER` is missing"))?;
         let variation = lines.take("options", parse_flags)?.map(|(_, variation)| variation).unwrap_or_default();
+        let stress = lines.take("stress", parse_stress)?.map(|(_, stress)| stress).or(variation.stress);
         let mut case = Self::of_seed(seed.1, &variation);
+        case.stress = stress.unwrap_or_default();
         case.schedule = Vec::new();
         case.is_secured = lines.take("secured", parse_nothing)?.is_some();
         case.rng_seed = lines.take("dice", parse_number)?.map(|(_, rng_seed)| rng_seed);
@@ -75,7 +78,7 @@ impl Case {
         let options = case.options();
         for (line, words) in lines.0 {
             if !words.starts_with(|letter: char| letter.is_ascii_digit()) {
-                let known = "a time, seed, options, secured, without-clients, dice, heals or shows";
+                let known = "a time, seed, options, secured, stress, without-clients, dice, heals or shows";
                 return Err(ParseError::at(line, format!("`{words}` begins with none of these: {known}")));
             }
             let scheduled = ScheduledFault::parse(words).map_err(|cause| ParseError::at(line, cause))?;
@@ -95,6 +98,9 @@ impl Display for Case {
         }
         if self.is_secured {
             writeln!(f, "secured")?;
+        }
+        if self.stress != self.variation.stress.unwrap_or_default() {
+            writeln!(f, "stress {}", self.stress)?;
         }
         if !self.left_out.is_empty() {
             let numbers: Vec<String> = self.left_out.iter().map(usize::to_string).collect();
@@ -165,6 +171,10 @@ fn parse_nothing(words: &str) -> Result<(), String> {
     if words.is_empty() { Ok(()) } else { Err(format!("`{words}` is not expected here")) }
 }
 
+fn parse_stress(word: &str) -> Result<Stress, String> {
+    Stress::from_str(word, false).map_err(|_| format!("`{word}` is not a value of --stress"))
+}
+
 fn parse_numbers(words: &str) -> Result<Vec<usize>, String> {
     words.split_whitespace().map(parse_number).collect()
 }
@@ -194,6 +204,14 @@ mod tests {
     const CASE: &str =
         "seed 158\noptions --brokers 3\nsecured\nwithout-clients 0 2\ndice 7\nheals 2.5s\nshows StrongIsr\n
 1.25s broker-2 Kill down=300ms\n";
+
+    #[test]
+    fn a_case_has_a_stress_only_if_it_names_one() {
+        let mut cases = (0..).map(|seed| Case::of_seed(seed, &Variation::default()));
+        let stressed = cases.find(|case| case.stress == Stress::Overload).unwrap();
+        assert_eq!(Case::parse(&stressed.to_string()).unwrap().options().stress, Stress::Overload);
+        assert_eq!(Case::parse(&format!("seed {}", stressed.seed)).unwrap().options().stress, Stress::None);
+    }
 
     #[test]
     fn what_is_written_reads_back() {

@@ -2,6 +2,8 @@
 //!
 //! With idempotence it keeps each partition's batches in order and retries each until the outcome is known. Without, it
 //! sends each batch once, and the outcome of an unanswered one is unknown.
+//!
+//! During a burst it does not think: it keeps its connections as full as it may, until it has sent the whole burst.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -115,6 +117,9 @@ impl Producer {
 
     fn woken(&mut self, context: &mut Context<'_>) {
         let think = self.options.think.pick(&mut self.rng);
+        if self.awaits_burst(context) {
+            return;
+        }
         if !self.is_done() {
             context.wake_after(think);
         }
@@ -122,13 +127,50 @@ impl Producer {
         let abandon = self.options.abandons.then_some(ABANDONED_FOR);
         let lost = self.links.lose_patience(patience, abandon, context);
         if !lost.is_empty() {
+            if self.options.bursts.is_some() {
+                context.oracle.note_instability(|| format!("a request of {} times out", self.links.name()));
+            }
             return lost.into_iter().for_each(|(_, lost)| self.lost(lost, context));
         }
         self.work(context);
     }
 
-    /// Does the next thing that can be done.
+    /// Begins the bursts that are due. Returns whether the producer is idle, and then sleeps until the next one.
+    fn awaits_burst(&mut self, context: &mut Context<'_>) -> bool {
+        let Some(bursts) = &mut self.options.bursts else { return false };
+        let due = bursts.starts.extract_if(.., |start| *start <= context.now).count();
+        self.batches_left += due as u32 * bursts.batches;
+
+        let next = bursts.starts.first().copied();
+        if let Some(start) = next {
+            context.wake_after(start.since(context.now));
+        }
+        self.batches_left == 0 && self.is_settled()
+    }
+
+    /// Whether it has no batch or request left whose outcome it waits for.
+    fn is_settled(&self) -> bool {
+        self.queues.values().all(|queue| queue.batches.is_empty()) && self.links.in_flight() == 0
+    }
+
+    /// Whether it has more batches to create. Only a burst continues after the heal.
+    fn has_more(&self) -> bool {
+        self.batches_left > 0 && (!self.healed || self.options.bursts.is_some())
+    }
+
+    /// Takes one step, or during a burst as many as make progress.
     fn work(&mut self, context: &mut Context<'_>) {
+        loop {
+            let before = (self.batches_left, self.links.in_flight());
+            self.step(context);
+            if self.options.bursts.is_none() || before == (self.batches_left, self.links.in_flight()) {
+                return;
+            }
+        }
+    }
+
+    /// Does the next thing that can be done.
+    fn step(&mut self, context: &mut Context<'_>) {
         self.leaders.tend(context);
         self.queues.retain(|place, _| context.oracle.exists(*place));
         if self.options.idempotent && self.identity.is_none() {
@@ -140,10 +182,15 @@ impl Producer {
             link.dial(*broker, context);
             link.is_connected() && link.in_flight() < self.options.in_flight_max
         });
+        // A whole burst would go to the wrong broker.
+        let is_guessing = || context.oracle.places().iter().all(|place| !self.leaders.knows(*place));
+        if self.options.bursts.is_some() && self.leaders.are_several() && is_guessing() {
+            return self.leaders.doubt(context);
+        }
         if brokers.is_empty() {
             return;
         }
-        if self.batches_left > 0 && !self.healed {
+        if self.has_more() {
             self.make_batches(context);
         }
         brokers.into_iter().for_each(|broker| self.send_batches(broker, context));
@@ -163,6 +210,11 @@ impl Producer {
         link.ask(InitProducerIdRequest::default(), version, About::Identity, context);
     }
 
+    /// How many batches of one partition may be unacknowledged.
+    fn window(&self) -> usize {
+        if self.options.idempotent { IN_FLIGHT_MAX } else { self.options.in_flight_max.max(IN_FLIGHT_MAX) }
+    }
+
     fn make_batches(&mut self, context: &mut Context<'_>) {
         let places = context.oracle.places();
         if places.is_empty() {
@@ -171,7 +223,7 @@ impl Producer {
         for _ in 0..self.rng.between(1, 2) {
             let place = *self.rng.pick(&places);
             let waiting = self.queues.get(&place).map_or(0, |queue| queue.batches.len());
-            if waiting < IN_FLIGHT_MAX && self.batches_left > 0 {
+            if waiting < self.window() && self.batches_left > 0 {
                 self.batches_left -= 1;
                 self.make_batch(place, context);
             }
@@ -212,10 +264,11 @@ impl Producer {
 
     /// Sends a broker the next batch of each partition that it leads and that has one to send.
     fn send_batches(&mut self, broker: usize, context: &mut Context<'_>) {
+        let window = self.window();
         let mut carried = Vec::new();
         let mut topics: BTreeMap<usize, Vec<PartitionProduceData>> = BTreeMap::new();
         for (place, queue) in self.queues.iter_mut().filter(|(place, _)| self.leaders.of(**place) == broker) {
-            let Some(batch) = queue.next_to_send(context.now) else { continue };
+            let Some(batch) = queue.next_to_send(context.now, window) else { continue };
             batch.leader = context.oracle.leader(*place);
             carried.push((*place, batch.number));
             let data = PartitionProduceData { index: place.partition, records: Records::from(batch.bytes.clone()) };
@@ -403,6 +456,10 @@ impl Client for Producer {
                 }
                 Some((broker, About::Produce(carried), AnyResponse::Produce(response))) => {
                     self.produced(broker, carried, &response, context);
+                    // After an error it backs off until it wakes.
+                    if self.options.bursts.is_some() && is_success(&response) {
+                        self.work(context);
+                    }
                 }
                 Some(_) | None => {}
             },
@@ -417,8 +474,8 @@ impl Client for Producer {
     }
 
     fn is_done(&self) -> bool {
-        let settled = self.queues.values().all(|queue| queue.batches.is_empty());
-        self.healed && settled && self.links.in_flight() == 0
+        let has_bursts = self.options.bursts.as_ref().is_some_and(|bursts| !bursts.starts.is_empty());
+        self.healed && !has_bursts && !self.has_more() && self.is_settled()
     }
 
     fn describe(&self) -> String {
@@ -432,16 +489,16 @@ impl Client for Producer {
 }
 
 impl Queue {
-    fn next_to_send(&mut self, now: SimTime) -> Option<&mut Batch> {
+    fn next_to_send(&mut self, now: SimTime, window: usize) -> Option<&mut Batch> {
         if self.in_flight == 0 {
             self.rewinds = false;
         }
-        if self.rewinds || self.in_flight >= IN_FLIGHT_MAX {
+        if self.rewinds || self.in_flight >= window {
             return None;
         }
         let oldest = self.batches.front()?.number;
         // A broker remembers no more batches than this, and the oldest may be sent again.
-        let is_near = |batch: &&mut Batch| batch.number < oldest + IN_FLIGHT_MAX as u64;
+        let is_near = |batch: &&mut Batch| batch.number < oldest + window as u64;
         let batch = self.batches.iter_mut().find(|batch| !batch.sent).filter(is_near)?;
         // The first may get a retriable error, or be resent elsewhere, before this one is accepted.
         self.overtaken |= oldest == FIRST && batch.number > FIRST;
@@ -456,6 +513,11 @@ impl Queue {
             self.in_flight -= 1;
         }
     }
+}
+
+/// Whether every batch of a request was accepted.
+fn is_success(response: &ProduceResponse) -> bool {
+    response.responses.iter().flat_map(|topic| &topic.partition_responses).all(|partition| partition.error_code == 0)
 }
 
 /// Whether corruption in transit explains this error.

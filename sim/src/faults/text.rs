@@ -71,7 +71,7 @@ impl Target {
             None if word == "everybody" => Some(Self::Everybody),
             Some(("broker", number)) => broker(number).map(|number| Self::Broker(number - 1)),
             Some(("next", what)) => {
-                Trigger::ALL.into_iter().find(|trigger| what == format!("that-{trigger:?}")).map(Self::Next)
+                Trigger::ALL.into_iter().find(|trigger| what == format!("that-{trigger}")).map(Self::Next)
             }
             Some(("leader", "of-schemas")) => Some(Self::LeaderOfSchemas),
             Some(("leader", place)) => place.strip_prefix("of-topic-").and_then(leader),
@@ -89,7 +89,7 @@ impl Display for Target {
             Self::Broker(index) => write!(f, "broker-{}", index + 1),
             Self::LeaderOf(topic, partition) => write!(f, "leader-of-topic-{topic}/{partition}"),
             Self::LeaderOfSchemas => f.write_str("leader-of-schemas"),
-            Self::Next(trigger) => write!(f, "next-that-{trigger:?}"),
+            Self::Next(trigger) => write!(f, "next-that-{trigger}"),
             Self::Everybody => f.write_str("everybody"),
         }
     }

@@ -1,8 +1,12 @@
 //! The broker events that a fault can wait for. Each opens a window of a few milliseconds, which a fault at a random
 //! time hardly ever hits.
 
+use std::fmt;
+
 use highwater_core::controller::quorum::{QuorumEvent, Role};
 use highwater_core::event::Event;
+
+use crate::disk::LogStep;
 
 /// A broker event that triggers a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,11 +47,13 @@ pub enum Trigger {
     MovesLogStart,
     /// As a follower, it has deleted all records of a log in which a transaction is open.
     EmptiesLog,
+    /// One of its logs has taken a step that is not synced yet.
+    Log(LogStep),
 }
 
 impl Trigger {
     /// All of them.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 24] = [
         Self::Leads,
         Self::Follows,
         Self::Truncates,
@@ -66,6 +72,12 @@ impl Trigger {
         Self::Recovers,
         Self::MovesLogStart,
         Self::EmptiesLog,
+        Self::Log(LogStep::CreatesEndFile),
+        Self::Log(LogStep::ReusesSpare),
+        Self::Log(LogStep::TrimsOldContents),
+        Self::Log(LogStep::RemovesEndFile),
+        Self::Log(LogStep::FindsEndFile),
+        Self::Log(LogStep::TruncatesLazily),
     ];
 
     /// The moment that an event of the core reports, if any.
@@ -79,5 +91,12 @@ impl Trigger {
             Event::Quorum(QuorumEvent::Standing(standing)) if standing.role == Role::Leader => Some(Self::Controls),
             _ => None,
         }
+    }
+}
+
+/// As in a case file.
+impl fmt::Display for Trigger {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Self::Log(step) = self { write!(f, "{step:?}") } else { write!(f, "{self:?}") }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Judge, Kind};
+use super::{Judge, Kind, Stress};
 use crate::faults::FaultClass;
 use crate::plant::Bug;
 use crate::scenario::NamedScenario;
@@ -26,6 +26,9 @@ pub struct Variation {
     /// The kind of every run that has enough brokers.
     #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
     pub kind: Option<Kind>,
+    /// What to stress in every run that allows it. With --kind or --with, only this flag adds a stress.
+    #[arg(long)]
+    pub stress: Option<Stress>,
     /// Add transactional clients to every run without corruption on the network. With --kind, only this flag adds them.
     #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
     pub transactions: bool,
@@ -83,7 +86,8 @@ impl Variation {
     /// Whether a large range of seeds must inject faults of a class.
     pub fn expects(&self, class: FaultClass) -> bool {
         let is_told = self.story.is_none_or(|story| story.scenario().classes().any(|told| told == class));
-        let is_drawn = !class.is_rare() && self.kind.is_none() || self.with.contains(&class);
+        let is_general = self.kind.is_none() && self.stress.is_none_or(|stress| stress == Stress::None);
+        let is_drawn = !class.is_rare() && is_general || self.with.contains(&class);
         is_told && is_drawn && self.allows(class) && self.brokers.is_none_or(|brokers| brokers >= class.brokers_min())
     }
 }
@@ -105,6 +109,9 @@ impl fmt::Display for Variation {
         }
         if let Some(kind) = self.kind {
             write!(f, " --kind {kind}")?;
+        }
+        if let Some(stress) = self.stress {
+            write!(f, " --stress {stress}")?;
         }
         if self.transactions {
             f.write_str(" --transactions")?;

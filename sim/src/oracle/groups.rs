@@ -47,6 +47,8 @@ pub struct GroupHistory {
     /// The offsets that were processed or deleted, by partition.
     delivered: BTreeMap<Place, Vec<bool>>,
     is_settled: bool,
+    /// Whether a member has rejoined for new partitions since the last rebalance began.
+    pub has_new_subscription: bool,
     /// When each member sent its last successful heartbeat.
     heard: BTreeMap<String, SimTime>,
     /// The shortest time after which a silent member may be removed.
@@ -61,6 +63,7 @@ impl GroupHistory {
             topics: options.topics.clone(),
             members_wished: options.members.iter().filter(|member| member.is_there).count(),
             ticks: 0,
+            has_new_subscription: false,
             protocol: options.protocol,
             owners: Owners::default(),
             commits: Commits::default(),
@@ -252,6 +255,12 @@ impl GroupHistory {
         self.is_settled |= self.owners.are_settled(self.members_wished, ends.keys().copied())
             && ends.iter().all(|(place, end)| self.committed(*place) >= *end);
         self.is_settled
+    }
+
+    /// Whether all members share an epoch, and own those of these partitions that the group reads.
+    pub fn is_assigned(&self, places: &[Place]) -> bool {
+        let subscribed = places.iter().filter(|place| self.topics.contains(&place.topic));
+        self.owners.are_settled(self.members_wished, subscribed.copied())
     }
 
     /// Checks that a record was processed, if it was acknowledged or the group has committed past it.

@@ -69,6 +69,9 @@ impl Simulation {
                 self.trace.record(|recorder| recorder.started(now, index));
                 shards.for_each(|shard| self.wake(index, shard));
                 self.maybe_die_again(index);
+                if self.brokers[index].limits.disk_bytes_per_s.is_some() {
+                    self.begin_watch(index);
+                }
             }
             Err(error) => {
                 self.trace.log(now, format_args!("broker {}", index + 1), || format!("cannot start: {error}"));
@@ -101,6 +104,7 @@ impl Simulation {
             Inside::Run => self.run_shard(broker, shard),
             Inside::Message { from, message } => self.push_input(broker, shard, Input::Shard(from, message)),
             Inside::CallsReturn => self.calls_return(broker, shard),
+            Inside::PortionWritten { bytes_left, then } => self.portion_written(broker, shard, bytes_left, *then),
             Inside::SyncEnds => self.sync_ends(broker, shard),
             Inside::WalWriteEnds => self.wal_write_ends(broker, shard),
             Inside::JobEnds { job, work } => self.job_ends(broker, shard, (job, work)),
@@ -202,6 +206,7 @@ impl Simulation {
         for (trigger, broker) in self.oracle.take_triggers() {
             self.maybe_trigger_fault(trigger, broker);
         }
+        self.follow_log_steps(index, shard);
         // Before the events, since a shutdown may rely on what this same step has committed.
         if let Some(image) = &image {
             self.oracle.image_shown(index, self.brokers[index].incarnation, image);
@@ -288,6 +293,7 @@ impl Simulation {
 
     fn core_event(&mut self, index: usize, shard: ShardId, event: &CoreEvent) {
         self.trace.core_event(self.queue.now(), (index, shard), event);
+        self.oracle.judge_stability_of_event(index, event);
         if let Some(trigger) = Trigger::of(event) {
             self.maybe_trigger_fault(trigger, index);
         }
@@ -441,6 +447,7 @@ impl Simulation {
         };
         self.oracle
             .require(excused, "NoHalt", || format!("shard {shard} of a broker with a healthy disk halts: {halt}"));
+        self.oracle.note_instability(|| format!("broker {} halts: {halt}", index + 1));
         self.outcome.branch("halted on a fault");
         self.end_process(index, Death::Kill);
     }

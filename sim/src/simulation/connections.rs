@@ -38,6 +38,10 @@ impl Simulation {
     /// A running broker accepts on a random shard, a stopped one resets the connection, and a dead machine does
     /// nothing.
     fn dialled(&mut self, id: ConnectionId) {
+        if self.exceeds_connection_limit(id) {
+            self.outcome.branch("limit reached: connections");
+            return self.reset(id);
+        }
         let is_in_process = self.is_tenant_in_process();
         let Some(connection) = self.network.find(id) else { return };
         let (broker, listener) = (connection.broker, connection.listener);
@@ -120,6 +124,7 @@ impl Simulation {
                 Err(_) => break true,
             }
         };
+        connection.requests_in_progress += frames.len();
         for frame in frames {
             self.push_input(broker, shard, Input::Connection(id, ConnectionInput::Frame(frame, None)));
         }
@@ -131,7 +136,8 @@ impl Simulation {
     /// Sends a response to the client. Its file slices are read on arrival: by then the file may be deleted, and only
     /// the pins keep the bytes.
     pub(super) fn reply(&mut self, id: ConnectionId, reply: Reply) {
-        if self.network.find(id).is_some_and(|connection| connection.accepted.is_some()) {
+        if let Some(connection) = self.network.find(id).filter(|connection| connection.accepted.is_some()) {
+            connection.requests_in_progress = connection.requests_in_progress.saturating_sub(1);
             self.trace.record(|recorder| recorder.answer(self.queue.now(), id, &reply));
             self.maybe_trickle(id, &reply);
             self.say(id, OnConnection::Reply(reply));
@@ -219,7 +225,10 @@ impl Simulation {
     pub(super) fn flow(&mut self, id: ConnectionId, flow: &Flow) {
         let Some(connection) = self.network.find(id) else { return };
         match flow {
-            Flow::Pause => connection.paused = true,
+            Flow::Pause => {
+                connection.paused = true;
+                self.count_pause(id);
+            }
             Flow::Resume => {
                 connection.paused = false;
                 for bytes in std::mem::take(&mut connection.unread) {

@@ -1,4 +1,4 @@
-//! The driver's watchdog for a hung disk, as in `node`.
+//! The driver's watchdog for a hung disk, as in `node`. It measures the time since the disk last made progress.
 //!
 //! Property:
 //! * **KeepsServing**: no shard blocks on a sync, however long it takes. Its reads, heartbeats and other partitions
@@ -9,10 +9,10 @@ use std::time::Duration;
 use highwater_core::Input;
 use highwater_core::ids::ShardId;
 
-use super::{Event, Simulation};
+use super::{Event, Phase, Simulation};
 use crate::clock::SimTime;
 
-/// The watchdog's interval while a disk hangs.
+/// The watchdog's interval while a disk hangs or may be saturated.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long one turn of a shard may take: two thousand calls to the slowest disk that is drawn.
@@ -28,7 +28,7 @@ impl Simulation {
         });
     }
 
-    /// Looks after a broker's disk from now on, for as long as it hangs.
+    /// Looks after a broker's disk from now on, for as long as it hangs or may be saturated.
     pub(super) fn begin_watch(&mut self, index: usize) {
         let incarnation = self.brokers[index].incarnation;
         self.queue.schedule(self.queue.now() + INTERVAL, Event::DiskWatch { broker: index, incarnation });
@@ -39,6 +39,8 @@ impl Simulation {
         let now = self.queue.now();
         let broker = &mut self.brokers[index];
         let (hangs, patience) = (broker.pace.hangs_until(now).is_some(), broker.config.broker_session_timeout);
+        let may_be_saturated =
+            broker.limits.disk_bytes_per_s.is_some() && matches!(self.phase, Phase::Chaos | Phase::Settle);
         let Some(process) = &mut broker.process else { return };
         let (wait, shards_wait) = process.disk_wait(now);
         process.is_deaf = shards_wait >= patience;
@@ -47,7 +49,7 @@ impl Simulation {
         if is_deaf {
             self.network.of_broker(index).into_iter().for_each(|id| self.reset(id));
         }
-        if hangs || wait > Duration::ZERO {
+        if hangs || may_be_saturated || wait > Duration::ZERO {
             self.begin_watch(index);
         }
     }

@@ -187,6 +187,7 @@ impl Simulation {
         self.network.heal();
         self.repeats_per_mille = 0;
         for broker in &mut self.brokers {
+            broker.limits.descriptors = None;
             broker.set_disk_faults(DiskFaults::default());
             broker.sync_slowness = 1;
             broker.noise_per_mille = 0;

@@ -9,6 +9,7 @@ mod availability;
 mod brokers;
 mod budget;
 mod connections;
+mod crash_copies;
 mod damage;
 mod disk_watch;
 mod duplicates;
@@ -18,6 +19,7 @@ mod growth;
 mod history;
 mod leaks;
 mod leftovers;
+mod limits;
 mod losses;
 mod membership;
 mod narrow_links;
@@ -41,8 +43,8 @@ use highwater_wire::ApiKey;
 
 use crate::broker::Broker;
 use crate::client::{
-    Absent, Action, Admin, Client, ClientEvent, Consumer, Context, Garbage, LibraryMember, Member, Producer, Witness,
-    Zombie, secured, transactional,
+    Absent, Action, Admin, Client, ClientEvent, ConnectionFlood, Consumer, Context, Garbage, LibraryMember, Member,
+    Producer, Witness, Zombie, secured, transactional,
 };
 use crate::clock::SimTime;
 use crate::faults::Death;
@@ -79,6 +81,7 @@ pub struct Simulation {
     process_rng: Stream,
     fault_rng: Stream,
     damage_rng: Stream,
+    crash_rng: Stream,
     /// Brokers that have lost data and not recovered it yet.
     recovering: BTreeMap<usize, Loss>,
     /// Where in the metadata log encrypted topics were deleted.
@@ -154,6 +157,8 @@ enum Inside {
     Message { from: ShardId, message: ShardMessage },
     /// The shard's blocking disk calls return.
     CallsReturn,
+    /// The disk has written a portion of a sync or a WAL write.
+    PortionWritten { bytes_left: u64, then: Box<Self> },
     /// The first sync of the lane ends.
     SyncEnds,
     /// A WAL write completes.
@@ -203,6 +208,7 @@ impl Simulation {
             fault_rng: Stream::new(seed, Concern::Faults, 1),
             // The first streams are those of the schedule.
             damage_rng: Stream::new(seed, Concern::Damage, DAMAGE_STREAM),
+            crash_rng: Stream::new(seed, Concern::Stress, 3),
             recovering: BTreeMap::new(),
             retired_keys: BTreeMap::new(),
             last_requests: BTreeMap::new(),
@@ -368,6 +374,9 @@ impl Simulation {
             self.outcome.disk_errors += errors;
             self.outcome.disk_refusals += refusals;
             (0..broker.disk.recycled()).for_each(|_| self.outcome.branch("segment file recycled"));
+            for _ in 0..broker.disk.descriptors_denied() {
+                self.outcome.branch("limit reached: descriptors");
+            }
             self.trace.number(broker.disk.digest());
         }
         self.outcome.branches.append(&mut self.oracle.take_counts());
@@ -419,6 +428,9 @@ fn clients(seed: u64, options: &Options) -> Vec<Box<dyn Client>> {
     }
     clients.extend(options.transactions.iter().flat_map(|options| transactional(seed, brokers, options)));
     clients.extend(secured(seed, options));
+    if let Some(flood) = ConnectionFlood::of(seed, options) {
+        clients.push(Box::new(flood));
+    }
     options.left_out.iter().for_each(|number| clients[*number] = Box::new(Absent));
     clients
 }

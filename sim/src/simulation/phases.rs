@@ -96,6 +96,7 @@ impl Simulation {
             Phase::CatchUp => self.audit(Phase::Audit),
             Phase::Audit => {
                 self.judge_leaks();
+                self.oracle.allow_instability();
                 let death = self.options.last_death;
                 (0..self.brokers.len()).for_each(|broker| self.last_death(broker, death));
                 self.audit(Phase::LastAudit);

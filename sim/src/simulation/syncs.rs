@@ -18,7 +18,7 @@ impl Simulation {
         let Some(process) = &mut broker.process else { return };
         self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, request.token)));
         if process.shard(shard).submit(&broker.disk, request) {
-            self.wait_for_medium(index, shard, Inside::SyncEnds);
+            self.begin_sync(index, shard);
         }
         self.maybe_trigger_in_recovery(index);
     }
@@ -28,8 +28,10 @@ impl Simulation {
         if self.maybe_hang(index, shard, Inside::SyncEnds) {
             return;
         }
+        self.crash_copies(index, shard);
         let broker = &mut self.brokers[index];
         let Some(process) = &mut broker.process else { return };
+        process.note_disk_progress();
         let lane = &mut process.shard(shard).lane;
         let (token, scope) = lane.pop_front().expect("a sync that ends has begun");
         let next = !lane.is_empty();
@@ -39,7 +41,7 @@ impl Simulation {
         self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, token), is_ok));
         self.push_input(index, shard, Input::Synced { token, result });
         if next {
-            self.wait_for_medium(index, shard, Inside::SyncEnds);
+            self.begin_sync(index, shard);
         }
     }
 
@@ -52,7 +54,7 @@ impl Simulation {
         let before = process.shard(shard).wal_write.replace(broker.disk.begin_overwrite(write));
         assert!(before.is_none(), "a shard has one WAL write in flight at most");
         broker.wal_writes.begin(shard, write, self.queue.now());
-        self.wait_for_medium(index, shard, Inside::WalWriteEnds);
+        self.transfer(index, shard, write.bytes.len() as u64, Inside::WalWriteEnds);
         self.maybe_trigger_fault(Trigger::WritesWal, index);
     }
 
@@ -63,6 +65,7 @@ impl Simulation {
         }
         let broker = &mut self.brokers[index];
         let Some(process) = &mut broker.process else { return };
+        process.note_disk_progress();
         let result =
             broker.disk.complete(&process.shard(shard).wal_write.take().expect("a WAL write that ends has begun"));
         let is_ok = result.is_ok();
@@ -80,6 +83,41 @@ impl Simulation {
         let Some(until) = broker.pace.hangs_until(self.queue.now()) else { return false };
         self.queue.schedule(until, Event::Inside { broker: index, incarnation: broker.incarnation, shard, what });
         true
+    }
+
+    /// Begins the first sync of a lane.
+    fn begin_sync(&mut self, index: usize, shard: ShardId) {
+        let broker = &mut self.brokers[index];
+        let Some(process) = &mut broker.process else { return };
+        let (_, scope) = process.shard(shard).lane.front().expect("a sync that begins was submitted");
+        let bytes = broker.disk.bytes_to_write(scope);
+        self.transfer(index, shard, bytes, Inside::SyncEnds);
+    }
+
+    /// Writes bytes at the disk's rate, which all threads share. `then` follows after the latency of a sync.
+    fn transfer(&mut self, index: usize, shard: ShardId, mut bytes: u64, then: Inside) {
+        let now = self.queue.now();
+        let broker = &mut self.brokers[index];
+        let Some(rate) = broker.limits.disk_bytes_per_s.filter(|_| bytes > 0) else {
+            return self.wait_for_medium(index, shard, then);
+        };
+        if broker.pace.is_busy(now) {
+            self.outcome.branch("limit reached: disk rate");
+        }
+        let at = broker.pace.write_portion(&mut bytes, rate, now);
+        let what = Inside::PortionWritten { bytes_left: bytes, then: Box::new(then) };
+        self.queue.schedule(at, Event::Inside { broker: index, incarnation: broker.incarnation, shard, what });
+    }
+
+    /// Continues a transfer. On a hung disk it shows no progress, and its end is put off.
+    pub(super) fn portion_written(&mut self, index: usize, shard: ShardId, bytes_left: u64, then: Inside) {
+        let broker = &mut self.brokers[index];
+        if let Some(process) = &mut broker.process
+            && broker.pace.hangs_until(self.queue.now()).is_none()
+        {
+            process.note_disk_progress();
+        }
+        self.transfer(index, shard, bytes_left, then);
     }
 
     fn wait_for_medium(&mut self, index: usize, shard: ShardId, what: Inside) {

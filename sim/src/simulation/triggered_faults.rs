@@ -3,8 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use highwater_core::ids::ShardId;
+
+use super::crash_copies::SYNCS_AFTER_RARE_STEP;
 use super::{Event, Simulation};
 use crate::clock::SimTime;
+use crate::disk::LogStep;
 use crate::faults::Trigger;
 
 /// A broker reaches a trigger for many partitions at once. Within this time, that releases only one fault.
@@ -48,6 +52,26 @@ impl Simulation {
         if is_awaited && !self.brokers[broker].is_ready() && self.fault_rng.chance(RECOVERY_STEP_PER_MILLE) {
             self.outcome.branch("fault during recovery");
             self.maybe_trigger_fault(Trigger::Recovers, broker);
+        }
+    }
+
+    /// Counts the steps that a shard's logs have just taken, and releases the faults that wait for them.
+    pub(super) fn follow_log_steps(&mut self, broker: usize, shard: ShardId) {
+        for step in self.brokers[broker].disk.take_steps() {
+            self.maybe_trigger_fault(Trigger::Log(step), broker);
+            let (name, syncs) = match step {
+                LogStep::CreatesEndFile => ("recycling started", SYNCS_AFTER_RARE_STEP),
+                LogStep::ReusesSpare => ("spare reused", 1),
+                LogStep::TrimsOldContents => ("recycled segment trimmed", 1),
+                LogStep::RemovesEndFile => ("recycling stopped", SYNCS_AFTER_RARE_STEP),
+                LogStep::FindsEndFile => ("recycling log recovered", SYNCS_AFTER_RARE_STEP),
+                LogStep::TruncatesLazily => ("log truncated lazily", SYNCS_AFTER_RARE_STEP),
+            };
+            self.outcome.branch(name);
+            if let Some(process) = &mut self.brokers[broker].process {
+                let hosted = process.shard(shard);
+                hosted.syncs_to_crash = hosted.syncs_to_crash.max(syncs);
+            }
         }
     }
 

@@ -33,7 +33,7 @@ fn a_history_alone_convicts_a_coordinator_that_serves_before_it_has_read_its_log
     use highwater_core::planted::{Bug, plant};
 
     plant(Some(Bug::ServeBeforeLoaded));
-    let violation = run(0, None, Judge::History).violation;
+    let violation = run(2, None, Judge::History).violation;
     plant(None);
     assert_eq!(violation.map(|violation| violation.property), Some("commit-regression"));
 }

@@ -1,7 +1,7 @@
 //! The simulator over the regression seeds, and twice over the same seeds.
 
 use highwater_sim::case::Case;
-use highwater_sim::options::Variation;
+use highwater_sim::options::{Stress, Variation};
 use highwater_sim::report::Outcome;
 use highwater_sim::runner::{Plan, run_many, run_seed};
 
@@ -9,9 +9,9 @@ fn run(seed: u64) -> Outcome {
     run_seed(seed, &Variation::default(), None)
 }
 
-/// Without the clients of a secured run, which would change every later draw. So would direct I/O.
+/// Without the clients of a secured run, which would change every later draw. So would direct I/O or a stress.
 fn holds_as_it_was(seed: u64, variation: &Variation) {
-    let variation = &Variation { direct_io: Some(false), ..variation.clone() };
+    let variation = &Variation { direct_io: Some(false), stress: Some(Stress::None), ..variation.clone() };
     Case { is_secured: false, ..Case::of_seed(seed, variation) }.run(None).assert_holds(variation);
 }
 

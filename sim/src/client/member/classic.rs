@@ -172,6 +172,9 @@ impl Member {
             if !uncommitted.is_empty() && self.rng.chance(700) {
                 return self.commit(uncommitted, context);
             }
+            if self.classic.seen != context.oracle.places_of_group(self.group) {
+                context.oracle.group(self.group).has_new_subscription = true;
+            }
             if self.group_options.is_cooperative {
                 self.phase = Phase::Joining;
             } else {

@@ -1,0 +1,93 @@
+//! Runs that overload the brokers, or that concentrate their faults on segment recycling.
+//!
+//! A stress is applied after all other draws and has its own random streams, so a seed without one is unaffected.
+
+mod overload;
+mod recycling;
+
+use std::fmt;
+
+use clap::ValueEnum;
+
+pub use self::overload::{Bursts, Limits};
+use super::{Kind, Options, TopicOptions, Variation};
+use crate::rng::{Concern, Stream};
+
+/// What a run stresses, in addition to its kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Stress {
+    /// The load is light, and no limit is lowered.
+    #[default]
+    None,
+    /// Bursts of clients exceed small limits and slow disks. There are no faults, and the cluster must stay stable.
+    Overload,
+    /// The same load, together with the run's faults and operators.
+    OverloadWithFaults,
+    /// Crashes, failed syncs and truncations hit logs while they start or stop recycling segments.
+    Recycling,
+}
+
+impl Options {
+    /// Applies the requested stress if the run allows it, or draws one. With `--kind`, none is drawn.
+    pub(super) fn with_stress(mut self, seed: u64, variation: &Variation) -> Self {
+        let drawn = match Stream::new(seed, Concern::Stress, 0).below(100) {
+            _ if variation.kind.is_some() || !variation.with.is_empty() => Stress::None,
+            0..10 => Stress::Overload,
+            10..30 => Stress::OverloadWithFaults,
+            30..50 => Stress::Recycling,
+            // Only in a cluster can load delay heartbeats and replication.
+            50..65 if self.brokers.len() > 1 => Stress::Overload,
+            _ => Stress::None,
+        };
+        let stress = variation.stress.unwrap_or(drawn);
+        if !self.allows_stress(stress, variation) {
+            return self;
+        }
+
+        self.stress = stress;
+        let rng = &mut Stream::new(seed, Concern::Stress, 1);
+        match stress {
+            Stress::None => {}
+            Stress::Overload => {
+                self.add_overload(rng);
+                self.remove_disturbances();
+            }
+            Stress::OverloadWithFaults => self.add_overload(rng),
+            Stress::Recycling => {
+                self.recycle_constantly(rng);
+                self.add_recycling_faults(variation, rng);
+            }
+        }
+        self
+    }
+
+    /// Whether a stress fits the run. The rarer kinds of run depend on their own timing and segment sizes.
+    fn allows_stress(&self, stress: Stress, variation: &Variation) -> bool {
+        let is_scripted = variation.story.is_some() || variation.steady.is_some();
+        let has_corruption = self.faults.iter().any(|scheduled| scheduled.class().is_unseen());
+        if is_scripted || has_corruption || self.is_ageing {
+            return false;
+        }
+        match stress {
+            Stress::None => true,
+            Stress::Overload => self.kind == Kind::Plain,
+            Stress::OverloadWithFaults => matches!(self.kind, Kind::Plain | Kind::Ambushed),
+            Stress::Recycling => self.kind == Kind::Plain && variation.direct_io != Some(false),
+        }
+    }
+}
+
+impl TopicOptions {
+    /// Overrides a configuration key.
+    fn configure(&mut self, key: &'static str, value: impl ToString) {
+        self.configs.retain(|(other, _)| *other != key);
+        self.configs.push((key, value.to_string()));
+    }
+}
+
+/// As on the command line.
+impl fmt::Display for Stress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().expect("no stress is hidden").get_name())
+    }
+}
