@@ -136,6 +136,8 @@ impl Wal {
         out: &mut Outbox,
     ) {
         if error.kind() == io::ErrorKind::QuotaExceeded {
+            // A failed roll may have written the index, which holds a descriptor too.
+            replicas.lane.mark_dirty(id);
             self.maybe_begin_flush(&mut replicas.lane);
         }
         replicas.handle_io_error(id, "cannot append to", error, out);
