@@ -120,6 +120,13 @@ pub(super) fn verified_end(disk: &mut dyn Disk, dir: &LogPath) -> Result<Option<
     Ok(Some(VerifiedEnd { offset, is_torn: !is_complete }))
 }
 
+/// The base offset of the segment in which the batches of the last sync begin, or 0 if it has none.
+///
+/// The preceding segment ends there. The same sync trims it, so it may still have stale bytes that no digest covers.
+pub(super) fn last_sync_segment(disk: &mut dyn Disk, dir: &LogPath) -> Result<Offset, OpenLogError> {
+    Ok(read_small(disk, dir, names::END, Entry::newest)?.map_or(Offset(0), |entry| entry.segment.0))
+}
+
 impl Entry {
     fn empty(number: u64, end: Offset) -> Self {
         Self { number, from: end, end, ..Self::default() }

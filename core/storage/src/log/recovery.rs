@@ -40,7 +40,7 @@ use super::checkpoint::{Checkpoint, SegmentMark};
 use super::config::LogConfig;
 use super::direct::DirectAppends;
 use super::durability::Durability;
-use super::end_file::verified_end;
+use super::end_file::{last_sync_segment, verified_end};
 use super::index::Index;
 use super::leader_epochs::LeaderEpochs;
 use super::names::{self, Generation, Kind};
@@ -175,6 +175,8 @@ struct Opening {
     is_last_sync_torn: bool,
     start: Option<Offset>,
     tombstones_from: Offset,
+    /// An offset at which a segment begins, according to the end file. No earlier segment reaches beyond it.
+    boundary: Offset,
     checkpoint: Option<Checkpoint>,
     /// The files of batches that were not looked at yet, in order.
     unread: Vec<(Offset, Generation)>,
@@ -246,6 +248,7 @@ impl Opening {
             is_last_sync_torn: end.is_some_and(|end| end.is_torn),
             start,
             tombstones_from,
+            boundary: if has_end_file { last_sync_segment(disk, &dir)? } else { Offset(0) },
             unread,
             segments: BTreeMap::new(),
             has_epochs: epochs.is_some(),
@@ -534,6 +537,9 @@ impl Opening {
     /// The next good batch of a segment; the end, or a tear, both of which end it; or damage.
     fn next_batch(&self, disk: &dyn Disk, scanner: &mut Scanner, segment: &Segment) -> Result<Scanned, OpenLogError> {
         if self.ceiling.is_some_and(|ceiling| segment.next >= ceiling && !planted::is(Bug::EndFileIgnored)) {
+            return Ok(Scanned::End);
+        }
+        if segment.base < self.boundary && segment.next >= self.boundary {
             return Ok(Scanned::End);
         }
         let position = scanner.position();
