@@ -279,6 +279,7 @@ impl FileImage {
                 FileOp::Truncate { at, .. } => self.unwritten.truncated(at),
             }
         }
+        self.forge_continuation();
     }
 
     /// A sync of all changes up to an operation fails. They no longer count as unsynced all the same.

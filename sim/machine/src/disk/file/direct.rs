@@ -2,7 +2,7 @@
 //!
 //! A direct append overwrites a part of a preallocated file, so a power loss tears it like any other overwrite.
 //! The old contents of a recycled file are the worst that clients could have written: where a batch is appended, there
-//! already is a valid one with the same offset and leader epoch.
+//! already is a valid one with the same offset and leader epoch. Another one follows the last synced batch.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,6 +19,9 @@ const OFFSET: Range<usize> = 0..8;
 const LENGTH: Range<usize> = 8..12;
 const EPOCH: Range<usize> = 12..16;
 
+/// The distance from a batch's first offset to its last.
+const LAST_OFFSET_DELTA: Range<usize> = 23..27;
+
 /// Where the checksum of a batch ends.
 const CHECKSUM_END: usize = 21;
 
@@ -33,6 +36,8 @@ pub(super) struct Direct {
     stale_batch: Option<Vec<u8>>,
     /// Where the last copy of it ends.
     forged_until: usize,
+    /// Where the last appended batch begins.
+    last_batch_at: Option<usize>,
     /// Where the copies are recorded.
     forged: Option<ForgedBatches>,
 }
@@ -61,6 +66,7 @@ impl FileImage {
         }
         self.overwrite_direct(seq, at as u64, bytes);
         self.direct.len = Some(end);
+        self.direct.last_batch_at = Some(at);
     }
 
     /// Whether it was recycled, and not trimmed or truncated since.
@@ -135,6 +141,23 @@ impl FileImage {
             let written = rng.index(old.len() + 1);
             bytes[*at..][written..old.len()].copy_from_slice(&old[written..]);
         }
+    }
+
+    /// Puts a stale batch that continues the log after the end of a recycled file, once all appends are durable.
+    pub(super) fn forge_continuation(&mut self) {
+        let is_due = self.has_old_contents() && !self.is_dirty();
+        let Some(at) = self.direct.last_batch_at.filter(|_| is_due) else { return };
+        let mut header = [0; LAST_OFFSET_DELTA.end];
+        self.read_at(at as u64, &mut header, true);
+
+        let base = u64::from_be_bytes(header[OFFSET].try_into().expect("an offset has eight bytes"));
+        let delta = u32::from_be_bytes(header[LAST_OFFSET_DELTA].try_into().expect("a delta has four bytes"));
+        header[OFFSET].copy_from_slice(&base.wrapping_add(u64::from(delta) + 1).to_be_bytes());
+
+        // Earlier forgeries are durably overwritten, and the next append may replace this one for its own epoch.
+        self.direct.forged_until = 0;
+        self.forge(self.len() as usize, &header);
+        self.direct.forged_until = 0;
     }
 
     /// Puts a stale batch where `batch` is about to be written, as if it had always been there.
