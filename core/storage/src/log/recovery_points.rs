@@ -68,7 +68,8 @@ pub struct RecoveryPoints {
     known: BTreeMap<PartitionId, Point>,
     /// Partitions that had a point in some journal at startup, which another shard may write again.
     inherited: BTreeSet<PartitionId>,
-    file: FileId,
+    /// `None` from a rewrite until the next entry.
+    file: Option<FileId>,
     len: u64,
     write_path: WritePath,
     dirty: bool,
@@ -114,7 +115,7 @@ impl RecoveryPoints {
             generation,
             known,
             inherited,
-            file,
+            file: Some(file),
             len,
             write_path: WritePath::PageCache,
             dirty: true,
@@ -215,7 +216,11 @@ impl RecoveryPoints {
             return Ok(());
         }
         let bytes: Vec<u8> = fresh.iter().flat_map(|(partition, point)| entry_to_bytes(*partition, *point)).collect();
-        self.len = self.write_path.append(disk, self.file, &[&bytes])?;
+        let file = match self.file {
+            Some(file) => file,
+            None => *self.file.insert(disk.open(&self.path, OpenMode::Existing)?),
+        };
+        self.len = self.write_path.append(disk, file, &[&bytes])?;
         self.known.extend(fresh);
         self.dirty = true;
         if self.len > JOURNAL_BYTES_MIN && self.len > 4 * (self.known.len() * ENTRY_LEN) as u64 {
@@ -241,7 +246,7 @@ impl RecoveryPoints {
     pub fn add_dirty(&mut self, disk: &dyn Disk, files: &mut Vec<Pin>, directories: &mut Vec<LogPath>) {
         files.append(&mut self.rewritten);
         if std::mem::take(&mut self.dirty) {
-            files.push(disk.pin(self.file));
+            files.extend(self.file.map(|file| disk.pin(file)));
         }
         if std::mem::take(&mut self.dirty_directory) {
             directories.extend(self.path.parent());
@@ -255,10 +260,11 @@ impl RecoveryPoints {
             bytes.extend_from_slice(&entry_to_bytes(*partition, *point));
         }
         disk.replace(&self.path, &bytes)?;
-        disk.close(self.file);
-        self.file = disk.open(&self.path, OpenMode::Existing)?;
+        if let Some(replaced) = self.file.take() {
+            disk.close(replaced);
+        }
         self.len = bytes.len() as u64;
-        (self.dirty, self.dirty_directory) = (true, true);
+        self.dirty_directory = true;
         Ok(())
     }
 }
@@ -456,6 +462,23 @@ mod tests {
         assert!(!again.known.contains_key(&partition(2, 0)), "what was made and removed in one start leaves nothing");
         again.retain(|partition| partition.topic == TopicId(1));
         assert_eq!(again.get(partition(3, 0)), None);
+    }
+
+    /// The open after a rewrite found no descriptor, and the next sync used the file that had been closed.
+    #[test]
+    fn a_journal_that_cannot_be_opened_after_a_rewrite_is_opened_later() {
+        let mut disk = MemoryDisk::new();
+        let mut points = open(&mut disk, 1);
+        let entry = [(partition(1, 0), Offset(5))];
+        points.rewrite(&mut disk).unwrap();
+
+        disk.rename(&journal(1), &journal(9)).unwrap();
+        points.record(&mut disk, &entry).unwrap_err();
+        points.add_dirty(&disk, &mut Vec::new(), &mut Vec::new());
+
+        disk.rename(&journal(9), &journal(1)).unwrap();
+        points.record(&mut disk, &entry).unwrap();
+        assert_eq!(open(&mut disk, 1).get(partition(1, 0)), Some(Offset(5)));
     }
 
     /// A shard rewrites its journal with what it has read of others' partitions: what says that nothing is there any
