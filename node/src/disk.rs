@@ -8,19 +8,26 @@
 //!   keeps the truncated bytes or ends before them.
 //! * Names in the root that start with a dot belong to this module and to [`crate::data_dir`]; the core never sees
 //!   them.
-//! * Only a [`Syncer`], an [`Overwriter`] and the threads of `removal` and `writeback` block on the device. The
-//!   exceptions are a read that misses the page cache, which `cache` makes rare; a removal while descriptors are
-//!   scarce; a truncation that is not lazy; a rename that `moves` has to emulate; and any other change of a file whose
-//!   direct appends or lazy truncation are outstanding.
+//! * Only a [`Syncer`], an [`Overwriter`] and the threads of `preallocator`, `removal` and `writeback` block on the
+//!   device. The exceptions are a read that misses the page cache, which `cache` makes rare; a truncation that is not
+//!   lazy; a rename that `moves` has to emulate; and any change but a direct append to a file whose direct write,
+//!   allocation or lazy truncation is under way.
+//! * Every file and directory that is needed is opened through `descriptor`, which closes others to make that succeed.
 
+mod allocation;
 mod cache;
+mod descriptor;
 mod direct;
+mod exclusive;
+mod mapping;
 mod moves;
 mod names;
 mod node;
 mod open_file;
 mod overwriter;
 mod parallel_sync;
+mod pool;
+mod preallocator;
 mod removal;
 mod replacements;
 mod storage;
@@ -34,21 +41,26 @@ use std::io;
 use std::io::IoSlice;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use highwater_core::Disk;
 use highwater_core::disk::{Block, DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 use rustix::io::Errno;
 
+use self::allocation::{Allocation, Headroom};
 pub use self::cache::{is_cached, prefetch, read_ahead_range};
+pub use self::descriptor::Descriptors;
+use self::descriptor::{Descriptor, with_descriptor};
+pub use self::direct::probe_io_uring;
 use self::direct::{DirectTail, SlabPool, Stager};
 pub(crate) use self::moves::complete_all as complete_moves;
 use self::names::Names;
 use self::node::Node;
-pub use self::open_file::{Descriptors, OpenFile, Source};
+pub use self::open_file::{OpenFile, Source};
 pub use self::overwriter::Overwriter;
+use self::preallocator::Preallocator;
 use self::replacements::Replacements;
 pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStorage, Storage};
 pub use self::syncer::Syncer;
@@ -75,8 +87,7 @@ pub struct DirectoryDisk {
     replacements: Replacements,
     ids: FileIds,
     descriptors: Descriptors,
-    /// Files opened since idle descriptors were last closed.
-    opened: AtomicUsize,
+    preallocator: Arc<Preallocator>,
     waiter: Waiter,
     /// There if direct I/O is enabled.
     stager: Option<Stager>,
@@ -103,6 +114,7 @@ impl DirectoryDisk {
     /// A disk over the directory `root`, which must exist.
     pub fn new(root: PathBuf, ids: FileIds) -> Self {
         Self {
+            preallocator: Preallocator::new(root.clone()),
             root,
             files: BTreeMap::new(),
             nodes: BTreeMap::new(),
@@ -111,7 +123,6 @@ impl DirectoryDisk {
             replacements: Replacements::default(),
             ids,
             descriptors: Descriptors::of_process(),
-            opened: AtomicUsize::new(0),
             waiter: Waiter::default(),
             stager: None,
         }
@@ -121,6 +132,10 @@ impl DirectoryDisk {
     #[must_use]
     pub fn watched_by(self, waiter: Waiter) -> Self {
         Self { waiter, ..self }
+    }
+
+    fn with_preallocator(self, preallocator: Arc<Preallocator>) -> Self {
+        Self { preallocator, ..self }
     }
 
     fn with_direct_io(self, slabs: Option<SlabPool>) -> Self {
@@ -153,134 +168,92 @@ impl DirectoryDisk {
     }
 
     /// The tail of a file, ready for direct writes. `None` without direct I/O, or without a descriptor to spare.
-    fn active_tail(&mut self, file: FileId) -> io::Result<Option<Arc<DirectTail>>> {
+    fn active_tail(&self, file: FileId) -> io::Result<Option<Arc<DirectTail>>> {
         let node = self.node(file);
         let active = node.bytes.tail().filter(|tail| tail.is_active());
         if active.is_some() || self.stager.is_none() {
             return Ok(active.cloned());
         }
-        self.open_for_append(node)?;
         let direct = direct::reopen(&*node.bytes.file()?).ok();
         let Some(direct) = direct.filter(|direct| !self.descriptors.are_scarce(direct)) else { return Ok(None) };
-        let node = self.node_mut(file);
-        // From now on a trim releases the preallocated space.
-        node.reserved = 0;
         let tail = node.bytes.tail_or_new(node.len);
         tail.activate(&node.bytes, direct)?;
         Ok(Some(Arc::clone(tail)))
     }
 
-    /// A new file in the scratch directory.
-    fn scratch(&self) -> io::Result<(PathBuf, File)> {
+    /// Appends in memory, and returns the new length. `None` without allocated space, a descriptor or memory for that.
+    fn maybe_stage(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<Option<u64>> {
+        let node = self.node(file);
+        let tail = node.bytes.tail_or_new(node.len);
+        let end = node.len + parts.iter().map(|part| part.len() as u64).sum::<u64>();
+        if tail.is_trim_due() || !node.bytes.allocation.admit_direct(end, !tail.is_active()) {
+            return Ok(None);
+        }
+
+        let tail = self.active_tail(file)?.zip(self.stager.as_mut());
+        Ok(tail.and_then(|(tail, stager)| tail.append(stager, parts)))
+    }
+
+    /// An unused path in the scratch directory.
+    fn scratch_path(&self) -> io::Result<PathBuf> {
         let directory = self.root.join(SCRATCH_DIRECTORY);
         fs::create_dir_all(&directory).map_err(storage_full_or)?;
-        let path = directory.join(self.ids.draw().to_string());
-        let file = self.with_descriptor(|| File::options().read(true).write(true).create_new(true).open(&path))?;
+        Ok(directory.join(self.ids.draw().to_string()))
+    }
+
+    /// A new file in the scratch directory.
+    fn scratch(&self) -> io::Result<(PathBuf, File)> {
+        let path = self.scratch_path()?;
+        let file = with_descriptor(|| File::create_new(&path)).map_err(storage_full_or)?;
         Ok((path, file))
     }
 
-    /// Opens a file, and returns the path at which it can be reopened; `None` for a pending replacement.
-    fn open_file(&self, path: &LogPath, mode: OpenMode) -> io::Result<(File, Option<PathBuf>)> {
-        let mut options = File::options();
-        options.read(true).write(true).create_new(mode == OpenMode::New);
+    /// Opens a file, or its pending replacement.
+    fn open_file(&self, path: &LogPath, mode: OpenMode) -> io::Result<(Arc<Descriptor>, fs::Metadata)> {
         let waiting = self.replacements.lock();
-        let (found, again) = match waiting.contents_of(path) {
-            Some(_) if mode == OpenMode::New => return Err(io::ErrorKind::AlreadyExists.into()),
-            Some(contents) => (contents.to_owned(), None),
-            None => (self.absolute(path), Some(self.absolute(path))),
-        };
-        self.with_descriptor(|| options.open(&found)).map(|file| (file, again))
-    }
-
-    /// Calls `open`. If descriptors have run out, closes idle files and retries once.
-    fn with_descriptor<T>(&self, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
-        let opened = match open() {
-            Err(error) if open_file::is_out_of_descriptors(&error) => {
-                self.close_idle();
-                open()
-            }
-            opened => opened,
-        };
-        opened.map_err(|error| match open_file::is_out_of_descriptors(&error) {
-            true => self.descriptors.exhausted(),
-            false => storage_full_or(error),
-        })
-    }
-
-    /// Lets the core have another file, if enough descriptors are left for everything else.
-    fn admit(&self, file: File) -> io::Result<File> {
-        self.note_opened(&file);
-        if self.descriptors.admit_file(&file).is_ok() {
-            return Ok(file);
+        let replacement = waiting.contents_of(path);
+        if replacement.is_some() && mode == OpenMode::New {
+            return Err(io::ErrorKind::AlreadyExists.into());
         }
-        self.close_idle();
-        // The duplicate gets the lowest descriptor number that was just freed.
-        let file = file.try_clone()?;
-        self.descriptors.admit_file(&file).map(|()| file)
-    }
 
-    /// The file behind a node, which may have to be opened again.
-    fn file_of(&self, node: &Node) -> io::Result<Arc<File>> {
-        if node.bytes.is_open() {
-            return node.bytes.file();
+        let found = replacement.map_or_else(|| self.absolute(path), Path::to_owned);
+        let open = || File::options().read(true).write(true).create_new(mode == OpenMode::New).open(&found);
+        let file = with_descriptor(open).map_err(storage_full_or)?;
+        let metadata = file.metadata()?;
+        let descriptor = Descriptor::new(file, found, self.descriptors);
+
+        // A sync may rename a replacement at any time.
+        if replacement.is_some() {
+            descriptor.keep(|| self.scratch_path())?;
         }
-        let file = self.with_descriptor(|| node.bytes.file())?;
-        self.note_opened(&file);
-        if self.descriptors.admit_file(&file).is_ok() {
-            return Ok(file);
-        }
-        drop(file);
-        self.close_idle();
-        self.with_descriptor(|| node.bytes.file())
+        Ok((descriptor, metadata))
     }
 
     fn read_with(&self, file: FileId, pos: u64, out: &mut [u8], read_file: open_file::ReadFile) -> io::Result<usize> {
         let _waits = self.waiter.wait();
-        let node = self.node(file);
-        self.file_of(node)?;
-        node.bytes.read_at(pos, out, read_file)
+        self.node(file).bytes.read_at(pos, out, read_file)
     }
 
-    /// Opens a file again for an append. It then keeps its descriptor until a sync, so it may take none of those that
-    /// the sync needs.
-    fn open_for_append(&self, node: &Node) -> io::Result<()> {
-        if node.bytes.is_open() {
-            return Ok(());
-        }
-        let admitted = self.descriptors.admit_file(&*self.file_of(node)?);
-        admitted.inspect_err(|_| node.bytes.close_if_idle())
-    }
-
-    /// Counts an opened file, and closes idle ones if descriptors are scarce.
-    fn note_opened(&self, file: &File) {
-        let opened = self.opened.fetch_add(1, Ordering::Relaxed);
-        if self.descriptors.are_scarce(file) && opened > self.nodes.len() / 8 {
-            self.close_idle();
-        }
-    }
-
-    /// Closes the descriptors of idle files.
-    fn close_idle(&self) {
-        self.opened.store(0, Ordering::Relaxed);
-        self.nodes.values().for_each(|node| node.bytes.close_if_idle());
-    }
-
-    /// Keeps the files at or below `path` open, before their paths become invalid.
+    /// Keeps the open files at or below `path` reachable, before their paths become invalid.
     fn keep_open(&self, path: &LogPath) -> io::Result<()> {
-        self.names.within(path).iter().try_for_each(|(_, inode)| self.nodes[inode].bytes.keep())
+        for (_, inode) in self.names.within(path) {
+            self.nodes[&inode].bytes.descriptor.keep(|| self.scratch_path())?;
+        }
+        Ok(())
     }
 
-    /// Closes files that are no longer open or pinned.
+    /// Forgets the closed files that are no longer pinned.
     fn forget_unpinned(&mut self) {
         let Self { nodes, names, lingering, .. } = self;
         lingering.retain(|inode| {
             let node = nodes.get_mut(inode).expect("a lingering file has a node");
-            let is_pinned = Arc::get_mut(&mut node.bytes).is_none();
-            if !is_pinned {
+            // A file without a name cannot be opened again. It is left to its pins, so that the last one frees it.
+            let is_needed = node.path.is_some() && Arc::get_mut(&mut node.bytes).is_none();
+            if !is_needed {
                 names.note(*inode, node.path.take(), None);
                 nodes.remove(inode);
             }
-            is_pinned
+            is_needed
         });
     }
 
@@ -291,7 +264,7 @@ impl DirectoryDisk {
             self.set_path(inode, rebased(&path, from, to));
             // A file inside a renamed directory may be a pending replacement, which has no path yet.
             if path == *from {
-                self.nodes[&inode].bytes.move_to(self.absolute(to));
+                self.nodes[&inode].bytes.descriptor.move_to(self.absolute(to));
             }
         }
     }
@@ -310,7 +283,10 @@ impl DirectoryDisk {
     /// Forgets the path of an open file that has lost it.
     fn note_gone(&mut self, path: &LogPath) {
         let gone = self.names.within(path).into_iter().filter(|(name, _)| name == path);
-        gone.for_each(|(_, inode)| self.set_path(inode, None));
+        for (_, inode) in gone {
+            self.set_path(inode, None);
+        }
+        self.forget_unpinned();
     }
 
     fn set_path(&mut self, inode: Inode, path: Option<LogPath>) {
@@ -322,18 +298,13 @@ impl DirectoryDisk {
 impl Disk for DirectoryDisk {
     fn open(&mut self, path: &LogPath, mode: OpenMode) -> io::Result<FileId> {
         let _waits = self.waiter.wait();
-        let (file, again) = self.open_file(path, mode)?;
-        let file = self.admit(file).inspect_err(|_| {
-            if let Some(made) = again.as_ref().filter(|_| mode == OpenMode::New) {
-                discard(made);
-            }
-        })?;
-        let metadata = file.metadata()?;
+        let (descriptor, metadata) = self.open_file(path, mode)?;
         let (inode, len) = (inode_of(&metadata), metadata.len());
         let node = self.nodes.entry(inode).or_insert_with(|| {
             self.names.note(inode, None, Some(path.clone()));
-            let bytes = Arc::new(OpenFile::new(file, again));
-            Node { bytes, path: Some(path.clone()), len, reserved: len, handles: 0 }
+            let allocation = Allocation::new(Arc::clone(&descriptor), Arc::clone(&self.preallocator), len);
+            let bytes = Arc::new(OpenFile::new(descriptor, allocation));
+            Node { bytes, path: Some(path.clone()), len, handles: 0 }
         });
         node.handles += 1;
         self.lingering.remove(&inode);
@@ -349,7 +320,7 @@ impl Disk for DirectoryDisk {
         node.handles -= 1;
         if node.handles == 0 {
             // Not when the last pin goes: another shard may have appended by then.
-            node.stop_growing();
+            node.bytes.allocation.release();
             self.lingering.insert(inode);
             self.forget_unpinned();
         }
@@ -361,15 +332,16 @@ impl Disk for DirectoryDisk {
 
     fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
         let _waits = self.waiter.wait();
-        self.open_for_append(self.node(file))?;
-        self.node_mut(file).append(parts)
+        let node = self.node_mut(file);
+        let len = node.append(parts)?;
+        node.bytes.allocation.maybe_request(Headroom::KeepSize);
+        Ok(len)
     }
 
     fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
         let _waits = self.waiter.wait();
         let node = self.node(file);
         assert!(pos + bytes.len() as u64 <= node.len, "only bytes that are there are written over");
-        self.file_of(node)?;
         node.bytes.file_to_write()?.write_all_at(bytes, pos)
     }
 
@@ -383,14 +355,14 @@ impl Disk for DirectoryDisk {
 
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {
         let _waits = self.waiter.wait();
-        self.file_of(self.node(file))?;
+        let _stays_open = self.node(file).bytes.file()?;
         let node = self.node_mut(file);
-        if node.shorten(len)? { node.release_reserve() } else { Ok(()) }
+        if node.shorten(len)? { node.trim_now() } else { Ok(()) }
     }
 
     fn truncate_lazily(&mut self, file: FileId, len: u64) -> io::Result<()> {
         let _waits = self.waiter.wait();
-        self.file_of(self.node(file))?;
+        let _stays_open = self.node(file).bytes.file()?;
         let node = self.node_mut(file);
         if node.shorten(len)? {
             node.bytes.tail_or_new(len).request_trim();
@@ -417,7 +389,7 @@ impl Disk for DirectoryDisk {
         let at_root = dir.parent().is_none();
         let waiting = self.replacements.lock();
         let mut entries: BTreeSet<DirEntry> = waiting.entries(dir).collect();
-        for entry in fs::read_dir(self.absolute(dir))? {
+        for entry in with_descriptor(|| fs::read_dir(self.absolute(dir)))? {
             let entry = entry?;
             // The core creates only UTF-8 names, so any other file is not ours.
             let Ok(name) = entry.file_name().into_string() else { continue };
@@ -466,7 +438,6 @@ impl Disk for DirectoryDisk {
             }
         }
         self.note_gone(path);
-        self.forget_unpinned();
         Ok(())
     }
 
@@ -478,7 +449,7 @@ impl Disk for DirectoryDisk {
             discard(&scratch);
             return Err(storage_full_or(error));
         }
-        self.keep_open(path)?;
+        self.keep_open(path).inspect_err(|_| discard(&scratch))?;
         // Many files may wait for one sync.
         let kept = Some(file).filter(|file| !self.descriptors.are_scarce(file));
         self.replacements.lock().insert(path, scratch, kept);
@@ -487,11 +458,7 @@ impl Disk for DirectoryDisk {
     }
 
     fn space(&self) -> io::Result<Space> {
-        let stat = rustix::fs::statvfs(&self.root)?;
-        Ok(Space {
-            total: stat.f_blocks.saturating_mul(stat.f_frsize),
-            usable: stat.f_bavail.saturating_mul(stat.f_frsize),
-        })
+        space_of(&self.root)
     }
 
     fn has_direct_io(&self) -> bool {
@@ -499,13 +466,19 @@ impl Disk for DirectoryDisk {
     }
 
     fn append_direct(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
-        let _waits = self.waiter.wait();
-        let tail = self.active_tail(file)?.zip(self.stager.as_mut());
-        let Some(len) = tail.and_then(|(tail, stager)| tail.append(stager, parts)) else {
+        if !self.has_direct_io() {
             return self.append(file, parts);
+        }
+
+        let _waits = self.waiter.wait();
+        let staged = self.maybe_stage(file, parts)?;
+        let node = self.node_mut(file);
+        node.len = match staged {
+            Some(len) => len,
+            None => node.append(parts)?,
         };
-        self.node_mut(file).len = len;
-        Ok(len)
+        node.bytes.allocation.maybe_request(Headroom::Padding);
+        Ok(node.len)
     }
 
     fn overwrite_direct(&mut self, file: FileId, pos: u64, block: &Block) -> io::Result<()> {
@@ -516,24 +489,34 @@ impl Disk for DirectoryDisk {
     }
 
     fn trim(&mut self, file: FileId) {
-        self.node(file).bytes.tail().inspect(|tail| tail.request_trim());
+        let node = self.node(file);
+        if node.bytes.tail().is_some() || node.bytes.allocation.has_headroom() {
+            node.bytes.tail_or_new(node.len).request_trim();
+        }
     }
 
     fn recycle(&mut self, file: FileId) -> bool {
-        let is_enabled = self.has_direct_io();
-        let node = self.node_mut(file);
-        let is_free = is_enabled && Arc::get_mut(&mut node.bytes).is_some();
-        if is_free {
-            (node.len, node.reserved) = (0, 0);
-            node.bytes.tail_or_new(0).reset(0, true);
-        }
-        is_free
+        let _waits = self.waiter.wait();
+        self.has_direct_io() && self.node_mut(file).recycle()
     }
 }
 
 /// Whether a call that is only an optimization failed because the kernel, a sandbox or the file system lacks it.
 pub fn is_unsupported(errno: Errno) -> bool {
     matches!(errno, Errno::NOSYS | Errno::OPNOTSUPP | Errno::INVAL | Errno::PERM | Errno::ACCESS)
+}
+
+/// A panic ends the process, so no lock is ever found poisoned.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn space_of(directory: &Path) -> io::Result<Space> {
+    let stat = rustix::fs::statvfs(directory)?;
+    Ok(Space {
+        total: stat.f_blocks.saturating_mul(stat.f_frsize),
+        usable: stat.f_bavail.saturating_mul(stat.f_frsize),
+    })
 }
 
 fn inode_of(metadata: &fs::Metadata) -> Inode {
@@ -581,8 +564,8 @@ fn discard(scratch: &Path) {
 
 /// Treats an exceeded disk quota as a full disk.
 fn storage_full_or(error: io::Error) -> io::Error {
-    match error.kind() {
-        io::ErrorKind::QuotaExceeded => io::Error::new(io::ErrorKind::StorageFull, error),
+    match Errno::from_io_error(&error) {
+        Some(Errno::DQUOT) => io::Error::new(io::ErrorKind::StorageFull, error),
         _ => error,
     }
 }
@@ -591,50 +574,72 @@ fn storage_full_or(error: io::Error) -> io::Error {
 mod tests {
     use super::*;
 
+    /// How many descriptors and mappings this process has of files below `root`.
+    fn references(root: &Path) -> (usize, usize) {
+        let descriptors = fs::read_dir("/proc/self/fd").unwrap();
+        let targets = descriptors.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
+        let mappings = fs::read_to_string("/proc/self/maps").unwrap();
+        (targets.filter(|target| target.starts_with(root)).count(), mappings.matches(root.to_str().unwrap()).count())
+    }
+
     /// A broker with more partitions than descriptors halted, at every start again.
     #[test]
-    fn more_files_are_used_than_can_be_open() {
+    fn more_files_are_unsynced_pinned_or_removed_than_can_be_open() {
         let root = tempfile::tempdir().unwrap();
         let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
-        let first = File::open(root.path()).unwrap();
-        disk.descriptors = Descriptors::up_to(2 * (open_file::number(&first) + 20));
+        disk.descriptors = Descriptors::up_to(40);
         let path = |at: usize| LogPath::root().join(&at.to_string());
-        let sync = |disk: &DirectoryDisk, file| disk.syncer().sync(&[disk.pin(file)], &BTreeSet::new()).unwrap();
-        let files: Vec<_> = (0..500).map(|at| disk.open(&path(at), OpenMode::New).unwrap()).collect();
+        let files: Vec<_> = (0..200).map(|at| disk.open(&path(at), OpenMode::New).unwrap()).collect();
         for &file in &files {
             disk.append(file, &[&file.0.to_be_bytes()]).unwrap();
-            sync(&disk, file);
         }
-        let open = disk.nodes.values().filter(|node| node.bytes.is_open()).count();
-        assert!(open < 250, "{open} are open");
+        let (open, mapped) = references(root.path());
+        assert!(open < 40 && open + mapped >= 200, "unsynced files are held: {open} open, {mapped} mapped");
+
         let pins: Vec<_> = files.iter().map(|file| disk.pin(*file)).collect();
-        (0..500).step_by(2).for_each(|at| disk.remove(&path(at)).unwrap());
+        disk.syncer().sync(&pins, &BTreeSet::new()).unwrap();
+        for (at, file) in files.iter().enumerate() {
+            disk.close(*file);
+            disk.remove(&path(at)).unwrap();
+        }
         for (file, pin) in files.iter().zip(&pins) {
             let mut bytes = [0; 8];
             pin.read_exact_at(0, &mut bytes).unwrap();
             assert_eq!(bytes, file.0.to_be_bytes(), "a pinned file is readable even after its removal");
         }
+        assert!(matches!(references(root.path()), (..40, 0)));
+
+        // A deleted topic kept its space until the shard happened to close another file.
+        drop(pins);
+        assert_eq!(references(root.path()), (0, 0));
+        assert_eq!(fs::read_dir(root.path().join(SCRATCH_DIRECTORY)).unwrap().count(), 0);
     }
 
     #[test]
-    fn room_ahead_of_a_file_is_given_back_and_changes_no_byte() {
-        let root = tempfile::tempdir().unwrap();
-        let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
-        let path = LogPath::root().join("grows");
-        let file = disk.open(&path, OpenMode::New).unwrap();
-        let chunk = vec![7; 1 << 20];
-        for _ in 0..9 {
-            disk.append(file, &[&chunk, b"!"]).unwrap();
+    fn headroom_is_given_back_and_changes_no_byte() {
+        for cause in ["close", "trim", "idle", "full disk"] {
+            let root = tempfile::tempdir().unwrap();
+            let path = root.path().join("grows");
+            let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
+            let file = disk.open(&LogPath::root().join("grows"), OpenMode::New).unwrap();
+            let bytes = vec![7; allocation::KEEP_SIZE_FROM_BYTES as usize + 1];
+            let len = disk.append(file, &[&bytes]).unwrap();
+            disk.node(file).bytes.allocation.await_request();
+            disk.syncer().sync(&[disk.pin(file)], &BTreeSet::new()).unwrap();
+            let has_headroom = || fs::metadata(&path).unwrap().blocks() * 512 > len + (1 << 16);
+            assert!(has_headroom() && fs::read(&path).unwrap() == bytes, "{cause}");
+
+            match cause {
+                "close" => disk.close(file),
+                "trim" => {
+                    disk.trim(file);
+                    disk.syncer().sync(&[disk.pin(file)], &BTreeSet::new()).unwrap();
+                }
+                "idle" => (0..allocation::IDLE_SWEEPS_MAX).for_each(|_| disk.preallocator.sweep(u64::MAX)),
+                _ => disk.preallocator.sweep(0),
+            }
+            assert!(!has_headroom() && fs::read(&path).unwrap() == bytes, "{cause}");
         }
-        let written = || fs::metadata(root.path().join("grows")).unwrap();
-        let len = 9 * (chunk.len() as u64 + 1);
-        assert_eq!((disk.len(file).unwrap(), written().len()), (len, len));
-        assert!(disk.node(file).reserved > len);
-        drop(disk);
-        assert_eq!(written().len(), len);
-        assert!(written().blocks() * 512 < len + (1 << 16), "the file keeps no room that it does not use");
-        let bytes = fs::read(root.path().join("grows")).unwrap();
-        assert!(bytes.chunks(chunk.len() + 1).all(|part| part[..chunk.len()] == chunk && part[chunk.len()] == b'!'));
     }
 
     /// A start restores segments on one shard's disk, and another shard's goes on with them.
@@ -644,7 +649,8 @@ mod tests {
         let [mut first, mut second] = [(); 2].map(|()| DirectoryDisk::new(root.path().to_owned(), FileIds::default()));
         let path = LogPath::root().join("segment");
         let file = first.open(&path, OpenMode::New).unwrap();
-        first.append(file, &[&vec![7; node::RESERVE_FROM_BYTES as usize]]).unwrap();
+        first.append(file, &[&vec![7; allocation::KEEP_SIZE_FROM_BYTES as usize]]).unwrap();
+        first.node(file).bytes.allocation.await_request();
         let pin = first.pin(file);
         first.close(file);
         let file = second.open(&path, OpenMode::Existing).unwrap();

@@ -267,11 +267,12 @@ pub trait Disk: Any + fmt::Debug {
         self.overwrite(file, pos, block)
     }
 
-    /// Removes a file's padding, no later than its next sync.
+    /// Removes a file's padding and frees its preallocated space, no later than its next sync.
     fn trim(&mut self, _file: FileId) {}
 
     /// Empties a synced file but keeps its blocks, which are cheaper to overwrite than new ones are to allocate.
-    /// Returns false if the file stays as it is, as it always does while it is pinned.
+    /// Returns false if the file stays as it is, as it always does while it is pinned, has another link, or is open
+    /// in another process.
     fn recycle(&mut self, _file: FileId) -> bool {
         false
     }

@@ -66,19 +66,23 @@ pub(super) fn read_cached(file: &File, out: &mut [u8], pos: u64) -> io::Result<u
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use highwater_core::disk::{Disk as _, LogPath, OpenMode};
 
     use super::*;
+    use crate::disk::{DirectoryDisk, FileIds};
 
     const MIB: u64 = 1024 * 1024;
 
     #[test]
     fn the_sequel_of_a_slice_is_read_as_far_as_the_file_goes() {
-        let file = tempfile::tempfile().unwrap();
+        let root = tempfile::tempdir().unwrap();
+        let file = File::create(root.path().join("log")).unwrap();
         file.write_all_at(&vec![7; 7 * MIB as usize], 0).unwrap();
         file.sync_data().unwrap();
         rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
-        let bytes = Arc::new(OpenFile::new(file, None));
+        let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
+        let opened = disk.open(&LogPath::root().join("log"), OpenMode::Existing).unwrap();
+        let bytes = disk.pin(opened);
         let read_ahead = read_ahead_range(&FileSlice::new(bytes.clone(), MIB, 4 * MIB));
         assert_eq!((read_ahead.pos, read_ahead.len), (5 * MIB, 4 * MIB));
         prefetch(&read_ahead).unwrap();

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `slabs` | aligned memory under one budget, which doubles as the cache of the newest records |
 //! | `tail` | which bytes of one file are in that memory, and which of them are not written yet |
-//! | `writer` | submits the writes of one sync together, through io_uring |
+//! | `writer` | submits the writes of one sync together, through io_uring or on threads |
 //!
 //! An append that lacks memory, a descriptor or preallocated space goes through the page cache instead.
 
@@ -15,7 +15,7 @@ mod writer;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use highwater_core::disk::Block;
@@ -24,10 +24,12 @@ use rustix::fs::{AtFlags, FallocateFlags, StatxFlags};
 pub use self::slabs::SlabPool;
 pub(super) use self::slabs::Stager;
 pub(super) use self::tail::{DirectTail, Location};
+use self::writer::AlignedBlock;
 pub(super) use self::writer::DirectWriter;
-use super::{SCRATCH_DIRECTORY, discard};
+pub use self::writer::probe_io_uring;
+use super::{SCRATCH_DIRECTORY, discard, storage_full_or};
 
-const BLOCK: usize = size_of::<Block>();
+pub(super) const BLOCK: usize = size_of::<Block>();
 
 /// The magic numbers of ext4 and XFS. They overwrite in place, so a write to preallocated space cannot run out of it.
 const FILE_SYSTEMS: [rustix::fs::FsWord; 2] = [0xEF53, 0x5846_5342];
@@ -42,21 +44,47 @@ pub fn probe(root: &Path) -> Result<(), String> {
     }
     let directory = root.join(SCRATCH_DIRECTORY);
     let path = directory.join("direct");
-    let file = fs::create_dir_all(directory).and_then(|()| create_for_probe(&path));
+    let written = fs::create_dir_all(directory).and_then(|()| write_first_block(&path));
     discard(&path);
-    let file = file.map_err(|error| format!("cannot preallocate a file for O_DIRECT: {error}"))?;
-    writer::probe(file).map_err(|error| format!("cannot write through io_uring: {error}"))
+
+    let probed = match written.map_err(storage_full_or) {
+        // The disk may have space again long before the next start.
+        Err(error) if error.kind() == io::ErrorKind::StorageFull => open_any_file(root).map(drop),
+        written => written,
+    };
+    probed.map_err(|error| format!("cannot write to a preallocated file with O_DIRECT: {error}"))
 }
 
-fn create_for_probe(path: &Path) -> io::Result<File> {
-    let file = reopen(&File::create(path)?)?;
+fn write_first_block(path: &Path) -> io::Result<()> {
+    let file = reopen_checked(&File::create(path)?)?;
+    rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, BLOCK as u64)?;
+    file.write_all_at(&AlignedBlock::padded(&[]).0, 0)
+}
+
+/// Opens one of a directory's files for direct writes. A data directory has at least its lock file.
+fn open_any_file(directory: &Path) -> io::Result<File> {
+    let entries = fs::read_dir(directory)?.flatten();
+    let mut files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
+    let opened = files.find_map(|entry| reopen_checked(&File::open(entry.path()).ok()?).ok());
+    opened.ok_or_else(|| io::ErrorKind::Unsupported.into())
+}
+
+fn reopen_checked(file: &File) -> io::Result<File> {
+    let file = reopen(file)?;
     // With `data=journal`, ext4 accepts the flag and uses the page cache all the same.
     let stat = rustix::fs::statx(&file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN);
-    if stat.is_ok_and(|stat| stat.stx_mask & StatxFlags::DIOALIGN.bits() != 0 && stat.stx_dio_offset_align == 0) {
+    if let Ok(stat) = stat
+        && stat.stx_mask & StatxFlags::DIOALIGN.bits() != 0
+        && !(1..=BLOCK).contains(&(stat.stx_dio_offset_align as usize))
+    {
         return Err(io::ErrorKind::Unsupported.into());
     }
-    rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, BLOCK as u64)?;
     Ok(file)
+}
+
+/// The start of the block that holds `position`.
+pub(super) fn block_start(position: u64) -> u64 {
+    position - position % BLOCK as u64
 }
 
 /// Another descriptor of an open file, whatever its name is now, whose writes are durable when they complete.

@@ -14,6 +14,7 @@ use std::path::Path;
 
 use highwater_core::disk::LogPath;
 
+use super::descriptor::with_descriptor;
 use super::syncer::sync_directory;
 use super::{SCRATCH_DIRECTORY, absolute, storage_full_or};
 
@@ -40,11 +41,11 @@ pub(crate) fn complete_all(root: &Path) -> io::Result<()> {
 }
 
 fn begin(root: &Path, intent: &Path, from: &LogPath, to: &LogPath) -> io::Result<()> {
-    if fs::read_dir(absolute(root, to)).is_ok_and(|mut entries| entries.next().is_some()) {
+    if with_descriptor(|| fs::read_dir(absolute(root, to))).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(io::ErrorKind::DirectoryNotEmpty.into());
     }
     let unfinished = intent.with_extension("");
-    let mut file = File::create(&unfinished)?;
+    let mut file = with_descriptor(|| File::create(&unfinished))?;
     file.write_all(format!("{from}\n{to}\n").as_bytes())?;
     file.sync_all()?;
     fs::rename(unfinished, intent)?;
@@ -53,7 +54,7 @@ fn begin(root: &Path, intent: &Path, from: &LogPath, to: &LogPath) -> io::Result
 }
 
 fn complete(root: &Path, intent: &Path) -> io::Result<()> {
-    let text = fs::read_to_string(intent)?;
+    let text = with_descriptor(|| fs::read_to_string(intent))?;
     let paths: Option<Vec<_>> = text.lines().map(|line| Some(absolute(root, &LogPath::parse(line)?))).collect();
     let Some([from, to]) = paths.as_deref() else {
         return Err(io::Error::new(io::ErrorKind::InvalidData, format!("{} is damaged", intent.display())));
@@ -68,7 +69,7 @@ fn complete(root: &Path, intent: &Path) -> io::Result<()> {
 
 fn move_entries(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
+    for entry in with_descriptor(|| fs::read_dir(from))?.collect::<io::Result<Vec<_>>>()? {
         let target = to.join(entry.file_name());
         match entry.file_type()?.is_dir() {
             true => move_entries(&entry.path(), &target)?,

@@ -1,34 +1,19 @@
-//! A file whose descriptor can be closed and reopened on demand.
+//! The bytes of a file, wherever they are: on the disk, in the memory of direct I/O, or kept from a truncation.
 //!
-//! A broker may have more files than its descriptor limit, and connections need descriptors too. So an idle file with
-//! no unsynced writes can be closed, and is reopened by its path when needed.
-//!
-//! Invariants:
-//! * A file that may be unlinked or renamed is [kept open](OpenFile::keep) for its pins, until it has a new name.
-//! * Writes are fsynced before the descriptor is closed: otherwise a writeback error could be lost.
-//! * A pin that is older than a [truncation](OpenFile::truncate) never reads bytes that were appended after it.
+//! Invariant: a pin that is older than a [truncation](OpenFile::truncate) never reads bytes that were appended after it.
 
 use std::any::Any;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, IoSlice, Write as _};
-use std::ops::Deref;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt as _;
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 use highwater_core::disk::{FileBytes, Pin};
-use rustix::process::{Resource, getrlimit};
 
+use super::allocation::Allocation;
+use super::descriptor::{Descriptor, Writing};
 use super::direct::{DirectTail, Location};
-
-/// Maximum number of descriptors reserved for files.
-const FOR_FILES_MAX: u64 = 500;
-
-/// Maximum number of those that are reserved for short-lived opens.
-const FOR_MOMENTS_MAX: u64 = 100;
 
 /// A positioned read.
 pub(super) type ReadFile = fn(&File, &mut [u8], u64) -> io::Result<usize>;
@@ -36,13 +21,13 @@ pub(super) type ReadFile = fn(&File, &mut [u8], u64) -> io::Result<usize>;
 /// The bytes of one file, shared between a disk and the threads that read or fsync it.
 #[derive(Debug)]
 pub struct OpenFile {
-    descriptor: Mutex<Descriptor>,
-    /// Whether something was written that no sync has begun to cover.
-    is_written: AtomicBool,
     /// Readers hold this lock while they read, so that the file is not truncated under them.
     truncation: RwLock<Option<Truncation>>,
     /// There once the file was written directly or truncated lazily.
     tail: OnceLock<Arc<DirectTail>>,
+    pub(super) allocation: Arc<Allocation>,
+    /// Dropped after the tail's descriptor, because it leaves the freeing of a deleted file to another thread.
+    pub(super) descriptor: Arc<Descriptor>,
 }
 
 /// What older pins read after the file was truncated.
@@ -69,39 +54,9 @@ pub enum Source<'a> {
     Memory(&'a [IoSlice<'a>]),
 }
 
-/// A write in progress. A concurrent fsync may or may not cover it, so the file is marked dirty when the write ends.
-#[derive(Debug)]
-pub(super) struct Writing<'a> {
-    file: Arc<File>,
-    is_written: &'a AtomicBool,
-}
-
-impl Deref for Writing<'_> {
-    type Target = File;
-
-    fn deref(&self) -> &File {
-        &self.file
-    }
-}
-
-impl Drop for Writing<'_> {
-    fn drop(&mut self) {
-        self.is_written.store(true, Ordering::Release);
-    }
-}
-
-#[derive(Debug)]
-struct Descriptor {
-    file: Option<Arc<File>>,
-    /// Where the file can be opened again; none if it stays open.
-    path: Option<PathBuf>,
-}
-
 impl OpenFile {
-    /// A file that was opened at `path`, or that has no path to keep.
-    pub(super) fn new(file: File, path: Option<PathBuf>) -> Self {
-        let descriptor = Mutex::new(Descriptor { file: Some(Arc::new(file)), path });
-        Self { descriptor, is_written: AtomicBool::new(false), truncation: RwLock::default(), tail: OnceLock::new() }
+    pub(super) fn new(descriptor: Arc<Descriptor>, allocation: Arc<Allocation>) -> Self {
+        Self { truncation: RwLock::default(), tail: OnceLock::new(), allocation, descriptor }
     }
 
     /// The open file behind a pin.
@@ -171,7 +126,7 @@ impl OpenFile {
 
     /// Whether a sync needs more than its direct writes.
     pub(super) fn needs_fsync(&self) -> bool {
-        self.tail().is_none() || self.is_written.load(Ordering::Acquire)
+        self.tail().is_none() || self.descriptor.is_written()
     }
 
     /// Keeps `len` bytes from `at` on in memory for existing pins. Returns the live file, which may then be
@@ -180,13 +135,7 @@ impl OpenFile {
         let file = self.file()?;
         let mut tail = vec![0; len];
         file.read_exact_at(&mut tail, at)?;
-        let descriptor = Mutex::new(Descriptor { file: Some(file), path: self.lock().path.take() });
-        let head = Arc::new(Self {
-            descriptor,
-            is_written: AtomicBool::new(true),
-            truncation: RwLock::default(),
-            tail: OnceLock::new(),
-        });
+        let head = Arc::new(Self::new(Arc::clone(&self.descriptor), Arc::clone(&self.allocation)));
         *self.truncation.write().unwrap_or_else(PoisonError::into_inner) =
             Some(Truncation { at, head: Arc::clone(&head), tail });
         Ok(head)
@@ -194,80 +143,22 @@ impl OpenFile {
 
     /// The file, which is opened again if it was closed.
     pub(super) fn file(&self) -> io::Result<Arc<File>> {
-        let mut descriptor = self.lock();
-        if let Some(file) = &descriptor.file {
-            return Ok(Arc::clone(file));
-        }
-        let file = Arc::new(descriptor.open_again()?);
-        descriptor.file = Some(Arc::clone(&file));
-        Ok(file)
+        self.descriptor.file()
     }
 
-    /// The file, to be written to. It stays open until it is synced.
+    /// The file, for a change that the next sync must cover.
     pub(super) fn file_to_write(&self) -> io::Result<Writing<'_>> {
-        Ok(Writing { file: self.file()?, is_written: &self.is_written })
+        self.descriptor.file_to_write()
     }
 
-    /// Starts writeback without waiting for it, if the file is open. It makes nothing durable.
+    /// Starts writeback without waiting for it. It makes nothing durable.
     pub(super) fn begin_writeback(&self) -> io::Result<()> {
-        let file = self.lock().file.clone();
-        file.map_or(Ok(()), |file| super::writeback::begin_all(&file))
+        super::writeback::begin_all(&*self.file()?)
     }
 
-    /// Makes durable what was written before. A file that was closed is closed again after that.
+    /// Makes durable what was written before.
     pub(super) fn sync(&self) -> io::Result<()> {
-        let file = {
-            let descriptor = self.lock();
-            // Only under the lock: otherwise the file could be closed before the fsync.
-            self.is_written.store(false, Ordering::Release);
-            descriptor.file.clone().map_or_else(|| descriptor.open_again().map(Arc::new), Ok)?
-        };
-        file.sync_data()
-    }
-
-    /// Whether a descriptor is open.
-    pub(super) fn is_open(&self) -> bool {
-        self.lock().file.is_some()
-    }
-
-    /// Keeps the file open from now on, because its path may become invalid.
-    pub(super) fn keep(&self) -> io::Result<()> {
-        self.file()?;
-        self.lock().path = None;
-        Ok(())
-    }
-
-    /// The file was renamed, and can be opened again at `path`.
-    pub(super) fn move_to(&self, path: PathBuf) {
-        self.lock().path = Some(path);
-    }
-
-    /// Closes the file until it is needed again, if it is idle.
-    pub(super) fn close_if_idle(&self) {
-        let mut descriptor = self.lock();
-        let is_used = descriptor.file.as_ref().is_some_and(|file| Arc::strong_count(file) > 1);
-        if descriptor.path.is_some() && !is_used && !self.is_written.load(Ordering::Acquire) {
-            descriptor.file = None;
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Descriptor> {
-        self.descriptor.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Descriptor {
-    fn open_again(&self) -> io::Result<File> {
-        let path = self.path.as_ref().expect("a file without a path stays open");
-        File::options().read(true).write(true).open(path)
-    }
-}
-
-impl Drop for Descriptor {
-    fn drop(&mut self) {
-        // Only a file that was kept open can have lost its name.
-        let kept = self.file.take().filter(|_| self.path.is_none());
-        kept.and_then(Arc::into_inner).into_iter().for_each(super::removal::close);
+        self.descriptor.sync()
     }
 }
 
@@ -283,61 +174,4 @@ impl FileBytes for OpenFile {
     fn as_any(&self) -> &dyn Any {
         self
     }
-}
-
-/// The descriptor limit, and the reserves below it. The kernel allocates the lowest free number, so a new descriptor's
-/// number shows how many are in use.
-#[derive(Clone, Copy, Debug)]
-pub struct Descriptors {
-    max: u64,
-}
-
-impl Descriptors {
-    /// What the system allows now.
-    pub fn of_process() -> Self {
-        Self { max: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) }
-    }
-
-    #[cfg(test)]
-    pub(super) fn up_to(max: u64) -> Self {
-        Self { max }
-    }
-
-    /// Rejects a connection whose descriptor is in the range reserved for files.
-    ///
-    /// # Errors
-    /// The descriptor is reserved; the message names the limit.
-    pub fn admit_connection(self, socket: &impl AsRawFd) -> io::Result<()> {
-        self.refuse_from(self.max - (self.max / 4).min(FOR_FILES_MAX), socket)
-    }
-
-    /// Rejects another log file if only the descriptors for short-lived opens are left.
-    pub(super) fn admit_file(self, file: &File) -> io::Result<()> {
-        self.refuse_from(self.max - (self.max / 16).min(FOR_MOMENTS_MAX), file)
-    }
-
-    /// Whether idle files should be closed, now that this one is open.
-    pub(super) fn are_scarce(self, file: &File) -> bool {
-        number(file) >= self.max - (self.max / 2).min(2 * FOR_FILES_MAX)
-    }
-
-    /// The error for a reached limit.
-    pub(super) fn exhausted(self) -> io::Error {
-        let message = format!("too many open files and connections for the limit of {} (ulimit -n)", self.max);
-        io::Error::new(io::ErrorKind::QuotaExceeded, message)
-    }
-
-    fn refuse_from(self, first: u64, descriptor: &impl AsRawFd) -> io::Result<()> {
-        if number(descriptor) < first { Ok(()) } else { Err(self.exhausted()) }
-    }
-}
-
-/// Whether the process, or the machine, has no descriptor left.
-pub(super) fn is_out_of_descriptors(error: &io::Error) -> bool {
-    let errors = [rustix::io::Errno::MFILE, rustix::io::Errno::NFILE];
-    errors.iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
-}
-
-pub(super) fn number(descriptor: &impl AsRawFd) -> u64 {
-    u64::try_from(descriptor.as_raw_fd()).expect("an open descriptor has a number from 0 on")
 }

@@ -10,6 +10,7 @@ use highwater_core::outbox::Overwrite;
 use highwater_core::wal::BLOCK_BYTES;
 use rustix::io::Errno;
 
+use super::descriptor::with_descriptor;
 use super::waits::Waiter;
 use super::{absolute, is_unsupported};
 
@@ -78,7 +79,7 @@ fn open_direct(path: &Path) -> io::Result<File> {
 }
 
 fn open_synchronous(path: &Path, flags: libc::c_int) -> io::Result<File> {
-    File::options().write(true).custom_flags(libc::O_DSYNC | flags).open(path)
+    with_descriptor(|| File::options().write(true).custom_flags(libc::O_DSYNC | flags).open(path))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 //! Invariants:
 //! * The name is gone when [`remove_file`] returns; only the space is freed later.
 //! * A small file's space is freed at once: the reserve for a full disk relies on that.
-//! * No file is queued for closing while descriptors are scarce, which bounds the queue.
+//! * A queued file holds no scarce descriptor, but a mapping. Both are limited, which bounds the queue.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -18,7 +18,8 @@ use std::thread;
 
 use highwater_core::limits::RESERVE_FILE_BYTES;
 
-use super::Descriptors;
+use super::descriptor::{Descriptors, with_descriptor};
+use super::mapping::Mapping;
 
 /// The length at which freeing a file takes milliseconds.
 const LARGE_BYTES: u64 = 8 * 1024 * 1024;
@@ -26,7 +27,7 @@ const _: () =
     assert!((RESERVE_FILE_BYTES as u64) < LARGE_BYTES, "a write is tried again right after such a file is removed");
 
 /// If the thread cannot be spawned, sending fails and the sender closes the file itself.
-static CLOSER: LazyLock<Sender<File>> = LazyLock::new(|| {
+static CLOSER: LazyLock<Sender<Box<dyn Send>>> = LazyLock::new(|| {
     let (closer, files) = mpsc::channel();
     let _ = thread::Builder::new().name("closer".to_owned()).spawn(move || files.iter().for_each(drop));
     closer
@@ -34,7 +35,7 @@ static CLOSER: LazyLock<Sender<File>> = LazyLock::new(|| {
 
 /// Unlinks a file.
 pub(super) fn remove_file(path: &Path) -> io::Result<()> {
-    let held = fs::metadata(path).ok().filter(is_large).and_then(|_| File::open(path).ok());
+    let held = fs::metadata(path).ok().filter(is_large).and_then(|_| with_descriptor(|| File::open(path)).ok());
     fs::remove_file(path)?;
     held.into_iter().for_each(close);
     Ok(())
@@ -42,13 +43,19 @@ pub(super) fn remove_file(path: &Path) -> io::Result<()> {
 
 /// Closes a file that may have been removed.
 pub(super) fn close(file: File) {
-    if is_for_closer(&file, Descriptors::of_process()) {
-        let _ = CLOSER.send(file);
+    if !is_for_closer(&file) {
+        return;
+    }
+    if !Descriptors::of_process().are_scarce(&file) {
+        let _ = CLOSER.send(Box::new(file));
+    } else if let Some(mapping) = Mapping::of(&file) {
+        drop(file);
+        let _ = CLOSER.send(Box::new(mapping));
     }
 }
 
-fn is_for_closer(file: &File, descriptors: Descriptors) -> bool {
-    !descriptors.are_scarce(file) && file.metadata().is_ok_and(|found| found.nlink() == 0 && is_large(&found))
+fn is_for_closer(file: &File) -> bool {
+    file.metadata().is_ok_and(|found| found.nlink() == 0 && is_large(&found))
 }
 
 fn is_large(metadata: &Metadata) -> bool {
@@ -63,14 +70,13 @@ mod tests {
     #[test]
     fn only_a_large_file_without_a_name_is_left_to_the_thread() {
         let root = tempfile::tempdir().unwrap();
-        let (path, plenty) = (root.path().join("segment"), Descriptors::up_to(u64::MAX));
+        let path = root.path().join("segment");
         let file = File::create(&path).unwrap();
         file.set_len(LARGE_BYTES).unwrap();
-        assert!(!is_for_closer(&file, plenty), "it has a name");
+        assert!(!is_for_closer(&file), "it has a name");
         remove_file(&path).unwrap();
-        assert!(!path.exists() && is_for_closer(&file, plenty));
-        assert!(!is_for_closer(&file, Descriptors::up_to(2)), "descriptors are scarce");
+        assert!(!path.exists() && is_for_closer(&file));
         file.set_len(LARGE_BYTES - 1).unwrap();
-        assert!(!is_for_closer(&file, plenty), "it is small");
+        assert!(!is_for_closer(&file), "it is small");
     }
 }

@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use highwater_core::disk::{DirEntry, LogPath};
 
+use super::descriptor::with_descriptor;
 use super::parallel_sync::ParallelSync;
 use super::{absolute, discard, rebased, writeback};
 
@@ -155,7 +156,7 @@ impl Contents {
     fn sync(&self) -> io::Result<()> {
         match &self.file {
             Some(file) => file.sync_data(),
-            None => match File::options().write(true).open(&self.scratch) {
+            None => match with_descriptor(|| File::options().write(true).open(&self.scratch)) {
                 // Newer contents have taken their place meanwhile.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
                 opened => opened?.sync_data(),

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use highwater_core::Disk;
 use highwater_core::disk::{LogPath, Pin};
 use highwater_core::outbox::Overwrite;
 
 use super::direct::{self, SlabPool};
+use super::preallocator::Preallocator;
 use super::{DirectoryDisk, DiskWaits, FileIds, Overwriter, Syncer, Thread};
 
 /// The storage that all shards of a broker share.
@@ -59,12 +61,13 @@ pub struct DataDirectory {
     root: PathBuf,
     ids: FileIds,
     slabs: Option<SlabPool>,
+    preallocator: Arc<Preallocator>,
 }
 
 impl DataDirectory {
     /// The directory `root`, which must exist.
     pub fn new(root: PathBuf) -> Self {
-        Self { root, ids: FileIds::default(), slabs: None }
+        Self { preallocator: Preallocator::new(root.clone()), root, ids: FileIds::default(), slabs: None }
     }
 
     /// Lets the `shards` write directly, with `cache_bytes` of memory for all.
@@ -85,6 +88,7 @@ impl Storage for DataDirectory {
 
     fn of_shard(&self, waits: &DiskWaits) -> ShardStorage<DirectoryDisk, Syncer, Overwriter> {
         let disk = DirectoryDisk::new(self.root.clone(), self.ids.clone())
+            .with_preallocator(Arc::clone(&self.preallocator))
             .with_direct_io(self.slabs.clone())
             .watched_by(waits.waiter(Thread::Shard));
         let syncer = disk.syncer().watched_by(waits.waiter(Thread::Sync));

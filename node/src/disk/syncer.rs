@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use highwater_core::disk::{LogPath, Pin};
 
+use super::descriptor::with_descriptor;
 use super::direct::DirectWriter;
 use super::parallel_sync::ParallelSync;
 use super::replacements::Replacements;
@@ -56,7 +57,7 @@ impl Syncer {
 
 /// Fsyncs a directory. One that was removed or renamed since the request needs no fsync.
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
-    match File::open(directory) {
+    match with_descriptor(|| File::open(directory)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         opened => opened?.sync_all(),
     }

@@ -51,8 +51,7 @@ fn appends_leave_descriptors_for_their_sync() {
     assert_eq!(produce(&broker, 600), [0; 600]);
     assert!(broker.terminate().success());
     let broker = Broker::start_with_descriptors(root.path(), DESCRIPTORS);
-    let offsets = produce(&broker, 600);
-    assert!(offsets.contains(&1) && offsets.contains(&-1), "some are appended, and the others rejected: {offsets:?}");
+    assert_eq!(produce(&broker, 600), [1; 600]);
     assert!(broker.terminate().success());
 }
 

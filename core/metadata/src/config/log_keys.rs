@@ -124,8 +124,8 @@ pub const LOG_KEYS: &[Key] = &[
         Kind::Boolean,
         Some("true"),
         Check::Any,
-        "Whether partitions under bulk traffic write past the page cache, with O_DIRECT and io_uring. Where the \
-         system lacks either, the broker logs that at startup and uses the page cache. Highwater's own key.",
+        "Whether partitions under bulk traffic write past the page cache, with O_DIRECT. Where the file system is \
+         not ext4 or XFS, the broker logs that at startup and uses the page cache. Highwater's own key.",
     )
     .read_only(),
     Key::new(

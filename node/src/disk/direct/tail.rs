@@ -6,8 +6,8 @@
 //! Invariants:
 //! * The file has all bytes below `written`, and memory has all bytes from the start of that block on.
 //! * Space is allocated before an append is accepted, so a write neither extends the file nor finds the disk full.
-//! * A file has one write at a time, since consecutive ones share a block. Nothing goes through the page cache while
-//!   bytes are unwritten. The kernel flushes and drops the cached pages that a direct write overlaps.
+//! * A file has one flush at a time, since consecutive ones share a block. Nothing goes through the page cache during
+//!   a direct write. The kernel flushes and drops the cached pages that a direct write overlaps.
 //! * Stale bytes are never overwritten through the page cache: a socket may still hold their pages from `sendfile`.
 
 use std::collections::VecDeque;
@@ -18,16 +18,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{Buf, Bytes};
 use highwater_core::disk::Block;
-use rustix::fs::FallocateFlags;
 
 use super::slabs::Extent;
 use super::writer::{AlignedBlock, Write};
-use super::{BLOCK, Stager};
+use super::{BLOCK, Stager, block_start};
 use crate::disk::OpenFile;
-
-/// The bounds of preallocation; between them, half of the file's length.
-const AHEAD_BYTES_MIN: u64 = 256 * 1024;
-const AHEAD_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// Pieces of memory that one read gets.
 const PIECES_MAX: usize = 64;
@@ -47,15 +42,13 @@ struct State {
     file: Option<Arc<File>>,
     len: u64,
     written: u64,
-    /// The length that the file system knows.
-    allocated: u64,
     /// By position.
     cached: VecDeque<(u64, Extent)>,
     /// The whole blocks from the one that holds `written` on.
     unwritten: VecDeque<Bytes>,
     /// The bytes after the last whole block, while appends are direct.
     partial: Bytes,
-    overwrite: Option<(u64, Box<AlignedBlock>)>,
+    overwrite: Option<(u64, Arc<AlignedBlock>)>,
     is_recycled: bool,
     is_trim_due: bool,
 }
@@ -77,6 +70,8 @@ pub struct Flush<'a> {
     /// The file's length when this began.
     len: u64,
     is_trim_due: bool,
+    /// Whether the write may go through the page cache.
+    pub(super) is_cacheable: bool,
 }
 
 impl DirectTail {
@@ -84,6 +79,20 @@ impl DirectTail {
     pub fn is_active(&self) -> bool {
         let state = self.lock();
         state.file.is_some() && !state.is_trim_due
+    }
+
+    /// Whether the next flush removes the padding.
+    pub fn is_trim_due(&self) -> bool {
+        self.lock().is_trim_due
+    }
+
+    /// Closes the descriptor for direct writes, unless one is outstanding.
+    pub fn close_if_written(&self) {
+        let mut state = self.lock();
+        if state.written == state.len && state.overwrite.is_none() {
+            state.file = None;
+            state.partial.clear();
+        }
     }
 
     /// Begins to take direct appends through `direct`.
@@ -95,12 +104,13 @@ impl DirectTail {
         let mut partial = vec![0; (len - block_start(len)) as usize];
         // This marks the file as written: an earlier process may have left changes that only an fsync covers.
         owner.file_to_write()?.read_exact_at(&mut partial, block_start(len))?;
-        let (allocated, mut state) = (direct.metadata()?.len(), self.lock());
-        (state.file, state.partial, state.allocated) = (Some(Arc::new(direct)), partial.into(), allocated);
+        let mut state = self.lock();
+        state.file = Some(Arc::new(direct));
+        state.partial = partial.into();
         Ok(())
     }
 
-    /// Returns to the page cache. Waits for the device only if a write or a trim is outstanding.
+    /// Returns to the page cache. Waits for the device only for a write in flight, a trim, or a recycled file.
     pub fn deactivate(&self, owner: &OpenFile) -> io::Result<()> {
         let mut state = self.lock();
         state.is_trim_due |= state.is_recycled;
@@ -121,12 +131,10 @@ impl DirectTail {
 
     /// Carries out what is outstanding on this thread, after a write that is under way.
     pub fn flush_now(&self, owner: &OpenFile) -> io::Result<()> {
-        let flush = self.begin_flush(owner);
-        flush.write.iter().try_for_each(Write::run)?;
-        flush.finish()
+        self.begin_flush(owner).run()
     }
 
-    /// Appends in memory, and returns the new length. `None` if there is no memory or no disk space for that.
+    /// Appends in memory, and returns the new length. `None` if there is no memory. The space must be allocated.
     pub fn append(self: &Arc<Self>, stager: &mut Stager, parts: &[&[u8]]) -> Option<u64> {
         let (partial, before) = {
             let state = self.lock();
@@ -135,11 +143,6 @@ impl DirectTail {
         let mut slices: Vec<_> = [&*partial].iter().chain(parts).map(|part| IoSlice::new(part)).collect();
         let mut bytes = Parts::new(&mut slices);
         let len = block_start(before) + bytes.remaining() as u64;
-        if self.allocate(len).is_err() {
-            // The file system may have allocated a part, which others need more.
-            self.request_trim();
-            return None;
-        }
         let mut staged = Vec::new();
         while bytes.remaining() >= BLOCK {
             staged.push(stager.stage(self, &mut bytes)?);
@@ -201,14 +204,17 @@ impl DirectTail {
     pub fn begin_flush<'a>(&'a self, owner: &'a OpenFile) -> Flush<'a> {
         let writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.lock();
-        let (write, len, is_trim_due) = (state.next_write(), state.len, state.is_trim_due);
-        let is_growing = state.written < len && !is_trim_due && !state.is_recycled;
-        drop(state);
-        if is_growing {
-            // An allocation waits for the file's writes, so the shard should not be the one to need it.
-            let _ = self.allocate(len + ahead_of(len) / 2);
+        let is_cacheable = !state.is_recycled && state.overwrite.is_none();
+        let write = state.next_write();
+        Flush {
+            tail: self,
+            owner,
+            _writing: writing,
+            write,
+            len: state.len,
+            is_trim_due: state.is_trim_due,
+            is_cacheable,
         }
-        Flush { tail: self, owner, _writing: writing, write, len, is_trim_due }
     }
 
     pub(super) fn forget_evicted(&self) {
@@ -217,19 +223,6 @@ impl DirectTail {
         if cached.is_empty() {
             cached.shrink_to_fit();
         }
-    }
-
-    /// Extends the file, unless it has whole blocks for `len` bytes.
-    fn allocate(&self, len: u64) -> io::Result<()> {
-        let state = self.lock();
-        let from = block_start(state.allocated);
-        let Some(file) = state.file.clone().filter(|_| from < len) else { return Ok(()) };
-        drop(state);
-        let end = block_start(len + ahead_of(len));
-        rustix::fs::fallocate(&file, FallocateFlags::empty(), from, end - from)?;
-        let allocated = &mut self.lock().allocated;
-        *allocated = end.max(*allocated);
-        Ok(())
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -254,9 +247,20 @@ impl State {
 }
 
 impl Flush<'_> {
+    /// Writes on this thread, through the page cache if it may. The file then needs an fsync.
+    pub(super) fn run(self) -> io::Result<()> {
+        match &self.write {
+            Some(write) if self.is_cacheable => write.run_on(&*self.owner.file_to_write()?)?,
+            Some(write) => write.run()?,
+            None => {}
+        }
+        self.finish()
+    }
+
     /// The write has completed. Trims the file if that was due, which then needs an fsync.
     pub(super) fn finish(self) -> io::Result<()> {
         if self.is_trim_due {
+            self.owner.allocation.reset(self.len);
             self.owner.file_to_write()?.set_len(self.len)?;
         }
         let mut state = self.tail.lock();
@@ -295,12 +299,4 @@ impl Buf for Parts<'_, '_> {
     fn advance(&mut self, count: usize) {
         IoSlice::advance_slices(&mut self.0, count);
     }
-}
-
-fn block_start(position: u64) -> u64 {
-    position - position % BLOCK as u64
-}
-
-fn ahead_of(len: u64) -> u64 {
-    (len / 2).clamp(AHEAD_BYTES_MIN, AHEAD_BYTES_MAX)
 }

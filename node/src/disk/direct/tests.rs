@@ -29,6 +29,12 @@ impl Fixture {
         Some(Self { root, disk, file })
     }
 
+    /// Appends to a file without headroom, which goes through the page cache, and waits until it has some.
+    fn append_first(&mut self, bytes: &[u8]) {
+        self.disk.append_direct(self.file, &[bytes]).unwrap();
+        self.disk.node(self.file).bytes.allocation.await_request();
+    }
+
     /// What another process finds after a sync.
     fn synced(&self) -> Vec<u8> {
         self.disk.syncer().sync(&[self.disk.pin(self.file)], &BTreeSet::new()).unwrap();
@@ -43,7 +49,7 @@ impl Fixture {
 #[test]
 fn a_direct_append_reaches_the_file_with_its_sync_and_is_padded_until_a_trim() {
     let Some(mut it) = Fixture::new() else { return };
-    it.disk.append(it.file, &[b"cached "]).unwrap();
+    it.append_first(b"cached ");
     it.disk.append_direct(it.file, &[b"direct"]).unwrap();
     assert!(it.stored().starts_with(b"cached \0"));
     assert!(it.synced().starts_with(b"cached direct\0"));
@@ -51,6 +57,39 @@ fn a_direct_append_reaches_the_file_with_its_sync_and_is_padded_until_a_trim() {
     assert!(it.stored().starts_with(b"cached direct cached\0"));
     it.disk.trim(it.file);
     assert_eq!(it.synced(), b"cached direct cached");
+}
+
+#[test]
+fn a_full_disk_takes_the_padding_but_not_the_space_of_accepted_appends() {
+    let Some(mut it) = Fixture::new() else { return };
+    it.append_first(&[1]);
+    it.disk.append_direct(it.file, &[&[2; BLOCK]]).unwrap();
+    it.disk.preallocator.sweep(0);
+    assert_eq!(it.stored(), [&[1][..], &[0; 2 * BLOCK - 1]].concat());
+
+    it.disk.append_direct(it.file, &[&[3; BLOCK]]).unwrap();
+    assert!(it.stored().starts_with(&[&[1][..], &[2; BLOCK], &[3; BLOCK]].concat()), "all is in the page cache");
+}
+
+/// Backups by `cp -al` and by a running `tar` got the records of later segments.
+#[test]
+fn a_file_is_not_recycled_while_it_has_another_link_or_reader() {
+    let Some(mut it) = Fixture::new() else { return };
+    it.append_first(b"old ");
+    it.disk.append_direct(it.file, &[b"records"]).unwrap();
+    it.synced();
+
+    let link = it.root.path().join("backup");
+    fs::hard_link(it.root.path().join("file"), &link).unwrap();
+    assert!(!it.disk.recycle(it.file));
+
+    let reader = fs::File::open(&link).unwrap();
+    fs::remove_file(link).unwrap();
+    assert!(!it.disk.recycle(it.file));
+    assert_eq!(FileSlice::new(it.disk.pin(it.file), 0, 11).read().unwrap(), "old records");
+
+    drop(reader);
+    assert!(it.disk.recycle(it.file));
 }
 
 #[test]
@@ -75,7 +114,7 @@ fn recycling_changes_neither_pinned_bytes_nor_pages_in_a_socket() {
         assert!(it.disk.recycle(it.file));
         if is_direct {
             it.disk.append_direct(it.file, &[&[2; BLOCK + 1]]).unwrap();
-            assert_eq!(it.synced()[2 * BLOCK..], old[2 * BLOCK..], "the blocks are kept");
+            assert!(it.synced()[2 * BLOCK..].starts_with(&old[2 * BLOCK..]), "the blocks are kept");
         }
         it.disk.append(it.file, &[&[3; 2 * BLOCK]]).unwrap();
         assert!(!it.synced().contains(&1));
@@ -86,11 +125,15 @@ fn recycling_changes_neither_pinned_bytes_nor_pages_in_a_socket() {
 }
 
 #[test]
-fn any_mix_of_operations_reads_back_while_another_thread_syncs() {
+fn any_mix_of_operations_reads_back_while_another_thread_syncs_and_releases_space() {
     let Some(mut it) = Fixture::new() else { return };
     let (syncer, (requests, received)) = (it.disk.syncer(), mpsc::sync_channel::<(Pin, u64, Vec<u8>)>(1));
+    let preallocator = it.disk.preallocator.clone();
     let thread = std::thread::spawn(move || {
         for (pin, position, expected) in received {
+            if position % 8 == 1 {
+                preallocator.sweep(0);
+            }
             syncer.sync(&[pin.clone(), pin.clone()], &BTreeSet::new()).unwrap();
             assert!(FileSlice::new(pin, position, expected.len() as u64).read().unwrap() == expected);
         }

@@ -1,10 +1,14 @@
-//! Carries out the direct writes of one sync. All are in flight together, so they share the device's cache flushes.
+//! Carries out the direct writes of one sync. Many are in flight together, so they share the device's cache flushes.
+//!
+//! They go through io_uring. What that does not take, as in a container that forbids it, goes to a pool of threads.
 
 use std::fmt;
 use std::fs::File;
 use std::io::{self, IoSlice};
 use std::os::fd::AsRawFd as _;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use highwater_core::disk::{Block, Pin};
@@ -12,24 +16,35 @@ use io_uring::{IoUring, opcode, types};
 use rustix::io::Errno;
 
 use super::BLOCK;
-use super::tail::Flush;
-use crate::disk::{OpenFile, PARTS_PER_WRITE, Waiter, write_all_at};
+use crate::disk::pool::Pool;
+use crate::disk::{OpenFile, PARTS_PER_WRITE, Waiter, is_unsupported, write_all_at};
 
 /// Writes of one shard that are in flight together.
 const IN_FLIGHT_MAX: u32 = 256;
 
-/// A shard's submission queue, which is created when it is first needed.
-#[derive(Default)]
+/// Their bytes. Other I/O queues behind them, and the watchdog sees progress when they complete.
+const IN_FLIGHT_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// How long io_uring is not tried again after it has failed.
+const RING_RETRY_PAUSE: Duration = Duration::from_secs(10);
+
+/// How often a ring that has failed is checked for the writes that it had taken before.
+const RING_POLL_INTERVAL: Duration = Duration::from_micros(200);
+
+/// A shard's submission queue and threads, each created when it is first needed.
 pub struct DirectWriter {
     ring: Option<IoUring>,
+    ring_failed_at: Option<Instant>,
+    threads: Pool,
 }
 
 /// Adjacent blocks of a file.
+#[derive(Clone)]
 pub(super) struct Write {
     pub file: Arc<File>,
     pub position: u64,
     pub blocks: Vec<Bytes>,
-    pub last: Option<Box<AlignedBlock>>,
+    pub last: Option<Arc<AlignedBlock>>,
 }
 
 #[derive(Debug)]
@@ -37,34 +52,89 @@ pub(super) struct Write {
 pub(super) struct AlignedBlock(pub Block);
 
 impl DirectWriter {
-    /// Makes the direct appends and overwrites of these files durable, and trims those for which that is due.
+    /// Writes the direct appends and overwrites of these files, and trims those for which that is due. They are then
+    /// durable, unless the file [needs an fsync](OpenFile::needs_fsync).
     pub fn flush(&mut self, files: &[Pin], waiter: &Waiter) -> io::Result<()> {
+        for pin in files {
+            OpenFile::of(pin).allocation.note_sync();
+        }
+
         let mut files: Vec<_> = files.iter().map(OpenFile::of).filter_map(|file| Some((file.tail()?, file))).collect();
         // A second flush of a file would wait for the first.
         files.sort_unstable_by_key(|(tail, _)| Arc::as_ptr(tail));
         files.dedup_by_key(|(tail, _)| Arc::as_ptr(tail));
         for files in files.chunks(IN_FLIGHT_MAX as usize) {
-            let _waits = waiter.wait();
-            let flushes: Vec<_> = files.iter().map(|(tail, file)| tail.begin_flush(file)).collect();
-            self.write(&flushes.iter().filter_map(|flush| flush.write.as_ref()).collect::<Vec<_>>())?;
-            flushes.into_iter().try_for_each(Flush::finish)?;
+            let mut flushes = Vec::new();
+            for (tail, file) in files {
+                let _waits = waiter.wait();
+                let flush = tail.begin_flush(file);
+                // An append that finds no headroom would block the shard until a direct write has completed.
+                if flush.write.is_none() || flush.is_cacheable && !file.allocation.meets_demand() {
+                    flush.run()?;
+                } else {
+                    flushes.push(flush);
+                }
+            }
+
+            for batch in batches(flushes.iter().filter_map(|flush| flush.write.clone())) {
+                let _waits = waiter.wait();
+                let remaining = self.write_through_ring(batch)?;
+                self.write_on_threads(remaining)?;
+            }
+            for flush in flushes {
+                let _waits = waiter.wait();
+                flush.finish()?;
+            }
         }
         Ok(())
     }
 
-    fn write(&mut self, writes: &[&Write]) -> io::Result<()> {
-        // Files are trimmed without direct I/O too, where io_uring may be forbidden.
-        if writes.is_empty() {
-            return Ok(());
+    /// Returns the writes that io_uring has not carried out.
+    fn write_through_ring(&mut self, writes: Vec<Write>) -> io::Result<Vec<Write>> {
+        if self.ring_failed_at.is_some_and(|at| at.elapsed() < RING_RETRY_PAUSE) {
+            return Ok(writes);
         }
-        self.ring = self.ring.take().or_else(|| IoUring::new(IN_FLIGHT_MAX).ok());
-        let Some(ring) = &mut self.ring else { return writes.iter().try_for_each(|write| write.run()) };
-        writes.iter().zip(submit(ring, writes)).try_for_each(|(write, result)| match result {
-            Ok(written) if written == write.parts().map(<[u8]>::len).sum::<usize>() => Ok(()),
-            // The write was short, or the kernel could not start a worker thread for it.
-            Ok(_) | Err(Errno::AGAIN | Errno::CANCELED | Errno::INTR) => write.run(),
-            Err(errno) => Err(errno.into()),
-        })
+        let mut results = vec![Err(Errno::AGAIN); writes.len()];
+        let ring = self.ring.take().or_else(|| IoUring::new(IN_FLIGHT_MAX).ok());
+        self.ring = ring.and_then(|ring| submit(ring, &writes, &mut results));
+        self.ring_failed_at = self.ring.is_none().then(Instant::now);
+
+        let mut remaining = Vec::new();
+        for (write, result) in writes.into_iter().zip(results) {
+            match result {
+                Ok(written) if written == write.len() => {}
+                // The write was short, or the kernel lacked a worker thread or memory for it.
+                Ok(_) | Err(Errno::AGAIN | Errno::BUSY | Errno::CANCELED | Errno::INTR | Errno::NOMEM) => {
+                    remaining.push(write);
+                }
+                Err(errno) if is_unsupported(errno) => remaining.push(write),
+                Err(errno) => return Err(errno.into()),
+            }
+        }
+        Ok(remaining)
+    }
+
+    /// No write is under way when this returns.
+    fn write_on_threads(&self, writes: Vec<Write>) -> io::Result<()> {
+        let Some((own, others)) = writes.split_first() else { return Ok(()) };
+        let (sender, results) = mpsc::channel();
+        let mut outcome = Ok(());
+        for write in others {
+            let queued = write.clone();
+            let sender = sender.clone();
+            if !self.threads.submit(move || sender.send(queued.run()).expect("every result is awaited")) {
+                outcome = outcome.and(write.run());
+            }
+        }
+        drop(sender);
+
+        results.iter().fold(outcome.and(own.run()), Result::and)
+    }
+}
+
+impl Default for DirectWriter {
+    fn default() -> Self {
+        Self { ring: None, ring_failed_at: None, threads: Pool::new("direct-writer") }
     }
 }
 
@@ -77,7 +147,30 @@ impl fmt::Debug for DirectWriter {
 impl Write {
     /// Writes on this thread.
     pub fn run(&self) -> io::Result<()> {
-        write_all_at(&self.file, self.position, &self.parts().collect::<Vec<_>>()).map(drop)
+        self.run_on(&self.file)
+    }
+
+    /// Writes on this thread, through another descriptor of the file.
+    pub fn run_on(&self, file: &File) -> io::Result<()> {
+        write_all_at(file, self.position, &self.parts().collect::<Vec<_>>()).map(drop)
+    }
+
+    /// Splits off the first parts if the whole is too much for one submission.
+    fn maybe_split_front(&mut self) -> Option<Self> {
+        let mut bytes = 0;
+        let count = self.parts().enumerate().position(|(index, part)| {
+            bytes += part.len();
+            index == PARTS_PER_WRITE || index > 0 && bytes > IN_FLIGHT_BYTES_MAX
+        })?;
+
+        let blocks = self.blocks.drain(..count).collect();
+        let front = Self { file: Arc::clone(&self.file), position: self.position, blocks, last: None };
+        self.position += front.len() as u64;
+        Some(front)
+    }
+
+    fn len(&self) -> usize {
+        self.parts().map(<[u8]>::len).sum()
     }
 
     fn parts(&self) -> impl Iterator<Item = &[u8]> {
@@ -87,39 +180,66 @@ impl Write {
 
 impl AlignedBlock {
     /// A block that begins with `bytes`, followed by zeros.
-    pub fn padded(bytes: &[u8]) -> Box<Self> {
-        let mut block = Box::new(Self([0; BLOCK]));
+    pub fn padded(bytes: &[u8]) -> Arc<Self> {
+        let mut block = Self([0; BLOCK]);
         block.0[..bytes.len()].copy_from_slice(bytes);
-        block
+        Arc::new(block)
     }
 }
 
-/// Writes the first block of a file through io_uring.
-pub(super) fn probe(file: File) -> io::Result<()> {
-    let mut ring = IoUring::new(1)?;
+/// Checks that this process may use io_uring.
+///
+/// # Errors
+/// Why it may not.
+pub fn probe_io_uring() -> io::Result<()> {
     // A sandbox may allow the one system call and forbid the other.
-    ring.submit()?;
-    let write = Write { file: Arc::new(file), position: 0, blocks: Vec::new(), last: Some(AlignedBlock::padded(&[])) };
-    submit(&mut ring, &[&write])[0]?;
-    Ok(())
+    IoUring::new(1)?.submit().map(drop)
 }
 
-/// Submits writes, and waits for all. Returns how many bytes each has written.
-fn submit(ring: &mut IoUring, writes: &[&Write]) -> Vec<Result<usize, Errno>> {
-    let slices: Vec<Vec<_>> =
-        writes.iter().map(|write| write.parts().take(PARTS_PER_WRITE).map(IoSlice::new).collect()).collect();
+/// Divides writes into groups that may be in flight together.
+fn batches(writes: impl Iterator<Item = Write>) -> Vec<Vec<Write>> {
+    let mut pieces = Vec::new();
+    for mut write in writes {
+        pieces.extend(std::iter::from_fn(|| write.maybe_split_front()));
+        pieces.push(write);
+    }
+
+    let mut batches: Vec<Vec<Write>> = Vec::new();
+    let mut bytes = 0;
+    for piece in pieces {
+        bytes += piece.len();
+        match batches.last_mut() {
+            Some(batch) if bytes <= IN_FLIGHT_BYTES_MAX && batch.len() < IN_FLIGHT_MAX as usize => batch.push(piece),
+            _ => {
+                bytes = piece.len();
+                batches.push(vec![piece]);
+            }
+        }
+    }
+    batches
+}
+
+/// Submits writes, waits for those that the kernel takes, and sets their `results`. Returns the ring unless it has
+/// failed: closing it is the only way to withdraw the other writes.
+fn submit(mut ring: IoUring, writes: &[Write], results: &mut [Result<usize, Errno>]) -> Option<IoUring> {
+    let slices: Vec<Vec<_>> = writes.iter().map(|write| write.parts().map(IoSlice::new).collect()).collect();
     for (index, (write, slices)) in writes.iter().zip(&slices).enumerate() {
         let entry = opcode::Writev::new(types::Fd(write.file.as_raw_fd()), slices.as_ptr().cast(), slices.len() as u32);
         // SAFETY: `IoSlice` has the layout of `iovec`. The descriptor, the slices and their bytes outlive the loop
-        // below, which ends only when the kernel has completed every entry. A panic aborts the process.
+        // below, which ends only when the kernel has completed every entry that it will ever take. A panic aborts the
+        // process.
         let pushed = unsafe { ring.submission().push(&entry.offset(write.position).build().user_data(index as u64)) };
         pushed.expect("the queue is empty, and has an entry for each write");
     }
-    let (mut results, mut pending) = (vec![Ok(0); writes.len()], writes.len());
+
+    let mut pending = writes.len();
+    let mut has_failed = false;
     while pending > 0 {
-        if let Err(error) = ring.submit_and_wait(pending) {
-            let errno = Errno::from_io_error(&error);
-            assert!(matches!(errno, Some(Errno::INTR | Errno::AGAIN | Errno::NOMEM)), "io_uring_enter fails: {error}");
+        if has_failed {
+            thread::sleep(RING_POLL_INTERVAL);
+        } else if ring.submit_and_wait(pending).is_err_and(|error| error.kind() != io::ErrorKind::Interrupted) {
+            has_failed = true;
+            pending -= ring.submission().len();
         }
         for done in ring.completion() {
             let result = usize::try_from(done.result()).map_err(|_| Errno::from_raw_os_error(-done.result()));
@@ -127,5 +247,42 @@ fn submit(ring: &mut IoUring, writes: &[&Write]) -> Vec<Result<usize, Errno>> {
             pending -= 1;
         }
     }
-    results
+    (!has_failed).then_some(ring)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_write_arrives_whole_in_bounded_batches_with_and_without_a_ring() {
+        for (part_len, parts) in [(BLOCK, PARTS_PER_WRITE), (1 << 20, 17)] {
+            for ring_failed_at in [None, Some(Instant::now())] {
+                let stored = tempfile::NamedTempFile::new().unwrap();
+                let blocks = (0..parts).map(|part| vec![part as u8; part_len].into()).collect();
+                let file = Arc::new(stored.reopen().unwrap());
+                let write = Write { file, position: 0, blocks, last: Some(AlignedBlock::padded(b"last")) };
+                let expected = write.parts().collect::<Vec<_>>().concat();
+
+                let mut writer = DirectWriter { ring_failed_at, ..DirectWriter::default() };
+                for batch in batches([write].into_iter()) {
+                    assert!(batch.iter().map(Write::len).sum::<usize>() <= IN_FLIGHT_BYTES_MAX);
+                    let remaining = writer.write_through_ring(batch).unwrap();
+                    writer.write_on_threads(remaining).unwrap();
+                }
+                assert!(std::fs::read(&stored).unwrap() == expected);
+            }
+        }
+    }
+
+    #[test]
+    fn a_failed_write_is_reported_whichever_thread_meets_it() {
+        for failing in 0..3 {
+            let write = |index| {
+                let file = if index == failing { File::open("/dev/null") } else { tempfile::tempfile() };
+                Write { file: Arc::new(file.unwrap()), position: 0, blocks: vec!["bytes".into()], last: None }
+            };
+            assert!(DirectWriter::default().write_on_threads((0..3).map(write).collect()).is_err());
+        }
+    }
 }
