@@ -17,6 +17,7 @@
 mod allocation;
 mod cache;
 mod descriptor;
+mod device;
 mod direct;
 mod exclusive;
 mod mapping;
@@ -53,6 +54,7 @@ use self::allocation::{Allocation, Headroom};
 pub use self::cache::{is_cached, prefetch, read_ahead_range};
 pub use self::descriptor::Descriptors;
 use self::descriptor::{Descriptor, with_descriptor};
+pub use self::device::has_fast_commit;
 pub use self::direct::probe_io_uring;
 use self::direct::{DirectTail, SlabPool, Stager};
 pub(crate) use self::moves::complete_all as complete_moves;
@@ -64,7 +66,7 @@ use self::preallocator::Preallocator;
 use self::replacements::Replacements;
 pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStorage, Storage};
 pub use self::syncer::Syncer;
-pub use self::waits::{DiskWaits, Thread, Waited, Waiter};
+pub use self::waits::{BEAT, DiskWaits, Thread, Waited, Waiter};
 
 /// The subdirectory in which files are written before they replace others.
 pub(crate) const SCRATCH_DIRECTORY: &str = ".scratch";

@@ -11,12 +11,9 @@ use std::time::Duration;
 use highwater_core::Input;
 use slog::{Logger, info, warn};
 
-use crate::disk::{DiskWaits, Waited};
+use crate::disk::{BEAT, DiskWaits, Waited};
 use crate::host::OpenSockets;
 use crate::shard::{InboxSender, Message};
-
-/// The polling interval.
-const INTERVAL: Duration = Duration::from_millis(100);
 
 /// The shortest wait that is reported to the controller shard: most disks have occasional slow calls.
 const REPORT_FROM: Duration = Duration::from_millis(500);
@@ -43,7 +40,7 @@ impl DiskWatch {
     pub async fn run(self) {
         let mut reported = Duration::ZERO;
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(BEAT).await;
             let Waited { shards, all } = self.waits.beat();
             let (shards, longest) = (after(shards), after(all));
             let wait = if longest < REPORT_FROM { Duration::ZERO } else { longest };
@@ -69,5 +66,5 @@ impl DiskWatch {
 }
 
 fn after(beats: u64) -> Duration {
-    INTERVAL.saturating_mul(u32::try_from(beats).unwrap_or(u32::MAX))
+    BEAT.saturating_mul(u32::try_from(beats).unwrap_or(u32::MAX))
 }

@@ -87,6 +87,7 @@ impl Storage for DataDirectory {
     type Overwriter = Overwriter;
 
     fn of_shard(&self, waits: &DiskWaits) -> ShardStorage<DirectoryDisk, Syncer, Overwriter> {
+        waits.watch_device_of(&self.root);
         let disk = DirectoryDisk::new(self.root.clone(), self.ids.clone())
             .with_preallocator(Arc::clone(&self.preallocator))
             .with_direct_io(self.slabs.clone())
