@@ -24,7 +24,7 @@ use crate::args::ServeArgs;
 use crate::broker::{self, Setup};
 use crate::config::Loaded;
 use crate::data_dir::{DataDir, DataDirError};
-use crate::disk::DataDirectory;
+use crate::disk::{self, DataDirectory};
 use crate::exit::Exit;
 use crate::exposure;
 use crate::host;
@@ -167,17 +167,30 @@ fn start(setup: Setup) -> Exit {
         let config = Arc::clone(&config);
         move |disk| Shard::open(id, shards, config, Box::new(disk), seed()?, clock.now())
     };
-    let mut storage = DataDirectory::new(setup.root.clone());
-    if let Some(direct) = setup.config.direct_io
-        && let Err(reason) = storage.enable_direct_io(direct.cache_bytes, shards)
-    {
-        slog::info!(log, "direct I/O is unavailable, so all appends use the page cache"; "reason" => reason);
-    }
+    let storage = open_storage(&setup);
     let ended = host::block_on(broker::run(setup, storage, open_controller, open_shard));
     ended.flatten().unwrap_or_else(|error| {
         slog::crit!(log, "cannot start: {}", error);
         Exit::Failed
     })
+}
+
+/// Sets up the data directory's storage, and logs what the system lacks.
+fn open_storage(setup: &Setup) -> DataDirectory {
+    let log = &setup.log;
+    if disk::has_fast_commit(&setup.root) {
+        warn!(log, "the data directory is on ext4 with fast_commit, which can lose synced writes in a power failure";
+            "remedy" => "unmount it and run tune2fs -O ^fast_commit DEVICE");
+    }
+
+    let mut storage = DataDirectory::new(setup.root.clone());
+    let Some(direct) = setup.config.direct_io else { return storage };
+    if let Err(reason) = storage.enable_direct_io(direct.cache_bytes, setup.data_shards) {
+        slog::info!(log, "direct I/O is unavailable, so all appends use the page cache"; "reason" => reason);
+    } else if let Err(reason) = disk::probe_io_uring() {
+        slog::info!(log, "io_uring is unavailable, so direct I/O uses threads"; "reason" => %reason);
+    }
+    storage
 }
 
 /// The kernel's boot id, which containers see too.
