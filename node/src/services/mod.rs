@@ -21,7 +21,7 @@ use highwater_http_server::{BrowserPolicy, Config, Credentials, Rejection, Servi
 use highwater_registry::api;
 use highwater_rest::Proxy;
 use highwater_security::Principal;
-use slog::{error, info};
+use slog::{Logger, error, info, warn};
 use tokio::task::JoinSet;
 
 use self::authentication::Authenticator;
@@ -30,7 +30,9 @@ pub use self::listeners::{HttpSocket, bind};
 use self::registry::RegistryHandle;
 use self::rest::ProxyHost;
 use crate::broker::Setup;
+use crate::disk::Descriptors;
 use crate::host;
+use crate::repeats::Repeats;
 use crate::shard::{Images, InboxSender, ValidationRequests};
 use crate::signing_keys::Issuers;
 use crate::tls::ListenerTls;
@@ -82,6 +84,8 @@ pub fn serve(
                 registry: registry.clone(),
                 proxy: proxy.clone(),
                 console: console.clone(),
+                refusals: Repeats::default(),
+                log: log.clone(),
             };
             listeners.spawn_local(highwater_http_server::serve(socket.listener, server_config.clone(), service));
         }
@@ -100,6 +104,8 @@ struct Services {
     registry: RegistryHandle,
     proxy: Option<Rc<Proxy>>,
     console: Option<Rc<Console>>,
+    refusals: Repeats,
+    log: Logger,
 }
 
 impl Services {
@@ -113,6 +119,14 @@ impl Services {
 }
 
 impl Service for Services {
+    fn admits(&self, connection: &tokio::net::TcpStream) -> bool {
+        let Err(reason) = Descriptors::of_process().admit_connection(connection) else { return true };
+        if let Some(left_out) = self.refusals.count(tokio::time::Instant::now(), reason.to_string()) {
+            warn!(self.log, "HTTP connection refused"; "reason" => %reason, "refusals" => left_out + 1);
+        }
+        false
+    }
+
     fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
         self.tls.as_ref().map(|tls| tls.config.read())
     }

@@ -34,7 +34,7 @@ use std::time::Duration;
 
 use highwater_http::{Request, Response, Stream};
 use highwater_security::Principal;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 use self::body::BodyReader;
 pub use self::config::{BrowserPolicy, Config};
@@ -47,6 +47,11 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// What a program serves. Its futures run on the server's thread, so they need not be `Send`. They must finish in
 /// bounded time; [`stream`](Self::stream) must do so once its stream has failed.
 pub trait Service: 'static {
+    /// Whether a new connection is served. Otherwise it is closed at once.
+    fn admits(&self, _connection: &TcpStream) -> bool {
+        true
+    }
+
     /// The TLS configuration for a new connection, or none for plaintext.
     fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
         None
@@ -102,6 +107,9 @@ pub async fn serve(listener: std::net::TcpListener, config: Config, service: imp
             tokio::time::sleep(ACCEPT_RETRY).await;
             continue;
         };
+        if !server.service.admits(&stream) {
+            continue;
+        }
         let slot = slots.acquire().await;
         tokio::task::spawn_local(connection::serve(Rc::clone(&server), stream, peer.ip().to_canonical(), slot));
     }
