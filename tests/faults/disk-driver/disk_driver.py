@@ -1,0 +1,267 @@
+"""Runs one broker against the limits of the operating system: `disk_driver.py [CASE...]`. See `run`."""
+
+import contextlib
+import errno
+import multiprocessing
+import os
+import random
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+import volatile_disk
+from confluent_kafka import KafkaError, Message, Producer
+from live import FINISH_S, Broker, read_topic
+from ports import free_ports
+
+HIGHWATER = os.environ["HIGHWATER"]
+MIB = 1 << 20
+TOPIC = "records"
+# Large enough for direct I/O.
+BULK_BYTES = 66_000
+
+
+class Node(Broker):
+    """A broker with one topic, and the records that it has acknowledged."""
+
+    def __init__(self, disk: Path, *settings: str, wrapper: Sequence[str] = ()) -> None:
+        port, self.http_port = free_ports(2)
+        address = f"127.0.0.1:{port}"
+        self.data = disk / "data"
+        self.partitions = 0
+        self.acknowledged: dict[tuple[int, int], bytes] = {}
+        flags = [f"--set={each}" for each in ("num.shards=2", f"http.listeners=127.0.0.1:{self.http_port}", *settings)]
+        super().__init__(address, [*wrapper, HIGHWATER, "serve", f"--data={self.data}", f"--listen={address}", *flags])
+
+    def create_topic(self, partitions: int, *configs: str) -> None:
+        self.partitions = partitions
+        flags = [f"--config={config}" for config in configs]
+        run(HIGHWATER, "topic", "create", TOPIC, f"--partitions={partitions}", "-b", self.bootstrap, *flags)
+
+    def produce(self, rounds: int, record_bytes: int = BULK_BYTES, records: int = 1) -> None:
+        """Sends records to every partition in each round. There are no retries, and all must be acknowledged."""
+        errors: list[KafkaError] = []
+
+        def on_delivery(error: KafkaError | None, message: Message) -> None:
+            if error:
+                errors.append(error)
+            else:
+                self.acknowledged[message.partition(), message.offset()] = message.value()
+
+        producer = Producer({"bootstrap.servers": self.bootstrap, "retries": 0, "log_level": 2})
+        producer.list_topics(TOPIC, FINISH_S)
+        for _ in range(rounds):
+            for partition in list(range(self.partitions)) * records:
+                producer.produce(TOPIC, random.randbytes(record_bytes), partition=partition, on_delivery=on_delivery)
+            if producer.flush(FINISH_S) or errors:
+                self.fail(f"records are not acknowledged: {errors[:1]}")
+
+    def check_records(self) -> None:
+        assert read_topic(self.bootstrap, TOPIC, self.partitions) == self.acknowledged, "other records are read back"
+
+    def logged(self, text: str) -> int:
+        return os.pread(self.log.fileno(), 64 * MIB, 0).decode().count(text)
+
+    def has_thread(self, name: str) -> bool:
+        for thread in Path(f"/proc/{self.process.pid}/task").iterdir():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if (thread / "comm").read_text().strip() == name:
+                    return True
+        return False
+
+    def segments(self) -> list[Path]:
+        return sorted(self.data.glob(f"partitions/{TOPIC}-*/*.log"))
+
+    def unused_bytes(self) -> int:
+        """The space of the segments beyond their records, their batch headers and a few blocks of rounding."""
+        allocated = sum(segment.stat().st_blocks * 512 - 8192 for segment in self.segments())
+        return allocated - sum(len(value) + 100 for value in self.acknowledged.values())
+
+    def wait_until(self, what: str, holds: Callable[[], object]) -> None:
+        deadline = time.monotonic() + FINISH_S
+        while not holds():
+            if time.monotonic() > deadline or self.process.poll() is not None:
+                self.fail(f"expected that {what}")
+            time.sleep(0.05)
+
+
+def run(*command: str | Path) -> None:
+    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+
+
+def make_image(work: Path, kind: str = "ext4", *options: str) -> Path:
+    image = work / "image"
+    with image.open("wb") as file:
+        file.truncate(320 * MIB)
+    run(f"mkfs.{kind}", "-q", *(["-b4096", "-m0"] if kind == "ext4" else []), *options, image)
+    return image
+
+
+@contextlib.contextmanager
+def mounted(work: Path, source: Path) -> Iterator[Path]:
+    disk = Path(tempfile.mkdtemp(dir=work))
+    run("mount", source, disk)
+    try:
+        yield disk
+    finally:
+        run("umount", disk)
+
+
+def free_bytes(disk: Path) -> int:
+    status = os.statvfs(disk)
+    return status.f_bavail * status.f_frsize
+
+
+def injecting(call: str, fault: str) -> list[str]:
+    """A wrapper that injects a fault into a system call. The broker keeps the process id."""
+    return ["strace", "-Df", "--seccomp-bpf", "-o/dev/null", f"--trace={call}", f"--inject={call}:{fault}"]
+
+
+@contextlib.contextmanager
+def delayed(pid: int, call: str, delay: str) -> Iterator[None]:
+    """Delays a system call in a running process."""
+    command = ["strace", "-f", "-o/dev/null", f"-p{pid}", f"--trace={call}", f"--inject={call}:delay_enter={delay}"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tracer:
+        try:
+            assert "attached" in tracer.stderr.readline()
+            yield
+        finally:
+            tracer.terminate()
+
+
+def preallocation_follows_the_free_space(work: Path) -> None:
+    for kind in ("ext4", "xfs"):
+        with mounted(work, make_image(work, kind)) as disk, Node(disk) as node:
+            node.create_topic(200)
+            budget = free_bytes(disk) // 32
+            node.produce(1)
+            node.wait_until("space is preallocated", lambda: node.unused_bytes() > 2 * MIB)
+            assert node.unused_bytes() <= budget, f"{kind}: {node.unused_bytes()} unused bytes"
+
+            run("fallocate", f"--length={free_bytes(disk) - 16 * MIB}", disk / "other")
+            node.wait_until("the space is released", lambda: node.unused_bytes() <= free_bytes(disk) // 16)
+            node.check_records()
+
+
+def appends_do_not_wait_for_fallocate(work: Path) -> None:
+    for direct in ("true", "false"):
+        with mounted(work, make_image(work)) as disk, Node(disk, f"log.direct.io.enable={direct}") as node:
+            node.create_topic(2)
+            with delayed(node.process.pid, "fallocate", f"{2 * FINISH_S}s"):
+                node.produce(80)
+            assert node.has_thread("preallocator")
+            node.check_records()
+
+
+def direct_writes_survive_a_failing_io_uring(work: Path) -> None:
+    for call, fault in [("io_uring_setup", "error=EPERM"), ("io_uring_enter", "error=EBUSY:when=3+")]:
+        with mounted(work, make_image(work)) as disk, Node(disk, wrapper=injecting(call, fault)) as node:
+            node.create_topic(8)
+            node.produce(40)
+            assert node.has_thread("direct-writer"), f"{call}: nothing is written by threads"
+            node.kill()
+            node.start()
+            node.check_records()
+
+
+def a_start_on_a_full_disk_keeps_direct_io(work: Path) -> None:
+    with mounted(work, make_image(work)) as disk, Node(disk) as node:
+        node.create_topic(1)
+        node.stop()
+        with (disk / "other").open("wb") as other:
+            try:
+                while True:
+                    os.posix_fallocate(other.fileno(), other.seek(0, os.SEEK_END), 4096)
+            except OSError as error:
+                assert error.errno == errno.ENOSPC
+
+        node.start()
+        node.wait_until("the broker serves", lambda: node.logged("serving on") == 2)
+        assert not node.logged("direct I/O is unavailable")
+
+
+def linked_and_open_segments_keep_their_records(work: Path) -> None:
+    with mounted(work, make_image(work)) as disk, Node(disk, "log.retention.check.interval.ms=50") as node:
+        node.create_topic(1, f"segment.bytes={MIB}", f"retention.bytes={4 * MIB}")
+        node.produce(50)
+        linked, opened = node.segments()[:2]
+        before = [linked.read_bytes(), opened.read_bytes()]
+        (disk / "backup").hardlink_to(linked)
+
+        with opened.open("rb") as reader:
+            while opened.exists():
+                node.produce(20)
+            node.produce(200)
+            assert (opened.parent / "log-end").exists(), "the log does not recycle"
+            assert [(disk / "backup").read_bytes(), reader.read()] == before, "a saved segment has changed"
+
+
+def few_descriptors_reject_and_damage_nothing(work: Path) -> None:
+    scrub = ["log.scrub.interval.ms=1000", "log.scrub.bytes.per.second=100000000"]
+    with Node(work, *scrub, wrapper=["prlimit", "--nofile=128"]) as node:
+        node.create_topic(300)
+        node.produce(3, 100)
+        node.produce(2)
+        node.kill()
+        node.start()
+        node.check_records()
+
+        # Idle connections take every descriptor that they are allowed.
+        with contextlib.ExitStack() as connections:
+            for _ in range(128):
+                connections.enter_context(socket.create_connection(("127.0.0.1", node.http_port)))
+            rounds = node.logged("scrub finished")
+            node.wait_until("the logs are scrubbed", lambda: node.logged("scrub finished") >= rounds + 4)
+
+        run(HIGHWATER, "topic", "delete", TOPIC, "-b", node.bootstrap)
+        node.wait_until("the topic is deleted", lambda: not list(node.data.glob(f"partitions/{TOPIC}-*")))
+        node.stop()
+        if node.logged("ERRO"):
+            node.fail("the broker has logged an error")
+
+
+def a_busy_disk_is_not_hung(work: Path) -> None:
+    with volatile_disk.attach(make_image(work)) as device, mounted(work, device.path) as disk, Node(disk) as node:
+        node.create_topic(4)
+        node.produce(2)
+        [device_server] = multiprocessing.active_children()
+        # The device completes ten requests a second, of 1 MiB at most.
+        with delayed(device_server.pid, "write", "100ms"):
+            node.produce(1, 500_000, records=30)
+        if node.logged("does not answer"):
+            node.fail("the disk is taken for hung")
+
+
+def fast_commit_is_reported(work: Path) -> None:
+    for feature, warnings in [("fast_commit", 1), ("^fast_commit", 0)]:
+        with mounted(work, make_image(work, "ext4", "-O", feature)) as disk, Node(disk) as node:
+            node.wait_until("the broker serves", lambda: node.logged("serving on"))
+            assert node.logged("ext4 with fast_commit") == warnings, feature
+
+
+CASES = [
+    preallocation_follows_the_free_space,
+    appends_do_not_wait_for_fallocate,
+    direct_writes_survive_a_failing_io_uring,
+    a_start_on_a_full_disk_keeps_direct_io,
+    linked_and_open_segments_keep_their_records,
+    few_descriptors_reject_and_damage_nothing,
+    a_busy_disk_is_not_hung,
+    fast_commit_is_reported,
+]
+
+
+def main() -> None:
+    cases = {case.__name__: case for case in CASES}
+    for name in sys.argv[1:] or cases:
+        with tempfile.TemporaryDirectory(prefix="disk-driver-") as work:
+            cases[name](Path(work))
+        print(f"disk-driver: {name.replace('_', ' ')}", flush=True)
+
+
+if __name__ == "__main__":
+    main()
