@@ -34,6 +34,7 @@ mod replacements;
 mod storage;
 mod syncer;
 mod waits;
+mod window;
 mod writeback;
 
 use std::collections::{BTreeMap, BTreeSet};

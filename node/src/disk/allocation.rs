@@ -7,7 +7,7 @@
 //! * After a [reset](Allocation::reset), no other thread changes the file's length until the next request.
 
 use std::io;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -82,6 +82,8 @@ struct State {
     unsynced: u64,
     /// The decaying maximum of that number at earlier syncs.
     unsynced_peak: u64,
+    /// The bytes of the sync that began last.
+    syncing: u64,
     request: Option<Headroom>,
     denied_at: Option<Instant>,
     idle_sweeps: u32,
@@ -133,7 +135,13 @@ impl Allocation {
     pub fn note_sync(&self) {
         let mut state = lock(&self.state);
         state.unsynced_peak = state.unsynced.max(state.unsynced_peak - state.unsynced_peak / 8);
-        state.unsynced = 0;
+        state.syncing = std::mem::take(&mut state.unsynced);
+    }
+
+    /// The appended bytes that an fsync may have to write: those of the current sync, and all later ones.
+    pub fn dirty_range(&self) -> Range<u64> {
+        let state = lock(&self.state);
+        state.len.saturating_sub(state.syncing + state.unsynced)..state.len
     }
 
     /// Whether the padding is likely to outlast a sync.
@@ -161,13 +169,14 @@ impl Allocation {
         let _resizing = lock(&self.resizing);
         let mut state = lock(&self.state);
         self.end_grant(&mut state);
-        *state = State { len, ..State::default() };
+        *state = State { len, unsynced: state.unsynced, syncing: state.syncing, ..State::default() };
     }
 
     /// Empties a file whose `stored_len` bytes stay allocated.
     pub fn recycle(&self, stored_len: u64) {
         self.reset(0);
         let mut state = lock(&self.state);
+        state.unsynced = 0;
         state.recycled_end = block_start(stored_len);
         state.padded_end = state.recycled_end;
     }

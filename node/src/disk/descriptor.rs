@@ -79,6 +79,7 @@ pub(super) struct Writing<'a> {
 impl Descriptor {
     /// Takes over a file that was opened at `path`.
     pub fn new(file: File, path: PathBuf, limit: Descriptors) -> Arc<Self> {
+        disable_atime(&file);
         limit.maybe_evict(&file);
         let state = Mutex::new(State { file: Some(Arc::new(file)), path: Some(path), ..State::default() });
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
@@ -96,6 +97,7 @@ impl Descriptor {
 
         let path = state.path.as_ref().expect("a file without a path stays open");
         let file = Arc::new(with_descriptor(|| File::options().read(true).write(true).open(path))?);
+        disable_atime(&file);
         self.limit.maybe_evict(&file);
         state.file = Some(Arc::clone(&file));
         self.enter_cache();
@@ -326,6 +328,11 @@ fn evict() -> bool {
         has_closed |= candidate.is_some_and(|descriptor| descriptor.maybe_close());
     }
     has_closed
+}
+
+/// An update of the access time makes even a cached read wait for the journal. Only the file's owner may turn it off.
+fn disable_atime(file: &File) {
+    let _ = rustix::fs::fcntl_setfl(file, rustix::fs::OFlags::NOATIME);
 }
 
 fn number(descriptor: &impl AsRawFd) -> u64 {

@@ -13,7 +13,8 @@ use super::direct::DirectWriter;
 use super::parallel_sync::ParallelSync;
 use super::replacements::Replacements;
 use super::waits::Waiter;
-use super::{OpenFile, absolute};
+use super::window::Window;
+use super::{OpenFile, absolute, writeback};
 
 /// Syncs what one [`DirectoryDisk`](super::DirectoryDisk) has written, on threads of its own.
 #[derive(Debug)]
@@ -22,11 +23,12 @@ pub struct Syncer {
     replacements: Replacements,
     threads: RefCell<ParallelSync>,
     direct: RefCell<DirectWriter>,
+    window: RefCell<Window>,
 }
 
 impl Syncer {
     pub(super) fn new(root: PathBuf, replacements: Replacements) -> Self {
-        Self { root, replacements, threads: RefCell::default(), direct: RefCell::default() }
+        Self { root, replacements, threads: RefCell::default(), direct: RefCell::default(), window: RefCell::default() }
     }
 
     /// Reports to `waiter` how long fsyncs block.
@@ -42,17 +44,46 @@ impl Syncer {
     /// An I/O error; the state on disk is then unknown.
     pub fn sync(&self, files: &[Pin], directories: &BTreeSet<LogPath>) -> io::Result<()> {
         let threads = &mut *self.threads.borrow_mut();
-        self.direct.borrow_mut().flush(files, &threads.waiter)?;
+        let window = &mut *self.window.borrow_mut();
+        self.direct.borrow_mut().flush(files, window, &threads.waiter)?;
         let files: Vec<_> = files.iter().filter(|pin| OpenFile::of(pin).needs_fsync()).cloned().collect();
-        for pin in &files {
-            let _waits = threads.waiter.wait();
-            OpenFile::of(pin).begin_writeback()?;
-        }
-        threads.sync(&files, |pin| OpenFile::of(pin).sync())?;
+        sync_files(&files, window, threads)?;
         self.replacements.commit(&self.root, directories, threads)?;
         let directories: Vec<_> = directories.iter().map(|directory| absolute(&self.root, directory)).collect();
         threads.sync(&directories, |directory| sync_directory(directory))
     }
+}
+
+/// Fsyncs files, as many at a time as fit into the window.
+fn sync_files(mut files: &[Pin], window: &mut Window, threads: &mut ParallelSync) -> io::Result<()> {
+    while let Some((first, others)) = files.split_first() {
+        let first_bytes = write_excess(OpenFile::of(first), window, &threads.waiter)?;
+        let dirty = others.iter().map(|pin| OpenFile::of(pin).allocation.dirty_range());
+        let (count, bytes) = window.fit([first_bytes].into_iter().chain(dirty.map(|range| range.end - range.start)));
+
+        let (batch, later) = files.split_at(count);
+        window.measure(bytes, || {
+            for pin in batch {
+                let _waits = threads.waiter.wait();
+                OpenFile::of(pin).begin_writeback()?;
+            }
+            threads.sync(batch, |pin| OpenFile::of(pin).sync())
+        })?;
+        files = later;
+    }
+    Ok(())
+}
+
+/// Writes a file's dirty bytes in steps until the rest fits into the window, and returns the size of that rest.
+fn write_excess(file: &OpenFile, window: &mut Window, waiter: &Waiter) -> io::Result<u64> {
+    let mut dirty = file.allocation.dirty_range();
+    while dirty.end - dirty.start > window.bytes() {
+        let _waits = waiter.wait();
+        let step = dirty.start..dirty.start + window.bytes();
+        dirty.start = step.end;
+        window.measure(window.bytes(), || writeback::complete(&*file.file()?, step))?;
+    }
+    Ok(dirty.end - dirty.start)
 }
 
 /// Fsyncs a directory. One that was removed or renamed since the request needs no fsync.

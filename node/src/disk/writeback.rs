@@ -1,5 +1,5 @@
-//! Starts the writeback of dirty pages before their fsync. Nothing here makes them durable, or consumes the error of a
-//! failed write: both are left to that fsync.
+//! Starts the writeback of dirty pages before their fsync. Nothing here makes them durable. Only [`complete`] consumes
+//! the error of a failed write; otherwise that is left to the fsync.
 //!
 //! A topic with `flush=page-cache` is fsynced only at its checkpoints. A shard has one fsync at a time, so all its
 //! other topics would wait while that writes tens of megabytes. Instead, a thread follows the appends in small steps.
@@ -11,18 +11,24 @@ use std::io;
 use std::ops::Range;
 use std::os::fd::AsRawFd as _;
 use std::sync::mpsc::{self, SyncSender};
-use std::sync::{Arc, LazyLock, Weak};
+use std::sync::{Arc, LazyLock, Mutex, Weak};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
 
-use super::{OpenFile, is_unsupported};
+use super::{OpenFile, is_unsupported, lock};
 
 /// A multiple of the largest folio, so that no append has to wait for one that is being written.
 const STEP_BYTES: u64 = 2 * 1024 * 1024;
 
 /// Further steps are skipped while the device is this far behind.
 const QUEUED_STEPS_MAX: usize = 256;
+
+/// For how long steps are skipped after a sync has found the device saturated.
+const PAUSE: Duration = Duration::from_secs(5);
+
+static PAUSED_AT: Mutex<Option<Instant>> = Mutex::new(None);
 
 /// Bytes of a file, which may be closed before they have their turn.
 struct Step(Weak<File>, Range<u64>);
@@ -39,10 +45,21 @@ static STEPS: LazyLock<SyncSender<Step>> = LazyLock::new(|| {
 pub(super) fn after_append(bytes: &OpenFile, appended: Range<u64>) {
     let [start, end] = [appended.start, appended.end].map(|position| position - position % STEP_BYTES);
     if start < end
+        && lock(&PAUSED_AT).is_none_or(|at| at.elapsed() > PAUSE)
         && let Ok(file) = bytes.file()
     {
         let _ = STEPS.try_send(Step(Arc::downgrade(&file), start..end));
     }
+}
+
+/// Leaves the writeback to the syncs for a while, which limit the bytes in flight.
+pub(super) fn pause() {
+    *lock(&PAUSED_AT) = Some(Instant::now());
+}
+
+/// Writes a range and waits for it. An error counts as a failed fsync, since the next one would not report it.
+pub(super) fn complete(file: &File, range: Range<u64>) -> io::Result<()> {
+    sync_file_range(file, range, libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER)
 }
 
 /// Submits all dirty pages of a file, so that several files are written concurrently before their fsyncs.
@@ -52,9 +69,13 @@ pub(super) fn begin_all(file: &File) -> io::Result<()> {
 
 /// Waits only while the device's queue is full. An empty range reaches to the end of the file.
 fn begin(file: &File, range: Range<u64>) -> io::Result<()> {
+    sync_file_range(file, range, libc::SYNC_FILE_RANGE_WRITE)
+}
+
+fn sync_file_range(file: &File, range: Range<u64>, flags: libc::c_uint) -> io::Result<()> {
     let (start, len) = (range.start.cast_signed(), (range.end - range.start).cast_signed());
     // SAFETY: the call takes a descriptor, which is open for as long as `file` lives, and no memory.
-    let result = unsafe { libc::sync_file_range(file.as_raw_fd(), start, len, libc::SYNC_FILE_RANGE_WRITE) };
+    let result = unsafe { libc::sync_file_range(file.as_raw_fd(), start, len, flags) };
     match (result != 0).then(io::Error::last_os_error) {
         Some(error) if !Errno::from_io_error(&error).is_some_and(is_unsupported) => Err(error),
         _ => Ok(()),

@@ -194,8 +194,12 @@ impl DirectTail {
             pieces.push(run.slice((at - start) as usize..(reached - start) as usize));
             at = reached;
         }
+
+        // Blocks that were written directly are not in the page cache, so a read of the file stops before them.
+        let mut starts = state.cached.range(first..).map(|(start, _)| *start);
+        let next_cached = starts.find(|start| *start > position).unwrap_or(end);
         match pieces.is_empty() && position < end {
-            true => Location::File((end.min(state.written) - position) as usize),
+            true => Location::File((end.min(state.written).min(next_cached) - position) as usize),
             false => Location::Memory(pieces),
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! They go through io_uring. What that does not take, as in a container that forbids it, goes to a pool of threads.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, IoSlice};
@@ -17,13 +18,11 @@ use rustix::io::Errno;
 
 use super::BLOCK;
 use crate::disk::pool::Pool;
+use crate::disk::window::Window;
 use crate::disk::{OpenFile, PARTS_PER_WRITE, Waiter, is_unsupported, write_all_at};
 
 /// Writes of one shard that are in flight together.
 const IN_FLIGHT_MAX: u32 = 256;
-
-/// Their bytes. Other I/O queues behind them, and the watchdog sees progress when they complete.
-const IN_FLIGHT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// How long io_uring is not tried again after it has failed.
 const RING_RETRY_PAUSE: Duration = Duration::from_secs(10);
@@ -54,7 +53,7 @@ pub(super) struct AlignedBlock(pub Block);
 impl DirectWriter {
     /// Writes the direct appends and overwrites of these files, and trims those for which that is due. They are then
     /// durable, unless the file [needs an fsync](OpenFile::needs_fsync).
-    pub fn flush(&mut self, files: &[Pin], waiter: &Waiter) -> io::Result<()> {
+    pub(in crate::disk) fn flush(&mut self, files: &[Pin], window: &mut Window, waiter: &Waiter) -> io::Result<()> {
         for pin in files {
             OpenFile::of(pin).allocation.note_sync();
         }
@@ -76,15 +75,29 @@ impl DirectWriter {
                 }
             }
 
-            for batch in batches(flushes.iter().filter_map(|flush| flush.write.clone())) {
-                let _waits = waiter.wait();
-                let remaining = self.write_through_ring(batch)?;
-                self.write_on_threads(remaining)?;
-            }
+            self.write(flushes.iter().filter_map(|flush| flush.write.clone()).collect(), window, waiter)?;
             for flush in flushes {
                 let _waits = waiter.wait();
                 flush.finish()?;
             }
+        }
+        Ok(())
+    }
+
+    /// Carries out writes, as many at a time as fit into the window.
+    fn write(&mut self, mut writes: VecDeque<Write>, window: &mut Window, waiter: &Waiter) -> io::Result<()> {
+        while let Some(first) = writes.front_mut() {
+            if let Some(front) = first.maybe_split_front(window) {
+                writes.push_front(front);
+            }
+            let whole = writes.iter().take_while(|write| write.parts().count() <= PARTS_PER_WRITE);
+            let (count, bytes) = window.fit(whole.take(IN_FLIGHT_MAX as usize).map(|write| write.len() as u64));
+
+            let _waits = waiter.wait();
+            window.measure(bytes, || {
+                let remaining = self.write_through_ring(writes.drain(..count).collect())?;
+                self.write_on_threads(remaining)
+            })?;
         }
         Ok(())
     }
@@ -156,12 +169,11 @@ impl Write {
     }
 
     /// Splits off the first parts if the whole is too much for one submission.
-    fn maybe_split_front(&mut self) -> Option<Self> {
-        let mut bytes = 0;
-        let count = self.parts().enumerate().position(|(index, part)| {
-            bytes += part.len();
-            index == PARTS_PER_WRITE || index > 0 && bytes > IN_FLIGHT_BYTES_MAX
-        })?;
+    fn maybe_split_front(&mut self, window: &Window) -> Option<Self> {
+        let (count, _) = window.fit(self.parts().take(PARTS_PER_WRITE).map(|part| part.len() as u64));
+        if count == self.parts().count() {
+            return None;
+        }
 
         let blocks = self.blocks.drain(..count).collect();
         let front = Self { file: Arc::clone(&self.file), position: self.position, blocks, last: None };
@@ -194,29 +206,6 @@ impl AlignedBlock {
 pub fn probe_io_uring() -> io::Result<()> {
     // A sandbox may allow the one system call and forbid the other.
     IoUring::new(1)?.submit().map(drop)
-}
-
-/// Divides writes into groups that may be in flight together.
-fn batches(writes: impl Iterator<Item = Write>) -> Vec<Vec<Write>> {
-    let mut pieces = Vec::new();
-    for mut write in writes {
-        pieces.extend(std::iter::from_fn(|| write.maybe_split_front()));
-        pieces.push(write);
-    }
-
-    let mut batches: Vec<Vec<Write>> = Vec::new();
-    let mut bytes = 0;
-    for piece in pieces {
-        bytes += piece.len();
-        match batches.last_mut() {
-            Some(batch) if bytes <= IN_FLIGHT_BYTES_MAX && batch.len() < IN_FLIGHT_MAX as usize => batch.push(piece),
-            _ => {
-                bytes = piece.len();
-                batches.push(vec![piece]);
-            }
-        }
-    }
-    batches
 }
 
 /// Submits writes, waits for those that the kernel takes, and sets their `results`. Returns the ring unless it has
@@ -255,8 +244,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_write_arrives_whole_in_bounded_batches_with_and_without_a_ring() {
-        for (part_len, parts) in [(BLOCK, PARTS_PER_WRITE), (1 << 20, 17)] {
+    fn a_large_write_arrives_whole_with_and_without_a_ring() {
+        for (part_len, parts) in [(512, PARTS_PER_WRITE), (1 << 20, 7)] {
             for ring_failed_at in [None, Some(Instant::now())] {
                 let stored = tempfile::NamedTempFile::new().unwrap();
                 let blocks = (0..parts).map(|part| vec![part as u8; part_len].into()).collect();
@@ -265,11 +254,7 @@ mod tests {
                 let expected = write.parts().collect::<Vec<_>>().concat();
 
                 let mut writer = DirectWriter { ring_failed_at, ..DirectWriter::default() };
-                for batch in batches([write].into_iter()) {
-                    assert!(batch.iter().map(Write::len).sum::<usize>() <= IN_FLIGHT_BYTES_MAX);
-                    let remaining = writer.write_through_ring(batch).unwrap();
-                    writer.write_on_threads(remaining).unwrap();
-                }
+                writer.write([write].into(), &mut Window::default(), &Waiter::default()).unwrap();
                 assert!(std::fs::read(&stored).unwrap() == expected);
             }
         }
