@@ -274,15 +274,17 @@ impl QuorumHost {
         Ok(asked)
     }
 
-    /// Transfers leadership to another voter; see [`Quorum::transfer`]. Prefers reachable voters, and among them the
-    /// one with the longest log.
+    /// Transfers leadership to another voter; see [`Quorum::transfer`]. Prefers reachable voters, among them those
+    /// with disk space, and then the one with the longest log.
     ///
     /// # Errors
     /// As [`Self::handle`].
     pub fn transfer(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let own = self.quorum.id();
         let others = self.quorum.progress().filter(|(id, _)| *id != own && self.quorum.members().is_voter(*id));
-        let best = others.max_by_key(|(id, matched)| (self.is_reachable(*id, now), *matched));
+        let has_space =
+            |id| self.quorum.members().member(id).is_some_and(|member| !self.view.is_disk_full(member.broker()));
+        let best = others.max_by_key(|(id, matched)| (self.is_reachable(*id, now), has_space(*id), *matched));
         let Some((to, _)) = best else { return Ok(()) };
         let asked = self.quorum.transfer(disk, now, to);
         self.after(disk, now, asked)

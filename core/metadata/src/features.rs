@@ -27,11 +27,13 @@ pub enum CapabilityLevel {
     Hardening = 3,
     /// Fetches ahead of a follower's sync: an older leader would count the unsynced records.
     FetchAhead = 4,
+    /// Full disks in the metadata: an older controller would never clear that mark.
+    DiskSpace = 5,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::FetchAhead;
+    pub const OWN: Self = Self::DiskSpace;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -45,7 +47,8 @@ impl CapabilityLevel {
             1 => Self::Transactions,
             2 => Self::Security,
             3 => Self::Hardening,
-            4.. => Self::OWN,
+            4 => Self::FetchAhead,
+            5.. => Self::OWN,
         }
     }
 }
@@ -63,6 +66,11 @@ pub fn has_security(image: &Image) -> bool {
 /// Whether every broker supports [`CapabilityLevel::Hardening`].
 pub fn has_hardening(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Hardening)
+}
+
+/// Whether every broker supports [`CapabilityLevel::DiskSpace`].
+pub fn tracks_full_disks(image: &Image) -> bool {
+    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::DiskSpace)
 }
 
 /// The cluster's level of a feature: the highest that all brokers support, unless an operator has set one.

@@ -162,6 +162,16 @@ impl Image {
         self.broker(id).is_some_and(|broker| !broker.is_fenced && broker.stopping_since.is_none())
     }
 
+    /// Whether a broker has reported a full disk. It then leads, and is in an ISR, only where it is needed.
+    pub fn is_disk_full(&self, id: BrokerId) -> bool {
+        self.broker(id).is_some_and(|broker| broker.is_disk_full) && crate::features::tracks_full_disks(self)
+    }
+
+    /// Whether a broker is active and has disk space.
+    pub fn takes_records(&self, id: BrokerId) -> bool {
+        self.is_active(id) && !self.is_disk_full(id)
+    }
+
     /// All topics, by name.
     pub fn topics(&self) -> impl Iterator<Item = &Topic> {
         self.ids.values().map(|id| self.known_topic(*id))

@@ -121,6 +121,9 @@ pub struct BrokerRecord {
     /// The ids of its master keys, the preferred one first.
     #[prost(fixed64, repeated, tag = "12")]
     pub master_keys: Vec<u64>,
+    /// Whether it rejects records for lack of disk space.
+    #[prost(bool, tag = "13")]
+    pub is_disk_full: bool,
 }
 
 /// A change to a registered broker. Absent fields are unchanged.
@@ -141,6 +144,9 @@ pub struct BrokerChangeRecord {
     /// The [capabilities](super::features::CapabilityLevel) of its version.
     #[prost(int32, optional, tag = "5")]
     pub knowledge: Option<i32>,
+    /// Whether it rejects records for lack of disk space.
+    #[prost(bool, optional, tag = "6")]
+    pub is_disk_full: Option<bool>,
 }
 
 /// Unregisters a broker.

@@ -33,6 +33,10 @@ pub(super) fn decide_heartbeat(
     };
     let metadata_offset = Offset(request.current_metadata_offset);
     let is_caught_up = metadata_offset.0 >= before.epoch || planted::is(Bug::UnfencedBeforeCaughtUp);
+    if request.is_disk_full != before.is_disk_full {
+        let is_disk_full = Some(request.is_disk_full);
+        apply_change(draft, BrokerChangeRecord { broker_id: id.0, is_disk_full, ..Default::default() });
+    }
     change(draft, &before, is_caught_up, request);
     features::note_upgraded(draft, id, CapabilityLevel::from_code(request.knowledge.into()));
     let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");

@@ -25,7 +25,7 @@ pub(super) fn advance(draft: &mut Draft) {
 fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
     let image = draft.image();
     let Some(topic) = image.topic(topic) else { return };
-    let usable = image.brokers().filter(|broker| image.is_active(broker.id) && !broker.is_drained).count();
+    let usable = image.brokers().filter(|broker| image.takes_records(broker.id) && !broker.is_drained).count();
     let is_short = |count: usize| count < wanted.min(usable);
     if !topic.partitions().any(|(_, partition)| is_short(partition.replicas.len())) {
         return;

@@ -139,9 +139,10 @@ pub(super) fn replacement(image: &Image, staying: &[BrokerId], load: &Load) -> O
 /// A broker's rank for new replicas. Lower is better.
 fn placement_penalty(image: &Image, broker: &Broker) -> u8 {
     match (image.is_active(broker.id), broker.is_drained) {
+        (true, _) if image.is_disk_full(broker.id) => 2,
         (true, false) => 0,
         (true, true) => 1,
-        (false, _) => 2,
+        (false, _) => 3,
     }
 }
 

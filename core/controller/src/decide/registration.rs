@@ -264,6 +264,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         epoch: Some(epoch),
         is_fenced: id != draft.image().broker_config().node_id,
         stopping_since: None,
+        is_disk_full: false,
         is_drained: before.as_ref().is_some_and(|before| before.is_drained),
         page_cache_id: registration.page_cache_id.map(Id::new),
         knowledge: registration.knowledge.code().into(),

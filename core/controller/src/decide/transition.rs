@@ -2,7 +2,8 @@
 //! where a leader is elected.
 //!
 //! Invariants of the state after every transition:
-//! * No fenced broker is in the ISR. A broker in controlled shutdown stays only if too few other members are active.
+//! * No fenced broker is in the ISR. A broker in controlled shutdown or with a full disk stays only if the ISR would
+//!   be below its minimum without such brokers.
 //! * A reassignment is complete once enough of its target replicas, including all added ones, are in sync.
 //! * A replica that leaves an ISR which is then below its minimum joins the ELR, unless it has lost data (KIP-966): the
 //!   high watermark cannot advance without it.
@@ -47,13 +48,24 @@ pub(super) struct Transition<'a> {
     election: Election,
     lost: Option<BrokerId>,
     is_new_term: bool,
+    /// Whether the leader waits for a new partition epoch, even if the member that it proposes is left out.
+    is_expansion: bool,
 }
 
 impl<'a> Transition<'a> {
     /// A transition without changes.
     pub fn new(image: &'a Image, topic: &'a Topic, before: &'a Partition) -> Self {
         let after = before.clone();
-        Self { image, topic, before, after, election: Election::Keep, lost: None, is_new_term: false }
+        Self {
+            image,
+            topic,
+            before,
+            after,
+            election: Election::Keep,
+            lost: None,
+            is_new_term: false,
+            is_expansion: false,
+        }
     }
 
     /// The state before the transition.
@@ -68,6 +80,7 @@ impl<'a> Transition<'a> {
 
     /// Sets the ISR that the leader proposes.
     pub fn with_isr(mut self, isr: Vec<BrokerId>, is_recovering: bool) -> Self {
+        self.is_expansion = isr.iter().any(|member| !self.before.isr.contains(member));
         self.after.isr = isr;
         // The leader is running, so it may have committed more without the replicas that are not eligible.
         self.after.unverified.retain(|replica| self.before.elr.contains(replica));
@@ -153,7 +166,7 @@ impl<'a> Transition<'a> {
         let is_new_term = self.after.leader != self.before.leader
             || self.after.leader.is_some()
                 && (self.is_new_term || has_lost_replica && !planted::is(Bug::SameTermAfterMove) || !is_clean);
-        if !is_new_term && self.after == *self.before {
+        if !is_new_term && !self.is_expansion && self.after == *self.before {
             return None;
         }
         if is_new_term {
@@ -163,15 +176,13 @@ impl<'a> Transition<'a> {
         Some(self.after)
     }
 
-    /// Removes fenced and stopping brokers from the ISR.
+    /// Removes fenced, stopping and full brokers from the ISR.
     fn retire(&mut self) {
         let image = self.image;
         self.after.isr.retain(|member| image.is_unfenced(*member));
-        // Removing a stopping broker early gains nothing if the ISR would fall below its minimum.
-        let active = self.after.isr.iter().filter(|member| image.is_active(**member)).count();
-        if active >= minimum(image, self.topic, &self.after) {
-            self.after.isr.retain(|member| image.is_active(*member));
-        }
+        let minimum = minimum(image, self.topic, &self.after);
+        retain_if_enough(&mut self.after.isr, minimum, |member| image.is_active(member));
+        retain_if_enough(&mut self.after.isr, minimum, |member| image.takes_records(member));
     }
 
     /// Completes a reassignment whose new replicas are in sync, if the remaining ISR meets both the old and the new
@@ -231,6 +242,7 @@ impl<'a> Transition<'a> {
             (
                 Reverse(self.image.is_active(*broker)),
                 Reverse(self.election == Election::Successor(*broker)),
+                self.image.is_disk_full(*broker),
                 Reverse(is_wanted),
                 Reverse(is_preferred),
                 Reverse(is_leader),
@@ -312,7 +324,7 @@ pub(super) fn first_state(
     let isr: Vec<_> = replicas.iter().copied().filter(|replica| image.is_active(*replica)).collect();
     assert!(!isr.is_empty(), "somebody leads a new partition");
     let mut partition = Partition {
-        leader: isr.first().copied(),
+        leader: None,
         isr,
         replicas,
         elr: Vec::new(),
@@ -328,6 +340,8 @@ pub(super) fn first_state(
         reported_logs: Vec::new(),
     };
     partition.isr_min = minimum(image, topic, &partition);
+    retain_if_enough(&mut partition.isr, partition.isr_min, |member| image.takes_records(member));
+    partition.leader = partition.isr.iter().copied().min_by_key(|member| image.is_disk_full(*member));
     if partition.isr.len() < partition.isr_min {
         let (replicas, isr) = (partition.replicas.iter(), &partition.isr);
         partition.elr = replicas.copied().filter(|replica| !isr.contains(replica)).collect();
@@ -346,6 +360,13 @@ fn minimum(image: &Image, topic: &Topic, partition: &Partition) -> usize {
     let is_safe = partition.replicas_before().count() >= SAFE_REPLICATION_FACTOR;
     let default = if is_safe { SAFE_REPLICATION_FACTOR - 1 } else { 1 };
     image.min_insync_replicas(topic).unwrap_or(default).min(factor).max(1)
+}
+
+/// Reduces an ISR to its usable members. That gains nothing if they are fewer than `minimum`, and then all stay.
+fn retain_if_enough(isr: &mut Vec<BrokerId>, minimum: usize, is_usable: impl Fn(BrokerId) -> bool) {
+    if isr.iter().filter(|member| is_usable(**member)).count() >= minimum {
+        isr.retain(|member| is_usable(*member));
+    }
 }
 
 fn next(epoch: i32) -> i32 {

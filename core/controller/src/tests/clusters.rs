@@ -1,6 +1,7 @@
 //! Scenarios of the controller's decisions about several brokers.
 
 mod comparisons;
+mod full_disks;
 mod placement;
 mod repairs;
 mod upgrades;

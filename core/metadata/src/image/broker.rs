@@ -30,6 +30,8 @@ pub struct Broker {
     pub stopping_since: Option<Offset>,
     /// Whether it is being drained of its replicas.
     pub is_drained: bool,
+    /// Whether it rejects records for lack of disk space.
+    pub is_disk_full: bool,
     /// Identifies the period in which its page cache has lost nothing, if known.
     pub page_cache_id: Option<u128>,
     /// The capabilities of its version.
@@ -51,6 +53,7 @@ impl Broker {
             is_fenced: record.is_fenced,
             stopping_since: record.stopping_since.map(Offset),
             is_drained: record.is_drained,
+            is_disk_full: record.is_disk_full,
             page_cache_id: record.page_cache_id.map(Id::bits),
             knowledge: CapabilityLevel::from_code(record.knowledge),
             master_keys: record.master_keys.iter().copied().map(MasterKeyId).collect(),
@@ -66,6 +69,7 @@ impl Broker {
                 None => self.stopping_since,
             },
             is_drained: record.is_drained.unwrap_or(self.is_drained),
+            is_disk_full: record.is_disk_full.unwrap_or(self.is_disk_full),
             knowledge: record.knowledge.map_or(self.knowledge, CapabilityLevel::from_code),
             ..self.clone()
         }
@@ -87,6 +91,7 @@ impl Broker {
             is_fenced: self.is_fenced,
             stopping_since: self.stopping_since.map(|offset| offset.0),
             is_drained: self.is_drained,
+            is_disk_full: self.is_disk_full,
             page_cache_id: self.page_cache_id.map(Id::new),
             knowledge: self.knowledge.code().into(),
             master_keys: self.master_keys.iter().map(|key| key.0).collect(),

@@ -28,6 +28,9 @@ pub struct BrokerHeartbeatRequest {
     /// What the broker's version knows. An older controller has not written all of that down with its registration.
     #[field(tag = 10_000, ignorable, own)]
     pub knowledge: i8,
+    /// Whether it rejects records for lack of disk space.
+    #[field(tag = 10_001, ignorable, own)]
+    pub is_disk_full: bool,
 }
 
 /// The response to [`BrokerHeartbeatRequest`].
