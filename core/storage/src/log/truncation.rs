@@ -57,7 +57,8 @@ impl Log {
     /// Returns the producer snapshot that was unusable, if the state had to be rebuilt from older batches.
     ///
     /// # Errors
-    /// An I/O error; [`io::ErrorKind::InvalidData`] if the log is damaged, which leaves it as long as it was.
+    /// An I/O error; [`io::ErrorKind::InvalidData`] if the log is damaged. That and a full disk leave it as long as it
+    /// was.
     ///
     /// # Panics
     /// If [`Self::may_truncate_to`] does not hold.
@@ -74,18 +75,19 @@ impl Log {
             self.segments.range(..=offset).next_back().expect("a log is not truncated below its first segment");
         let truncated = self.segment_before(disk, last, offset)?;
         let earlier = self.producers_before(disk, truncated.next)?;
+        if self.start > truncated.next {
+            // The batch that holds the start goes as a whole. This step needs space, so nothing is removed before it.
+            self.move_start(disk, truncated.next)?;
+        }
         self.rollback_point = None;
         let removed = self.segments.split_off(&Offset(base.0 + 1));
         for (_, segment) in removed {
             self.remove_files(disk, segment)?;
         }
-        self.truncate_last(disk, truncated)?;
+        // The log is partly truncated by now, so no error may pass for a temporary one.
+        self.truncate_last(disk, truncated).map_err(io::Error::other)?;
         let end = self.end_offset();
         self.cleaned = self.cleaned.min(end);
-        if self.start > end {
-            // The batch that holds the start went as a whole.
-            self.move_start(disk, end)?;
-        }
         if !planted::is(Bug::EpochsKeptBehindCut) {
             self.epochs.truncate_end(end);
         }
