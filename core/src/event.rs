@@ -18,6 +18,7 @@ pub use self::integrity::IntegrityEvent;
 pub use self::wait::Wait;
 use crate::controller::quorum::QuorumEvent;
 use crate::controller::{ControllerEvent, HostEvent};
+use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::gateway::AuthenticationFailure;
 use crate::group::GroupEvent;
 use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionId, ProducerId};
@@ -234,6 +235,15 @@ pub enum Event {
         /// What is wrong.
         reason: String,
     },
+    /// The broker's level of free disk space has changed.
+    SpaceLevelChanged {
+        /// The previous level.
+        before: SpaceLevel,
+        /// The new level, and its figures.
+        report: SpaceReport,
+    },
+    /// A shard has removed its WAL for lack of disk space.
+    WalRetired,
     /// Produce requests are rejected because the disk is full or too many files are open.
     DiskFull {
         /// Which partition noticed first.

@@ -12,6 +12,7 @@ use std::time::Duration;
 pub use highwater_base::latency::Parts;
 use highwater_wire::ApiKey;
 
+use crate::disk::space::SpaceReport;
 use crate::group::KnownGroups;
 use crate::ids::{Offset, PartitionId, TopicId};
 use crate::metadata::Image;
@@ -32,6 +33,8 @@ pub struct Measures {
     pub scrubbed_bytes: u64,
     /// What clients have written to the topics and read of them here.
     pub traffic: BTreeMap<TopicId, Traffic>,
+    /// The state of the disk.
+    pub space: Option<SpaceReport>,
     /// The local replicas.
     pub logs: Vec<LogMeasures>,
     /// The groups of each coordinator, as far as they are committed.
@@ -137,6 +140,7 @@ impl Measures {
         self.wal_writes.add(&other.wal_writes);
         self.scrubbed_bytes += other.scrubbed_bytes;
         other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
+        self.space = self.space.or(other.space);
         self.logs.append(&mut other.logs);
         self.groups.append(&mut other.groups);
         self.image = self.image.take().or(other.image);

@@ -12,7 +12,8 @@ use highwater_wire::fetch::AbortedTransaction;
 use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, ProbeNodeRequest, RaftMessagesRequest};
 
 use crate::controller::{ControllerRequest, ControllerResponse};
-use crate::disk::{FileSlice, Space, Unreadable};
+use crate::disk::space::{SpaceLevel, SpaceReport};
+use crate::disk::{FileSlice, Unreadable};
 use crate::group::{GroupClientRequest, GroupResponse};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
 use crate::log::{History, RecordError, TransactionEnd};
@@ -40,6 +41,10 @@ pub enum ShardMessage {
     Suspected(BrokerId),
     /// Whether other brokers have taken over from this one, while its hung disk keeps it from applying that change.
     ImageStale(bool),
+    /// The sender has measured less free disk space than the broker's level allows.
+    SpaceDropped,
+    /// The broker's new level of free disk space.
+    SpaceLevel(SpaceLevel),
     /// Asks the controller to decide something.
     ControllerRequest {
         /// Returned with the response.
@@ -242,7 +247,7 @@ pub enum PartitionResponse {
         /// Bytes of each log that the shard has open.
         sizes: Vec<(PartitionId, u64)>,
         /// The disk space, if it is known.
-        space: Option<Space>,
+        space: Option<SpaceReport>,
     },
 }
 

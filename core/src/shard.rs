@@ -68,6 +68,7 @@ impl Shard {
             scrub: config.scrub(shards),
             fetcher: config.fetcher(),
             replica_lag_max: config.replica_lag_time_max,
+            space: config.space,
             write_ahead_bytes: config.log_write_ahead_bytes,
             direct_io: config.direct_io.filter(|_| disk.has_direct_io()),
         };
@@ -129,6 +130,7 @@ impl Shard {
             ShardMessage::QuotaUsed(used) => self.gateway.handle_quota_use(now, used),
             ShardMessage::Suspected(broker) => self.gateway.handle_suspected_broker(now, broker),
             ShardMessage::ImageStale(is_stale) => self.gateway.handle_stale_image(now, is_stale, out),
+            ShardMessage::SpaceLevel(level) => self.partitions.handle_space_level(now, level, out),
             ShardMessage::Image(image) => self.adopt(now, image, out),
             ShardMessage::NotController { ticket } => self.gateway.handle_not_controller(now, ticket, out),
             ShardMessage::QuorumResponse { ticket, response } => {
@@ -137,6 +139,7 @@ impl Shard {
             ShardMessage::ControllerRequest { .. }
             | ShardMessage::QuorumRequest { .. }
             | ShardMessage::Stopped
+            | ShardMessage::SpaceDropped
             | ShardMessage::ImageAdopted { .. } => {
                 unreachable!("only the controller receives this message")
             }
@@ -263,6 +266,7 @@ impl Machine for Shard {
         }
         self.fetch(now, out);
         self.deliver_local(now, out);
+        self.partitions.maybe_report_space(out);
     }
 
     fn note_handled(&mut self, now: Instant) {

@@ -3,6 +3,7 @@
 mod waits;
 
 mod integrity;
+mod space;
 
 use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{Member, QuorumEvent, Role};
@@ -135,6 +136,8 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             error!(log, "disk is full; produce requests are rejected until space is freed: {}", reason;
                 "partition" => %partition);
         }
+        Event::SpaceLevelChanged { before, report } => space::log_change(log, *before, report),
+        Event::WalRetired => info!(log, "WAL removed to free disk space; small batches are synced in their segments"),
         Event::DiskSpaceAvailable => info!(log, "disk has free space again"),
         Event::SlowRequest { api, client_id, took, parts } => {
             let Some(left_out) = repeats.count(Instant::now(), format!("slow {}", api.name())) else { return };

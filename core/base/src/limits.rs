@@ -82,14 +82,20 @@ pub const IMAGE_JOURNAL_ENTRIES_MAX: usize = 16 * 1024;
 /// Decisions of one machine that may wait for their commit.
 pub const UNCOMMITTED_DECISIONS_MAX: usize = 10_000;
 
-/// Files in a shard's disk reserve. A full disk releases them one at a time.
-pub const RESERVE_FILES: usize = 32;
-
 /// Bytes of each reserve file: enough for one startup or deletion, unless a log has hundreds of producers.
 pub const RESERVE_FILE_BYTES: usize = 32 * 1024;
 
-/// The interval between attempts to refill the reserve.
-pub const RESERVE_INTERVAL: Duration = Duration::from_secs(1);
+/// By default, records are rejected when less than this share of the file system is free, in per cent.
+pub const FREE_SPACE_PERCENT: u64 = 5;
+
+/// The cap of that threshold.
+pub const FREE_SPACE_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+
+/// How often a broker that is short of disk space checks whether there is more.
+pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The delay before retrying an operation that found the disk full and the reserve empty.
+pub const FULL_DISK_RETRY: Duration = Duration::from_millis(100);
 
 /// Requests in progress on one connection, above which reading pauses.
 pub const CONNECTION_REQUESTS_MAX: usize = 128;

@@ -38,6 +38,12 @@ macro_rules! bugs {
 bugs! {
     /// Batches are acknowledged when they are written, without waiting for fsync.
     AckBeforeSync = "ack-before-sync",
+    /// A sync whose deferred rename finds the disk full halts the broker.
+    RenameNeedsNoSpace = "rename-needs-no-space",
+    /// Checkpoints that free nothing use up the disk reserve.
+    CheckpointsUseReserve = "checkpoints-use-reserve",
+    /// Back-pressure also holds the requests that would relieve it, such as followers' fetches.
+    BackPressureHoldsAll = "back-pressure-holds-all",
     /// Records go to the WAL before their segment's directory entry is durable.
     AheadOfItsSegment = "ahead-of-its-segment",
     /// WAL space is reused before the segments that it covers are synced.

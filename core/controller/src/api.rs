@@ -4,6 +4,8 @@
 //! machine decides most of them. Only the quorum's leader can handle voter changes and report replication progress.
 
 use bytes::Bytes;
+use highwater_metadata::is_internal;
+use highwater_storage::disk::space::Purpose;
 use highwater_wire::api::Asker;
 use highwater_wire::{AnyRequest, AnyResponse, ApiKey, DecodeError, decode_response, with_apis};
 
@@ -107,16 +109,17 @@ macro_rules! define_messages {
 with_apis!(define_messages);
 
 impl ControllerRequest {
-    /// Whether the request creates something and so needs free space. Other requests may free space, or must succeed on
-    /// a full disk.
-    pub fn needs_disk_space(&self) -> bool {
-        matches!(
-            self,
-            Self::CreateTopics(_)
-                | Self::CreatePartitions(_)
-                | Self::AllocateProducerIds(_)
-                | Self::CreateDelegationToken(_)
-        )
+    /// How urgently the request's decision needs disk space. A request that creates nothing may free space, or must
+    /// succeed on a full disk.
+    pub fn purpose(&self) -> Purpose {
+        match self {
+            Self::CreateTopics(request) if request.topics.iter().all(|topic| is_internal(&topic.name)) => {
+                Purpose::Coordination
+            }
+            Self::AllocateProducerIds(_) => Purpose::Coordination,
+            Self::CreateTopics(_) | Self::CreatePartitions(_) | Self::CreateDelegationToken(_) => Purpose::Records,
+            _ => Purpose::Essential,
+        }
     }
 }
 

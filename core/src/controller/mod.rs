@@ -12,6 +12,7 @@ mod inventory;
 pub(crate) mod page_cache;
 mod recovery;
 mod shard;
+mod space;
 #[cfg(test)]
 mod tests;
 

@@ -26,14 +26,14 @@ use super::cluster::{Cluster, ForwardedResponse, Local};
 use super::identity::{Identity, IdentityError, META_FILE, maybe_lower_format};
 use super::inventory::{Inventory, wal_events};
 use super::quorum::{Member, Quorum, QuorumConfig};
+use super::space::SpaceMonitor;
 use super::{ControllerRequest, METADATA_LOG, clean_stop, page_cache};
 use super::{METADATA_FEATURE, Registration, Request};
 use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
-use crate::disk::{Disk, LogPath, Pin, is_resource_exhausted};
+use crate::disk::{Disk, LogPath, Pin, SyncPostponed, is_resource_exhausted};
 use crate::event::Event;
 use crate::ids::{BootId, Incarnation, Offset, RaftId, ShardId, SyncToken};
-use crate::limits::RESERVE_INTERVAL;
 use crate::log::RecoveryPoints;
 use crate::measure::{Gauge, Measures};
 use crate::message::{QuorumRequest, ShardMessage};
@@ -57,8 +57,7 @@ const NO_LISTENER: &str = "other nodes are listed, but this node has no listener
 /// The controller's shard. See the module documentation.
 pub struct ControllerShard {
     disk: DiskWithReserve,
-    /// When to try again to refill the disk reserve.
-    refill_at: Instant,
+    space: SpaceMonitor,
     config: Arc<BrokerConfig>,
     incarnation: Incarnation,
     host: QuorumHost,
@@ -132,7 +131,8 @@ impl ControllerShard {
         if let Some(identity) = &found {
             identity.check(config.node_id, config.cluster_id.as_deref())?;
         }
-        let mut disk = DiskWithReserve::open(disk, ShardId::CONTROLLER).map_err(cannot_reserve)?;
+        let mut disk =
+            DiskWithReserve::open(disk, ShardId::CONTROLLER, shards, config.space).map_err(cannot_reserve)?;
         disk.remove_beyond(shards).map_err(cannot_reserve)?;
         let (replay, wal) = Replay::inspect(&mut disk)?;
         let mut recovery_points = RecoveryPoints::open(&mut disk, ShardId::CONTROLLER)?;
@@ -209,7 +209,7 @@ impl ControllerShard {
         }
         let mut shard = Self {
             disk,
-            refill_at: now.mono,
+            space: SpaceMonitor::default(),
             config,
             incarnation,
             host,
@@ -393,7 +393,9 @@ impl ControllerShard {
                 self.stopped += 1;
                 Ok(())
             }
+            ShardMessage::SpaceDropped => self.check_space(now, out),
             ShardMessage::Image(_)
+            | ShardMessage::SpaceLevel(_)
             | ShardMessage::ImageStale(_)
             | ShardMessage::QuotaUsed(_)
             | ShardMessage::Suspected(_)
@@ -448,6 +450,10 @@ impl ControllerShard {
     }
 
     fn handle_synced(&mut self, now: Now, token: SyncToken, result: io::Result<()>) -> Result<(), Halt> {
+        if SyncPostponed::matches(&result) {
+            return self.disk.postpone_sync(now.mono, token).map_err(cannot_reserve);
+        }
+        self.disk.end_sync();
         let (expected, has_quorum) = self.sync.in_flight.take().expect("a sync ends after it was asked for");
         assert_eq!(token, expected, "syncs end in order");
         if result.is_err() {
@@ -493,6 +499,7 @@ impl ControllerShard {
         let token = self.sync.next_token;
         self.sync.next_token = SyncToken(token.0 + 1);
         self.sync.in_flight = Some((token, has_quorum));
+        self.disk.begin_sync();
         out.syncs.push(SyncRequest { token, files, directories });
     }
 
@@ -500,16 +507,17 @@ impl ControllerShard {
         (self.sync.is_due || self.host.needs_sync() || self.disk.is_dirty()) && self.sync.in_flight.is_none()
     }
 
-    fn refill_due(&self) -> Option<Instant> {
-        self.disk.is_short().then_some(self.refill_at)
+    fn maybe_check_space(&mut self, now: Now, out: &mut Outbox) -> Result<(), Halt> {
+        let is_due = self.space.poll_timeout(&self.disk).is_some_and(|(due, _)| due <= now.mono);
+        if is_due { self.check_space(now, out) } else { Ok(()) }
     }
 
-    fn maybe_refill(&mut self, now: Now) -> Result<(), Halt> {
-        if self.refill_due().is_none_or(|due| now.mono < due) {
-            return Ok(());
+    fn check_space(&mut self, now: Now, out: &mut Outbox) -> Result<(), Halt> {
+        if let Some(level) = self.space.check(now.mono, &mut self.disk, out).map_err(cannot_reserve)? {
+            out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::SpaceLevel(level))));
         }
-        self.refill_at = now.mono + RESERVE_INTERVAL;
-        self.disk.refill().map_err(cannot_reserve)
+        let (cluster, mut local) = self.split();
+        cluster.note_disk_space(now, &mut local)
     }
 
     /// Takes the next step towards stopping, once the last one is durable.
@@ -612,7 +620,8 @@ impl Machine for ControllerShard {
                     let (cluster, mut local) = self.split();
                     cluster.handle_timeout(now, &mut local, out)
                 });
-                let ticked = ticked.and_then(|()| self.maybe_refill(now));
+                let ticked = ticked.and_then(|()| self.maybe_check_space(now, out));
+                out.syncs.extend(self.disk.take_sync_retry(now.mono));
                 self.maybe_sync(out);
                 ticked
             }
@@ -627,7 +636,13 @@ impl Machine for ControllerShard {
             Input::Measure => {
                 let leads = self.host.quorum().leading_term().is_some();
                 let gauges = [(Gauge::ActiveController, leads.into())].into();
-                return out.measures.push(Measures { gauges, image: self.image().cloned(), ..Measures::default() });
+                let space = self.disk.report();
+                return out.measures.push(Measures {
+                    gauges,
+                    space,
+                    image: self.image().cloned(),
+                    ..Measures::default()
+                });
             }
             Input::Leave => {
                 self.cluster.leave(now, &self.host);
@@ -663,8 +678,7 @@ impl Machine for ControllerShard {
         let host = self.host.poll_timeout().map(|due| (due, "a tick of the metadata quorum"));
         let cluster = self.cluster.poll_timeout(&self.host).filter(|_| !self.is_silent);
         let cluster = cluster.map(|due| (due, "the other nodes"));
-        let refill = self.refill_due().map(|due| (due, "the reserve"));
-        host.into_iter().chain(cluster).chain(refill).min()
+        [host, cluster, self.space.poll_timeout(&self.disk), self.disk.poll_timeout()].into_iter().flatten().min()
     }
 }
 

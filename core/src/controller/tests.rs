@@ -12,6 +12,7 @@ use crate::controller::*;
 use crate::disk::Disk;
 use crate::disk::LogPath;
 use crate::disk::memory::MemoryDisk;
+use crate::disk::space::SpaceLevel;
 use crate::event::Event;
 use crate::ids::{
     BootId, BrokerId, Incarnation, LeaderEpoch, Offset, PartitionId, PartitionIndex, ShardId, SyncToken, Ticket,
@@ -36,6 +37,7 @@ struct Driver {
     /// What the data shards got, in order.
     images: Vec<(ShardId, Arc<Image>)>,
     responses: Vec<(ShardId, Asker, ControllerResponse)>,
+    levels: Vec<SpaceLevel>,
 }
 
 impl Driver {
@@ -53,7 +55,7 @@ impl Driver {
             Now::default(),
             SHARDS,
         )?;
-        Ok(Self { shard, out: Outbox::default(), syncs: vec![], images: vec![], responses: vec![] })
+        Ok(Self { shard, out: Outbox::default(), syncs: vec![], images: vec![], responses: vec![], levels: vec![] })
     }
 
     fn input(&mut self, input: Input) {
@@ -67,6 +69,7 @@ impl Driver {
             match message {
                 ShardMessage::Image(image) => self.images.push((to, image)),
                 ShardMessage::ControllerResponse { asker, response, .. } => self.responses.push((to, asker, *response)),
+                ShardMessage::SpaceLevel(level) => self.levels.push(level),
                 other => panic!("{other:?}"),
             }
         }
@@ -247,6 +250,8 @@ fn a_full_disk_refuses_decisions_until_there_is_room() {
     driver.create(1, "t");
     assert_eq!(driver.created(), [(1, ErrorCode::KafkaStorageError)]);
     driver.shard.disk_mut().set_capacity(u64::MAX);
+    driver.input(Input::Shard(ShardId(1), ShardMessage::SpaceDropped));
+    assert_eq!(driver.levels, [[SpaceLevel::Full; 2], [SpaceLevel::Ample; 2]].concat(), "both shards learn of both");
     driver.create(2, "t");
     driver.settle();
     assert_eq!(driver.created(), [(2, ErrorCode::None)]);

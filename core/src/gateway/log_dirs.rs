@@ -12,7 +12,7 @@ use highwater_wire::describe_log_dirs::{
 };
 
 use super::call::{Context, Outcome};
-use crate::disk::Space;
+use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::ids::{PartitionId, ShardId};
 use crate::message::PartitionRequest;
 
@@ -21,7 +21,7 @@ pub(super) struct LogDirsCall {
     /// The partitions that are asked for; `None` asks for all.
     wanted: Option<BTreeSet<(String, i32)>>,
     sizes: Vec<(PartitionId, u64)>,
-    space: Option<Space>,
+    space: Option<SpaceReport>,
     missing: u16,
 }
 
@@ -46,7 +46,7 @@ impl LogDirsCall {
     }
 
     /// Takes the sizes of one shard's logs.
-    pub(super) fn place(&mut self, sizes: Vec<(PartitionId, u64)>, space: Option<Space>) {
+    pub(super) fn place(&mut self, sizes: Vec<(PartitionId, u64)>, space: Option<SpaceReport>) {
         self.sizes.extend(sizes);
         self.space = self.space.or(space);
         self.missing -= 1;
@@ -78,8 +78,10 @@ impl LogDirsCall {
             error_code: ErrorCode::None.code(),
             log_dir: context.config.log_dir.clone(),
             topics: topics.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions }).collect(),
-            total_bytes: self.space.map_or(-1, |space| bytes(space.total)),
-            usable_bytes: self.space.map_or(-1, |space| bytes(space.usable)),
+            total_bytes: self.space.map_or(-1, |report| bytes(report.space.total)),
+            usable_bytes: self.space.map_or(-1, |report| bytes(report.space.usable)),
+            allocated_bytes: self.space.and_then(|report| report.allocated).map_or(-1, bytes),
+            is_full: self.space.is_some_and(|report| report.level == SpaceLevel::Full),
             is_cordoned: context.image.broker(context.config.node_id).is_some_and(|broker| broker.is_drained),
         };
         DescribeLogDirsResponse { results: vec![result], ..Default::default() }

@@ -43,6 +43,7 @@ use super::leader::{AppendRejection, Leader};
 use super::replicas::Replicas;
 use crate::config::{GroupConfig, TransactionConfig};
 use crate::disk::reserve::DiskWithReserve;
+use crate::disk::space::Purpose;
 use crate::event::Event;
 use crate::group::GroupCoordinator;
 use crate::ids::{JobId, Offset, PartitionId};
@@ -451,12 +452,14 @@ impl MachineLog for LeaderLog<'_> {
     }
 
     fn append(&mut self, batch: &Bytes, now: Now) -> Result<Offset, AppendFailure> {
-        match self.disk.growing(|disk| self.leader.append_internal(disk, batch, now)) {
+        match self.disk.for_purpose(Purpose::Coordination, |disk| self.leader.append_internal(disk, batch, now)) {
             Ok(appended) => {
                 (self.appended, self.rolled) = (batch.len() as u64, appended.rolled);
                 Ok(appended.base_offset)
             }
-            Err(AppendRejection::NotEnoughReplicas) => Err(AppendFailure::Refused(Refusal::TooFewReplicas)),
+            Err(AppendRejection::NotEnoughReplicas | AppendRejection::ReplicaFull(_)) => {
+                Err(AppendFailure::Refused(Refusal::TooFewReplicas))
+            }
             Err(AppendRejection::Log(error)) => Err(error.into()),
         }
     }

@@ -303,8 +303,15 @@ impl Leader {
 
     /// Whether a follower may be in the ISR and has recently caught up.
     pub(super) fn is_joining(&self, replica: BrokerId, now: Instant) -> bool {
-        let is_eligible = self.followers.eligible().any(|(eligible, _)| eligible == replica);
+        let is_eligible = self.eligible_followers().any(|(eligible, _)| eligible == replica);
         is_eligible && self.is_caught_up_with(replica, now)
+    }
+
+    /// The followers that may be in the ISR, with their end offsets. One with a full disk joins only an ISR that is
+    /// below its minimum, so that offset commits and markers can complete.
+    fn eligible_followers(&self) -> impl Iterator<Item = (BrokerId, Offset)> {
+        let state = self.state();
+        self.followers.eligible().filter(|(replica, _)| !self.followers.is_disk_full(*replica) || state.needs(*replica))
     }
 
     fn is_caught_up_with(&self, replica: BrokerId, now: Instant) -> bool {
@@ -392,7 +399,7 @@ impl Leader {
         let joins = |&(replica, end): &(BrokerId, Offset)| {
             !self.state().isr.contains(&replica) && has_enough(end) && has_deleted(replica)
         };
-        let joining: Vec<BrokerId> = self.followers.eligible().filter(joins).map(|(replica, _)| replica).collect();
+        let joining: Vec<BrokerId> = self.eligible_followers().filter(joins).map(|(replica, _)| replica).collect();
         if joining.is_empty() {
             return false;
         }
@@ -562,6 +569,8 @@ fn release(queue: &mut BTreeMap<Offset, Vec<Parked>>, reached: Offset) -> Vec<Pa
 pub(super) enum AppendRejection {
     /// The ISR is smaller than `min.insync.replicas`.
     NotEnoughReplicas,
+    /// This ISR member has a full disk. It could not replicate the batch, and later markers would wait behind it.
+    ReplicaFull(BrokerId),
     /// The log rejects the batch.
     Log(AppendError),
 }

@@ -63,6 +63,7 @@ pub use txn_rpc::{TxnRpc, TxnRpcPurpose};
 
 use crate::config::{CleanerConfig, DirectIoConfig, FetcherConfig, GroupConfig, ScrubConfig, TransactionConfig};
 use crate::disk::reserve::DiskWithReserve;
+use crate::disk::space::{SpaceConfig, SpaceLevel};
 use crate::disk::{Disk, LogPath};
 use crate::event::Event;
 use crate::ids::{BrokerId, JobId, PartitionId, ShardId, TopicId};
@@ -100,6 +101,8 @@ pub struct PartitionsConfig {
     pub replica_lag_max: Duration,
     /// The size of the shard's WAL; 0 turns it off (`log.write.ahead.bytes`).
     pub write_ahead_bytes: u64,
+    /// The threshold of free disk space, and the reserve.
+    pub space: SpaceConfig,
     /// The settings of direct I/O, if it is enabled and the disk has it.
     pub direct_io: Option<DirectIoConfig>,
 }
@@ -118,6 +121,8 @@ pub struct Partitions {
     coordinators: HostedCoordinators,
     requests: Requests,
     jobs: JobIds,
+    /// The measured level of free space that the controller's shard knows of.
+    reported_space: SpaceLevel,
     traffic: BTreeMap<TopicId, Traffic>,
 }
 
@@ -173,10 +178,11 @@ impl Partitions {
     /// # Errors
     /// The recovery points cannot be read.
     pub fn open(config: PartitionsConfig, disk: Box<dyn Disk>, seed: [u8; 32], now: Now) -> Result<Self, Halt> {
-        let mut disk = DiskWithReserve::open(disk, config.shard).map_err(cannot_reserve)?;
+        let mut disk =
+            DiskWithReserve::open(disk, config.shard, config.shards, config.space).map_err(cannot_reserve)?;
         disk.create_dir(&LogPath::root().join(directory::PARTITIONS))
             .map_err(|error| halt_of("cannot create", directory::PARTITIONS, error))?;
-        let durability = Durability::open(&config, &mut disk, Secret::Salt.stream(seed).next_u64(), now.mono)?;
+        let durability = Durability::open(&config, &mut disk, Secret::Salt.stream(seed), now.mono)?;
         let mut replicas = Replicas::new(disk, Secret::Serials.stream(seed));
         replicas.lane.mark_directory(LogPath::root());
         Ok(Self {
@@ -190,6 +196,7 @@ impl Partitions {
             coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
             requests: Requests::default(),
             jobs: JobIds::default(),
+            reported_space: SpaceLevel::Ample,
             traffic: BTreeMap::new(),
             config,
         })
@@ -204,6 +211,7 @@ impl Partitions {
         let is_ready = self.readiness == Readiness::Ready;
         earliest(&[
             self.durability.poll_timeout(&self.replicas.lane),
+            self.replicas.disk.poll_timeout(),
             self.replication.poll_timeout(is_ready),
             self.cleaning.poll_timeout(is_ready),
             self.scrubber.poll_timeout(&self.replicas).filter(|_| is_ready),
@@ -220,6 +228,7 @@ impl Partitions {
             self.report_hanging(out);
         }
         if self.durability.take_checkpoint_due(now.mono) {
+            self.review_space(now, out);
             self.retry_unopened(now, out);
             self.durability.checkpoint_next(now, &mut self.replicas, out);
             if let Err(error) = self.replicas.disk.refill() {

@@ -84,6 +84,13 @@ pub(super) struct Replica {
     pub(super) damage: Option<Damage>,
 }
 
+impl PartitionState {
+    /// Whether commits wait for this replica, or for any that can join the ISR.
+    pub(super) fn needs(&self, replica: BrokerId) -> bool {
+        self.isr.contains(&replica) || self.isr.len() < self.isr_min
+    }
+}
+
 impl Replica {
     /// A replica whose log has just been opened. Its high watermark begins at the log start offset.
     pub(super) fn new(log: Log, state: PartitionState) -> Self {

@@ -17,12 +17,14 @@ use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
 use super::{Assignment, halt_of};
 use crate::disk::reserve::DiskWithReserve;
+use crate::disk::space::{Purpose, SpaceLevel};
 use crate::disk::{Disk, LogPath, is_corruption, is_resource_exhausted};
 use crate::encryption::{Encryptor, PartitionKeys};
 use crate::event::Event;
-use crate::ids::{Offset, PartitionId};
+use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::log::{Log, LogConfig};
 use crate::outbox::{Halt, Outbox};
+use crate::planted::{self, Bug};
 use crate::time::Now;
 
 /// See the [module](self).
@@ -37,6 +39,10 @@ pub(super) struct Replicas {
     pub(super) suspects: BTreeMap<PartitionId, Range<Offset>>,
     /// The replicas whose leaders have yet to be told that damage was found, or is gone.
     pub(super) damage_changed: BTreeSet<PartitionId>,
+    /// The other brokers whose disks are full.
+    pub(super) full_peers: Vec<BrokerId>,
+    /// Whether the next sync must release the space that logs have beyond their records.
+    is_release_due: bool,
     /// The source of the first serial number for each encrypted log.
     serials: ChaCha12Rng,
     /// Whether the last write failed for lack of space.
@@ -55,6 +61,8 @@ impl Replicas {
             lane,
             suspects: BTreeMap::new(),
             damage_changed: BTreeSet::new(),
+            full_peers: Vec::new(),
+            is_release_due: false,
             serials,
             disk_is_full: false,
         }
@@ -135,9 +143,16 @@ impl Replicas {
     /// Checkpoints an open log. The next fsync covers the log even if the checkpoint fails: shutdown relies on that
     /// when it deletes the WAL.
     pub(super) fn checkpoint(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
+        let uses_reserve = self.disk.measured_level() == SpaceLevel::Full && planted::is(Bug::CheckpointsUseReserve);
+        let purpose = if uses_reserve { Purpose::Essential } else { Purpose::Maintenance };
+        self.checkpoint_for(purpose, now, id, out);
+    }
+
+    /// The same for a checkpoint that is more urgent, because freeing space depends on it.
+    pub(super) fn checkpoint_for(&mut self, purpose: Purpose, now: Now, id: PartitionId, out: &mut Outbox) {
         self.lane.mark_dirty(id);
         let (replica, disk) = self.on_disk(id).expect("only open logs are checkpointed");
-        if let Err(error) = replica.checkpoint(disk, now) {
+        if let Err(error) = disk.for_purpose(purpose, |disk| replica.checkpoint(disk, now)) {
             self.handle_io_error(id, "cannot write the checkpoint of", error, out);
         }
     }
@@ -159,17 +174,29 @@ impl Replicas {
 
     /// Reports that the disk is full, unless that is already known.
     pub(super) fn report_disk_full(&mut self, partition: PartitionId, error: &io::Error, out: &mut Outbox) {
+        // The controller's shard reports a shortage that shows in the free space, once for the whole broker.
+        let is_measured = self.disk.level().max(self.disk.measured_level()) > SpaceLevel::Ample;
+        if is_measured && error.kind() == io::ErrorKind::StorageFull {
+            return;
+        }
         if !std::mem::replace(&mut self.disk_is_full, true) {
             out.events.push(Event::DiskFull { partition, reason: error.to_string() });
-            let releasing = self.iter().filter(|(_, replica)| replica.log.has_unused_space());
-            let releasing: Vec<_> = releasing.map(|(id, _)| id).collect();
-            releasing.into_iter().for_each(|id| self.lane.mark_dirty(id));
+            self.release_unused_space();
         }
     }
 
-    /// Whether the last write failed for lack of space.
-    pub(super) fn is_disk_full(&self) -> bool {
-        self.disk_is_full
+    /// Makes the next sync release all preallocated space and spare files.
+    pub(super) fn release_unused_space(&mut self) {
+        let releasing = self.iter().filter(|(_, replica)| replica.log.has_unused_space());
+        for id in releasing.map(|(id, _)| id).collect::<Vec<_>>() {
+            self.lane.mark_dirty(id);
+            self.is_release_due = true;
+        }
+    }
+
+    /// Whether the sync that is being prepared must do that.
+    pub(super) fn take_release_due(&mut self) -> bool {
+        std::mem::take(&mut self.is_release_due) || self.disk_is_full
     }
 
     /// Reports that the disk has space again, after a successful write.

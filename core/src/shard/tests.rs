@@ -16,6 +16,7 @@ use super::*;
 use crate::controller::{Controller, ControllerRequest, ControllerResponse, Registration, Request};
 use crate::disk::LogPath;
 use crate::disk::memory::MemoryDisk;
+use crate::disk::space::SpaceLevel;
 use crate::event::Event;
 use crate::ids::{ConnectionId, Incarnation, JobId, Offset, PartitionId, PartitionIndex, TopicId};
 use crate::log::RecoveryPoints;
@@ -92,9 +93,9 @@ impl World {
 
     /// A broker that was started with this configuration.
     fn with(disk: MemoryDisk, pairs: &[(&str, &str)]) -> Self {
-        let no_ring =
-            [("log.write.ahead.bytes", "0")].into_iter().filter(|(key, _)| pairs.iter().all(|pair| pair.0 != *key));
-        let pairs = no_ring.chain(pairs.iter().copied()).map(|(key, value)| (key, value, "the test"));
+        let defaults = [("log.write.ahead.bytes", "0"), ("log.disk.min.free.bytes", "0")];
+        let defaults = defaults.into_iter().filter(|(key, _)| pairs.iter().all(|pair| pair.0 != *key));
+        let pairs = defaults.chain(pairs.iter().copied()).map(|(key, value)| (key, value, "the test"));
         let config = Arc::new(BrokerConfig::from_pairs(pairs).unwrap());
         let now = Now { mono: Instant(1), wall: WallMs(1_000_000) };
         Self {
@@ -153,6 +154,11 @@ impl World {
     fn publish(&mut self) {
         let image = Arc::clone(self.controller.image());
         self.handle(Input::Shard(ShardId::CONTROLLER, ShardMessage::Image(image)));
+    }
+
+    fn set_space_level(&mut self, level: SpaceLevel) {
+        self.handle(Input::Shard(ShardId::CONTROLLER, ShardMessage::SpaceLevel(level)));
+        self.sync_all();
     }
 
     fn handle(&mut self, input: Input) {

@@ -8,9 +8,11 @@
 //! * Nothing is durable until a *later* [`SyncRequest`] that names the file (for its bytes and length) or the directory
 //!   (for its entries) has completed.
 //! * After power loss, any subset of the unsynced sectors, lengths, truncations and names may have survived.
-//! * Only `append`, `open` with a creating mode, `create_dir`, `rename` and `replace` may fail for lack of space
+//! * `append`, `open` with a creating mode, `create_dir`, `rename` and `replace` may fail for lack of space
 //!   ([`io::ErrorKind::StorageFull`]), and then they change nothing. The same holds for any operation that hits the
 //!   limit of open files ([`io::ErrorKind::QuotaExceeded`], whose message names the limit).
+//! * Overwriting needs space where blocks are copied on write. If it fails for that, any part may have been written.
+//! * A sync that lacks space is [postponed](SyncPostponed).
 //!
 //! A disk that [has direct I/O](Disk::has_direct_io) adds to that:
 //! * What is written directly may be only in the process's memory until it is synced, so a killed process may lose any
@@ -23,13 +25,14 @@ mod durable;
 pub mod memory;
 pub mod reserve;
 mod slice;
+pub mod space;
 
 use std::any::Any;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
 
-pub use durable::{Overwrite, SyncRequest};
+pub use durable::{Overwrite, SyncPostponed, SyncRequest};
 use highwater_base::ids::FileId;
 pub use slice::{CacheMiss, EncryptedRun, FileSlice, Unreadable, is_corruption};
 
@@ -243,6 +246,11 @@ pub trait Disk: Any + fmt::Debug {
     /// # Errors
     /// An I/O error.
     fn space(&self) -> io::Result<Space>;
+
+    /// The disk space that the data directory recently occupied, including preallocation; `None` if that is unknown.
+    fn allocated_bytes(&self) -> Option<u64> {
+        None
+    }
 
     /// Whether the following methods bypass the page cache. A disk without direct I/O need not implement them.
     fn has_direct_io(&self) -> bool {

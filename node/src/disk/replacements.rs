@@ -16,11 +16,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use highwater_core::disk::{DirEntry, LogPath};
+use highwater_core::disk::{DirEntry, LogPath, SyncPostponed};
 
 use super::descriptor::with_descriptor;
 use super::parallel_sync::ParallelSync;
-use super::{absolute, discard, rebased, writeback};
+use super::{absolute, discard, rebased, storage_full_or, writeback};
 
 /// The replaced files of one disk, shared by the shard that replaces them and the thread that syncs.
 #[derive(Clone, Debug, Default)]
@@ -65,7 +65,7 @@ impl Replacements {
         }
         let synced = sync(concerned, |all| threads.sync(all, Contents::sync))?;
         let _waits = threads.waiter.wait();
-        self.lock().place(root, &synced)
+        self.lock().place(root, &synced).map_err(SyncPostponed::if_full)
     }
 }
 
@@ -135,20 +135,32 @@ impl Waiting {
         chosen.map(begin).collect()
     }
 
-    /// Renames durable contents to their current target paths.
+    /// Renames durable contents to their current target paths. Those whose rename fails stay pending.
     fn place(&mut self, root: &Path, synced: &BTreeSet<PathBuf>) -> io::Result<()> {
-        for (path, replacement) in &mut self.0 {
-            if let Some(older) = replacement.syncing.take_if(|older| synced.contains(&older.scratch)) {
-                fs::rename(&older.scratch, absolute(root, path))?;
-            }
+        let mut result = Ok(());
+        self.0.retain(|path, replacement| {
+            replacement.place(root, path, synced).unwrap_or_else(|error| {
+                result = Err(storage_full_or(error));
+                true
+            })
+        });
+        result
+    }
+}
+
+impl Replacement {
+    /// Renames its newest synced contents into place. Returns whether newer ones are still pending.
+    fn place(&mut self, root: &Path, path: &LogPath, synced: &BTreeSet<PathBuf>) -> io::Result<bool> {
+        if synced.contains(&self.newest.scratch) {
+            fs::rename(&self.newest.scratch, absolute(root, path))?;
+            self.syncing.iter().for_each(Contents::discard);
+            return Ok(false);
         }
-        for (path, Replacement { newest, syncing }) in
-            self.0.extract_if(.., |_, replacement| synced.contains(&replacement.newest.scratch))
-        {
-            syncing.iter().for_each(Contents::discard);
-            fs::rename(&newest.scratch, absolute(root, &path))?;
+        if let Some(older) = self.syncing.as_ref().filter(|older| synced.contains(&older.scratch)) {
+            fs::rename(&older.scratch, absolute(root, path))?;
+            self.syncing = None;
         }
-        Ok(())
+        Ok(true)
     }
 }
 

@@ -6,13 +6,14 @@
 //!   made after its bytes were written, so a later fsync covers it.
 //! * After a failed fsync nothing more is synced: the state of the page cache is unknown, and a retry could falsely
 //!   succeed.
+//! * The files and directories of a postponed sync stay part of the next one.
 
 use std::collections::{BTreeSet, HashSet};
 use std::io;
 use std::sync::Arc;
 
 use highwater_core::Input;
-use highwater_core::disk::{LogPath, Pin};
+use highwater_core::disk::{LogPath, Pin, SyncPostponed};
 use highwater_core::ids::{ShardId, SyncToken};
 use highwater_core::outbox::SyncRequest;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -49,8 +50,9 @@ impl SyncWorker {
 }
 
 async fn run(syncer: impl MakeDurable, mut requests: UnboundedReceiver<SyncRequest>, inbox: InboxSender) {
+    let mut postponed = GroupCommit::default();
     while let Some(first) = requests.recv().await {
-        let mut group = GroupCommit::default();
+        let mut group = std::mem::take(&mut postponed);
         group.add(first);
         while group.tokens.len() < REQUESTS_PER_COMMIT
             && let Ok(request) = requests.try_recv()
@@ -58,6 +60,15 @@ async fn run(syncer: impl MakeDurable, mut requests: UnboundedReceiver<SyncReque
             group.add(request);
         }
         let outcome = syncer.make_durable(&group.files, &group.directories).await;
+        if SyncPostponed::matches(&outcome) {
+            for token in group.tokens.drain(..) {
+                let result = Err(SyncPostponed::if_full(io::ErrorKind::StorageFull.into()));
+                inbox.send(Message::Input(Input::Synced { token, result }));
+            }
+            postponed = group;
+            continue;
+        }
+
         let failed = outcome.is_err();
         let results = std::iter::once(outcome).chain(std::iter::repeat_with(|| Ok(())));
         let tokens = if failed { &group.tokens[..1] } else { &group.tokens[..] };

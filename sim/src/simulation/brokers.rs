@@ -8,6 +8,7 @@ use std::time::Duration;
 use highwater_core::Input;
 use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{QuorumEvent, Role};
+use highwater_core::disk::space::SpaceLevel;
 use highwater_core::event::Event as CoreEvent;
 use highwater_core::group::GroupEvent;
 use highwater_core::ids::{JobId, ShardId};
@@ -324,6 +325,12 @@ impl Simulation {
             CoreEvent::DiskFull { .. } => self.outcome.branch("disk full detected"),
             CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),
             CoreEvent::DiskSpaceAvailable => self.outcome.branch("disk space available again"),
+            CoreEvent::SpaceLevelChanged { report, .. } => self.outcome.branch(match report.level {
+                SpaceLevel::Ample => "disk space no longer low",
+                SpaceLevel::Low => "disk space low",
+                SpaceLevel::Full => "limit reached: disk space",
+            }),
+            CoreEvent::WalRetired => self.outcome.branch("WAL removed for lack of space"),
             CoreEvent::WalReady => self.outcome.branch("WAL filled"),
             CoreEvent::Restored { bytes } => self.judge_replay(index, *bytes),
             CoreEvent::WalEndUnverified { is_torn: true } => self.outcome.branch("torn WAL write discarded"),

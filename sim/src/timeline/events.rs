@@ -68,6 +68,8 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         CoreEvent::DiskFull { partition, .. } => note("detects a full disk".to_owned(), of(*partition)),
         CoreEvent::DiskSpaceAvailable => note("detects free disk space again".to_owned(), None),
         CoreEvent::SlowRequest { api, took, .. } => note(format!("responds to {} after {took:?}", api.name()), None),
+        CoreEvent::SpaceLevelChanged { report, .. } => note(format!("disk space: {:?}", report.level), None),
+        CoreEvent::WalRetired => note("removes the WAL to free space".to_owned(), None),
         CoreEvent::WalReady => note("starts using the WAL".to_owned(), None),
         CoreEvent::Restored { bytes } => note(format!("restores {bytes} bytes from the WAL"), None),
         CoreEvent::WalEndUnverified { .. } => note("cannot verify the end of its WAL".to_owned(), None),

@@ -260,6 +260,8 @@ impl Comparison<'_> {
                 "PORT".to_owned()
             }
             ("finalized_features_epoch", Tree::Integer(0..)) => "an offset".to_owned(),
+            // Only Highwater has this tagged field.
+            ("allocated_bytes", Tree::Integer(_)) => "optional".to_owned(),
             ("total_bytes" | "usable_bytes", Tree::Integer(1..)) => "bytes".to_owned(),
             (field, Tree::Integer(time)) if TIMES.contains(&field) && is_present(*time) => "now".to_owned(),
             (_, Tree::Text(text)) => format!("{:?}", self.own_word(who, text)),

@@ -225,6 +225,11 @@ impl Quorum {
         if self.journal.is_full() { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
+    /// Whether writes to the log wait for disk space.
+    pub fn is_out_of_space(&self) -> bool {
+        self.journal.is_full()
+    }
+
     /// Whether all requested writes are durable.
     pub fn is_durable(&self) -> bool {
         self.journal.is_durable()

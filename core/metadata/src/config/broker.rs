@@ -8,6 +8,7 @@ use std::time::Duration;
 use highwater_base::Address;
 use highwater_base::ids::BrokerId;
 use highwater_security::HIDDEN;
+use highwater_storage::disk::space::SpaceConfig;
 
 use super::SecurityProtocol;
 use super::broker_keys::{ALIASES, RACK_AWARE_SELECTOR, broker_key, supported_keys};
@@ -137,6 +138,8 @@ pub struct BrokerConfig {
     pub log_retention_check_interval: Duration,
     /// `log.write.ahead.bytes`.
     pub log_write_ahead_bytes: u64,
+    /// `log.disk.*`.
+    pub space: SpaceConfig,
     /// `log.direct.io.*`; none if it is disabled.
     pub direct_io: Option<DirectIoConfig>,
     /// The HTTP listeners and the schema registry.
@@ -307,6 +310,10 @@ impl BrokerConfig {
             queued_max_unsynced_bytes: read.integer("queued.max.unsynced.bytes"),
             log_retention_check_interval: Duration::from_millis(read.integer("log.retention.check.interval.ms")),
             log_write_ahead_bytes: read.integer("log.write.ahead.bytes"),
+            space: SpaceConfig {
+                free_bytes_min: u64::try_from(read.integer::<i64>("log.disk.min.free.bytes")).ok(),
+                reserve_bytes: read.integer("log.disk.reserve.bytes"),
+            },
             direct_io: read.boolean("log.direct.io.enable").then(|| DirectIoConfig {
                 bytes_min: read.integer("log.direct.io.min.bytes"),
                 cache_bytes: read.integer("log.direct.io.cache.bytes"),

@@ -148,6 +148,25 @@ pub const LOG_KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "log.disk.min.free.bytes",
+        Kind::Long,
+        Some("-1"),
+        Check::AtLeast(-1),
+        "The free disk space in bytes below which the broker rejects records and hands its partitions over. It resumes \
+         at 1.5 times this value. -1 means 5 % of the file system, and at most 1 GiB. 0 disables the threshold. \
+         Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "log.disk.reserve.bytes",
+        Kind::Long,
+        Some("1048576"),
+        Check::Between(128 << 10, 64 << 20),
+        "The disk space in bytes that each shard holds in placeholder files, so that the broker can start and delete \
+         data after another process has filled the disk. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
         "log.flush",
         Kind::String,
         Some("sync"),

@@ -12,7 +12,7 @@ use crate::config::BrokerConfig;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, Incarnation};
 use crate::metadata::Image;
-use crate::metadata::features::CapabilityLevel;
+use crate::metadata::features::{CapabilityLevel, tracks_full_disks};
 use crate::planted::{self, Bug};
 use crate::time::Instant;
 
@@ -30,8 +30,11 @@ pub struct Lifecycle {
     session: Duration,
     /// Whether the disk is hung.
     is_disk_hung: bool,
+    /// Whether the disk is too full even for the metadata log. As with a hung disk, the broker learns of no change.
+    is_metadata_blocked: bool,
     /// Whether the controller has confirmed since then that all other brokers know the new leaders.
     is_replaced: bool,
+    is_disk_full: bool,
     /// The broker epoch of this incarnation, once it is registered.
     epoch: Option<i64>,
     /// The last epoch of this incarnation that the controller rejected as stale.
@@ -66,7 +69,9 @@ impl Lifecycle {
             interval: config.broker_heartbeat_interval,
             session: config.broker_session_timeout,
             is_disk_hung: false,
+            is_metadata_blocked: false,
             is_replaced: false,
+            is_disk_full: false,
             epoch: None,
             stale_epoch: None,
             last_rejection: None,
@@ -107,6 +112,7 @@ impl Lifecycle {
                 broker_epoch,
                 current_metadata_offset: image.offset().0,
                 want_shut_down: self.hands_over(image),
+                is_disk_full: self.reports_full_disk(image),
                 knowledge: CapabilityLevel::OWN.code(),
                 ..Default::default()
             }),
@@ -143,7 +149,7 @@ impl Lifecycle {
                 _ if response.should_shut_down && matches!(self.leaving, Leaving::Until(_)) => {
                     self.leaving = Leaving::Gone
                 }
-                _ if response.should_shut_down => self.is_replaced = self.is_disk_hung,
+                _ if response.should_shut_down => self.is_replaced = self.is_stalled(),
                 _ => {}
             },
             response => unreachable!("nothing else was asked: {response:?}"),
@@ -185,6 +191,23 @@ impl Lifecycle {
         has_changed
     }
 
+    /// Records whether the metadata log waits for disk space.
+    pub fn note_metadata_blocked(&mut self, now: Instant, is_blocked: bool) {
+        if std::mem::replace(&mut self.is_metadata_blocked, is_blocked) != is_blocked {
+            self.next_at = now;
+            self.is_replaced = false;
+        }
+    }
+
+    /// Records whether the disk is full. Returns whether that has changed.
+    pub fn note_disk_space(&mut self, now: Instant, is_full: bool) -> bool {
+        let has_changed = std::mem::replace(&mut self.is_disk_full, is_full) != is_full;
+        if has_changed {
+            self.next_at = now;
+        }
+        has_changed
+    }
+
     /// Whether the disk is hung.
     pub fn is_disk_hung(&self) -> bool {
         self.is_disk_hung
@@ -200,7 +223,15 @@ impl Lifecycle {
 
     /// Whether this broker's partitions should get other leaders where possible.
     fn hands_over(&self, image: &Image) -> bool {
-        (self.leaving != Leaving::No || self.is_disk_hung) && image.brokers().nth(1).is_some()
+        (self.leaving != Leaving::No || self.is_stalled()) && image.brokers().nth(1).is_some()
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.is_disk_hung || self.is_metadata_blocked
+    }
+
+    fn reports_full_disk(&self, image: &Image) -> bool {
+        self.is_disk_full && image.brokers().nth(1).is_some() && tracks_full_disks(image)
     }
 
     /// The epoch of another process that has replaced this broker since it registered.
@@ -230,7 +261,10 @@ impl Lifecycle {
         let own = image.broker(BrokerId(self.registration.broker_id));
         let is_up_to_date = own.is_some_and(|broker| {
             let is_stopping = broker.stopping_since.is_some();
-            Some(broker.epoch) == self.epoch && !broker.is_fenced && is_stopping == self.hands_over(image)
+            Some(broker.epoch) == self.epoch
+                && !broker.is_fenced
+                && is_stopping == self.hands_over(image)
+                && broker.is_disk_full == self.reports_full_disk(image)
         });
         let is_waited_for = image.brokers().any(|other| {
             other.id.0 != self.registration.broker_id && !other.is_fenced && other.stopping_since.is_some()

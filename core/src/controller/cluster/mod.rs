@@ -38,8 +38,10 @@ use super::{ControllerEvent, ControllerRequest, ControllerResponse, Registration
 use crate::client::Address;
 use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
+use crate::disk::space::SpaceLevel;
 use crate::event::Event;
 use crate::ids::{BrokerId, ConnectionId, Offset, RaftId, ShardId};
+use crate::limits::SPACE_CHECK_INTERVAL;
 use crate::metadata::Image;
 use crate::outbox::{Halt, Outbox, PeerInput};
 use crate::peer::{Peer, PeersConfig};
@@ -125,7 +127,12 @@ pub struct Cluster {
     voters_wanted: usize,
     /// How long this node keeps leading the quorum while its disk is hung.
     disk_wait_max: Duration,
+    /// The earliest time at which a full disk makes this node give up the leadership of the quorum again.
+    full_disk_transfer_at: Instant,
 }
+
+/// Nodes that are only controllers do not know of each other's full disks, and would pass leadership back and forth.
+const FULL_DISK_TRANSFER_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The sender of a Raft request.
 #[derive(Clone)]
@@ -193,6 +200,7 @@ impl Cluster {
             last_sender: None,
             responses: Vec::new(),
             promotion_at: now,
+            full_disk_transfer_at: now,
             voters_wanted: config.controller_quorum_voter_count,
             disk_wait_max: config.broker_session_timeout / 2,
         }
@@ -455,6 +463,37 @@ impl Cluster {
         Ok(())
     }
 
+    /// Records whether the disk is full. An active controller could then create no topic, so a voter with space takes
+    /// over.
+    ///
+    /// # Errors
+    /// The log cannot be written.
+    pub fn note_disk_space(&mut self, now: Now, local: &mut Local<'_>) -> Result<(), Halt> {
+        let is_full = local.disk.level() == SpaceLevel::Full;
+        let is_blocked = local.disk.is_sync_blocked() || local.host.quorum().is_out_of_space();
+        self.lifecycle.note_metadata_blocked(now.mono, is_full && is_blocked);
+
+        // The handover of the partitions is more urgent, and would have to wait for the transfer.
+        if self.lifecycle.note_disk_space(now.mono, is_full) {
+            self.full_disk_transfer_at = now.mono + SPACE_CHECK_INTERVAL;
+        }
+        if !is_full || !local.host.is_active_controller() || now.mono < self.full_disk_transfer_at {
+            return Ok(());
+        }
+
+        let host = &*local.host;
+        let can_take_over = |voter: &Member| {
+            voter.broker() != self.node
+                && host.is_reachable(voter.id(), now)
+                && !host.view().is_disk_full(voter.broker())
+        };
+        if !host.quorum().members().voters().any(can_take_over) {
+            return Ok(());
+        }
+        self.full_disk_transfer_at = now.mono + FULL_DISK_TRANSFER_INTERVAL;
+        local.host.transfer(local.disk, now)
+    }
+
     /// Whether other brokers have taken over because of a hung disk, and `image` does not show it.
     pub fn is_stale(&self, image: &Image) -> bool {
         self.lifecycle.is_stale(image)
@@ -620,12 +659,9 @@ fn decide(now: Now, local: &mut Local<'_>, origin: Origin, request: ControllerRe
     let entropy = u128::from(local.random.next_u64()) << 64 | u128::from(local.random.next_u64());
     let mut seed = Seed::default();
     local.secrets.fill_bytes(&mut seed.0);
-    let (needs_disk_space, request) = (request.needs_disk_space(), Request::Ask { origin, entropy, seed, request });
-    if needs_disk_space {
-        let Local { host, disk, .. } = local;
-        return disk.growing(|disk| host.handle(disk, now, request));
-    }
-    local.host.handle(local.disk, now, request)
+    let purpose = request.purpose();
+    let request = Request::Ask { origin, entropy, seed, request };
+    local.disk.for_purpose(purpose, |disk| local.host.handle(disk, now, request))
 }
 
 fn handle_transport(now: Now, local: &mut Local<'_>, events: TransportEvents) -> Result<(), Halt> {

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use super::clocks::Clocks;
 use crate::config::CleanerConfig;
+use crate::disk::space::Purpose;
 use crate::event::Event;
 use crate::ids::{JobId, Offset, PartitionId};
 use crate::log::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
@@ -124,7 +125,9 @@ impl Cleaner {
             clock_behind_ms: resources.clocks.behind_ms(now),
         };
         let (replica, disk) = resources.replicas.on_disk(id).expect("checked by the caller");
-        match replica.log.begin_compaction(disk, &cleanable, limits, now) {
+        match disk
+            .for_purpose(Purpose::Coordination, |disk| replica.log.begin_compaction(disk, &cleanable, limits, now))
+        {
             Ok(()) => self.advance(now, id, None, resources, out),
             Err(error) => resources.replicas.handle_io_error(id, "cannot compact", error, out),
         }
@@ -143,7 +146,7 @@ impl Cleaner {
         }
         let replicas = &mut *resources.replicas;
         let (replica, disk) = replicas.on_disk(id)?;
-        match replica.log.roll_for_compaction(disk, now) {
+        match disk.for_purpose(Purpose::Coordination, |disk| replica.log.roll_for_compaction(disk, now)) {
             Ok(None) => {}
             Ok(Some(base_offset)) => {
                 out.events.push(Event::SegmentRolled { partition: id, base_offset });
@@ -155,7 +158,7 @@ impl Cleaner {
             }
         }
         if replicas.get_mut(id)?.log.awaits_checkpoint() {
-            replicas.checkpoint(now, id, out);
+            replicas.checkpoint_for(Purpose::Coordination, now, id, out);
         }
         let replica = replicas.get_mut(id)?;
         self.awaits_sync |= replica.log.is_checkpoint_pending();
@@ -209,7 +212,7 @@ impl Cleaner {
         resources.replicas.lane.mark_dirty(id);
         let (replica, disk) = resources.replicas.on_disk(id).expect("checked by the caller");
         let resume = now.mono + done.as_ref().map_or(Duration::ZERO, |done| self.config.pause(done.bytes()));
-        match replica.log.continue_compaction(disk, done) {
+        match disk.for_purpose(Purpose::Coordination, |disk| replica.log.continue_compaction(disk, done)) {
             Ok(CompactionProgress::Step(step)) if resume > now.mono => {
                 self.running = Some((id, Stage::Pause(resume, Box::new(step))));
             }
@@ -231,7 +234,7 @@ impl Cleaner {
         let topic = replicas.get_mut(id).map(|replica| replica.state.topic.to_string()).unwrap_or_default();
         out.events.push(Event::LogCompacted { partition: id, topic, compacted });
         // The old segments occupy disk space until the next checkpoint, so it is written at once.
-        replicas.checkpoint(now, id, out);
+        replicas.checkpoint_for(Purpose::Cleanup, now, id, out);
         self.due = now.mono;
     }
 

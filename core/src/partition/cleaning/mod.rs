@@ -12,6 +12,7 @@ use super::durability::Truncations;
 use super::replicas::Replicas;
 use super::{JobIds, PartitionsConfig, earliest};
 use crate::config::CleanerConfig;
+use crate::disk::space::Purpose;
 use crate::event::Event;
 use crate::ids::{JobId, PartitionId};
 use crate::log::{CompactionStepDone, RemovedSegment};
@@ -84,8 +85,13 @@ impl Cleaning {
         if is_time_known {
             replica.log.note_time(now);
         }
-        let removed = if decides { replica.apply_retention(disk, now) } else { replica.remove_deleted(disk) };
-        if replica.log.awaits_flush() {
+        let replaced_before = disk.unsynced_replacements();
+        let removed = disk.for_purpose(Purpose::Cleanup, |disk| {
+            if decides { replica.apply_retention(disk, now) } else { replica.remove_deleted(disk) }
+        });
+        // On a full disk, retention may stop halfway and continue after a sync.
+        let has_paused = disk.unsynced_replacements() > replaced_before;
+        if replica.log.awaits_flush() || has_paused {
             replicas.lane.mark_dirty(id);
         }
         match removed {

@@ -30,6 +30,8 @@ impl Partitions {
             return out.halt(halt);
         }
         self.coordinators.adopt(image);
+        let peers = image.brokers().map(|broker| broker.id).filter(|id| *id != self.config.broker);
+        self.replicas.full_peers = peers.filter(|id| image.is_disk_full(*id)).collect();
         let before = self.image.replace(Arc::clone(image));
         // Logs that could not be opened are retried with every image.
         changed.extend(self.replicas.unopened.keys());

@@ -6,6 +6,7 @@
 mod metadata;
 mod replication;
 mod requests;
+mod space;
 mod storage;
 mod transactions;
 

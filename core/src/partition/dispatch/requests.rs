@@ -4,7 +4,6 @@ use bytes::Bytes;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::{BatchHeader, verify_crc};
 
-use crate::disk::Disk;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
 use crate::limits::TRANSACTION_WRITE_WAIT_MAX;
 use crate::log::TransactionEnd;
@@ -70,7 +69,7 @@ impl Partitions {
             }
             PartitionRequest::DescribeLogDirs => {
                 let sizes = self.replicas.iter().map(|(id, replica)| (id, replica.log.size_bytes())).collect();
-                respond(caller, PartitionResponse::LogDirs { sizes, space: self.replicas.disk.space().ok() }, out);
+                respond(caller, PartitionResponse::LogDirs { sizes, space: self.replicas.disk.report() }, out);
             }
         }
         self.respond_to_changed_watches(now, out);

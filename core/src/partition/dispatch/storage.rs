@@ -3,13 +3,14 @@
 use std::io;
 
 use crate::controller::page_cache;
+use crate::disk::SyncPostponed;
 use crate::event::Event;
 use crate::group::GroupCoordinator;
 use crate::ids::{JobId, Offset, PartitionId, SyncToken};
 use crate::log::Log;
 use crate::outbox::{JobOutput, Outbox};
 use crate::partition::durability::Removal;
-use crate::partition::{Partitions, Readiness, halt_of};
+use crate::partition::{Partitions, Readiness, cannot_reserve, halt_of};
 use crate::time::Now;
 use crate::txn::TxnCoordinator;
 use crate::wal;
@@ -17,9 +18,16 @@ use crate::wal;
 impl Partitions {
     /// Handles the completion of an fsync.
     pub fn handle_synced(&mut self, now: Now, token: SyncToken, result: io::Result<()>, out: &mut Outbox) {
+        if SyncPostponed::matches(&result) {
+            if let Err(error) = self.replicas.disk.postpone_sync(now.mono, token) {
+                out.halt(cannot_reserve(error));
+            }
+            return;
+        }
         if let Err(error) = result {
             return self.halt_on_write_failure("cannot sync", "the data directory", error, out);
         }
+        self.replicas.disk.end_sync();
         let done = self.replicas.lane.complete(now.mono, token);
         for (id, offset) in done.reached {
             self.durability.mark_synced(id, offset, &mut self.replicas);
@@ -41,8 +49,12 @@ impl Partitions {
 
     /// Handles the completion of a WAL write.
     pub fn handle_overwritten(&mut self, now: Now, result: io::Result<()>, out: &mut Outbox) {
-        if let Err(error) = result {
-            return self.halt_on_write_failure("cannot write to", wal::DIRECTORY, error, out);
+        match result {
+            Ok(()) => {}
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                return self.durability.wal_mut().abandon_write(&mut self.replicas, out);
+            }
+            Err(error) => return self.halt_on_write_failure("cannot write to", wal::DIRECTORY, error, out),
         }
         for (id, tail) in self.durability.wal_mut().complete_write(now.mono) {
             self.durability.wal_mut().mark_written(id, &tail, &mut self.replicas);
@@ -50,6 +62,7 @@ impl Partitions {
                 self.advance_leader(now, id, out);
             }
         }
+        self.durability.wal_mut().maybe_remove_marker(&mut self.replicas, out);
         self.apply_truncations(now, out);
         self.respond_to_deletions(now, out);
         self.maybe_finish_stop(now, out);

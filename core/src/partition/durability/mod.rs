@@ -16,6 +16,7 @@ mod wal;
 use checkpoints::CheckpointSchedule;
 pub(super) use fsync::SyncLane;
 use portions::RecoveryPortions;
+use rand_chacha::ChaCha12Rng;
 use spares::SpareBudget;
 pub(super) use truncations::{Removal, Truncations};
 pub(super) use wal::Wal;
@@ -25,12 +26,12 @@ use super::{PartitionsConfig, earliest, halt_of};
 use crate::controller::META_FILE;
 use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
+use crate::disk::space::SpaceLevel;
 use crate::ids::{Offset, PartitionId, SyncToken};
 use crate::log::{RecoveryPoints, SyncContext};
 use crate::outbox::{Halt, Outbox};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
-use crate::wal::PreallocatingWal;
 
 /// See the [module](self).
 pub(super) struct Durability {
@@ -44,22 +45,20 @@ pub(super) struct Durability {
 }
 
 impl Durability {
-    /// Reads the shard's recovery points. `wal_salt` must be unpredictable for clients.
+    /// Reads the shard's recovery points. `wal_salts` must be unpredictable for clients.
     ///
     /// # Errors
     /// The recovery points cannot be read.
     pub(super) fn open(
         config: &PartitionsConfig,
         disk: &mut DiskWithReserve,
-        wal_salt: u64,
+        wal_salts: ChaCha12Rng,
         now: Instant,
     ) -> Result<Self, Halt> {
         let recovery_points =
             RecoveryPoints::open(disk, config.shard).map_err(|error| Halt::Damaged(error.to_string()))?;
-        let file = (config.write_ahead_bytes > 0)
-            .then(|| PreallocatingWal::new(config.shard, wal_salt, config.write_ahead_bytes));
         Ok(Self {
-            wal: Wal::new(file),
+            wal: Wal::new(config.shard, config.write_ahead_bytes, wal_salts),
             truncations: Truncations::default(),
             recovery_points,
             checkpoints: CheckpointSchedule::new(now),
@@ -128,7 +127,8 @@ impl Durability {
 
     /// Submits the WAL write and the fsync that are due.
     pub(super) fn submit_due(&mut self, now: Instant, replicas: &mut Replicas, out: &mut Outbox) {
-        self.truncations.take_overdue(now).into_iter().for_each(|id| replicas.lane.mark_awaited(id));
+        out.syncs.extend(replicas.disk.take_sync_retry(now));
+        self.truncations.maybe_retry(now, replicas, out);
         if let Some(reserve) = replicas.disk.take_dirty() {
             replicas.lane.mark_directory(reserve);
         }
@@ -143,7 +143,7 @@ impl Durability {
         let mut directories = Vec::new();
         let mut reached = Vec::new();
         let mut points = Vec::new();
-        let releases_space = self.is_stopping || replicas.is_disk_full();
+        let releases_space = replicas.take_release_due() || self.is_stopping;
         for id in replicas.lane.take_dirty() {
             let Some((replica, disk)) = replicas.on_disk(id) else { continue };
             if !self.truncations.contains(id) {
@@ -155,7 +155,8 @@ impl Durability {
             {
                 return out.halt(halt_of("cannot write to", META_FILE, error));
             }
-            let context = SyncContext { now, spare_bytes_max: self.spares.allowance(id), releases_space };
+            let spare_bytes_max = if disk.level() == SpaceLevel::Ample { self.spares.allowance(id) } else { 0 };
+            let context = SyncContext { now, spare_bytes_max, releases_space };
             if let Err(error) = replica.log.prepare_sync(disk, context) {
                 return out.halt(halt_of("cannot prepare a sync of", replica.log.dir().as_str(), error));
             }
@@ -181,6 +182,7 @@ impl Durability {
         self.recovery_points.add_dirty(&replicas.disk, &mut files, &mut directories);
         let mut sync = replicas.lane.submit(now, files, directories, reached);
         self.wal.maybe_preallocate(&mut sync, &mut replicas.disk, out);
+        replicas.disk.begin_sync();
         out.syncs.push(sync);
     }
 
@@ -213,7 +215,7 @@ impl Durability {
 
     /// Advances the WAL flush and the truncations that waited for this fsync.
     pub(super) fn handle_synced(&mut self, token: SyncToken, replicas: &mut Replicas, out: &mut Outbox) {
-        if let Some((mut synced, flush)) = self.wal.handle_synced(token, &mut replicas.disk, out) {
+        if let Some((mut synced, flush)) = self.wal.handle_synced(token, replicas, out) {
             synced.retain(|id| !self.truncations.contains(*id));
             let point = |id| Some((id, replicas.get_mut(id)?.log.flushed_offset()));
             let points: Vec<_> = synced.into_iter().filter_map(point).collect();

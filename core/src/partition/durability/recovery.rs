@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Durability;
+use crate::disk::space::Purpose;
 use crate::disk::{Disk, LogPath};
 use crate::event::Event;
 use crate::ids::{Offset, PartitionId, ShardId};
 use crate::log::{Log, OpenLogError, RecoveryPoints, RecoveryPointsError};
-use crate::metadata::METADATA_PARTITION;
+use crate::metadata::{METADATA_PARTITION, is_internal};
 use crate::outbox::{Halt, Outbox};
 use crate::partition::replicas::Replicas;
 use crate::partition::{Assignment, PartitionsConfig, directory, halt_of};
@@ -36,7 +37,12 @@ impl Durability {
                 return Ok(None);
             }
             let config = assignment.log.clone();
-            return replicas.disk.growing(|disk| Log::create_at(disk, path.clone(), config, at)).map(Some).map_err(io);
+            let purpose = if is_internal(topic) { Purpose::Coordination } else { Purpose::Records };
+            return replicas
+                .disk
+                .for_purpose(purpose, |disk| Log::create_at(disk, path.clone(), config, at))
+                .map(Some)
+                .map_err(io);
         }
         let (log, recovery) = Log::open(&mut replicas.disk, path.clone(), assignment.log.clone(), recovery_point, now)?;
         self.portions.count(&log, recovery);

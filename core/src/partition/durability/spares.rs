@@ -8,6 +8,7 @@ use std::io;
 
 use crate::controller::raise_format_for_recycling;
 use crate::disk::reserve::DiskWithReserve;
+use crate::disk::space::Purpose;
 use crate::disk::{LogPath, is_resource_exhausted};
 use crate::ids::PartitionId;
 
@@ -33,7 +34,7 @@ impl SpareBudget {
         if self.is_format_raised || self.free == 0 {
             return Ok(());
         }
-        match disk.growing(|disk| raise_format_for_recycling(disk)) {
+        match disk.for_purpose(Purpose::Optional, |disk| raise_format_for_recycling(disk)) {
             Err(error) if is_resource_exhausted(&error) => return Ok(()),
             raised => raised?,
         }

@@ -17,21 +17,18 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::time::Duration;
 
 use super::SyncLane;
-use crate::disk::{Disk, LogPath};
+use crate::disk::{Disk, LogPath, is_resource_exhausted};
 use crate::event::{Event, IntegrityEvent};
 use crate::ids::{JobId, Offset, PartitionId};
+use crate::limits::FULL_DISK_RETRY;
 use crate::log::RollbackPoint;
 use crate::outbox::{Job, Outbox};
 use crate::partition::replicas::Replicas;
 use crate::partition::{Assignment, JobIds, damage, directory, halt_of};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Reason};
-
-/// The delay before retrying a preparation that failed on a full disk.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The pending truncations and removals of a shard.
 #[derive(Default)]
@@ -40,7 +37,7 @@ pub(in crate::partition) struct Truncations {
     removals: BTreeMap<PartitionId, Removal>,
     /// The logs that are being read, so that their truncation will not wait for the disk.
     scans: BTreeMap<JobId, PartitionId>,
-    /// When to request another fsync, because the disk was too full to write the recovery points for the last one.
+    /// When to try again, because the disk was too full to rename a directory or to write the recovery points.
     retry_at: Option<Instant>,
 }
 
@@ -59,6 +56,8 @@ pub(in crate::partition) struct Removal {
     assignment: Option<Assignment>,
     /// The start offset of that log, if the leader has reported one.
     start: Option<Offset>,
+    /// The directory, while the disk is too full to rename it. The preparation begins after that.
+    unrenamed: Option<LogPath>,
     /// Directories that were renamed and remain to be deleted.
     directories: Vec<LogPath>,
     preparation: Preparation,
@@ -158,15 +157,12 @@ impl Truncations {
         replicas: &mut Replicas,
         out: &mut Outbox,
     ) {
-        let is_taken =
-            |name: &LogPath| replicas.exists(name).unwrap_or(false) && !planted::is(Bug::AsideDirectoryForgotten);
-        let renamed =
-            directory::deleted(path).find(|name| !is_taken(name)).expect("there are more names than directories");
-        if let Err(error) = replicas.disk.rename(path, &renamed) {
-            out.halt(halt_of("cannot remove", path.as_str(), error));
+        self.begin_removal(id, None, Vec::new(), &mut replicas.lane);
+        let removal = self.removals.get_mut(&id).expect("it has just begun");
+        removal.unrenamed = Some(path.clone());
+        if !removal.rename_directory(replicas, out) {
+            self.retry_at.get_or_insert_default();
         }
-        replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
-        self.begin_removal(id, None, vec![renamed], &mut replicas.lane);
     }
 
     /// Begins the removal of a log that is missing, or whose `directories` have been renamed.
@@ -210,25 +206,33 @@ impl Truncations {
     /// The highest recovery point allowed for each affected log.
     pub(super) fn recovery_point_limits(&self) -> impl Iterator<Item = (PartitionId, Offset)> {
         let truncated = self.truncations.iter().map(|(&id, truncation)| (id, truncation.end));
-        truncated.chain(self.removals.keys().map(|&id| (id, Offset(0))))
+        let removed = self.removals.iter().filter(|(_, removal)| removal.unrenamed.is_none());
+        truncated.chain(removed.map(|(&id, _)| (id, Offset(0))))
     }
 
-    /// Schedules another fsync, because the disk was too full to write the recovery points.
+    /// Schedules another attempt, because the disk was too full.
     pub(super) fn postpone(&mut self, now: Instant) {
         let any = !self.truncations.is_empty() || !self.removals.is_empty();
-        self.retry_at = any.then(|| now + RETRY_INTERVAL);
+        self.retry_at = any.then(|| now + FULL_DISK_RETRY);
     }
 
-    /// When [`Self::take_overdue`] returns something.
+    /// When [`Self::maybe_retry`] has work.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         self.retry_at.map(|at| (at, "cut on a full disk"))
     }
 
-    /// The logs for which the postponed fsync is due.
-    pub(super) fn take_overdue(&mut self, now: Instant) -> Vec<PartitionId> {
-        match self.retry_at.take_if(|at| *at <= now) {
-            Some(_) => self.truncations.keys().chain(self.removals.keys()).copied().collect(),
-            None => Vec::new(),
+    /// Repeats the renames and the fsync that a full disk has prevented, if that is due.
+    pub(super) fn maybe_retry(&mut self, now: Instant, replicas: &mut Replicas, out: &mut Outbox) {
+        if self.retry_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        for id in self.truncations.keys().chain(self.removals.keys()) {
+            replicas.lane.mark_awaited(*id);
+        }
+        for removal in self.removals.values_mut() {
+            if !removal.rename_directory(replicas, out) {
+                return self.postpone(now);
+            }
         }
     }
 
@@ -244,7 +248,8 @@ impl Truncations {
 
     fn advance(&mut self, from: Preparation, to: Preparation) -> Vec<PartitionId> {
         let truncated = self.truncations.iter_mut().map(|(id, truncation)| (*id, &mut truncation.preparation));
-        let removed = self.removals.iter_mut().map(|(id, removal)| (*id, &mut removal.preparation));
+        let renamed = self.removals.iter_mut().filter(|(_, removal)| removal.unrenamed.is_none());
+        let removed = renamed.map(|(id, removal)| (*id, &mut removal.preparation));
         let mut advanced = Vec::new();
         for (id, preparation) in truncated.chain(removed).filter(|(_, preparation)| **preparation == from) {
             *preparation = to;
@@ -263,13 +268,17 @@ impl Truncations {
 }
 
 impl Truncation {
-    /// Truncates the log. Returns false if it is no longer open, if it is damaged, or if the broker halts.
+    /// Truncates the log. Returns false if it is no longer open or is damaged, or if the disk is full or fails.
     pub(in crate::partition) fn apply(self, id: PartitionId, replicas: &mut Replicas, out: &mut Outbox) -> bool {
         let Some((replica, disk)) = replicas.on_disk(id) else { return false };
         let from = replica.log.end_offset();
         match replica.log.truncate_to(disk, self.offset) {
             Ok(None) => {}
             Ok(Some(file)) => out.events.push(damage::event(id, replica, IntegrityEvent::SnapshotUnusable { file })),
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                replicas.report_disk_full(id, &error, out);
+                return false;
+            }
             Err(error) => {
                 replicas.handle_log_error(id, "cannot truncate", error, out);
                 return false;
@@ -285,6 +294,26 @@ impl Truncation {
 }
 
 impl Removal {
+    /// Renames the log's directory, unless that is done. Returns false if it must be tried again.
+    fn rename_directory(&mut self, replicas: &mut Replicas, out: &mut Outbox) -> bool {
+        let Some(path) = &self.unrenamed else { return true };
+        let is_taken =
+            |name: &LogPath| replicas.exists(name).unwrap_or(false) && !planted::is(Bug::AsideDirectoryForgotten);
+        let renamed =
+            directory::deleted(path).find(|name| !is_taken(name)).expect("there are more names than directories");
+        if let Err(error) = replicas.disk.rename(path, &renamed) {
+            if !is_resource_exhausted(&error) {
+                out.halt(halt_of("cannot remove", path.as_str(), error));
+            }
+            return false;
+        }
+
+        replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
+        self.unrenamed = None;
+        self.directories.push(renamed);
+        true
+    }
+
     pub(super) fn directories(&self) -> &[LogPath] {
         &self.directories
     }

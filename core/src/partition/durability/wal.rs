@@ -13,14 +13,21 @@
 //! A WAL write completes only after the device has written everything submitted before it, so segments are flushed in
 //! small portions: each fsync of step 1 covers a few logs, and a log with much data in the WAL is fsynced on its own.
 
+mod retirement;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+
+use rand_chacha::ChaCha12Rng;
+use rand_chacha::rand_core::Rng as _;
+use retirement::Retirement;
 
 use super::SyncLane;
 use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
+use crate::disk::space::Purpose;
 use crate::event::Event;
-use crate::ids::{PartitionId, SyncToken};
+use crate::ids::{PartitionId, ShardId, SyncToken};
 use crate::limits::{FLUSH_FILE_COST_BYTES, FLUSH_LOG_BYTES, FLUSH_PORTION_BYTES, WAL_TAIL_BYTES_MAX};
 use crate::log::Tail;
 use crate::measure::Histogram;
@@ -36,6 +43,8 @@ use crate::wal::{DIRECTORY, Place, PreallocatingWal, WalFile};
 pub(in crate::partition) struct Wal {
     /// Whether appends may use the WAL: from the end of recovery until shutdown begins.
     is_enabled: bool,
+    /// `None` if the WAL is configured off.
+    template: Option<Template>,
     /// The file while it is being preallocated. `None` afterwards, and if the WAL is configured off.
     unfilled: Option<PreallocatingWal>,
     /// Whether an append since the last fsync would have used the WAL, had the file been ready.
@@ -46,9 +55,17 @@ pub(in crate::partition) struct Wal {
     /// Bytes that each log has put in the WAL since it was last scheduled for a flush.
     unflushed_bytes: BTreeMap<PartitionId, u64>,
     flushing: Option<FlushStep>,
+    retirement: Option<Retirement>,
     /// When the last WAL write was submitted.
     submitted_at: Instant,
     latencies: Histogram,
+}
+
+/// What each new WAL file of the shard is made from.
+struct Template {
+    shard: ShardId,
+    size: u64,
+    salts: ChaCha12Rng,
 }
 
 /// The remaining work of a flush.
@@ -68,8 +85,17 @@ struct FlushStep {
 }
 
 impl Wal {
-    pub(super) fn new(unfilled: Option<PreallocatingWal>) -> Self {
-        Self { unfilled, ..Self::default() }
+    /// A WAL of `size` bytes; 0 turns it off.
+    pub(super) fn new(shard: ShardId, size: u64, salts: ChaCha12Rng) -> Self {
+        let mut wal = Self { template: (size > 0).then_some(Template { shard, size, salts }), ..Self::default() };
+        wal.plan_next_file();
+        wal
+    }
+
+    fn plan_next_file(&mut self) {
+        let plan =
+            |Template { shard, size, salts }: &mut Template| PreallocatingWal::new(*shard, salts.next_u64(), *size);
+        self.unfilled = self.template.as_mut().map(plan);
     }
 
     /// Allows or forbids new appends to use the WAL.
@@ -100,7 +126,7 @@ impl Wal {
     /// A WAL write is never delayed: it groups the appends that arrived while the previous one ran.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let is_due = |file: &WalFile| !file.is_writing() && (!self.appended.is_empty() || file.has_metadata_to_write());
-        self.file.as_ref().is_some_and(is_due).then_some((Instant(0), "round"))
+        (self.retirement.is_none() && self.file.as_ref().is_some_and(is_due)).then_some((Instant(0), "round"))
     }
 
     /// Whether no WAL write is due or in flight.
@@ -116,7 +142,7 @@ impl Wal {
     /// Adds a log's new data to the next WAL write. Returns false if an fsync must make it durable instead.
     pub(in crate::partition) fn maybe_append(&mut self, id: PartitionId, replicas: &mut Replicas) -> bool {
         let len = replicas.get_mut(id).and_then(|replica| replica.log.tail_len());
-        if !self.is_enabled || len.is_none_or(|len| len > WAL_TAIL_BYTES_MAX) {
+        if !self.is_enabled || self.retirement.is_some() || len.is_none_or(|len| len > WAL_TAIL_BYTES_MAX) {
             return false;
         }
         self.is_wanted = self.file.is_none();
@@ -193,7 +219,9 @@ impl Wal {
 
     /// Starts to flush the logs that have data in the WAL, unless a flush is running.
     fn maybe_begin_flush(&mut self, lane: &mut SyncLane) {
-        let Some(file) = self.file.as_ref().filter(|_| self.flushing.is_none()) else { return };
+        let Some(file) = self.file.as_ref().filter(|_| self.flushing.is_none() && self.retirement.is_none()) else {
+            return;
+        };
         let unsynced = file.held().filter(|_| !planted::is(Bug::RingFreedBeforeSync)).collect();
         self.unflushed_bytes.retain(|id, _| file.holds(*id));
         self.continue_flush(Flush { place: file.head(), unsynced }, lane);
@@ -214,7 +242,7 @@ impl Wal {
     pub(super) fn maybe_preallocate(&mut self, sync: &mut SyncRequest, disk: &mut DiskWithReserve, out: &mut Outbox) {
         let is_wanted = std::mem::take(&mut self.is_wanted);
         let Some(unfilled) = self.unfilled.as_mut().filter(|_| is_wanted) else { return };
-        match disk.growing(|disk| unfilled.fill(disk, sync)) {
+        match disk.for_purpose(Purpose::Optional, |disk| unfilled.fill(disk, sync)) {
             Err(error) if !is_resource_exhausted(&error) => out.halt(halt_of("cannot write to", DIRECTORY, error)),
             Ok(()) | Err(_) => {}
         }
@@ -225,16 +253,18 @@ impl Wal {
     pub(super) fn handle_synced(
         &mut self,
         token: SyncToken,
-        disk: &mut DiskWithReserve,
+        replicas: &mut Replicas,
         out: &mut Outbox,
     ) -> Option<(Vec<PartitionId>, Flush)> {
         if let Some(filled) = self.unfilled.take_if(|unfilled| unfilled.is_whole()) {
-            self.file = Some(filled.into_wal(disk));
+            self.file = Some(filled.into_wal(&mut replicas.disk));
             out.events.push(Event::WalReady);
         }
+        self.continue_retirement(token, replicas, out);
         let FlushStep { rest, synced, .. } = self.flushing.take_if(|step| step.awaited == token)?;
         if synced.is_empty() {
             self.file.iter_mut().for_each(|file| file.free_before(rest.place));
+            self.maybe_remove_marker(replicas, out);
             return None;
         }
         Some((synced, rest))

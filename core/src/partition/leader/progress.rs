@@ -32,6 +32,7 @@ pub(super) struct Progress {
     caught_up_at: Option<Instant>,
     /// Whether it may join the ISR: the fetching incarnation is registered, not fenced, and not shutting down.
     is_eligible: bool,
+    is_disk_full: bool,
     is_in_sync: bool,
 }
 
@@ -59,6 +60,7 @@ impl Followers {
             position: None,
             caught_up_at: in_sync.then_some(now),
             is_eligible: false,
+            is_disk_full: false,
             is_in_sync: in_sync,
         };
         self.by_id = replicas.map(|(replica, in_sync)| (replica, fresh(in_sync))).collect();
@@ -84,8 +86,9 @@ impl Followers {
                 broker.is_none_or(|it| it.epoch <= position.broker_epoch || planted::is(Bug::EarlierLifeCounts))
             });
             progress.is_eligible = progress.position.is_some() && image.is_active(replica);
+            progress.is_disk_full = image.is_disk_full(replica);
             // When it returns, the high watermark must not wait while it fetches what it has missed.
-            progress.caught_up_at.take_if(|_| !progress.is_eligible && !progress.is_in_sync);
+            progress.caught_up_at.take_if(|_| (!progress.is_eligible || progress.is_disk_full) && !progress.is_in_sync);
         }
     }
 
@@ -129,6 +132,7 @@ impl Followers {
             started_empty,
         });
         progress.is_eligible = image.is_active(replica.broker);
+        progress.is_disk_full = image.is_disk_full(replica.broker);
         true
     }
 
@@ -174,6 +178,10 @@ impl Followers {
         let Some(progress) = self.by_id.get(&replica) else { return false };
         let has_all = progress.position.is_some_and(|position| position.end >= leader_end);
         has_all || progress.caught_up_at.is_some_and(|at| now.since(at) <= lag_max)
+    }
+
+    pub(super) fn is_disk_full(&self, replica: BrokerId) -> bool {
+        self.by_id.get(&replica).is_some_and(|progress| progress.is_disk_full)
     }
 
     /// The replicas that may join the ISR once they have caught up, with their end offsets.

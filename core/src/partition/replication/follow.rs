@@ -22,13 +22,15 @@ use highwater_wire::{ErrorCode, Records};
 
 use super::Throttles;
 use super::fetchers::{FetchedRow, Position, ReplicaFetchers};
+use crate::disk::space::Purpose;
 use crate::event::Event;
-use crate::ids::{LeaderEpoch, Offset, PartitionId};
+use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use crate::limits;
 use crate::log::{AppendError, Appended, History};
+use crate::metadata::is_internal;
 use crate::outbox::Outbox;
 use crate::partition::durability::Wal;
-use crate::partition::replica::Counting;
+use crate::partition::replica::{Counting, PartitionState};
 use crate::partition::replicas::Replicas;
 use crate::partition::requests::Watches;
 use crate::planted::{self, Bug};
@@ -36,6 +38,7 @@ use crate::time::Now;
 
 /// Applies fetch responses to the followers' logs.
 pub(in crate::partition) struct FetchApplier<'a> {
+    pub(super) broker: BrokerId,
     pub(super) fetchers: &'a mut ReplicaFetchers,
     pub(super) throttles: &'a mut Throttles,
     pub(super) replicas: &'a mut Replicas,
@@ -138,9 +141,9 @@ impl FetchApplier<'_> {
             return Some(FollowUp::Restart(sent.offset));
         }
         if !records.is_empty() {
-            let is_appended = self.follow_tombstones(now, id, sent, &history, out)
+            let is_usable = self.follow_tombstones(now, id, sent, &history, out)
                 && self.append_fetched(now, id, &records, &history, out);
-            if !is_appended {
+            if !is_usable {
                 return None;
             }
         }
@@ -150,7 +153,11 @@ impl FetchApplier<'_> {
         if follower.follow_high_watermark(Offset(data.high_watermark)) {
             self.watches.mark_changed(&follower.replica.watchers);
         }
-        match follower.follow_log_start(&mut self.replicas.disk, Offset(data.log_start_offset)) {
+        match self
+            .replicas
+            .disk
+            .for_purpose(Purpose::Cleanup, |disk| follower.follow_log_start(disk, Offset(data.log_start_offset)))
+        {
             Ok(false) => None,
             Ok(true) => {
                 self.replicas.lane.mark_awaited(id);
@@ -189,7 +196,8 @@ impl FetchApplier<'_> {
         false
     }
 
-    /// Appends fetched records. Returns false if that fails.
+    /// Appends fetched records. Returns whether the rest of the response applies. It does on a full disk, where the
+    /// log start offset frees space.
     pub(in crate::partition) fn append_fetched(
         &mut self,
         now: Now,
@@ -200,7 +208,8 @@ impl FetchApplier<'_> {
     ) -> bool {
         let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");
         let before = follower.replica.log.end_offset();
-        let appended = self.replicas.disk.growing(|disk| follower.append(disk, records, history));
+        let purpose = purpose_of(records, &follower.replica.state, self.broker);
+        let appended = self.replicas.disk.for_purpose(purpose, |disk| follower.append(disk, records, history));
         let needs_sync = follower.replica.log.end_offset() > before && follower.replica.counting() == Counting::Synced;
         if needs_sync && !self.wal.maybe_append(id, self.replicas) {
             self.replicas.lane.mark_awaited(id);
@@ -213,7 +222,7 @@ impl FetchApplier<'_> {
             Err(AppendError::Full(error)) => {
                 self.wal.handle_failed_append(id, error, self.replicas, out);
                 self.fetchers.back_off(now.mono, id);
-                false
+                true
             }
             Err(AppendError::Io(error)) => {
                 self.wal.handle_failed_append(id, error, self.replicas, out);
@@ -240,5 +249,17 @@ impl FetchApplier<'_> {
         let topic = self.replicas.followers[&id].replica.state.topic.to_string();
         out.events.push(Event::ReplicationFailed { partition: id, topic, reason });
         self.fetchers.back_off(now.mono, id);
+    }
+}
+
+/// How urgently fetched batches need disk space on `broker`.
+fn purpose_of(records: &Bytes, state: &PartitionState, broker: BrokerId) -> Purpose {
+    let are_markers = || Batches(records.clone()).flatten().all(|(header, _)| header.is_control());
+    if !state.needs(broker) {
+        Purpose::Records
+    } else if is_internal(&state.topic) || are_markers() {
+        Purpose::Coordination
+    } else {
+        Purpose::Maintenance
     }
 }

@@ -104,7 +104,14 @@ impl Replication {
         wal: &'a mut Wal,
         watches: &'a mut Watches,
     ) -> FetchApplier<'a> {
-        FetchApplier { fetchers: &mut self.fetchers, throttles: &mut self.throttles, replicas, wal, watches }
+        FetchApplier {
+            broker: self.broker,
+            fetchers: &mut self.fetchers,
+            throttles: &mut self.throttles,
+            replicas,
+            wal,
+            watches,
+        }
     }
 
     pub(super) fn check(&self) {

@@ -8,6 +8,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
 
 use super::ProduceId;
+use crate::disk::space::Purpose;
 use crate::event::Event;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, TopicId};
 use crate::log::{AppendError, TransactionEnd};
@@ -61,7 +62,12 @@ impl Appender {
             return Err(ProduceRejection { message, ..ErrorCode::KafkaStorageError.into() });
         }
         let (codecs, end) = (&mut self.codecs, leader.replica.log.end_offset());
-        let accepted = replicas.disk.growing(|disk| leader.append(disk, codecs, bytes, acks, waiter, now));
+        let accepted = match replicas.full_peers.iter().find(|peer| leader.state().isr.contains(peer)) {
+            Some(peer) => Err(AppendRejection::ReplicaFull(*peer)),
+            None => replicas
+                .disk
+                .for_purpose(Purpose::Records, |disk| leader.append(disk, codecs, bytes, acks, waiter, now)),
+        };
         let traffic = traffic.entry(id.topic).or_default();
         match leader.replica.log.end_offset().0 - end.0 {
             0 => traffic.refused += u64::from(accepted.is_err()),
@@ -105,7 +111,8 @@ pub(in crate::partition) fn append_marker(
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     let offset = leader.replica.log.end_offset();
-    let accepted = replicas.disk.growing(|disk| leader.append_marker(disk, &end, waiter, now));
+    let accepted =
+        replicas.disk.for_purpose(Purpose::Coordination, |disk| leader.append_marker(disk, &end, waiter, now));
     Ok(MarkerAppend { offset: (leader.replica.log.end_offset() > offset).then_some(offset), accepted })
 }
 
@@ -130,9 +137,11 @@ pub(in crate::partition) fn finish_append(
         Err(rejected) => {
             let log_start = replicas.leaders[&id].replica.log.start_offset();
             Err(rejection(rejected, log_start).unwrap_or_else(|error| {
+                let is_full = error.kind() == io::ErrorKind::StorageFull;
+                let message = is_full.then(|| "the leader's disk is full".to_owned());
                 wal.handle_failed_append(id, error, replicas, out);
                 out.halt.take_if(|_| planted::is(Bug::AppendAfterFailedAppend));
-                ErrorCode::KafkaStorageError.into()
+                ProduceRejection { message, ..ErrorCode::KafkaStorageError.into() }
             }))
         }
     }
@@ -147,6 +156,11 @@ fn rejection(rejected: AppendRejection, log_start: Offset) -> Result<ProduceReje
     let error = match rejected {
         AppendRejection::NotEnoughReplicas => {
             return Ok(ProduceRejection { log_start_offset, ..ErrorCode::NotEnoughReplicas.into() });
+        }
+        AppendRejection::ReplicaFull(broker) => {
+            let message =
+                Some(format!("the disk of broker {broker} is full, and min.insync.replicas needs its replica"));
+            return Ok(ProduceRejection { message, ..ErrorCode::KafkaStorageError.into() });
         }
         AppendRejection::Log(error) => error,
     };

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use highwater_wire::ErrorCode;
 
 use super::{Caller, Watches, respond};
+use crate::disk::space::Purpose;
 use crate::ids::{Offset, PartitionId};
 use crate::log::DeleteRecordsError;
 use crate::message::PartitionResponse;
@@ -88,7 +89,7 @@ pub(in crate::partition) fn delete_records(
     out: &mut Outbox,
 ) -> Result<Offset, ErrorCode> {
     let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.absent(id)) };
-    match leader.delete_records_before(&mut replicas.disk, offset) {
+    match replicas.disk.for_purpose(Purpose::Cleanup, |disk| leader.delete_records_before(disk, offset)) {
         Ok(()) => {
             replicas.lane.mark_dirty(id);
             watches.mark_appended(&leader.replica.watchers);

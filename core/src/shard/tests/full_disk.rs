@@ -4,6 +4,7 @@ use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsReques
 use highwater_wire::delete_topics::DeleteTopicsRequest;
 
 use super::*;
+use crate::disk::SyncPostponed;
 
 const RETENTION_MS: i64 = 60_000;
 
@@ -121,4 +122,49 @@ fn a_deleted_topic_leaves_no_entry_in_the_rewritten_journal() {
     let journal_len = world.shard.partitions.memory_disk().bytes(&journal).unwrap().len();
     assert!(journal_len < 100_000, "the journal is rewritten");
     assert!(!has_entry(&world, deleted), "the journal does not grow with every topic that ever existed");
+}
+
+fn reserve_files(world: &World) -> usize {
+    world.shard.partitions.memory_disk().list(&LogPath::root().join("reserve")).unwrap().len()
+}
+
+/// The first checkpoints of 600 partitions used up the reserve, and deleting their topic then halted the broker.
+#[test]
+fn checkpoints_leave_the_reserve_alone() {
+    let mut world = world();
+    let before = reserve_files(&world);
+    world.handle(Input::Stop);
+    world.sync_all();
+    assert!(matches!(world.halt, Some(Halt::Stopped)));
+    assert!(before - reserve_files(&world) <= 1, "only the recovery points may use it");
+
+    let partitions = LogPath::root().join(directory::PARTITIONS);
+    let disk = world.shard.partitions.memory_disk();
+    for log in disk.list(&partitions).unwrap() {
+        assert!(disk.bytes(&partitions.join(&log.name).join("checkpoint")).is_none());
+    }
+}
+
+/// On XFS, a deferred rename failed with ENOSPC, and halted the broker after every start.
+#[test]
+fn a_postponed_sync_acknowledges_nothing_and_is_repeated_with_space_from_the_reserve() {
+    let mut world = World::new();
+    let before = reserve_files(&world);
+    world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+    let token = world.out.syncs.pop().unwrap().token;
+    world.handle(Input::Synced { token, result: Err(SyncPostponed::if_full(std::io::ErrorKind::StorageFull.into())) });
+    assert!(world.answers.is_empty() && world.halt.is_none());
+    assert_eq!(reserve_files(&world), before - 1);
+
+    world.sync_all();
+    assert_eq!(world.produced()[0].responses[0].partition_responses[0].error_code, 0);
+}
+
+#[test]
+fn an_fsync_that_itself_lacks_space_halts_the_broker() {
+    let mut world = World::new();
+    world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+    let token = world.out.syncs.pop().unwrap().token;
+    world.handle(Input::Synced { token, result: Err(std::io::ErrorKind::StorageFull.into()) });
+    assert!(world.answers.is_empty() && world.halt.is_some());
 }

@@ -184,3 +184,17 @@ fn transactions_are_refused_for_good_until_the_last_broker_is_upgraded() {
     world.answer_as_controller(Asker::Gateway(Ticket(u64::MAX)), ControllerRequest::BrokerHeartbeat(heartbeat));
     assert_eq!(level(&mut world), Some(2));
 }
+
+#[test]
+fn a_transaction_commits_with_its_offsets_after_the_disk_has_filled() {
+    let mut world = world();
+    ask!(world, Produce, write(0, 0), 12);
+    world.set_space_level(SpaceLevel::Full);
+    let rejected = ask!(world, Produce, write(0, 1), 12);
+    assert_eq!(rejected.responses[0].partition_responses[0].error_code, ErrorCode::KafkaStorageError.code());
+
+    commit_in_transaction(&mut world, 0, 5);
+    assert_eq!(ask!(world, EndTxn, end(0, true), 5).error_code, 0);
+    assert_eq!(read_committed(&mut world), (2, 2, 0));
+    assert_eq!(fetched(&mut world, "g"), Ok(5));
+}

@@ -108,3 +108,42 @@ fn a_slow_request_says_where_its_time_went_and_tells_a_client_that_asks() {
     end_write(&mut world);
     assert_eq!(world.produced()[0].parts_us, [0; 0], "Kafka's clients get Kafka's answer");
 }
+
+fn wal_files(world: &World) -> usize {
+    world.shard.partitions.memory_disk().list(&LogPath::root().join(crate::wal::DIRECTORY)).unwrap().len()
+}
+
+/// After `cp --reflink` of the data directory, overwriting the WAL needed space, and a full disk halted the broker.
+#[test]
+fn a_wal_write_on_a_full_disk_is_replaced_by_an_fsync() {
+    let mut world = world();
+    world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+    world.out.overwrites.clear();
+    world.handle(Input::Overwritten(Err(std::io::ErrorKind::StorageFull.into())));
+    assert!(world.answers.is_empty());
+
+    world.sync_all();
+    assert_eq!(world.produced()[0].responses[0].partition_responses[0].error_code, 0);
+    assert!(world.halt.is_none() && world.out.overwrites.is_empty());
+    assert_eq!(wal_files(&world), 0);
+}
+
+#[test]
+fn the_wal_is_removed_while_space_is_low_and_created_again_afterwards() {
+    let mut world = world();
+    world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+    world.set_space_level(SpaceLevel::Low);
+    assert_eq!(wal_files(&world), 1, "a write is in flight");
+    end_write(&mut world);
+    assert_eq!(world.produced().len(), 1);
+    world.append(0, &["b"]);
+    world.append(0, &["c"]);
+    assert_eq!(wal_files(&world), 0);
+
+    world.set_space_level(SpaceLevel::Ample);
+    world.append(0, &["d"]);
+    world.append(0, &["e"]);
+    world.send(produce(-1, "t", 0, batch(&["f"])), 12);
+    end_write(&mut world);
+    assert_eq!(world.produced().len(), 1);
+}

@@ -1,7 +1,10 @@
 //! The two disk operations that wait for the device. A shard hands them to its driver, which runs them on another
 //! thread.
 
+use std::io;
+
 use highwater_base::ids::SyncToken;
+use highwater_base::planted::{self, Bug};
 
 use super::{LogPath, Pin};
 
@@ -25,4 +28,25 @@ pub struct Overwrite {
     pub position: u64,
     /// What to write. Anything may follow it up to the end of its last block.
     pub bytes: Vec<u8>,
+}
+
+/// The error of a sync whose deferred work, such as a rename, has found the disk full. Unlike a failed fsync it has lost
+/// nothing: the driver keeps the request, and completes it together with the shard's next one.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct SyncPostponed(io::Error);
+
+impl SyncPostponed {
+    /// Marks the error of a step that can safely be repeated, if its cause is a full disk.
+    pub fn if_full(error: io::Error) -> io::Error {
+        if error.kind() != io::ErrorKind::StorageFull || planted::is(Bug::RenameNeedsNoSpace) {
+            return error;
+        }
+        io::Error::new(error.kind(), Self(error))
+    }
+
+    /// Whether this is the result of a sync.
+    pub fn matches(result: &io::Result<()>) -> bool {
+        result.as_ref().err().and_then(io::Error::get_ref).is_some_and(|cause| cause.is::<Self>())
+    }
 }

@@ -1,12 +1,13 @@
 //! Reserved disk space for the operations that free space.
 //!
 //! A new log start offset is written before old segments are removed, and a topic's deletion before its partitions are.
-//! On a completely full disk neither write could succeed, and the disk would stay full. Each shard therefore keeps a
-//! few placeholder files. An operation that runs out of space removes one and retries, until none is left.
+//! The [threshold](super::space) leaves space for that, but another process may take it, and the disk would stay full.
+//! Each shard therefore keeps a few placeholder files. An operation that runs out of space removes one and retries.
 //!
 //! Invariants:
-//! * Logs and metadata [grow](DiskWithReserve::growing) only while the reserve is complete, so they never consume the
-//!   space that it releases.
+//! * A write whose [`Purpose`] has no share of the reserve runs only while the reserve is complete, so it never
+//!   consumes the space that was released for another.
+//! * Cleanup leaves enough space for the sync that it waits for.
 //! * A reserve file is either complete or absent, even after a crash.
 //!
 //! Deliberately absent: a guarantee. Other processes may take the released space first.
@@ -15,64 +16,161 @@ use std::any::Any;
 use std::collections::BTreeSet;
 use std::io;
 
-use highwater_base::ids::{FileId, ShardId};
-use highwater_base::limits::{RESERVE_FILE_BYTES, RESERVE_FILES};
+use highwater_base::ids::{FileId, ShardId, SyncToken};
+use highwater_base::limits::{FULL_DISK_RETRY, RESERVE_FILE_BYTES};
+use highwater_base::time::{Instant, Reason};
 
-use super::{Block, CacheMiss, DirEntry, Disk, FileSlice, LogPath, OpenMode, Pin, Space};
+use super::space::{Purpose, SpaceConfig, SpaceGauge, SpaceLevel, SpaceReport};
+use super::{Block, CacheMiss, DirEntry, Disk, FileSlice, LogPath, OpenMode, Pin, Space, SyncRequest};
+use crate::wal::BLOCK_BYTES;
 
 const DIRECTORY: &str = "reserve";
 
-/// A shard's disk, whose operations fall back on the shard's reserve when the disk is full.
+/// A shard's disk. It admits each write by its [`Purpose`], and falls back on the shard's reserve for the urgent ones.
 #[derive(Debug)]
 pub struct DiskWithReserve {
     disk: Box<dyn Disk>,
     shard: ShardId,
+    gauge: SpaceGauge,
+    /// How many files the complete reserve has.
+    files: usize,
     /// The numbers of the files that are not there.
     missing: BTreeSet<usize>,
     /// Whether the next sync must cover the directory.
     is_dirty: bool,
-    /// Whether the current operation must not use the reserve.
-    is_growing: bool,
+    /// What the current operation is for.
+    purpose: Purpose,
     /// Whether reads must not wait for the device.
     is_nonblocking: bool,
+    unsynced: Unsynced,
+}
+
+/// The work of a shard's syncs that may still need space.
+#[derive(Debug, Default)]
+struct Unsynced {
+    /// Replaced files that are not renamed into place yet. Each rename may add a block to its directory.
+    replacements: u64,
+    /// Those of them that the sync in flight covers.
+    submitted: u64,
+    /// Whether that sync has been postponed.
+    is_postponed: bool,
+    /// When to submit it again.
+    retry: Option<(Instant, SyncToken)>,
 }
 
 impl DiskWithReserve {
-    /// Opens the shard's reserve, and creates its missing files as far as space allows.
+    /// Opens the reserve of one shard, in a broker with `shards` data shards, and creates its missing files as far as
+    /// space allows.
     ///
     /// # Errors
     /// An I/O error other than a full disk.
-    pub fn open(disk: Box<dyn Disk>, shard: ShardId) -> io::Result<Self> {
-        let missing = (0..RESERVE_FILES).collect();
-        let mut opened = Self { disk, shard, missing, is_dirty: false, is_growing: false, is_nonblocking: false };
-        let there = match opened.disk.list(&directory()) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            listed => listed?,
+    pub fn open(disk: Box<dyn Disk>, shard: ShardId, shards: u16, config: SpaceConfig) -> io::Result<Self> {
+        let files = (config.reserve_bytes / RESERVE_FILE_BYTES as u64) as usize;
+        let present: BTreeSet<_> = list_files(disk.as_ref())?.into_iter().collect();
+        let mut opened = Self {
+            disk,
+            shard,
+            gauge: SpaceGauge::new(config, shards + 1),
+            files,
+            missing: (0..files).filter(|number| !present.contains(&(shard, *number))).collect(),
+            is_dirty: false,
+            purpose: Purpose::Essential,
+            is_nonblocking: false,
+            unsynced: Unsynced::default(),
         };
-        opened.missing.retain(|&number| !there.iter().any(|entry| entry.name == name(shard, number)));
         opened.refill()?;
+        opened.measure();
         Ok(opened)
     }
 
-    /// Removes the reserves of shards that no longer exist, given the current shard count.
+    /// Removes the files that are left from more shards, or from larger reserves.
     ///
     /// # Errors
     /// An I/O error.
     pub fn remove_beyond(&mut self, shards: u16) -> io::Result<()> {
-        let entries = match self.disk.list(&directory()) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            listed => listed?,
-        };
-        let is_left = |name: &str| name.split_once('.').and_then(|(shard, _)| shard.parse::<u16>().ok()) > Some(shards);
-        entries.iter().filter(|entry| is_left(&entry.name)).try_for_each(|entry| self.disk.remove(&path(&entry.name)))
+        for (shard, number) in list_files(self.disk.as_ref())? {
+            if shard.0 > shards || number >= self.files {
+                self.disk.remove(&path(shard, number))?;
+            }
+        }
+        Ok(())
     }
 
-    /// Runs an operation that grows logs or metadata. It sees a full disk while the reserve is incomplete.
-    pub fn growing<T>(&mut self, grow: impl FnOnce(&mut Self) -> T) -> T {
-        self.is_growing = true;
-        let grown = grow(self);
-        self.is_growing = false;
-        grown
+    /// Runs an operation whose writes have this purpose. All other writes are [`Purpose::Essential`].
+    pub fn for_purpose<T>(&mut self, purpose: Purpose, operation: impl FnOnce(&mut Self) -> T) -> T {
+        let outer = std::mem::replace(&mut self.purpose, purpose);
+        let result = operation(self);
+        self.purpose = outer;
+        result
+    }
+
+    /// Measures the free space, which other shards and processes change too.
+    pub fn measure(&mut self) {
+        self.gauge.measure(self.disk.as_ref());
+    }
+
+    /// The level that follows from the last measurement.
+    pub fn measured_level(&self) -> SpaceLevel {
+        self.gauge.measured_level()
+    }
+
+    /// The level of the whole broker.
+    pub fn level(&self) -> SpaceLevel {
+        self.gauge.level
+    }
+
+    /// Adopts the level of the whole broker.
+    pub fn set_level(&mut self, level: SpaceLevel) {
+        self.gauge.level = level;
+    }
+
+    /// The current figures, if the file system gives any.
+    pub fn report(&self) -> Option<SpaceReport> {
+        self.gauge.report(self.disk.as_ref())
+    }
+
+    /// How many replaced files wait for a sync.
+    pub fn unsynced_replacements(&self) -> u64 {
+        self.unsynced.replacements
+    }
+
+    /// The shard submits a sync.
+    pub fn begin_sync(&mut self) {
+        self.unsynced.submitted = self.unsynced.replacements;
+    }
+
+    /// That sync has completed.
+    pub fn end_sync(&mut self) {
+        let replacements = self.unsynced.replacements - self.unsynced.submitted;
+        self.unsynced = Unsynced { replacements, ..Unsynced::default() };
+    }
+
+    /// That sync was [postponed](super::SyncPostponed). Releases space for it, and schedules its retry.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn postpone_sync(&mut self, now: Instant, token: SyncToken) -> io::Result<()> {
+        let retry_at = if self.release_file(0)? { now } else { now + FULL_DISK_RETRY };
+        self.unsynced.is_postponed = true;
+        self.unsynced.retry = Some((retry_at, token));
+        self.measure();
+        Ok(())
+    }
+
+    /// Whether a postponed sync has used up the reserve.
+    pub fn is_sync_blocked(&self) -> bool {
+        self.unsynced.is_postponed && self.missing.len() == self.files
+    }
+
+    /// When [`Self::take_sync_retry`] returns a request.
+    pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
+        self.unsynced.retry.map(|(at, _)| (at, "sync on a full disk"))
+    }
+
+    /// The request that completes a postponed sync, if it is due.
+    pub fn take_sync_retry(&mut self, now: Instant) -> Option<SyncRequest> {
+        let (_, token) = self.unsynced.retry.take_if(|(at, _)| *at <= now)?;
+        Some(SyncRequest { token, files: Vec::new(), directories: Vec::new() })
     }
 
     /// While this is set, a read that would wait for the device fails with a [`CacheMiss`].
@@ -91,7 +189,7 @@ impl DiskWithReserve {
     /// An I/O error other than a full disk.
     pub fn refill(&mut self) -> io::Result<()> {
         match self.try_refill() {
-            Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
+            Err(error) if super::is_resource_exhausted(&error) => Ok(()),
             refilled => refilled,
         }
     }
@@ -117,40 +215,71 @@ impl DiskWithReserve {
     }
 
     fn try_refill(&mut self) -> io::Result<()> {
+        if self.unsynced.is_postponed {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         if self.is_short() {
             self.disk.create_dir(&directory())?;
         }
         while let Some(&number) = self.missing.first() {
-            self.disk.replace(&path(&name(self.shard, number)), &noise(self.shard, number))?;
+            self.disk.replace(&path(self.shard, number), &noise(self.shard, number))?;
             self.missing.pop_first();
             self.is_dirty = true;
         }
         Ok(())
     }
 
-    /// Removes a file of the reserve; false if none is left.
-    fn give_up(&mut self) -> io::Result<bool> {
-        let Some(number) = (0..RESERVE_FILES).find(|number| !self.missing.contains(number)) else { return Ok(false) };
+    /// Removes a file of the reserve; false if no more than `kept` are left.
+    fn release_file(&mut self, kept: usize) -> io::Result<bool> {
+        let mut present = (0..self.files).filter(|number| !self.missing.contains(number));
+        let Some(number) = present.nth(kept) else { return Ok(false) };
         self.missing.insert(number);
-        match self.disk.remove(&path(&name(self.shard, number))) {
+        match self.disk.remove(&path(self.shard, number)) {
             // The file was removed already to free space.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
             removed => removed.map(|()| true),
         }
     }
 
-    /// Runs an operation, and releases reserve files for as long as it fails for lack of space.
-    fn with_reserve<T>(&mut self, mut verb: impl FnMut(&mut dyn Disk) -> io::Result<T>) -> io::Result<T> {
-        if self.is_growing {
-            self.try_refill()?;
-            return verb(self.disk.as_mut());
-        }
+    /// Runs a write of about `bytes`, if its purpose allows. Releases reserve files for as long as it lacks space.
+    fn write<T>(&mut self, bytes: usize, mut call: impl FnMut(&mut dyn Disk) -> io::Result<T>) -> io::Result<T> {
+        let kept = self.admit(bytes as u64 + BLOCK_BYTES)?;
         loop {
-            match verb(self.disk.as_mut()) {
-                Err(error) if error.kind() == io::ErrorKind::StorageFull && self.give_up()? => {}
+            match call(self.disk.as_mut()) {
+                Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                    self.measure();
+                    if !self.release_file(kept)? {
+                        return Err(error);
+                    }
+                }
                 done => return done,
             }
         }
+    }
+
+    /// Checks that a write may begin. Returns how many files of the reserve it must leave.
+    fn admit(&mut self, bytes: u64) -> io::Result<usize> {
+        self.gauge.admit(self.disk.as_ref(), self.purpose, bytes)?;
+        match self.purpose {
+            Purpose::Essential => Ok(0),
+            Purpose::Cleanup => {
+                let kept = self.files.div_ceil(4);
+                self.check_space_for_renames(kept).map(|()| kept)
+            }
+            Purpose::Optional | Purpose::Records | Purpose::Maintenance | Purpose::Coordination => {
+                self.try_refill().map(|()| self.files)
+            }
+        }
+    }
+
+    /// Cleanup frees space only after a sync. It pauses before the renames of that sync could leave less than half of
+    /// the space of the `kept` files.
+    fn check_space_for_renames(&mut self, kept: usize) -> io::Result<()> {
+        let needed = self.unsynced.replacements * BLOCK_BYTES + (kept * RESERVE_FILE_BYTES / 2) as u64;
+        let reserved = (kept.min(self.files - self.missing.len()) * RESERVE_FILE_BYTES) as u64;
+        let fits = needed <= reserved
+            || self.gauge.measure(self.disk.as_ref()).is_none_or(|space| space.usable >= needed - reserved);
+        if fits && !self.unsynced.is_postponed { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
     }
 }
 
@@ -158,7 +287,7 @@ impl Disk for DiskWithReserve {
     fn open(&mut self, path: &LogPath, mode: OpenMode) -> io::Result<FileId> {
         match mode {
             OpenMode::Existing => self.disk.open(path, mode),
-            OpenMode::New => self.with_reserve(|disk| disk.open(path, mode)),
+            OpenMode::New => self.write(0, |disk| disk.open(path, mode)),
         }
     }
 
@@ -171,11 +300,11 @@ impl Disk for DiskWithReserve {
     }
 
     fn append(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
-        self.with_reserve(|disk| disk.append(file, parts))
+        self.write(total_len(parts), |disk| disk.append(file, parts))
     }
 
     fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
-        self.disk.overwrite(file, pos, bytes)
+        self.write(0, |disk| disk.overwrite(file, pos, bytes))
     }
 
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
@@ -203,7 +332,7 @@ impl Disk for DiskWithReserve {
     }
 
     fn create_dir(&mut self, path: &LogPath) -> io::Result<()> {
-        self.with_reserve(|disk| disk.create_dir(path))
+        self.write(0, |disk| disk.create_dir(path))
     }
 
     fn list(&self, dir: &LogPath) -> io::Result<Vec<DirEntry>> {
@@ -211,7 +340,7 @@ impl Disk for DiskWithReserve {
     }
 
     fn rename(&mut self, from: &LogPath, to: &LogPath) -> io::Result<()> {
-        self.with_reserve(|disk| disk.rename(from, to))
+        self.write(0, |disk| disk.rename(from, to))
     }
 
     /// Removes an entry, and refills the reserve from the freed space before anything else can take it.
@@ -221,11 +350,17 @@ impl Disk for DiskWithReserve {
     }
 
     fn replace(&mut self, path: &LogPath, bytes: &[u8]) -> io::Result<()> {
-        self.with_reserve(|disk| disk.replace(path, bytes))
+        self.write(bytes.len(), |disk| disk.replace(path, bytes))?;
+        self.unsynced.replacements += 1;
+        Ok(())
     }
 
     fn space(&self) -> io::Result<Space> {
         self.disk.space()
+    }
+
+    fn allocated_bytes(&self) -> Option<u64> {
+        self.disk.allocated_bytes()
     }
 
     fn has_direct_io(&self) -> bool {
@@ -233,11 +368,11 @@ impl Disk for DiskWithReserve {
     }
 
     fn append_direct(&mut self, file: FileId, parts: &[&[u8]]) -> io::Result<u64> {
-        self.with_reserve(|disk| disk.append_direct(file, parts))
+        self.write(total_len(parts), |disk| disk.append_direct(file, parts))
     }
 
     fn overwrite_direct(&mut self, file: FileId, pos: u64, block: &Block) -> io::Result<()> {
-        self.disk.overwrite_direct(file, pos, block)
+        self.write(0, |disk| disk.overwrite_direct(file, pos, block))
     }
 
     fn trim(&mut self, file: FileId) {
@@ -253,12 +388,25 @@ pub(crate) fn directory() -> LogPath {
     LogPath::root().join(DIRECTORY)
 }
 
-fn path(name: &str) -> LogPath {
-    directory().join(name)
+fn path(shard: ShardId, number: usize) -> LogPath {
+    directory().join(&format!("{shard}.{number}"))
 }
 
-fn name(shard: ShardId, number: usize) -> String {
-    format!("{shard}.{number}")
+/// The reserve files of all shards, with their numbers.
+fn list_files(disk: &dyn Disk) -> io::Result<Vec<(ShardId, usize)>> {
+    let entries = match disk.list(&directory()) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        listed => listed?,
+    };
+    let parse = |entry: &DirEntry| {
+        let (shard, number) = entry.name.split_once('.')?;
+        Some((ShardId(shard.parse().ok()?), number.parse().ok()?))
+    };
+    Ok(entries.iter().filter_map(parse).collect())
+}
+
+fn total_len(parts: &[&[u8]]) -> usize {
+    parts.iter().map(|part| part.len()).sum()
 }
 
 /// Incompressible bytes, so that the file occupies its full size on any file system.
@@ -281,9 +429,12 @@ mod tests {
     use crate::disk::memory::MemoryDisk;
 
     const SHARD: ShardId = ShardId(1);
+    const RESERVE_FILES: usize = 32;
+    const CONFIG: SpaceConfig =
+        SpaceConfig { free_bytes_min: Some(0), reserve_bytes: (RESERVE_FILES * RESERVE_FILE_BYTES) as u64 };
 
     fn full() -> DiskWithReserve {
-        let mut disk = DiskWithReserve::open(Box::new(MemoryDisk::new()), SHARD).unwrap();
+        let mut disk = DiskWithReserve::open(Box::new(MemoryDisk::new()), SHARD, 1, CONFIG).unwrap();
         let memory = disk.downcast_mut::<MemoryDisk>().unwrap();
         memory.set_capacity(memory.used());
         disk
@@ -297,11 +448,13 @@ mod tests {
     fn what_makes_room_finds_some_and_what_grows_waits_until_the_reserve_is_whole() {
         let mut disk = full();
         let small = LogPath::root().join("small");
-        assert!(is_full(disk.growing(|disk| disk.replace(&small, b"1"))));
+        assert!(is_full(disk.for_purpose(Purpose::Records, |disk| disk.replace(&small, b"1"))));
         assert!(!disk.is_short(), "it is not for that");
         disk.replace(&small, b"12").unwrap();
         assert!(disk.is_short());
-        assert!(is_full(disk.growing(|disk| disk.open(&LogPath::root().join("new"), OpenMode::New))));
+        assert!(is_full(
+            disk.for_purpose(Purpose::Records, |disk| disk.open(&LogPath::root().join("new"), OpenMode::New))
+        ));
         disk.remove(&small).unwrap();
         assert!(!disk.is_short(), "what is removed makes room for the reserve first");
     }
@@ -320,13 +473,50 @@ mod tests {
     fn the_next_start_goes_on_with_what_is_left_and_takes_what_nobody_uses() {
         let mut disk = full();
         disk.replace(&LogPath::root().join("small"), b"1").unwrap();
-        let disk = DiskWithReserve::open(disk.disk, SHARD).unwrap();
+        let disk = DiskWithReserve::open(disk.disk, SHARD, 1, CONFIG).unwrap();
         assert_eq!(disk.missing.len(), 1, "there is no room for more");
-        let mut disk = DiskWithReserve::open(disk.disk, ShardId::CONTROLLER).unwrap();
+        let mut disk = DiskWithReserve::open(disk.disk, ShardId::CONTROLLER, 1, CONFIG).unwrap();
         assert_eq!(disk.missing.len(), RESERVE_FILES);
         disk.remove_beyond(1).unwrap();
         assert_eq!(disk.list(&directory()).unwrap().len(), RESERVE_FILES - 1);
         disk.remove_beyond(0).unwrap();
         assert!(disk.list(&directory()).unwrap().is_empty());
+    }
+
+    #[test]
+    fn cleanup_works_in_portions_and_leaves_a_quarter_of_the_reserve() {
+        let mut disk = full();
+        let mut paths = (0..).map(|number| LogPath::root().join(&number.to_string()));
+        let mut clean_up = |disk: &mut DiskWithReserve| {
+            let replace = |disk: &mut DiskWithReserve| disk.replace(&paths.next().unwrap(), &[0; 4096]);
+            disk.for_purpose(Purpose::Cleanup, replace).is_ok()
+        };
+        while clean_up(&mut disk) {}
+        assert_eq!(disk.missing.len(), 5, "it waits for a sync");
+
+        while disk.unsynced_replacements() > 0 {
+            disk.begin_sync();
+            disk.end_sync();
+            while clean_up(&mut disk) {}
+        }
+        assert_eq!(disk.missing.len(), RESERVE_FILES * 3 / 4);
+    }
+
+    #[test]
+    fn a_postponed_sync_gets_the_whole_reserve_and_then_waits_for_space() {
+        let mut disk = full();
+        let now = Instant(0);
+        for _ in 0..RESERVE_FILES {
+            disk.postpone_sync(now, SyncToken(7)).unwrap();
+            disk.refill().unwrap();
+            assert_eq!(disk.take_sync_retry(now).unwrap().token, SyncToken(7));
+        }
+        disk.postpone_sync(now, SyncToken(7)).unwrap();
+        assert!(disk.take_sync_retry(now).is_none());
+        assert!(disk.take_sync_retry(now + FULL_DISK_RETRY).is_some());
+
+        disk.end_sync();
+        disk.refill().unwrap();
+        assert!(!disk.is_short());
     }
 }

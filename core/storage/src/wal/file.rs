@@ -98,11 +98,16 @@ impl WalFile {
         disk.remove(&marker).map(|()| marker.parent())
     }
 
+    /// Where the file is.
+    pub fn path(&self) -> &LogPath {
+        &self.path
+    }
+
     /// Removes the WAL's files.
     ///
     /// # Errors
     /// An I/O error.
-    pub fn remove(self, disk: &mut dyn Disk) -> io::Result<()> {
+    pub fn remove(&self, disk: &mut dyn Disk) -> io::Result<()> {
         assert!(!self.has_marker, "a marker is removed durably before its WAL");
         super::remove_files(disk, self.name)
     }
@@ -211,6 +216,12 @@ impl WalFile {
             self.unconfirmed.extend(flushed.map(|(id, _)| *id));
         }
         tails
+    }
+
+    /// Ends the write in flight, which may be torn, so that no other may follow. Its logs stay held.
+    pub fn abandon_write(&mut self) {
+        let write = self.in_flight.take().expect("a WAL write ends after it began");
+        self.tail = write.needed_from;
     }
 
     /// Asserts the invariants in the module's documentation.

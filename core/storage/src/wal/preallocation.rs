@@ -50,6 +50,11 @@ impl PreallocatingWal {
         self.marker.file.is_some()
     }
 
+    /// Whether it occupies disk space.
+    pub fn has_begun(&self) -> bool {
+        self.ballast.file.is_some() || self.wal.file.is_some()
+    }
+
     /// Takes the next step if the disk has enough free space, and adds it to `sync`. The sync of the previous step must
     /// have completed.
     ///
@@ -73,7 +78,7 @@ impl PreallocatingWal {
     /// Returns the usable WAL, once the last step is synced.
     pub fn into_wal(self, disk: &mut dyn Disk) -> WalFile {
         assert!(self.is_whole(), "WAL writes go only to preallocated blocks");
-        [self.wal, self.ballast, self.marker].iter().filter_map(|zeros| zeros.file).for_each(|file| disk.close(file));
+        self.close(disk);
         WalFile::new(self.name, self.size)
     }
 
@@ -83,7 +88,14 @@ impl PreallocatingWal {
     /// An I/O error.
     pub fn remove(self, disk: &mut dyn Disk) -> io::Result<()> {
         assert!(!self.is_whole(), "a marker is removed durably before its WAL");
+        self.close(disk);
         super::remove_files(disk, self.name)
+    }
+
+    fn close(&self, disk: &mut dyn Disk) {
+        for file in [self.wal.file, self.ballast.file, self.marker.file].into_iter().flatten() {
+            disk.close(file);
+        }
     }
 }
 

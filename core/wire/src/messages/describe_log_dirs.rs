@@ -52,6 +52,12 @@ pub struct DescribeLogDirsResult {
     /// Whether no new partitions are put there.
     #[field(versions = 5.., ignorable)]
     pub is_cordoned: bool,
+    /// The disk space that the directory occupies, -1 if unknown.
+    #[field(versions = 5.., default = -1, tag = 10_000, ignorable, own)]
+    pub allocated_bytes: i64,
+    /// Whether the broker rejects records for lack of space.
+    #[field(versions = 5.., tag = 10_001, ignorable, own)]
+    pub is_full: bool,
 }
 
 /// The partitions of one topic in it.

@@ -9,7 +9,7 @@ use std::io;
 
 use highwater_core::Disk;
 use highwater_core::disk::{LogPath, OpenMode};
-use highwater_core::limits::RESERVE_FILES;
+use highwater_core::limits::RESERVE_FILE_BYTES;
 use highwater_core::outbox::Halt;
 use highwater_core::wal;
 
@@ -21,7 +21,8 @@ impl Simulation {
     pub(super) fn note_reserved(&mut self, index: usize) {
         let broker = &mut self.brokers[index];
         let (files, ballast_bytes) = broker.disk.undisturbed(measure_reserve);
-        broker.reserved.is_complete = files == RESERVE_FILES * (1 + usize::from(broker.shards));
+        let files_per_shard = broker.config.space.reserve_bytes as usize / RESERVE_FILE_BYTES;
+        broker.reserved.is_complete = files == files_per_shard * (1 + usize::from(broker.shards));
         broker.reserved.ballast_bytes = broker.reserved.ballast_bytes.max(ballast_bytes);
     }
 

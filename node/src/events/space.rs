@@ -1,0 +1,19 @@
+//! Changes of the free disk space as log lines.
+
+use highwater_core::disk::space::{SpaceLevel, SpaceReport};
+use slog::{Logger, error, info, warn};
+
+pub(super) fn log_change(log: &Logger, before: SpaceLevel, report: &SpaceReport) {
+    let free = report.space.usable;
+    match (before, report.level) {
+        (_, SpaceLevel::Full) => error!(log,
+            "disk is full; this broker rejects records, and replicas with space take over. Delete a topic, lower a \
+             retention or enlarge the disk";
+            "free_bytes" => free, "resumes_at_free_bytes" => SpaceLevel::Full.exit(report.threshold)),
+        (SpaceLevel::Full, _) => info!(log, "disk has free space again"; "free_bytes" => free),
+        (_, SpaceLevel::Low) => warn!(log,
+            "disk space is low; releasing the WAL, spare files and preallocated space";
+            "free_bytes" => free, "rejects_below_free_bytes" => report.threshold),
+        (_, SpaceLevel::Ample) => info!(log, "disk space is no longer low"; "free_bytes" => free),
+    }
+}
