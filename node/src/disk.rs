@@ -33,6 +33,7 @@ mod removal;
 mod replacements;
 mod storage;
 mod syncer;
+mod usage;
 mod waits;
 mod window;
 mod writeback;
@@ -67,6 +68,7 @@ use self::preallocator::Preallocator;
 use self::replacements::Replacements;
 pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStorage, Storage};
 pub use self::syncer::Syncer;
+use self::usage::Usage;
 pub use self::waits::{BEAT, DiskWaits, Thread, Waited, Waiter};
 
 /// The subdirectory in which files are written before they replace others.
@@ -92,6 +94,7 @@ pub struct DirectoryDisk {
     descriptors: Descriptors,
     preallocator: Arc<Preallocator>,
     waiter: Waiter,
+    usage: Usage,
     /// There if direct I/O is enabled.
     stager: Option<Stager>,
 }
@@ -127,6 +130,7 @@ impl DirectoryDisk {
             ids,
             descriptors: Descriptors::of_process(),
             waiter: Waiter::default(),
+            usage: Usage::default(),
             stager: None,
         }
     }
@@ -143,6 +147,10 @@ impl DirectoryDisk {
 
     fn with_direct_io(self, slabs: Option<SlabPool>) -> Self {
         Self { stager: slabs.map(Stager::new), ..self }
+    }
+
+    fn with_usage(self, usage: Usage) -> Self {
+        Self { usage, ..self }
     }
 
     /// A syncer for the files written through this disk.
@@ -462,6 +470,10 @@ impl Disk for DirectoryDisk {
 
     fn space(&self) -> io::Result<Space> {
         space_of(&self.root)
+    }
+
+    fn allocated_bytes(&self) -> Option<u64> {
+        self.usage.bytes()
     }
 
     fn has_direct_io(&self) -> bool {

@@ -11,7 +11,8 @@ use highwater_core::outbox::Overwrite;
 
 use super::direct::{self, SlabPool};
 use super::preallocator::Preallocator;
-use super::{DirectoryDisk, DiskWaits, FileIds, Overwriter, Syncer, Thread};
+use super::usage::Usage;
+use super::{DirectoryDisk, DiskWaits, FileIds, Overwriter, Syncer, Thread, storage_full_or};
 
 /// The storage that all shards of a broker share.
 pub trait Storage {
@@ -60,6 +61,7 @@ pub trait OverwriteDurably: Send + 'static {
 pub struct DataDirectory {
     root: PathBuf,
     ids: FileIds,
+    usage: Usage,
     slabs: Option<SlabPool>,
     preallocator: Arc<Preallocator>,
 }
@@ -67,7 +69,13 @@ pub struct DataDirectory {
 impl DataDirectory {
     /// The directory `root`, which must exist.
     pub fn new(root: PathBuf) -> Self {
-        Self { preallocator: Preallocator::new(root.clone()), root, ids: FileIds::default(), slabs: None }
+        Self {
+            preallocator: Preallocator::new(root.clone()),
+            usage: Usage::watch(root.clone()),
+            root,
+            ids: FileIds::default(),
+            slabs: None,
+        }
     }
 
     /// Lets the `shards` write directly, with `cache_bytes` of memory for all.
@@ -90,6 +98,7 @@ impl Storage for DataDirectory {
         waits.watch_device_of(&self.root);
         let disk = DirectoryDisk::new(self.root.clone(), self.ids.clone())
             .with_preallocator(Arc::clone(&self.preallocator))
+            .with_usage(self.usage.clone())
             .with_direct_io(self.slabs.clone())
             .watched_by(waits.waiter(Thread::Shard));
         let syncer = disk.syncer().watched_by(waits.waiter(Thread::Sync));
@@ -105,6 +114,6 @@ impl MakeDurable for Syncer {
 
 impl OverwriteDurably for Overwriter {
     async fn overwrite(&mut self, write: &Overwrite) -> io::Result<()> {
-        self.write(write)
+        self.write(write).map_err(storage_full_or)
     }
 }

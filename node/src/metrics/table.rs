@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use highwater_core::disk::space::{SpaceLevel, SpaceReport};
 use highwater_core::ids::{PartitionId, TopicId};
 use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, Traffic};
 use highwater_core::metadata::Image;
@@ -131,6 +132,38 @@ pub const METRICS: &[Metric] = &[
         "10m",
         "The disk of {{ $labels.instance }} is slow: the p99 latency of its syncs ({{ $labels.of }}) is \
          {{ $value | humanizeDuration }}. Check the device and what else uses it.",
+    ),
+    gauge("highwater_disk_total_bytes", &[], "Size of the data directory's file system.", |it, out| {
+        it.disk(out, |disk| Some(disk.space.total));
+    }),
+    gauge("highwater_disk_free_bytes", &[], "Free space on that file system.", |it, out| {
+        it.disk(out, |disk| Some(disk.space.usable));
+    })
+    .alerts(
+        "DiskSpaceIsLow",
+        "$ < 0.1 * highwater_disk_total_bytes or $ < 2 * highwater_disk_min_free_bytes",
+        "5m",
+        "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free. Lower a retention, move \
+         replicas or enlarge the disk.",
+    ),
+    gauge(
+        "highwater_disk_used_bytes",
+        &[],
+        "Space that the data directory occupies, including indexes, preallocation, spare files and the WAL.",
+        |it, out| it.disk(out, |disk| disk.allocated),
+    ),
+    gauge("highwater_disk_min_free_bytes", &[], "Free space below which the broker rejects records.", |it, out| {
+        it.disk(out, |disk| Some(disk.threshold));
+    }),
+    gauge("highwater_disk_full", &[], "1 while the broker rejects records for lack of space.", |it, out| {
+        it.disk(out, |disk| Some((disk.level == SpaceLevel::Full).into()));
+    })
+    .alerts(
+        "DiskIsFull",
+        "$ > 0",
+        "1m",
+        "{{ $labels.instance }} rejects records because its disk is full. Delete a topic, lower a retention or \
+         enlarge the disk.",
     ),
     gauge("highwater_connections", &[], "Open connections from clients and other brokers.", |it, out| {
         it.gauge(out, Gauge::Connections);
@@ -404,6 +437,12 @@ const fn times(name: &'static str, labels: &'static [&'static str], help: &'stat
 impl Scrape<'_> {
     fn gauge(&self, out: &mut Series<'_>, gauge: Gauge) {
         out.put(&[], self.measures.gauges.get(&gauge).unwrap_or(&0));
+    }
+
+    fn disk(&self, out: &mut Series<'_>, sample: fn(SpaceReport) -> Option<u64>) {
+        if let Some(value) = self.measures.space.and_then(sample) {
+            out.put(&[], value);
+        }
     }
 
     /// Only the active controller reports cluster-wide values, so that a sum over all nodes is correct.

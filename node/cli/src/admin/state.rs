@@ -55,6 +55,10 @@ pub struct Storage {
     pub replicas: BTreeMap<TopicPartition, u64>,
     /// The total and the free bytes of each directory's file system, where they are known.
     pub disks: Vec<(u64, u64)>,
+    /// The disk space that the directories occupy. Only Highwater reports it.
+    pub allocated_bytes: Option<u64>,
+    /// Whether the broker rejects records for lack of space.
+    pub is_full: bool,
     /// Whether a directory is offline.
     pub has_failed: bool,
     /// Whether the broker takes no new replicas: it is drained, or in Kafka's terms cordoned.
@@ -204,6 +208,8 @@ impl Storage {
         let mut storage = Self { is_drained, ..Self::default() };
         for dir in response.results {
             storage.has_failed |= dir.error_code != 0;
+            storage.is_full |= dir.is_full;
+            storage.allocated_bytes = u64::try_from(dir.allocated_bytes).ok();
             if let (Ok(total @ 1..), Ok(free)) = (u64::try_from(dir.total_bytes), u64::try_from(dir.usable_bytes)) {
                 storage.disks.push((total, free.min(total)));
             }

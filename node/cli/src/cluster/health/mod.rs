@@ -113,7 +113,18 @@ fn print(report: &Report) -> std::io::Result<()> {
 }
 
 fn print_brokers(report: &Report) -> std::io::Result<()> {
-    let mut table = Table::new(&["BROKER", "ADDRESS", "RACK", "STATE", "REPLICAS", "LEADERS", "SIZE", "DISK USED"]);
+    let mut table = Table::new(&[
+        "BROKER",
+        "ADDRESS",
+        "RACK",
+        "STATE",
+        "REPLICAS",
+        "LEADERS",
+        "SIZE",
+        "DISK USED",
+        "ON DISK",
+        "FREE",
+    ]);
     for broker in &report.brokers {
         table.row(vec![
             broker.id.to_string(),
@@ -124,6 +135,8 @@ fn print_brokers(report: &Report) -> std::io::Result<()> {
             broker.leaders.to_string(),
             broker.bytes.map_or("-".to_owned(), format_size),
             broker.disk_used_percent.map_or("-".to_owned(), |percent| format!("{percent}%")),
+            broker.allocated_bytes.map_or("-".to_owned(), format_size),
+            broker.disk_free_bytes.map_or("-".to_owned(), format_size),
         ]);
     }
     table.print("")

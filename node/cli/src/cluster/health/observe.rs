@@ -69,6 +69,11 @@ impl Observation {
         matches!(self.storage.get(&broker), Some(Ok(_)))
     }
 
+    /// Whether a broker rejects records for lack of disk space.
+    pub fn is_full(&self, broker: i32) -> bool {
+        matches!(self.storage.get(&broker), Some(Ok(storage)) if storage.is_full)
+    }
+
     /// The voters that can acknowledge a metadata change now.
     pub fn voters_in_sync(&self, quorum: &Quorum) -> Vec<i32> {
         let has_failed = |node: i32| !self.is_up(node) && self.brokers.iter().any(|broker| broker.id == node);

@@ -49,9 +49,12 @@ pub struct BrokerRow {
     pub leaders: usize,
     pub bytes: Option<u64>,
     pub disk_used_percent: Option<u8>,
+    pub allocated_bytes: Option<u64>,
+    pub disk_free_bytes: Option<u64>,
+    pub disk_full: bool,
 }
 
-/// The partitions in each state. One without a leader is also in the other two lists.
+/// The partitions in each state. One without a leader is also in the next two lists.
 #[derive(Debug, Default, Serialize)]
 pub struct Partitions {
     pub total: usize,
@@ -59,6 +62,8 @@ pub struct Partitions {
     pub leaderless: Vec<PartitionRow>,
     pub under_min_isr: Vec<PartitionRow>,
     pub under_replicated: Vec<PartitionRow>,
+    /// Those that reject records because an in-sync replica has a full disk.
+    pub disk_full: Vec<PartitionRow>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -100,8 +105,12 @@ impl Report {
         problems.extend(name_partitions("without a leader", &partitions.leaderless));
         problems.extend(name_partitions("below min.insync.replicas", &partitions.under_min_isr));
         problems.extend(name_partitions("under-replicated", &partitions.under_replicated));
+        problems.extend(name_partitions("rejecting records for lack of disk space", &partitions.disk_full));
         problems.extend(hidden_topics(cluster));
-        let is_available = quorum.is_some() && partitions.leaderless.is_empty() && partitions.under_min_isr.is_empty();
+        let is_available = quorum.is_some()
+            && partitions.leaderless.is_empty()
+            && partitions.under_min_isr.is_empty()
+            && partitions.disk_full.is_empty();
         let status = match (is_available, problems.is_empty()) {
             (false, _) => Status::Unavailable,
             (true, false) => Status::Degraded,
@@ -139,6 +148,7 @@ impl Partitions {
             partitions.leaderless.extend(row(!partition.leader.is_some_and(|leader| cluster.is_up(leader))));
             partitions.under_min_isr.extend(row(in_sync.len() < minimum));
             partitions.under_replicated.extend(row(in_sync.len() < factor));
+            partitions.disk_full.extend(row(in_sync.iter().any(|broker| cluster.is_full(*broker))));
         }
         partitions
     }
@@ -223,6 +233,9 @@ fn broker_rows(cluster: &Observation) -> Vec<BrokerRow> {
             leaders: leaders.get(id).copied().unwrap_or(0),
             bytes: storage.map(|storage| storage.replicas.values().copied().fold(0, u64::saturating_add)),
             disk_used_percent: storage.and_then(disk_used_percent),
+            allocated_bytes: storage.and_then(|storage| storage.allocated_bytes),
+            disk_free_bytes: storage.and_then(|storage| storage.disks.iter().map(|(_, free)| *free).min()),
+            disk_full: cluster.is_full(*id),
         }
     };
     cluster.brokers.iter().map(row).collect()
@@ -242,6 +255,9 @@ fn broker_problem(cluster: &Observation, broker: &Broker, disk_used_max_percent:
         }
         Some(Err(reason)) => Some(format!("broker {id} does not respond: {reason}")),
         Some(Ok(storage)) if storage.has_failed => Some(format!("broker {id} has a log directory that is offline")),
+        Some(Ok(storage)) if storage.is_full => {
+            Some(format!("the disk of broker {id} is full; delete a topic, lower a retention or enlarge the disk"))
+        }
         Some(Ok(storage)) => {
             let used = disk_used_percent(storage).filter(|used| *used > disk_used_max_percent)?;
             Some(format!("the disk of broker {id} is {used}% full; enlarge it, lower a retention or add a broker"))
@@ -344,6 +360,17 @@ mod tests {
             .reassignments
             .insert(name(), Reassignment { partition: name(), from: vec![1, 2, 3], to: vec![1, 2, 4] });
         check(&cluster, Status::Healthy, &[1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn a_partition_that_needs_a_full_broker_is_unavailable() {
+        for (full, status) in [(3, Status::Degraded), (2, Status::Unavailable)] {
+            let mut cluster = cluster(&[1, 2, 3], &[1, 2]);
+            cluster.storage.insert(full, Ok(Storage { is_full: true, ..Storage::default() }));
+            let report = Report::of(&cluster, 90);
+            assert_eq!(report.status, status);
+            assert!(report.problems[0].starts_with(&format!("the disk of broker {full} is full")));
+        }
     }
 
     #[test]
