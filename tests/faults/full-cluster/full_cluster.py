@@ -1,0 +1,257 @@
+"""Three default brokers on small disks: `full_cluster.py HIGHWATER WORK FILE_SYSTEM`.
+
+A producer and a consumer group run throughout. No broker is restarted, and in the end the group has read every record
+once and in order.
+"""
+
+import contextlib
+import errno
+import json
+import subprocess
+import sys
+import threading
+import time
+import urllib.request
+from pathlib import Path
+
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+from live import FINISH_S, Broker, read_topic
+from ports import free_ports
+
+HIGHWATER = sys.argv[1]
+WORK = Path(sys.argv[2])
+FILE_SYSTEM = sys.argv[3]
+NODES = {1, 2, 3}
+DISK_BYTES = 300 << 20
+PARTITIONS = 6
+
+
+def wait_for(what, condition):
+    began = time.monotonic()
+    while not condition():
+        assert time.monotonic() < began + FINISH_S, f"timed out: {what}"
+        time.sleep(0.1)
+    print(f"full-cluster, {FILE_SYSTEM}: {what} ({time.monotonic() - began:.1f} s)", flush=True)
+
+
+def mount_disk(node):
+    image = WORK / f"image-{node}"
+    with image.open("wb") as file:
+        file.truncate(DISK_BYTES)
+    options = ["-b", "4096", "-m", "0"] if FILE_SYSTEM == "ext4" else []
+    subprocess.run([f"mkfs.{FILE_SYSTEM}", "-q", *options, image], check=True)
+
+    disk = WORK / f"disk-{node}"
+    disk.mkdir()
+    subprocess.run(["mount", "-o", "loop", image, disk], check=True)
+    return disk
+
+
+def take_all_space(path):
+    with path.open("ab", buffering=0) as file:
+        for size in (1 << 20, 4096):
+            try:
+                while True:
+                    file.write(bytes(size))
+            except OSError as error:
+                assert error.errno == errno.ENOSPC, error
+
+
+class Cluster:
+    def __init__(self, stack):
+        self.disks = {node: mount_disk(node) for node in NODES}
+        addresses = (f"127.0.0.1:{port}" for port in free_ports(3 * len(NODES)))
+        self.metrics = {node: next(addresses) for node in NODES}
+        internal = {node: next(addresses) for node in NODES}
+        self.brokers = {node: stack.enter_context(self.broker(node, next(addresses), internal)) for node in NODES}
+        self.bootstrap = ",".join(broker.bootstrap for broker in self.brokers.values())
+        self.client = {"bootstrap.servers": self.bootstrap, "log_level": 2}
+        self.admin = AdminClient(self.client)
+
+    def broker(self, node, address, internal):
+        settings = {
+            "node.id": node,
+            "listeners": f"PLAINTEXT://{address},INTERNAL://{internal[node]}",
+            "controller.quorum.voters": ",".join(f"{voter}@{at}" for voter, at in internal.items()),
+            "unsafe.allow.unauthenticated.nodes": "true",
+            "metrics.listener": self.metrics[node],
+            "http.listeners": "",
+        }
+        flags = [f"--set={key}={value}" for key, value in settings.items()]
+        return Broker(address, [HIGHWATER, "serve", "--data", self.disks[node] / "data", *flags])
+
+    def health(self):
+        command = [HIGHWATER, "cluster", "health", "--json", "--bootstrap", self.bootstrap]
+        return json.loads(subprocess.run(command, capture_output=True, check=False).stdout or "{}")
+
+    def is_healthy(self):
+        health = self.health()
+        return health.get("status") == "healthy" and set(health["quorum"]["voters"]) == NODES
+
+    def controller(self):
+        return (self.health().get("quorum") or {}).get("leader")
+
+    def metric(self, node, name):
+        with urllib.request.urlopen(f"http://{self.metrics[node]}/metrics") as response:
+            lines = response.read().decode().splitlines()
+        return next(int(line.split()[1]) for line in lines if line.startswith(f"{name} "))
+
+    def full_nodes(self):
+        return {node for node in NODES if self.metric(node, "highwater_disk_full")}
+
+    def is_isr(self, nodes):
+        partitions = self.admin.list_topics("orders", FINISH_S).topics["orders"].partitions
+        return all(set(partition.isrs) == nodes for partition in partitions.values())
+
+    def create(self, topic):
+        self.admin.create_topics([topic])[topic.topic].result()
+
+    def fill(self, topic, partition, is_done):
+        errors = set()
+        producer = Producer({**self.client, "retries": 0})
+
+        def write():
+            for _ in range(12):
+                producer.produce(topic, bytes(500_000), partition=partition,
+                                 on_delivery=lambda error, _: errors.add(error and error.code()))
+            producer.flush(FINISH_S)
+            return is_done() and KafkaError.KAFKA_STORAGE_ERROR in errors
+
+        wait_for(f"{topic}-{partition} rejects records", write)
+
+    def print_warnings(self):
+        for node, broker in self.brokers.items():
+            broker.log.seek(0)
+            lines = [line for line in broker.log.read().decode().splitlines() if "INFO" not in line]
+            print(f"--- broker {node}", *lines[-20:], sep="\n", file=sys.stderr)
+
+
+class Load(threading.Thread):
+    """Writes numbered records to all partitions of `orders`, and reads them in a group."""
+
+    def __init__(self, client):
+        super().__init__(daemon=True)
+        self.producer = Producer({**client, "enable.idempotence": True})
+        self.consumer = Consumer({**client, "group.id": "steady", "auto.offset.reset": "earliest"})
+        self.consumer.subscribe(["orders"])
+        self.sent = 0
+        self.read = [[] for _ in range(PARTITIONS)]
+        self.stopping = threading.Event()
+
+    def run(self):
+        while not self.stopping.wait(0.02):
+            for partition in range(PARTITIONS):
+                self.producer.produce("orders", str(self.sent), partition=partition)
+            self.sent += 1
+            self.poll()
+
+    def poll(self):
+        self.producer.poll(0)
+        for message in self.consumer.consume(10_000, 0):
+            assert not message.error(), message.error()
+            self.read[message.partition()].append(int(message.value()))
+        return self.progress()
+
+    def progress(self):
+        return min(map(len, self.read))
+
+    def expect_progress(self):
+        sent = self.sent
+        wait_for("all partitions take new records", lambda: self.progress() > sent + 1)
+
+    def finish(self):
+        self.stopping.set()
+        self.join()
+        wait_for(f"all {self.sent * PARTITIONS} records are read", lambda: self.poll() >= self.sent)
+        assert self.read == [list(range(self.sent))] * PARTITIONS, "records are lost, repeated or reordered"
+        self.consumer.close()
+
+
+def another_process_fills_the_controller(cluster, load, copy_mode):
+    node = cluster.controller()
+    disk = cluster.disks[node]
+    # Links keep the blocks of the reserve. After a reflink copy on XFS, overwriting needs space too.
+    subprocess.run(["cp", "-a", copy_mode, disk / "data", disk / "copy"], check=False)
+    subprocess.run(["sync", "-f", disk], check=True)
+    take_all_space(disk / "other")
+    wait_for("the broker has released its WAL", lambda: not any((disk / "data/write-ahead").glob("*")))
+    take_all_space(disk / "other")
+
+    wait_for("the full broker has left the ISRs", lambda: cluster.is_isr(NODES - {node}))
+    load.expect_progress()
+    wait_for("another node is the controller", lambda: cluster.controller() in NODES - {node})
+    cluster.create(NewTopic(f"new-{load.sent}", 1, 3))
+    assert cluster.health()["status"] == "degraded"
+
+    subprocess.run(["rm", "-r", disk / "other", disk / "copy"], check=True)
+    wait_for("the broker has returned", cluster.is_healthy)
+
+
+def producers_fill_one_and_then_all(cluster, load):
+    cluster.create(NewTopic("bulk", 3, replica_assignment=[[node] for node in sorted(NODES)]))
+    cluster.fill("bulk", 0, lambda: cluster.full_nodes() == {1})
+    wait_for("the full broker has left the ISRs", lambda: cluster.is_isr({2, 3}))
+    load.expect_progress()
+
+    wait_for("a node with space is the controller", lambda: cluster.controller() in {2, 3})
+    cluster.create(NewTopic("payments", 1, 3))
+    transactional = Producer({**cluster.client, "transactional.id": "open"})
+    transactional.init_transactions(FINISH_S)
+    transactional.begin_transaction()
+    transactional.produce("payments", "paid")
+    assert transactional.flush(FINISH_S) == 0
+
+    cluster.create(NewTopic("replicated", 1, 3))
+    cluster.fill("replicated", 0, lambda: len(cluster.full_nodes()) > 1)
+    for node in (2, 3):
+        cluster.fill("bulk", node - 1, lambda node=node: node in cluster.full_nodes())
+    assert cluster.health()["status"] == "unavailable"
+    for node in NODES:
+        assert cluster.metric(node, "highwater_disk_free_bytes") > 1 << 20, "it stops before the file system does"
+    wait_for("the used space is reported", lambda: cluster.metric(1, "highwater_disk_used_bytes") > DISK_BYTES / 2)
+
+    transactional.commit_transaction(FINISH_S)
+    expect_reads_and_commits(cluster, load)
+
+    for deleted in cluster.admin.delete_topics(["bulk", "replicated"]).values():
+        deleted.result()
+    wait_for("the cluster is healthy after the deletion", cluster.is_healthy)
+    load.expect_progress()
+
+
+def expect_reads_and_commits(cluster, load):
+    assert len(read_topic(cluster.bootstrap, "orders", PARTITIONS)) >= load.progress() * PARTITIONS
+
+    consumer = Consumer({**cluster.client, "group.id": "new", "auto.offset.reset": "earliest"})
+    consumer.subscribe(["payments"])
+    assert consumer.poll(FINISH_S).value() == b"paid"
+    consumer.commit(asynchronous=False)
+    assert consumer.committed([TopicPartition("payments", 0)], FINISH_S)[0].offset >= 1
+    consumer.close()
+
+
+def main():
+    subprocess.run(["mount", "-t", "tmpfs", "images", WORK], check=True)
+    with contextlib.ExitStack() as stack:
+        cluster = Cluster(stack)
+        try:
+            wait_for("the cluster has formed", cluster.is_healthy)
+            cluster.create(NewTopic("orders", PARTITIONS, 3))
+            load = Load(cluster.client)
+            load.start()
+            load.expect_progress()
+
+            for copy_mode in ("--reflink=auto", "--link"):
+                another_process_fills_the_controller(cluster, load, copy_mode)
+            producers_fill_one_and_then_all(cluster, load)
+            load.finish()
+        except Exception:
+            cluster.print_warnings()
+            raise
+        for broker in cluster.brokers.values():
+            broker.kill()
+
+
+if __name__ == "__main__":
+    main()
