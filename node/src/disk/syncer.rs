@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use highwater_core::disk::{LogPath, Pin};
+use highwater_core::disk::{LogPath, Pin, SyncPostponed};
 
 use super::descriptor::with_descriptor;
 use super::direct::DirectWriter;
@@ -14,7 +14,7 @@ use super::parallel_sync::ParallelSync;
 use super::replacements::Replacements;
 use super::waits::Waiter;
 use super::window::Window;
-use super::{OpenFile, absolute, writeback};
+use super::{OpenFile, absolute, storage_full_or, writeback};
 
 /// Syncs what one [`DirectoryDisk`](super::DirectoryDisk) has written, on threads of its own.
 #[derive(Debug)]
@@ -41,11 +41,13 @@ impl Syncer {
     /// What [`MakeDurable`](super::MakeDurable) promises.
     ///
     /// # Errors
-    /// An I/O error; the state on disk is then unknown.
+    /// The sync is [postponed](SyncPostponed), or an I/O error; the state on disk is then unknown.
     pub fn sync(&self, files: &[Pin], directories: &BTreeSet<LogPath>) -> io::Result<()> {
         let threads = &mut *self.threads.borrow_mut();
         let window = &mut *self.window.borrow_mut();
-        self.direct.borrow_mut().flush(files, window, &threads.waiter)?;
+        let flushed = self.direct.borrow_mut().flush(files, window, &threads.waiter);
+        flushed.map_err(storage_full_or).map_err(SyncPostponed::if_full)?;
+
         let files: Vec<_> = files.iter().filter(|pin| OpenFile::of(pin).needs_fsync()).cloned().collect();
         sync_files(&files, window, threads)?;
         self.replacements.commit(&self.root, directories, threads)?;

@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
+use super::descriptor::with_descriptor;
+
 /// The shortest pause between two walks.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 
@@ -50,7 +52,7 @@ fn allocated_bytes(root: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     let mut directories = vec![root.to_owned()];
     while let Some(directory) = directories.pop() {
-        let entries = match fs::read_dir(directory) {
+        let entries = match with_descriptor(|| fs::read_dir(&directory)) {
             // It has just been removed, or it is `lost+found`.
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied) => continue,
             listed => listed?,

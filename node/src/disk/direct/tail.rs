@@ -5,7 +5,8 @@
 //!
 //! Invariants:
 //! * The file has all bytes below `written`, and memory has all bytes from the start of that block on.
-//! * Space is allocated before an append is accepted, so a write neither extends the file nor finds the disk full.
+//! * Space is allocated before an append is accepted, so a write does not extend the file. It finds the disk full only
+//!   where a reflink copy shares its blocks, and then stays outstanding.
 //! * A file has one flush at a time, since consecutive ones share a block. Nothing goes through the page cache during
 //!   a direct write. The kernel flushes and drops the cached pages that a direct write overlaps.
 //! * Stale bytes are never overwritten through the page cache: a socket may still hold their pages from `sendfile`.
@@ -237,7 +238,7 @@ impl DirectTail {
 impl State {
     fn next_write(&mut self) -> Option<Write> {
         let file = self.file.clone()?;
-        if let Some((position, block)) = self.overwrite.take() {
+        if let Some((position, block)) = self.overwrite.clone() {
             assert_eq!(self.written, self.len, "a file is appended to or overwritten");
             return Some(Write { file, position, blocks: Vec::new(), last: Some(block) });
         }
@@ -271,6 +272,7 @@ impl Flush<'_> {
         if let Some(write) = &self.write {
             state.unwritten.drain(..write.blocks.len());
             state.written = self.len;
+            state.overwrite = None;
         }
         if self.is_trim_due {
             assert_eq!(state.len, self.len, "an append waits for a trim that is due");
