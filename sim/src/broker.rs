@@ -165,6 +165,8 @@ pub struct Hosted {
     pub lane: VecDeque<(SyncToken, SyncScope)>,
     /// The number of coming syncs during which copies of its logs are certain to be crashed.
     pub syncs_to_crash: u32,
+    /// What the last sync has left undone for lack of space.
+    pub postponed: Option<SyncScope>,
     /// The WAL write in flight.
     pub wal_write: Option<SyncScope>,
     /// Its outbox, held back until its blocking disk calls return, and when they do.
@@ -372,6 +374,7 @@ impl Hosted {
             image_seen: None,
             lane: VecDeque::new(),
             syncs_to_crash: 0,
+            postponed: None,
             wal_write: None,
             held: None,
         }
@@ -409,7 +412,11 @@ impl Hosted {
 
     /// Puts a sync at the lane's end; returns whether it begins at once.
     pub fn submit(&mut self, disk: &SimDisk, request: &SyncRequest) -> bool {
-        self.lane.push_back((request.token, disk.submit(&request.files, &request.directories)));
+        let mut scope = disk.submit(&request.files, &request.directories);
+        if let Some(postponed) = self.postponed.take() {
+            scope.include(postponed);
+        }
+        self.lane.push_back((request.token, scope));
         self.lane.len() == 1
     }
 

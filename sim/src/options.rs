@@ -36,7 +36,7 @@ pub use self::kind::Kind;
 pub use self::library::LibraryOptions;
 pub use self::operators::Duty;
 pub use self::secured::AccessOptions;
-pub use self::stress::{Bursts, Limits, Stress};
+pub use self::stress::{Bursts, Limits, SpaceOptions, Stress};
 pub use self::transactions::{TransactionOptions, Transactor};
 pub use self::variation::{Variation, parse_brokers};
 use crate::clock::SimTime;
@@ -89,6 +89,8 @@ pub struct Options {
     pub kind: Kind,
     /// What it stresses.
     pub stress: Stress,
+    /// The details of [`Stress::Space`].
+    pub space: Option<SpaceOptions>,
     /// When a client opens all the connections that a broker allows, if one does.
     pub connection_flood_at: Option<SimTime>,
     /// The fault schedule.
@@ -322,6 +324,7 @@ impl Options {
             job: Range::draw((10, 10_000), 10, rng),
             kind: Kind::Plain,
             stress: Stress::None,
+            space: None,
             connection_flood_at: None,
             faults: Vec::new(),
             heal_at,

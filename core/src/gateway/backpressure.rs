@@ -20,6 +20,7 @@ use super::fair_queue::{FairQueue, QueuePosition};
 use super::{Gateway, Sender};
 use crate::ids::ConnectionId;
 use crate::outbox::Outbox;
+use crate::planted::{self, Bug};
 use crate::time::Now;
 
 /// The admitted and the queued produce requests of one shard.
@@ -194,6 +195,6 @@ const IS_THERE: &str = "a queue ends with its connection";
 ///
 /// The schema registry's conditional appends do not: admitted requests may be waiting for the registry's verdict.
 fn is_limited(queued: &Queued) -> bool {
-    let AnyRequest::Produce(request) = &*queued.request else { return false };
+    let AnyRequest::Produce(request) = &*queued.request else { return planted::is(Bug::BackPressureHoldsAll) };
     !(request.acks == ACKS_ALL_AT_BASE_OFFSET && queued.caller.is_node())
 }

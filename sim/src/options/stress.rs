@@ -1,15 +1,17 @@
-//! Runs that overload the brokers, or that concentrate their faults on segment recycling.
+//! Runs that overload the brokers, fill their disks, or concentrate their faults on segment recycling.
 //!
 //! A stress is applied after all other draws and has its own random streams, so a seed without one is unaffected.
 
 mod overload;
 mod recycling;
+mod space;
 
 use std::fmt;
 
 use clap::ValueEnum;
 
 pub use self::overload::{Bursts, Limits};
+pub use self::space::SpaceOptions;
 use super::{Kind, Options, TopicOptions, Variation};
 use crate::rng::{Concern, Stream};
 
@@ -25,6 +27,8 @@ pub enum Stress {
     OverloadWithFaults,
     /// Crashes, failed syncs and truncations hit logs while they start or stop recycling segments.
     Recycling,
+    /// Disks fill up and stay full, while brokers with small reserves restart.
+    Space,
 }
 
 impl Options {
@@ -37,6 +41,7 @@ impl Options {
             30..50 => Stress::Recycling,
             // Only in a cluster can load delay heartbeats and replication.
             50..65 if self.brokers.len() > 1 => Stress::Overload,
+            85.. => Stress::Space,
             _ => Stress::None,
         };
         let stress = variation.stress.unwrap_or(drawn);
@@ -53,6 +58,7 @@ impl Options {
                 self.remove_disturbances();
             }
             Stress::OverloadWithFaults => self.add_overload(rng),
+            Stress::Space => self.fill_disks(variation, rng),
             Stress::Recycling => {
                 self.recycle_constantly(rng);
                 self.add_recycling_faults(variation, rng);
@@ -70,6 +76,7 @@ impl Options {
         }
         match stress {
             Stress::None => true,
+            Stress::Space => matches!(self.kind, Kind::Plain | Kind::Ambushed | Kind::Lasting),
             Stress::Overload => self.kind == Kind::Plain,
             Stress::OverloadWithFaults => matches!(self.kind, Kind::Plain | Kind::Ambushed),
             Stress::Recycling => self.kind == Kind::Plain && variation.direct_io != Some(false),

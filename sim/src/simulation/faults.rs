@@ -145,7 +145,10 @@ impl Simulation {
         match what {
             Degradation::DiskErrors => broker.set_disk_faults(DiskFaults { error_per_mille: times, ..disk }),
             Degradation::SyncErrors => broker.set_disk_faults(DiskFaults { sync_error_per_mille: times, ..disk }),
-            Degradation::DiskFull => broker.set_disk_faults(DiskFaults { room: Some(amount), ..disk }),
+            Degradation::DiskFull => {
+                broker.disk.set_copy_on_write(self.options.space.is_some_and(|space| space.is_copy_on_write));
+                broker.set_disk_faults(DiskFaults { room: Some(amount), ..disk });
+            }
             Degradation::DiskRefusals => broker.set_disk_faults(DiskFaults { full_per_mille: times, ..disk }),
             Degradation::FewDescriptors => broker.set_disk_faults(DiskFaults { descriptors: Some(times), ..disk }),
             Degradation::SlowSync => broker.sync_slowness = times,

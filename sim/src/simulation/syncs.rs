@@ -1,6 +1,7 @@
 //! The I/O threads: each shard has one for its syncs and one for its WAL writes.
 
 use highwater_core::Input;
+use highwater_core::disk::SyncPostponed;
 use highwater_core::ids::{ShardId, SyncToken};
 use highwater_core::outbox::{Overwrite, SyncRequest};
 
@@ -35,7 +36,11 @@ impl Simulation {
         let lane = &mut process.shard(shard).lane;
         let (token, scope) = lane.pop_front().expect("a sync that ends has begun");
         let next = !lane.is_empty();
-        let result = broker.disk.complete(&scope);
+        let result = broker.disk.reserve_for_sync(&scope).and_then(|()| broker.disk.complete(&scope));
+        if SyncPostponed::matches(&result) {
+            process.shard(shard).postponed = Some(scope);
+            self.outcome.branch("sync postponed for lack of space");
+        }
         let is_ok = result.is_ok();
         self.trace.event(self.queue.now(), if is_ok { "synced" } else { "sync failed" }, token.0);
         self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, token), is_ok));
@@ -66,8 +71,12 @@ impl Simulation {
         let broker = &mut self.brokers[index];
         let Some(process) = &mut broker.process else { return };
         process.note_disk_progress();
-        let result =
-            broker.disk.complete(&process.shard(shard).wal_write.take().expect("a WAL write that ends has begun"));
+        let scope = process.shard(shard).wal_write.take().expect("a WAL write that ends has begun");
+        let reserved = broker.disk.reserve_for_overwrite();
+        if reserved.is_err() {
+            self.outcome.branch("WAL write failed for lack of space");
+        }
+        let result = reserved.and_then(|()| broker.disk.complete(&scope));
         let is_ok = result.is_ok();
         if is_ok {
             broker.wal_writes.complete(shard);

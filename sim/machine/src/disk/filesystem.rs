@@ -1,6 +1,7 @@
 //! The tree of files and directories behind every [`SimDisk`](super::SimDisk) of one broker.
 
 mod damage;
+mod space;
 mod unsynced;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,6 +99,8 @@ pub(super) struct FileSystem {
     pub(super) steps: BTreeSet<LogStep>,
     /// How many calls failed for lack of descriptors.
     pub(super) descriptors_denied: u64,
+    /// Whether overwriting needs space, as after a reflink copy.
+    pub(super) is_copy_on_write: bool,
     sync_failed: bool,
     rng: Stream,
     digest: Digest,
@@ -132,6 +135,7 @@ impl FileSystem {
             forged: ForgedBatches::default(),
             steps: BTreeSet::new(),
             descriptors_denied: 0,
+            is_copy_on_write: false,
             sync_failed: false,
             rng,
             digest: Digest::default(),
@@ -263,6 +267,7 @@ impl FileSystem {
 
     pub(super) fn overwrite(&mut self, file: FileId, pos: u64, bytes: &[u8]) -> io::Result<()> {
         self.maybe_fail()?;
+        self.reserve_for_overwrite()?;
         self.write_over(self.open[&file], pos, bytes);
         Ok(())
     }
@@ -344,6 +349,8 @@ impl FileSystem {
             }
             self.check_removable(replaced)?;
             self.unlink(replaced);
+        } else {
+            self.reserve(BLOCK)?;
         }
         self.replaced.remove(&inode);
         self.note(b"rename", from.as_str().as_bytes());

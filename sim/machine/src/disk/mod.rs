@@ -34,7 +34,7 @@ use highwater_base::ids::FileId;
 use highwater_base::planted::{self, Bug};
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::Overwrite;
-use highwater_storage::disk::{Block, DirEntry, FileSlice, LogPath, OpenMode, Pin, Space};
+use highwater_storage::disk::{Block, DirEntry, FileSlice, LogPath, OpenMode, Pin, Space, SyncPostponed};
 pub use pace::{Calls, Hang, Pace};
 use steps::END_FILE;
 pub use steps::LogStep;
@@ -74,6 +74,27 @@ impl SimDisk {
     /// Begins a write that is durable once it is [complete](Self::complete). Until then a loss of power may tear it.
     pub fn begin_overwrite(&self, write: &Overwrite) -> SyncScope {
         self.lock().begin_overwrite(&write.path, write.position, &write.bytes)
+    }
+
+    /// Checks that there is space to complete a submitted sync.
+    ///
+    /// # Errors
+    /// The sync is [postponed](SyncPostponed).
+    pub fn reserve_for_sync(&self, scope: &SyncScope) -> io::Result<()> {
+        self.lock().reserve_for_sync(scope).map_err(SyncPostponed::if_full)
+    }
+
+    /// Checks that there is space to complete an overwrite.
+    ///
+    /// # Errors
+    /// The disk is full, and the write stays as a power loss may tear it.
+    pub fn reserve_for_overwrite(&self) -> io::Result<()> {
+        self.lock().reserve_for_overwrite()
+    }
+
+    /// Sets whether overwriting needs space.
+    pub fn set_copy_on_write(&self, is_copy_on_write: bool) {
+        self.lock().is_copy_on_write = is_copy_on_write;
     }
 
     /// A submitted sync ends.
@@ -305,7 +326,8 @@ impl Disk for SimDisk {
     }
 
     fn space(&self) -> io::Result<Space> {
-        self.read().space()
+        // The kernel has these counts in memory, so the call never waits for the device.
+        self.lock().space()
     }
 
     fn has_direct_io(&self) -> bool {

@@ -4,11 +4,12 @@
 //! * **Starts**: neither the descriptor limit, nor a full disk while the reserve is complete, excuses a failed start.
 //! * **ReplayHasSpace**: a WAL replay writes no more than its ballast frees. A full disk does not show this, because
 //!   the WALs of a run are so small that the reserve would cover them.
+//! * **ReserveLasts**: a shard that has nothing to delete does not use up its reserve on a full disk.
 
 use std::io;
 
 use highwater_core::Disk;
-use highwater_core::disk::{LogPath, OpenMode};
+use highwater_core::disk::{DirEntry, LogPath, OpenMode};
 use highwater_core::limits::RESERVE_FILE_BYTES;
 use highwater_core::outbox::Halt;
 use highwater_core::wal;
@@ -22,8 +23,14 @@ impl Simulation {
         let broker = &mut self.brokers[index];
         let (files, ballast_bytes) = broker.disk.undisturbed(measure_reserve);
         let files_per_shard = broker.config.space.reserve_bytes as usize / RESERVE_FILE_BYTES;
-        broker.reserved.is_complete = files == files_per_shard * (1 + usize::from(broker.shards));
+        broker.reserved.is_complete = files.len() == files_per_shard * (1 + usize::from(broker.shards));
         broker.reserved.ballast_bytes = broker.reserved.ballast_bytes.max(ballast_bytes);
+
+        if self.options.space.is_some_and(|space| space.deletes_nothing) && broker.disk_faults.room.is_some() {
+            self.oracle.require(files.iter().any(|file| file.name.starts_with("1.")), "ReserveLasts", || {
+                format!("shard 1 of broker {} has used up its reserve, and could no longer delete a topic", index + 1)
+            });
+        }
     }
 
     /// A broker has started, so its WAL is replayed.
@@ -49,14 +56,15 @@ impl Simulation {
         }
         if reason.contains(&io::Error::from(io::ErrorKind::StorageFull).to_string()) {
             let is_only_full = broker.disk_faults.room.is_some() && broker.disk_faults.full_per_mille == 0;
-            return broker.is_ready() || !(is_only_full && broker.reserved.is_complete);
+            let has_reserve = is_only_full && broker.reserved.is_complete;
+            return !broker.is_ready() && !has_reserve;
         }
         reason.contains(INJECTED)
     }
 }
 
-/// The number of reserve files, and the bytes of ballast.
-fn measure_reserve(disk: &SimDisk) -> (usize, u64) {
+/// The reserve files, and the bytes of ballast.
+fn measure_reserve(disk: &SimDisk) -> (Vec<DirEntry>, u64) {
     let (mut disk, directory) = (disk.clone(), LogPath::root().join("reserve"));
     let entries = disk.list(&directory).unwrap_or_default().into_iter();
     let (ballast, files): (Vec<_>, Vec<_>) = entries.partition(|entry| entry.name.starts_with(wal::DIRECTORY));
@@ -66,5 +74,5 @@ fn measure_reserve(disk: &SimDisk) -> (usize, u64) {
         disk.close(file);
         len
     };
-    (files.len(), ballast.iter().map(|entry| entry.name.as_str()).map(len).sum())
+    (files, ballast.iter().map(|entry| entry.name.as_str()).map(len).sum())
 }
