@@ -4,7 +4,7 @@
 //! shard) costs its reader one full fetch.
 //!
 //! Invariants, asserted by [`FetchSessions::check`]:
-//! * There are at most as many sessions as slots.
+//! * Consumers have at most as many sessions as there are slots, and so have followers.
 //! * A session's order holds each of its partitions once.
 //!
 //! Source: KIP-227, KIP-516 (topic ids in sessions).
@@ -204,16 +204,21 @@ impl FetchSessions {
         }
     }
 
-    /// A follower may evict any consumer. Without a session its partitions are served in a fixed order, and under load
+    fn of_kind(&self, is_follower: bool) -> impl Iterator<Item = (&i32, &Session)> {
+        self.sessions.iter().filter(move |(_, session)| session.is_follower == is_follower)
+    }
+
+    /// Followers have their own slots. Without a session their partitions are served in a fixed order, and under load
     /// the last ones would never be replicated.
-    fn make_room(&mut self, now: Instant, is_for_follower: bool) -> bool {
-        if self.sessions.len() < self.slots {
+    fn make_room(&mut self, now: Instant, is_follower: bool) -> bool {
+        if self.sessions.len() < self.slots || self.of_kind(is_follower).count() < self.slots {
             return true;
         }
-        let evictable = self.sessions.iter().filter(|(_, session)| {
-            now.since(session.last_used) >= EVICTION_AGE_MIN || is_for_follower && !session.is_follower
-        });
-        let Some((&id, _)) = evictable.min_by_key(|(_, session)| session.last_used) else { return false };
+        let oldest = self.of_kind(is_follower).min_by_key(|(_, session)| session.last_used);
+        let Some((&id, session)) = oldest else { return false };
+        if now.since(session.last_used) < EVICTION_AGE_MIN {
+            return false;
+        }
         self.sessions.remove(&id);
         true
     }
@@ -222,8 +227,8 @@ impl FetchSessions {
     pub(super) fn tell(&mut self, used: SessionUse, key: &PartitionKey, outcome: &ReadOutcome) -> bool {
         let (SessionUse::Full { id } | SessionUse::Incremental { id }) = used;
         let is_full = matches!(used, SessionUse::Full { .. });
-        // A session may be evicted while its fetch waits. Nothing is known to be unchanged then.
-        let Some(session) = self.sessions.get_mut(&id) else { return true };
+        // A reader whose session is closed or evicted has no use for its changes.
+        let Some(session) = self.sessions.get_mut(&id) else { return is_full };
         let Some(entry) = session.partitions.get_mut(key) else { return is_full };
         let last_sent = LastSent { high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset };
         let (failed, records) = (outcome.code != ErrorCode::None, !outcome.records.is_empty());
@@ -245,7 +250,9 @@ impl FetchSessions {
 
     /// Asserts the invariants in the module's documentation.
     pub(super) fn check(&self) {
-        assert!(self.sessions.len() <= self.slots, "sessions are evicted before new ones are made");
+        for is_follower in [false, true] {
+            assert!(self.of_kind(is_follower).count() <= self.slots, "sessions are evicted before new ones are made");
+        }
         for session in self.sessions.values() {
             assert_eq!(session.order.len(), session.partitions.len(), "each partition has one place");
         }
@@ -440,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_evicts_a_consumer_but_no_other_follower() {
+    fn followers_have_slots_of_their_own() {
         let mut sessions = FetchSessions::new(ShardId(1), 1);
         opened(&mut sessions);
         let of_follower = || SessionRequest { is_follower: true, ..request(0, 0, vec![(key(0), wanted(0))]) };
