@@ -37,7 +37,6 @@ pub mod listeners;
 mod master_keys;
 #[cfg(not(madsim))]
 pub mod metrics;
-pub mod planted;
 #[cfg(not(madsim))]
 mod protections;
 pub mod repeats;

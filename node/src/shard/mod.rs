@@ -42,8 +42,8 @@ pub use self::peers::PeerConnections;
 use self::sync_worker::SyncWorker;
 use self::wal_worker::WalWorker;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
+use crate::events;
 use crate::repeats::Repeats;
-use crate::{events, planted};
 
 /// Messages of other threads that one batch takes.
 const MESSAGES_PER_BATCH: usize = 1024;
@@ -102,7 +102,6 @@ pub async fn run<M: Machine, D>(
     storage: ShardStorage<D, impl MakeDurable, impl OverwriteDurably>,
     context: ShardContext,
 ) {
-    planted::plant();
     let (id, reports) = (context.id, context.reports.clone());
     // The receiver lives as long as the process.
     let report = |report| drop(reports.send(report));
@@ -314,7 +313,6 @@ impl<M: Machine> Shard<M> {
     fn start_job(&self, id: JobId, job: Job) {
         let inbox = self.context.peers[usize::from(self.context.id.0)].clone();
         tokio::task::spawn_blocking(move || {
-            planted::plant();
             inbox.send(Message::Input(Input::JobDone { job: id, output: job.run().into() }));
         });
     }
