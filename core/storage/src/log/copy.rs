@@ -268,7 +268,7 @@ impl LogCopy {
         // segment that was removed from it.
         let mut listed = list_segments(transfer.source, &self.dir)?;
         listed.extend(self.held.map(|(name, _)| name));
-        let ceiling = verified_end(transfer.source, &self.dir)?.map_or(Offset(i64::MAX), |end| end.offset);
+        let verified = verified_end(transfer.source, &self.dir)?;
         let checkpoint = read_small(transfer.source, &self.dir, names::CHECKPOINT, Checkpoint::from_bytes)?;
         let durable = checkpoint.map_or(recovery_point, |checkpoint| checkpoint.offset.max(recovery_point));
 
@@ -276,6 +276,7 @@ impl LogCopy {
         for name in listed {
             let is_next = name == (self.end_offset(), Generation::ORIGINAL) && Some(name) > last;
             if is_next || Some(name) == last {
+                let ceiling = verified.map_or(Offset(i64::MAX), |end| end.ceiling(name.0));
                 self.copy_segment(transfer, name, ceiling.max(durable))?;
             }
         }

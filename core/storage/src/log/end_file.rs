@@ -107,9 +107,20 @@ impl EndFile {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct VerifiedEnd {
     /// The offset from which on the segments may hold stale bytes.
-    pub offset: Offset,
-    /// Whether the last sync had batches beyond it, which are not all intact.
+    offset: Offset,
+    /// The base offset of the segment in which the batches of the last sync begin, or 0 if it has none.
+    first_segment: Offset,
+    /// Whether the last sync had batches beyond `offset`, which are not all intact.
     pub is_torn: bool,
+}
+
+impl VerifiedEnd {
+    /// The offset from which on the segment at `base` may hold stale bytes.
+    ///
+    /// A sync also trims the segment before its first one. If that was lost, no digest covers what follows there.
+    pub fn ceiling(self, base: Offset) -> Offset {
+        if base < self.first_segment { self.first_segment } else { self.offset }
+    }
 }
 
 /// Compares the end file of the log in `dir` with its segments. `None` if it has no end file.
@@ -117,14 +128,7 @@ pub(super) fn verified_end(disk: &mut dyn Disk, dir: &LogPath) -> Result<Option<
     let Some(entry) = read_small(disk, dir, names::END, Entry::newest)? else { return Ok(None) };
     let is_complete = entry.is_complete(disk, dir).map_err(|error| OpenLogError::Io { dir: dir.clone(), error })?;
     let offset = if is_complete || planted::is(Bug::EndDigestIgnored) { entry.end } else { entry.from };
-    Ok(Some(VerifiedEnd { offset, is_torn: !is_complete }))
-}
-
-/// The base offset of the segment in which the batches of the last sync begin, or 0 if it has none.
-///
-/// The preceding segment ends there. The same sync trims it, so it may still have stale bytes that no digest covers.
-pub(super) fn last_sync_segment(disk: &mut dyn Disk, dir: &LogPath) -> Result<Offset, OpenLogError> {
-    Ok(read_small(disk, dir, names::END, Entry::newest)?.map_or(Offset(0), |entry| entry.segment.0))
+    Ok(Some(VerifiedEnd { offset, first_segment: entry.segment.0, is_torn: !is_complete }))
 }
 
 impl Entry {

@@ -114,7 +114,7 @@ impl SegmentReader {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         };
         let ceiling = match verified_end(disk, &path.parent().unwrap_or_else(LogPath::root)) {
-            Ok(end) => end.map(|end| end.offset),
+            Ok(end) => end.map(|end| end.ceiling(base)),
             Err(OpenLogError::Io { error, .. }) => return Err(error),
             Err(OpenLogError::Damaged { .. }) => None,
         };

@@ -40,7 +40,7 @@ use super::checkpoint::{Checkpoint, SegmentMark};
 use super::config::LogConfig;
 use super::direct::DirectAppends;
 use super::durability::Durability;
-use super::end_file::{last_sync_segment, verified_end};
+use super::end_file::{VerifiedEnd, verified_end};
 use super::index::Index;
 use super::leader_epochs::LeaderEpochs;
 use super::names::{self, Generation, Kind};
@@ -116,7 +116,7 @@ impl Log {
         now: Now,
     ) -> Result<(Self, Recovery), OpenLogError> {
         let opening = Opening::begin(disk, dir, config, recovery_point)?;
-        let (dir, has_end_file) = (opening.dir.clone(), opening.ceiling.is_some());
+        let (dir, has_end_file) = (opening.dir.clone(), opening.end.is_some());
         let (mut log, recovery) = opening.run(disk)?;
         log.silence_seen_at = Some(now.mono);
         if planted::is(Bug::ProducersExpireByTimestamp) {
@@ -169,14 +169,10 @@ struct Opening {
     dir: LogPath,
     config: LogConfig,
     floor: Offset,
-    /// The offset from which on the segments may hold stale bytes.
-    ceiling: Option<Offset>,
-    /// Whether the end file shows that the last sync is incomplete.
-    is_last_sync_torn: bool,
+    /// What the end file says, if there is one.
+    end: Option<VerifiedEnd>,
     start: Option<Offset>,
     tombstones_from: Offset,
-    /// An offset at which a segment begins, according to the end file. No earlier segment reaches beyond it.
-    boundary: Offset,
     checkpoint: Option<Checkpoint>,
     /// The files of batches that were not looked at yet, in order.
     unread: Vec<(Offset, Generation)>,
@@ -244,11 +240,9 @@ impl Opening {
         };
         Ok(Self {
             floor,
-            ceiling: end.map(|end| end.offset.max(floor)),
-            is_last_sync_torn: end.is_some_and(|end| end.is_torn),
+            end,
             start,
             tombstones_from,
-            boundary: if has_end_file { last_sync_segment(disk, &dir)? } else { Offset(0) },
             unread,
             segments: BTreeMap::new(),
             has_epochs: epochs.is_some(),
@@ -510,7 +504,7 @@ impl Opening {
         }
         self.recovery.bytes_read += scanner.position() - from;
         if scanner.position() < scanner.len() && !planted::is(Bug::TornTailKept) {
-            self.count_rest(disk, &scanner, self.next).map_err(|error| self.io(error))?;
+            self.count_rest(disk, &scanner, base, self.next).map_err(|error| self.io(error))?;
             let file = self.segments.get(&base).expect("as above").file;
             disk.truncate(file, scanner.position()).map_err(|error| self.io(error))?;
             self.truncated.push(file);
@@ -518,11 +512,16 @@ impl Opening {
         Ok(())
     }
 
+    /// Whether the segment at `base` may hold stale bytes where the batch at `next` would begin.
+    fn may_be_stale(&self, base: Offset, next: Offset) -> bool {
+        self.end.is_some_and(|end| next >= end.ceiling(base).max(self.floor))
+    }
+
     /// Counts the rest of a file, where the batch at `next` would begin, as padding or as a torn write.
-    fn count_rest(&mut self, disk: &dyn Disk, scanner: &Scanner, next: Offset) -> io::Result<()> {
-        let is_padding = match self.ceiling.filter(|ceiling| next >= *ceiling) {
+    fn count_rest(&mut self, disk: &dyn Disk, scanner: &Scanner, base: Offset, next: Offset) -> io::Result<()> {
+        let is_padding = match self.end.filter(|_| self.may_be_stale(base, next)) {
             // A sync's batches may have reached the disk without its entry in the end file.
-            Some(_) => !self.is_last_sync_torn && !scanner.is_at_offset(disk, next)?,
+            Some(end) => !end.is_torn && !scanner.is_at_offset(disk, next)?,
             None => scanner.is_at_padding(disk)?,
         };
 
@@ -536,10 +535,7 @@ impl Opening {
 
     /// The next good batch of a segment; the end, or a tear, both of which end it; or damage.
     fn next_batch(&self, disk: &dyn Disk, scanner: &mut Scanner, segment: &Segment) -> Result<Scanned, OpenLogError> {
-        if self.ceiling.is_some_and(|ceiling| segment.next >= ceiling && !planted::is(Bug::EndFileIgnored)) {
-            return Ok(Scanned::End);
-        }
-        if segment.base < self.boundary && segment.next >= self.boundary {
+        if self.may_be_stale(segment.base, segment.next) && !planted::is(Bug::EndFileIgnored) {
             return Ok(Scanned::End);
         }
         let position = scanner.position();
@@ -588,7 +584,7 @@ impl Opening {
     fn remove_segment(&mut self, disk: &mut dyn Disk, name: (Offset, Generation)) -> Result<(), OpenLogError> {
         let (base, generation) = name;
         let (file, _) = self.open_file(disk, &names::log(&self.dir, base, generation))?;
-        let counted = Scanner::new(disk, file, 0).and_then(|scanner| self.count_rest(disk, &scanner, base));
+        let counted = Scanner::new(disk, file, 0).and_then(|scanner| self.count_rest(disk, &scanner, base, base));
         disk.close(file);
         counted.map_err(|error| self.io(error))?;
 

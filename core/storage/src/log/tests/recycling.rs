@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::log::copy::{LogCopy, Transfer};
+use crate::log::inspect;
 
 fn sync_directly(log: &mut Log, disk: &mut MemoryDisk) {
     let context = SyncContext { now: Instant::default(), spare_bytes_max: u64::MAX, releases_space: false };
@@ -65,16 +66,38 @@ fn stale_records_are_a_torn_tail_only_after_an_incomplete_sync() {
     }
 }
 
-#[test]
-fn a_copy_takes_no_stale_batch_for_a_new_one() {
-    let (log, mut source) = recycling();
-    source.bytes_mut(&log.active().path(&dir())).unwrap().extend(batch_at(21));
+/// Requires that verifying, copying and recovering the log's directory each find exactly its records.
+fn assert_no_stale_batch_is_read(log: &Log, mut source: MemoryDisk) {
+    let expected = read_all(log, &source);
+    let verified = inspect::verify(&mut source, &dir(), Offset(20), None, |_| {}).unwrap();
+    assert_eq!((verified.end_offset, verified.findings.len()), (log.end_offset(), 0));
 
     let mut target = MemoryDisk::new();
     let mut transfer = Transfer { source: &mut source, target: &mut target, observer: &mut |_| {} };
     LogCopy::new(dir()).advance(&mut transfer, Offset(20)).unwrap();
     assert!(!has_recycled_segments(&target, &dir()).unwrap());
 
-    let (copied, _) = reopen(&mut target, small(), Offset(21));
-    assert_eq!(read_all(&copied, &target), read_all(&log, &source));
+    for mut disk in [source, target] {
+        let (opened, _) = reopen(&mut disk, small(), Offset(20));
+        assert_eq!(read_all(&opened, &disk), expected);
+    }
+}
+
+#[test]
+fn a_stale_batch_after_the_last_sync_is_not_read() {
+    let (log, mut disk) = recycling();
+    disk.bytes_mut(&log.active().path(&dir())).unwrap().extend(batch_at(21));
+    assert_no_stale_batch_is_read(&log, disk);
+}
+
+#[test]
+fn a_stale_batch_in_a_closed_segment_whose_trim_was_lost_is_not_read() {
+    let (mut log, mut disk) = recycling();
+    let closed = log.active().path(&dir());
+    log.roll(&mut disk).unwrap();
+    append(&mut log, &mut disk, &batch(1, 2000));
+    sync_directly(&mut log, &mut disk);
+
+    disk.bytes_mut(&closed).unwrap().extend(batch_at(21));
+    assert_no_stale_batch_is_read(&log, disk);
 }
