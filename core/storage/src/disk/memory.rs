@@ -72,6 +72,11 @@ impl Default for MemoryDisk {
 }
 
 impl MemoryDisk {
+    #[cfg(test)]
+    pub(crate) fn open_files(&self) -> usize {
+        self.open.len()
+    }
+
     /// An empty disk without a limit.
     pub fn new() -> Self {
         let names = BTreeMap::from([(LogPath::root(), Node::Directory)]);

@@ -27,7 +27,7 @@
 
 mod rewrite;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use highwater_base::ids::{FileId, LeaderEpoch, Offset};
@@ -123,11 +123,13 @@ impl Log {
             log.expire_producers(now);
         }
         let start = log.start;
-        log.finish_opening(disk, recovery, has_end_file).map_err(|error| match error.kind() {
+        let Err(error) = log.finish_opening(disk, recovery, has_end_file) else { return Ok((log, recovery)) };
+
+        log.close(disk);
+        Err(match error.kind() {
             io::ErrorKind::InvalidData => damaged(&dir, dir.clone(), 0, start, error.to_string()),
             _ => OpenLogError::Io { dir, error },
-        })?;
-        Ok((log, recovery))
+        })
     }
 
     /// Marks what is not known to be durable, and brings the small files in line with what was found.
@@ -193,6 +195,8 @@ struct Opening {
     leftovers: Vec<Segment>,
     /// Truncated files. If a truncation were lost, the torn bytes would precede records that are synced by then.
     truncated: Vec<FileId>,
+    /// Open files that may not be in `segments` yet. A failed attempt closes them, since it may be repeated.
+    opened: BTreeSet<FileId>,
 }
 
 impl Opening {
@@ -255,6 +259,7 @@ impl Opening {
             stale_removed,
             leftovers: Vec::new(),
             truncated: Vec::new(),
+            opened: BTreeSet::new(),
             checkpoint,
             dir,
             config,
@@ -264,21 +269,12 @@ impl Opening {
     fn run(mut self, disk: &mut dyn Disk) -> Result<(Log, Recovery), OpenLogError> {
         let checkpointed = self.checkpoint.as_ref().map_or(Offset(0), |checkpoint| checkpoint.offset);
         let cleaned = self.checkpoint.as_ref().map_or(Offset(0), |checkpoint| checkpoint.cleaned);
-        match self.checkpoint.take() {
-            Some(checkpoint) => self.resume(disk, checkpoint)?,
-            None => {
-                self.require_originals()?;
-                // A log that was made to start later has had no segments before.
-                let first = self.unread.first().map(|(base, _)| *base);
-                self.next = first.filter(|first| self.start.is_some_and(|start| *first <= start)).unwrap_or_default();
-            }
+        if let Err(error) = self.read_segments(disk) {
+            self.opened.extend(self.segments.values().flat_map(Segment::files));
+            self.opened.into_iter().for_each(|file| disk.close(file));
+            return Err(error);
         }
-        self.read_on(disk)?;
-        if self.segments.is_empty() {
-            let first = Segment::create(disk, &self.dir, self.next).map_err(|error| self.io(error))?;
-            self.segments.insert(first.base, first);
-            self.recovery.files_rebuilt += 1;
-        }
+
         let first = *self.segments.keys().next().expect("a segment was found or made");
         let counted =
             if self.next > self.floor && planted::is(Bug::RecoveredCountsAsSynced) { self.next } else { self.floor };
@@ -324,6 +320,26 @@ impl Opening {
             removing,
         };
         Ok((log, self.recovery))
+    }
+
+    /// Finds the log's segments, or creates its first one.
+    fn read_segments(&mut self, disk: &mut dyn Disk) -> Result<(), OpenLogError> {
+        match self.checkpoint.take() {
+            Some(checkpoint) => self.resume(disk, checkpoint)?,
+            None => {
+                self.require_originals()?;
+                // A log that was made to start later has had no segments before.
+                let first = self.unread.first().map(|(base, _)| *base);
+                self.next = first.filter(|first| self.start.is_some_and(|start| *first <= start)).unwrap_or_default();
+            }
+        }
+        self.read_on(disk)?;
+        if self.segments.is_empty() {
+            let first = Segment::create(disk, &self.dir, self.next).map_err(|error| self.io(error))?;
+            self.segments.insert(first.base, first);
+            self.recovery.files_rebuilt += 1;
+        }
+        Ok(())
     }
 
     /// Takes over what the checkpoint knows, without reading it again.
@@ -385,7 +401,9 @@ impl Opening {
             }
         }
         let mut segment = self.read_again(disk, mark, file)?;
-        segment.close_index(disk, &self.dir).map_err(|error| self.io(error))?;
+        let closed = segment.close_index(disk, &self.dir);
+        self.opened.extend(segment.files());
+        closed.map_err(|error| self.io(error))?;
         Ok(segment)
     }
 
@@ -459,8 +477,9 @@ impl Opening {
         self.open_file(disk, &mark.path(&self.dir))
     }
 
-    fn open_file(&self, disk: &mut dyn Disk, path: &LogPath) -> Result<(FileId, u64), OpenLogError> {
+    fn open_file(&mut self, disk: &mut dyn Disk, path: &LogPath) -> Result<(FileId, u64), OpenLogError> {
         let file = disk.open(path, OpenMode::Existing).map_err(|error| self.io(error))?;
+        self.opened.insert(file);
         Ok((file, disk.len(file).map_err(|error| self.io(error))?))
     }
 
@@ -585,6 +604,7 @@ impl Opening {
         let (base, generation) = name;
         let (file, _) = self.open_file(disk, &names::log(&self.dir, base, generation))?;
         let counted = Scanner::new(disk, file, 0).and_then(|scanner| self.count_rest(disk, &scanner, base, base));
+        self.opened.remove(&file);
         disk.close(file);
         counted.map_err(|error| self.io(error))?;
 

@@ -556,3 +556,19 @@ proptest! {
         }
     }
 }
+
+/// A broker repeats the attempt until there is space, and every attempt used to keep its files open.
+#[test]
+fn a_failed_recovery_closes_its_files() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), small()).unwrap();
+    for _ in 0..20 {
+        append(&mut log, &mut disk, &batch(1, 1000));
+    }
+    log.close(&mut disk);
+
+    disk.set_capacity(0);
+    let opened = Log::open(&mut disk, dir(), small(), Offset(0), now(3000));
+    assert!(matches!(opened, Err(OpenLogError::Io { .. })));
+    assert_eq!(disk.open_files(), 0);
+}
