@@ -244,7 +244,14 @@ pub enum Event {
     },
     /// A shard has removed its WAL for lack of disk space.
     WalRetired,
-    /// Produce requests are rejected because the disk is full or too many files are open.
+    /// A write has failed because too many files are open.
+    OutOfDescriptors {
+        /// Which partition noticed first.
+        partition: PartitionId,
+        /// The error, which names the limit.
+        reason: String,
+    },
+    /// Produce requests are rejected because the disk is full.
     DiskFull {
         /// Which partition noticed first.
         partition: PartitionId,

@@ -132,6 +132,9 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             error!(log, "log is damaged and is not compacted any more"; "topic" => topic,
                 "partition" => partition.index.0, "reason" => reason);
         }
+        Event::OutOfDescriptors { partition, reason } => {
+            error!(log, "cannot write: {}", reason; "partition" => %partition)
+        }
         Event::DiskFull { partition, reason } => {
             error!(log, "disk is full; produce requests are rejected until space is freed: {}", reason;
                 "partition" => %partition);

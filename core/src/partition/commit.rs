@@ -37,7 +37,7 @@ impl<'a> CommitPath<'a> {
         replicas: &mut Replicas,
         out: &mut Outbox,
     ) -> bool {
-        replicas.clear_disk_full(out);
+        replicas.clear_shortage(out);
         let leader = replicas.leaders.get(&id).expect("it has just appended");
         self.wake_followers(leader);
         if leader.replica.bytes_since_checkpoint >= CHECKPOINT_BYTES {

@@ -429,7 +429,7 @@ impl HostedCoordinators {
 fn handle_append_failure(id: PartitionId, unwritten: AppendFailure, replicas: &mut Replicas, out: &mut Outbox) {
     match unwritten {
         AppendFailure::Refused(Refusal::DiskFull) => {
-            replicas.report_disk_full(id, &io::ErrorKind::StorageFull.into(), out);
+            replicas.report_shortage(id, &io::ErrorKind::StorageFull.into(), out);
         }
         AppendFailure::Refused(_) => {}
         AppendFailure::Io(error) => out.halt(replicas.halt_of_log("cannot append to", id, error)),

@@ -45,8 +45,8 @@ pub(super) struct Replicas {
     is_release_due: bool,
     /// The source of the first serial number for each encrypted log.
     serials: ChaCha12Rng,
-    /// Whether the last write failed for lack of space.
-    disk_is_full: bool,
+    /// The error of the last write, if it failed for lack of space or descriptors.
+    shortage: Option<io::ErrorKind>,
 }
 
 impl Replicas {
@@ -64,7 +64,7 @@ impl Replicas {
             full_peers: Vec::new(),
             is_release_due: false,
             serials,
-            disk_is_full: false,
+            shortage: None,
         }
     }
 
@@ -166,21 +166,25 @@ impl Replicas {
         out: &mut Outbox,
     ) {
         if is_resource_exhausted(&error) {
-            self.report_disk_full(id, &error, out);
+            self.report_shortage(id, &error, out);
         } else {
             self.handle_log_error(id, action, error, out);
         }
     }
 
-    /// Reports that the disk is full, unless that is already known.
-    pub(super) fn report_disk_full(&mut self, partition: PartitionId, error: &io::Error, out: &mut Outbox) {
+    /// Reports that space or descriptors have run out, unless that is already known.
+    pub(super) fn report_shortage(&mut self, partition: PartitionId, error: &io::Error, out: &mut Outbox) {
         // The controller's shard reports a shortage that shows in the free space, once for the whole broker.
         let is_measured = self.disk.level().max(self.disk.measured_level()) > SpaceLevel::Ample;
         if is_measured && error.kind() == io::ErrorKind::StorageFull {
             return;
         }
-        if !std::mem::replace(&mut self.disk_is_full, true) {
-            out.events.push(Event::DiskFull { partition, reason: error.to_string() });
+        if self.shortage.replace(error.kind()) != Some(error.kind()) {
+            let reason = error.to_string();
+            out.events.push(match error.kind() {
+                io::ErrorKind::QuotaExceeded => Event::OutOfDescriptors { partition, reason },
+                _ => Event::DiskFull { partition, reason },
+            });
             self.release_unused_space();
         }
     }
@@ -196,12 +200,12 @@ impl Replicas {
 
     /// Whether the sync that is being prepared must do that.
     pub(super) fn take_release_due(&mut self) -> bool {
-        std::mem::take(&mut self.is_release_due) || self.disk_is_full
+        std::mem::take(&mut self.is_release_due) || self.shortage.is_some()
     }
 
     /// Reports that the disk has space again, after a successful write.
-    pub(super) fn clear_disk_full(&mut self, out: &mut Outbox) {
-        if std::mem::take(&mut self.disk_is_full) {
+    pub(super) fn clear_shortage(&mut self, out: &mut Outbox) {
+        if self.shortage.take() == Some(io::ErrorKind::StorageFull) {
             out.events.push(Event::DiskSpaceAvailable);
         }
     }

@@ -322,6 +322,7 @@ impl Simulation {
             }
             CoreEvent::Integrity { what, .. } => self.note_integrity(index, what),
             CoreEvent::Scrubbed { .. } => self.outcome.branch("logs scrubbed"),
+            CoreEvent::OutOfDescriptors { .. } => self.outcome.branch("lack of descriptors detected"),
             CoreEvent::DiskFull { .. } => self.outcome.branch("disk full detected"),
             CoreEvent::TransactionTimedOut { .. } => self.outcome.branch("transaction timed out"),
             CoreEvent::DiskSpaceAvailable => self.outcome.branch("disk space available again"),

@@ -65,6 +65,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         }
         CoreEvent::Integrity { partition, what, .. } => note(integrity(what), of(*partition)),
         CoreEvent::Scrubbed { bytes } => note(format!("has scrubbed {bytes} bytes"), None),
+        CoreEvent::OutOfDescriptors { partition, .. } => note("runs out of descriptors".to_owned(), of(*partition)),
         CoreEvent::DiskFull { partition, .. } => note("detects a full disk".to_owned(), of(*partition)),
         CoreEvent::DiskSpaceAvailable => note("detects free disk space again".to_owned(), None),
         CoreEvent::SlowRequest { api, took, .. } => note(format!("responds to {} after {took:?}", api.name()), None),

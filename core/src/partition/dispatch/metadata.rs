@@ -244,7 +244,7 @@ impl Partitions {
             }
             Err(OpenLogError::Io { error, .. }) if is_resource_exhausted(&error) => {
                 self.replicas.unopened.insert(id, assignment);
-                self.replicas.report_disk_full(id, &error, out);
+                self.replicas.report_shortage(id, &error, out);
             }
             Err(OpenLogError::Io { dir, error }) => out.halt(halt_of("cannot open the log in", dir.as_str(), error)),
             Err(damaged @ OpenLogError::Damaged { .. }) => out.halt(Halt::Damaged(damaged.to_string())),

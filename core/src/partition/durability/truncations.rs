@@ -276,7 +276,7 @@ impl Truncation {
             Ok(None) => {}
             Ok(Some(file)) => out.events.push(damage::event(id, replica, IntegrityEvent::SnapshotUnusable { file })),
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-                replicas.report_disk_full(id, &error, out);
+                replicas.report_shortage(id, &error, out);
                 return false;
             }
             Err(error) => {

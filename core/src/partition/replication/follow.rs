@@ -236,7 +236,7 @@ impl FetchApplier<'_> {
     }
 
     fn after_append(&mut self, now: Now, id: PartitionId, appended: &Appended, out: &mut Outbox) {
-        self.replicas.clear_disk_full(out);
+        self.replicas.clear_shortage(out);
         if let Some(base_offset) = appended.rolled {
             out.events.push(Event::SegmentRolled { partition: id, base_offset });
         }
