@@ -12,6 +12,7 @@
 //! Deliberately absent: truncation (a leader never truncates, see `follower`).
 
 mod commit_lag;
+pub(super) mod full_disk;
 mod isr;
 mod last_error;
 mod leadership_check;
@@ -57,6 +58,8 @@ pub(super) struct Leader {
     epoch_start: Offset,
     /// The offset up to which the local log counted at the last progress update.
     counted_before: Offset,
+    /// The end of the last batch whose producer did not wait for the followers.
+    leader_acked_end: Offset,
     commit_lag: CommitLag,
     followers: Followers,
     pending: Pending,
@@ -95,6 +98,7 @@ impl Leader {
             leadership_checks: LeadershipChecks::default(),
             last_retriable_error: LastRetriableError::default(),
             repairs: Repairs::default(),
+            leader_acked_end: Offset(0),
             commit_lag: CommitLag::default(),
             followers: Followers::default(),
             pending: Pending::default(),
@@ -166,6 +170,7 @@ impl Leader {
         caller: (ProduceId, usize),
         now: Now,
     ) -> Result<Acceptance, AppendRejection> {
+        let acks = self.effective_acks(acks);
         if refuses("too few replicas in sync", acks == Acks::All && self.is_under_minimum()) {
             return Err(AppendRejection::NotEnoughReplicas);
         }
@@ -173,7 +178,8 @@ impl Leader {
         let appended = self.replica.log.append_as_leader(disk, codecs, epoch, batch, now)?;
         self.replica.bytes_since_checkpoint += batch.len() as u64;
         if acks != Acks::All && !appended.duplicate {
-            self.commit_lag.note_append(now.mono, batch.len() as u64, self.replica.log.end_offset());
+            self.leader_acked_end = self.replica.log.end_offset();
+            self.commit_lag.note_append(now.mono, batch.len() as u64, self.leader_acked_end);
         }
         Ok(self.accept(now.mono, appended, acks, caller))
     }

@@ -3,7 +3,7 @@
 //!
 //! Invariants of the state after every transition:
 //! * No fenced broker is in the ISR. A broker in controlled shutdown or with a full disk stays only if the ISR would
-//!   be below its minimum without such brokers.
+//!   be below its minimum without such brokers. A full leader also stays until it names a successor.
 //! * A reassignment is complete once enough of its target replicas, including all added ones, are in sync.
 //! * A replica that leaves an ISR which is then below its minimum joins the ELR, unless it has lost data (KIP-966): the
 //!   high watermark cannot advance without it.
@@ -182,7 +182,17 @@ impl<'a> Transition<'a> {
         self.after.isr.retain(|member| image.is_unfenced(*member));
         let minimum = minimum(image, self.topic, &self.after);
         retain_if_enough(&mut self.after.isr, minimum, |member| image.is_active(member));
-        retain_if_enough(&mut self.after.isr, minimum, |member| image.takes_records(member));
+
+        let leader = self.staying_leader();
+        if self.after.isr.iter().filter(|member| image.takes_records(**member)).count() >= minimum {
+            self.after.isr.retain(|member| image.takes_records(*member) || leader == Some(*member));
+        }
+    }
+
+    /// The leader, unless it has named a successor. Until then, it may be the only replica with records that were
+    /// acknowledged with `acks=1`, and a full disk is no reason to lose them.
+    fn staying_leader(&self) -> Option<BrokerId> {
+        self.before.leader.filter(|_| !matches!(self.election, Election::Successor(_)))
     }
 
     /// Completes a reassignment whose new replicas are in sync, if the remaining ISR meets both the old and the new
@@ -242,7 +252,7 @@ impl<'a> Transition<'a> {
             (
                 Reverse(self.image.is_active(*broker)),
                 Reverse(self.election == Election::Successor(*broker)),
-                self.image.is_disk_full(*broker),
+                self.image.is_disk_full(*broker) && self.staying_leader() != Some(*broker),
                 Reverse(is_wanted),
                 Reverse(is_preferred),
                 Reverse(is_leader),

@@ -81,10 +81,13 @@ impl Partitions {
         self.respond_to_changed_watches(now, out);
     }
 
-    /// Retries the logs that could not be opened for lack of space.
+    /// Retries the logs that could not be opened for lack of space, and hands over those that still cannot.
     pub(in crate::partition) fn retry_unopened(&mut self, now: Now, out: &mut Outbox) {
         for (id, assignment) in std::mem::take(&mut self.replicas.unopened) {
             self.open_partition(now, id, assignment, out);
+        }
+        for &id in self.replicas.unopened.keys() {
+            self.replication.isr_changes_mut().mark_due(id);
         }
     }
 

@@ -142,7 +142,7 @@ impl Leader {
         !state.isr.contains(&follower) || state.isr.len() > state.isr_min || state.isr.len() == state.replicas.len()
     }
 
-    fn maybe_hand_over(&mut self, now: Instant, image: &Image, successor: BrokerId) -> bool {
+    pub(super) fn maybe_hand_over(&mut self, now: Instant, image: &Image, successor: BrokerId) -> bool {
         let can_lead = self.state().isr.contains(&successor) && image.is_active(successor);
         can_lead
             && features::has_hardening(image)

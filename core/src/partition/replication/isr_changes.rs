@@ -23,7 +23,7 @@ use crate::limits::ALTER_PARTITION_RETRY;
 use crate::message::{FetchTarget, ShardMessage};
 use crate::metadata::Image;
 use crate::outbox::Outbox;
-use crate::partition::leader::{Leader, ProposalStatus, Repair};
+use crate::partition::leader::{Leader, ProposalStatus, Repair, full_disk};
 use crate::partition::replicas::Replicas;
 use crate::replicated::Asker;
 use crate::time::{Instant, Reason};
@@ -111,7 +111,8 @@ impl IsrChanges {
         let is_proposed = leader.maybe_drop_from_isr(now, image)
             || leader.maybe_expand_isr(now, image)
             || leader.maybe_end_recovery(now, image)
-            || leader.maybe_report_synced(now, image);
+            || leader.maybe_report_synced(now, image)
+            || leader.maybe_leave_full_disk(now, id, image);
         if is_proposed {
             self.due.insert(id);
         }
@@ -134,13 +135,16 @@ impl IsrChanges {
         if !leader.handle_follower_fetch(now, image, target) {
             return false;
         }
-        if leader.maybe_expand_isr(now, image) || leader.maybe_report_synced(now, image) {
+        let is_proposed = leader.maybe_expand_isr(now, image)
+            || leader.maybe_report_synced(now, image)
+            || leader.maybe_leave_full_disk(now, target.partition, image);
+        if is_proposed {
             self.due.insert(target.partition);
         }
         true
     }
 
-    /// Sends a proposal that a leader has made for a repair.
+    /// Sends a proposal that a leader has made for a repair, or hands over a partition whose log cannot be opened.
     pub(in crate::partition) fn mark_due(&mut self, id: PartitionId) {
         self.due.insert(id);
     }
@@ -195,6 +199,11 @@ impl IsrChanges {
                 reports.push(id);
                 continue;
             }
+            if replicas.unopened.contains_key(&id)
+                && let Some(handover) = hand_over_unopened(self.broker, id, image)
+            {
+                push(&mut request, id, handover);
+            }
             let Some((data, sent)) = replicas.leaders.get_mut(&id).and_then(|leader| attempt(id, leader)) else {
                 continue;
             };
@@ -232,6 +241,21 @@ fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, SentP
         Some(Repair::Evict(follower)) => data.evicted = follower.0,
     }
     Some((data, SentProposal { partition: id, leader_epoch, partition_epoch, is_repair: proposal.repair.is_some() }))
+}
+
+/// Names a successor, if `broker` leads a partition for whose log it has no space.
+fn hand_over_unopened(broker: BrokerId, id: PartitionId, image: &Image) -> Option<PartitionData> {
+    let successor = full_disk::successors(image, id, broker).next()?;
+    let partition = image.partition(id)?;
+    let member = |id: &BrokerId| Some(BrokerState { broker_id: id.0, broker_epoch: image.broker(*id)?.epoch });
+    Some(PartitionData {
+        partition_index: id.index.0,
+        leader_epoch: partition.leader_epoch.0,
+        new_isr_with_epochs: partition.isr.iter().map(member).collect::<Option<_>>()?,
+        partition_epoch: partition.partition_epoch.0,
+        successor: successor.0,
+        ..PartitionData::default()
+    })
 }
 
 /// Adds a partition to the request. Partitions must be added in sorted order.

@@ -1,4 +1,4 @@
-//! The changes that a leader requests with a proposal because a replica is damaged.
+//! The changes that a leader requests with a proposal because a replica is damaged, or its own disk is full.
 
 use highwater_base::ids::BrokerId;
 use highwater_wire::ErrorCode;

@@ -17,12 +17,21 @@ fn report_full(cluster: &mut Cluster, broker: i32) {
     cluster.send(broker, BrokerHeartbeatRequest { current_metadata_offset, is_disk_full: true, ..Default::default() });
 }
 
+fn hand_over(cluster: &mut Cluster, isr: &[i32], successor: i32) {
+    let (leader, proposal) = cluster.proposal("t", isr);
+    assert_eq!(cluster.propose("t", leader, PartitionData { successor, ..proposal }), ErrorCode::NewLeaderElected);
+}
+
 #[test]
 fn a_full_broker_hands_over_and_stays_only_in_the_isrs_that_need_it() {
     let mut cluster = cluster();
     report_full(&mut cluster, 1);
+    cluster.check("t", "on 1,2,3 isr 1,2,3 led by 1 in 0");
+    hand_over(&mut cluster, &[1, 2, 3], 2);
     cluster.check("t", "on 1,2,3 isr 2,3 led by 2 in 1");
+
     report_full(&mut cluster, 2);
+    hand_over(&mut cluster, &[2, 3], 3);
     cluster.check("t", "on 1,2,3 isr 2,3 led by 3 in 2");
     report_full(&mut cluster, 3);
     cluster.check("t", "on 1,2,3 isr 2,3 led by 3 in 2");
