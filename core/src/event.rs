@@ -226,6 +226,13 @@ pub enum Event {
         /// What was rewritten.
         compacted: Compacted,
     },
+    /// A compaction was abandoned, because its output did not fit on the disk.
+    CompactionLacksSpace {
+        /// Which log.
+        partition: PartitionId,
+        /// The topic's name.
+        topic: String,
+    },
     /// A log is not compacted any more: a batch in it is damaged.
     CompactionFailed {
         /// The partition.

@@ -128,6 +128,10 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                 "bytes_before" => compacted.bytes_before, "bytes_after" => compacted.bytes_after,
                 "cleaned_offset" => compacted.cleaned_offset.0);
         }
+        Event::CompactionLacksSpace { partition, topic } => {
+            warn!(log, "compaction needs free disk space for the records that it keeps, and will be retried";
+                "topic" => topic, "partition" => partition.index.0);
+        }
         Event::CompactionFailed { partition, topic, reason } => {
             error!(log, "log is damaged and is not compacted any more"; "topic" => topic,
                 "partition" => partition.index.0, "reason" => reason);
@@ -136,7 +140,7 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             error!(log, "cannot write: {}", reason; "partition" => %partition)
         }
         Event::DiskFull { partition, reason } => {
-            error!(log, "disk is full; produce requests are rejected until space is freed: {}", reason;
+            error!(log, "disk is full, or out of inodes or quota; produce requests are rejected: {}", reason;
                 "partition" => %partition);
         }
         Event::SpaceLevelChanged { before, report } => space::log_change(log, *before, report),

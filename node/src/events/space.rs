@@ -7,8 +7,8 @@ pub(super) fn log_change(log: &Logger, before: SpaceLevel, report: &SpaceReport)
     let free = report.space.usable;
     match (before, report.level) {
         (_, SpaceLevel::Full) => error!(log,
-            "disk is full; this broker rejects records, and replicas with space take over. Delete a topic, lower a \
-             retention or enlarge the disk";
+            "disk is full; this broker rejects records, and consumer groups stop too if it fills up completely. \
+             Delete a topic, lower retention.ms or enlarge the disk";
             "free_bytes" => free, "resumes_at_free_bytes" => SpaceLevel::Full.exit(report.threshold)),
         (SpaceLevel::Full, _) => info!(log, "disk has free space again"; "free_bytes" => free),
         (_, SpaceLevel::Low) => warn!(log,

@@ -162,7 +162,7 @@ pub const METRICS: &[Metric] = &[
         "DiskIsFull",
         "$ > 0",
         "1m",
-        "{{ $labels.instance }} rejects records because its disk is full. Delete a topic, lower a retention or \
+        "{{ $labels.instance }} rejects records because its disk is full. Delete a topic, lower retention.ms or \
          enlarge the disk.",
     ),
     gauge("highwater_connections", &[], "Open connections from clients and other brokers.", |it, out| {

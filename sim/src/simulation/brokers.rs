@@ -316,6 +316,7 @@ impl Simulation {
                 self.outcome.branch("offsets topic compacted");
             }
             CoreEvent::LogCompacted { .. } => self.outcome.branch("log compacted"),
+            CoreEvent::CompactionLacksSpace { .. } => self.outcome.branch("compaction lacked space"),
             CoreEvent::CompactionFailed { .. } => {
                 self.outcome.branch("compaction found corruption");
                 self.complain(index);

@@ -60,6 +60,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
             note(format!("deletes the segment with base offset {base_offset}"), of(*partition))
         }
         CoreEvent::LogCompacted { partition, .. } => note("compacts the log".to_owned(), of(*partition)),
+        CoreEvent::CompactionLacksSpace { partition, .. } => note("has no space to compact".to_owned(), of(*partition)),
         CoreEvent::CompactionFailed { partition, reason, .. } => {
             note(format!("cannot compact: {reason}"), of(*partition))
         }

@@ -9,6 +9,7 @@
 //! Source: Kafka's log cleaner, whose configuration keys these are.
 //! Deliberately absent: concurrent compactions within a shard.
 
+use std::io;
 use std::time::Duration;
 
 use super::clocks::Clocks;
@@ -225,6 +226,10 @@ impl Cleaner {
                 out.events.push(Event::CompactionFailed { partition: id, topic, reason });
                 // The cause may be in records that all replicas share, so a scrub decides whether this one is damaged.
                 resources.replicas.suspect(id, WHOLE_LOG);
+            }
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                out.events.push(Event::CompactionLacksSpace { partition: id, topic: replica.state.topic.to_string() });
+                resources.replicas.report_shortage(id, &error, out);
             }
             Err(error) => resources.replicas.handle_io_error(id, "cannot compact", error, out),
         }

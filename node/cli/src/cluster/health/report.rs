@@ -12,6 +12,9 @@ use crate::table::{counted, list};
 /// Partitions that one sentence names. The JSON form lists all.
 const NAMED_PARTITIONS_MAX: usize = 5;
 
+/// The topics that a full broker still writes to.
+const COORDINATOR_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+
 const NO_CONTROLLER: &str =
     "no active controller responds, so the metadata may be out of date; start a majority of the voters";
 
@@ -148,7 +151,9 @@ impl Partitions {
             partitions.leaderless.extend(row(!partition.leader.is_some_and(|leader| cluster.is_up(leader))));
             partitions.under_min_isr.extend(row(in_sync.len() < minimum));
             partitions.under_replicated.extend(row(in_sync.len() < factor));
-            partitions.disk_full.extend(row(in_sync.iter().any(|broker| cluster.is_full(*broker))));
+
+            let is_full = in_sync.iter().any(|broker| cluster.is_full(*broker));
+            partitions.disk_full.extend(row(is_full && !COORDINATOR_TOPICS.contains(&name.topic.as_str())));
         }
         partitions
     }
@@ -256,7 +261,7 @@ fn broker_problem(cluster: &Observation, broker: &Broker, disk_used_max_percent:
         Some(Err(reason)) => Some(format!("broker {id} does not respond: {reason}")),
         Some(Ok(storage)) if storage.has_failed => Some(format!("broker {id} has a log directory that is offline")),
         Some(Ok(storage)) if storage.is_full => {
-            Some(format!("the disk of broker {id} is full; delete a topic, lower a retention or enlarge the disk"))
+            Some(format!("the disk of broker {id} is full; delete a topic, lower retention.ms or enlarge the disk"))
         }
         Some(Ok(storage)) => {
             let used = disk_used_percent(storage).filter(|used| *used > disk_used_max_percent)?;
