@@ -312,8 +312,10 @@ impl Process {
     }
 
     /// How long any thread has waited for the disk, and how long a shard has, as sampled.
-    pub fn disk_wait(&mut self, now: SimTime) -> (Duration, Duration) {
-        let is_held = self.hosted.iter().any(|shard| shard.held.is_some());
+    ///
+    /// The node times each call separately, so a shard that is busy with many short calls does not count as waiting.
+    pub fn disk_wait(&mut self, now: SimTime, calls_hang: bool) -> (Duration, Duration) {
+        let is_held = calls_hang && self.hosted.iter().any(|shard| shard.held.is_some());
         let is_syncing = self.hosted.iter().any(|shard| !shard.lane.is_empty() || shard.wal_write.is_some());
         let (any, held) = self.disk_waits;
         let since = |is_waiting: bool, since: Option<SimTime>| is_waiting.then(|| since.unwrap_or(now));

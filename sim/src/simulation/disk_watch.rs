@@ -42,7 +42,7 @@ impl Simulation {
         let may_be_saturated =
             broker.limits.disk_bytes_per_s.is_some() && matches!(self.phase, Phase::Chaos | Phase::Settle);
         let Some(process) = &mut broker.process else { return };
-        let (wait, shards_wait) = process.disk_wait(now);
+        let (wait, shards_wait) = process.disk_wait(now, broker.pace.calls_hang(now));
         process.is_deaf = shards_wait >= patience;
         let is_deaf = process.is_deaf;
         self.push_input(index, ShardId::CONTROLLER, Input::DiskWait(wait));
