@@ -496,6 +496,9 @@ impl FileSystem {
         let survived = self.surviving_names();
         self.inodes = surviving(&self.inodes, &survived, |file| file.after_power_loss(&mut self.rng));
         self.used = used(&self.inodes);
+        // A file system reuses blocks only once their release is durable, so no other process has taken those of the
+        // files that have returned.
+        self.capacity = self.capacity.max(self.used);
         self.note(b"power loss", &self.used.to_le_bytes());
     }
 

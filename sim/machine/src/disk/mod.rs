@@ -480,6 +480,22 @@ mod tests {
     }
 
     #[test]
+    fn removing_a_file_frees_space_after_a_power_loss_has_undone_another_removal() {
+        for seed in 0..20 {
+            let mut disk = disk(seed);
+            disk.replace(&path("large"), &[1; 100_000]).unwrap();
+            disk.replace(&path("small"), &[1; 8192]).unwrap();
+            sync(&disk, &[], &[LogPath::root()]);
+            disk.remove(&path("large")).unwrap();
+            disk.set_faults(DiskFaults { room: Some(0), ..DiskFaults::default() });
+
+            disk.lose_power();
+            disk.remove(&path("small")).unwrap();
+            assert_eq!(disk.space().unwrap().usable, 8192, "seed {seed}");
+        }
+    }
+
+    #[test]
     fn a_full_disk_refuses_and_leaves_everything_as_it_was() {
         let mut disk = disk(1);
         let file = disk.open(&path("f"), OpenMode::New).unwrap();
