@@ -49,6 +49,8 @@ pub struct GroupHistory {
     is_settled: bool,
     /// Whether a member has rejoined for new partitions since the last rebalance began.
     pub has_new_subscription: bool,
+    /// Whether a member has finished its work, and has disconnected without leaving.
+    pub has_finished_member: bool,
     /// When each member sent its last successful heartbeat.
     heard: BTreeMap<String, SimTime>,
     /// The shortest time after which a silent member may be removed.
@@ -64,6 +66,7 @@ impl GroupHistory {
             members_wished: options.members.iter().filter(|member| member.is_there).count(),
             ticks: 0,
             has_new_subscription: false,
+            has_finished_member: false,
             protocol: options.protocol,
             owners: Owners::default(),
             commits: Commits::default(),

@@ -65,6 +65,6 @@ impl Oracle {
         let topics_exist = self.topics.iter().all(|topic| topic.id.is_some());
         let Some(group) = self.group_named(group) else { return false };
         let is_requested = std::mem::take(&mut group.has_new_subscription);
-        topics_exist && !is_requested && group.is_assigned(&places)
+        topics_exist && !is_requested && !group.has_finished_member && group.is_assigned(&places)
     }
 }

@@ -168,6 +168,7 @@ impl Member {
         }
         if self.quiet && context.oracle.group_is_settled(self.group) {
             self.is_over = true;
+            context.oracle.group(self.group).has_finished_member = true;
             return self.hang_up(context);
         }
         context.wake_after(self.options.reading.think.pick(&mut self.rng));
