@@ -256,6 +256,11 @@ impl Client {
             Operation::Command(command) => _ = self.on_command(now, command, out),
             Operation::AddProducer { producer, config } => self.writers.add(producer, config),
             Operation::RemoveProducer(producer) => self.writers.remove(producer),
+            Operation::ReportOffsets(producer) => {
+                if let Some(writer) = self.writers.get_mut(producer) {
+                    writer.reports_offsets = true;
+                }
+            }
             Operation::Produce { producer, id, records } => match self.writers.get_mut(producer) {
                 Some(writer) => {
                     writer.produce_all(now, id, records, &mut self.metadata);

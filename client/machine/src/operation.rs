@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +30,8 @@ pub enum Operation {
     },
     /// Drop a producer at once. Its pending work gets no events, and its open transaction stays open.
     RemoveProducer(ProducerHandle),
+    /// Make an added producer report where its records are, with [`Event::Appended`].
+    ReportOffsets(ProducerHandle),
     /// Append records, in order within each partition; ends in one [`Event::Produced`].
     ///
     /// All are refused if the producer's buffer is too full for them, unless it is empty. Records that arrive during a
@@ -116,6 +119,16 @@ pub enum Operation {
 pub enum Event {
     /// The result of a command, or an event of a consumed partition.
     Completion(Completion),
+    /// After an [`Operation::ReportOffsets`]: consecutive records of a `Produce` are acknowledged. These events come in
+    /// any order before [`Event::Produced`], and are missing for records whose offsets the broker did not report.
+    Appended {
+        /// The operation's id.
+        id: CommandId,
+        /// The records' partition.
+        partition: TopicPartition,
+        /// Their offsets.
+        offsets: Range<Offset>,
+    },
     /// Every record of an [`Operation::Produce`] is acknowledged or has failed.
     Produced {
         /// The operation's id.

@@ -32,6 +32,8 @@ pub(super) struct Writer {
     tallies: BTreeMap<CommandId, Tally>,
     /// The `Produce`s without records, which end at once.
     empty: Vec<CommandId>,
+    /// Whether the application has asked for [`Event::Appended`].
+    pub reports_offsets: bool,
 }
 
 /// What is known about the records of one `Produce`.
@@ -61,6 +63,7 @@ impl Writer {
             transactions: Transactions::new(config, handle),
             tallies: BTreeMap::new(),
             empty: Vec::new(),
+            reports_offsets: false,
         }
     }
 
@@ -170,6 +173,9 @@ impl Writer {
         self.empty.drain(..).for_each(|id| events.push(Event::Produced { id, outcome: Ok(BTreeMap::new()) }, out));
         for settled in self.producer.settled.drain(..) {
             let id = settled.id;
+            if self.reports_offsets {
+                report_offsets(&settled, events, out);
+            }
             if self.handle.is_none() {
                 report_each(settled, out);
             } else if self.tallies.get_mut(&id).expect("every record is in a tally").add(settled) {
@@ -309,6 +315,13 @@ fn report_each(Settled { id, count, outcome }: Settled, out: &mut Outbox) {
         };
         out.completions.push(Completion::Produced { id, outcome });
     }
+}
+
+fn report_offsets(settled: &Settled, events: &mut Events, out: &mut Outbox) {
+    let Ok((topic, Produced { partition, offset: Some(first), .. })) = &settled.outcome else { return };
+    let partition = TopicPartition::new(&**topic, *partition);
+    let offsets = *first..first.advanced(settled.count as i64);
+    events.push(Event::Appended { id: settled.id, partition, offsets }, out);
 }
 
 fn report_step(

@@ -125,6 +125,7 @@ impl Subscriber {
                 context.report(event);
             }
             Event::Completion(_)
+            | Event::Appended { .. }
             | Event::Produced { .. }
             | Event::Transacted { .. }
             | Event::Revoking { .. }

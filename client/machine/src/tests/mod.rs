@@ -228,6 +228,9 @@ fn event(event: &Event) -> String {
     let result = |outcome: Result<(), String>| outcome.err().unwrap_or_else(|| "ok".to_owned());
     match event {
         Event::Completion(inner) => completion(inner),
+        Event::Appended { id, partition, offsets } => {
+            format!("appended {id} {partition}@{}..{}", offsets.start, offsets.end)
+        }
         Event::Produced { id, outcome: Ok(ends) } => {
             format!(
                 "produced {id} {}",

@@ -78,6 +78,14 @@ fn two_producers_share_a_connection_and_end_their_transactions_independently() {
 }
 
 #[test]
+fn offsets_are_reported_only_to_the_producer_that_asks() {
+    let mut script = with_two_transactions();
+    script.operate(Operation::ReportOffsets(ProducerHandle(1)));
+    assert_eq!(script.answer(0, produced(0, Ok(5))), ["appended 10 t-0@5..7", "produced 10 t-0@7"]);
+    assert_eq!(script.answer(0, produced(0, Ok(7))), ["produced 20 t-0@8"]);
+}
+
+#[test]
 fn a_failed_record_aborts_only_its_own_producers_transaction() {
     let mut script = with_two_transactions();
     let lines = script.answer(0, produced(0, Err(ErrorCode::InvalidRecord)));
