@@ -3,8 +3,10 @@
 //! A stream's key is *changed* if its records may be in other partitions than their keys belong to. The next operator
 //! with state then repartitions it, through a topic that has the state's name.
 
+mod elements;
 mod foreign_key;
 mod grouped;
+mod placement;
 mod processor;
 mod sessions;
 mod stores;
@@ -21,6 +23,7 @@ use std::time::Duration;
 use highwater_serdes::{Data, Topic};
 use highwater_wire::records::Record as Fetched;
 
+pub use self::elements::{CollectionId, ElementAggregate, Elements};
 pub use self::grouped::{Either, Grouped, GroupedTable};
 pub use self::processor::{Processor, ProcessorContext, Schedule};
 pub use self::sessions::{Session, SessionGrouped, Sessions};

@@ -31,6 +31,8 @@ pub use self::dsl::{
     Schedule, Session, SessionGrouped, SessionStore, Sessions, Store, Stream, Table, VersionedStore, WindowGrouped,
     WindowStore, Windowed, Windows,
 };
+#[doc(hidden)]
+pub use self::dsl::{CollectionId, ElementAggregate, Elements};
 pub use self::error::{Error, ErrorKind, Result};
 pub use self::member::{Endpoint, Flush, Flushed, Input, Level, Machine, Member, Outbox, Routes, Stats};
 pub use self::planted::Bug;

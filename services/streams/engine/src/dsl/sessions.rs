@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use highwater_serdes::{Data, SerdeError};
 
-use super::grouped::{Fold, aggregating, counting, reducing};
+use super::elements::Folding;
+use super::grouped::{aggregating, counting, reducing};
 use super::stores::{expire, find_sessions, put_timed};
 use super::table::{Change, Lookup, OldValues};
 use super::{Grouped, Stream, Table, millis};
@@ -44,15 +45,11 @@ pub struct SessionGrouped<K, V> {
     pub(super) is_final: bool,
 }
 
-/// Adds a session's aggregate to those of the sessions before it.
-type Merge<K, A> = Fold<K, A, A>;
-
 struct Aggregation<K, V, A> {
     sessions: Sessions,
     store: StoreId,
     is_final: bool,
-    fold: Fold<K, V, A>,
-    merge: Merge<K, A>,
+    fold: Folding<K, V, A>,
 }
 
 impl Sessions {
@@ -88,7 +85,7 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
 
     /// Counts the records of each session.
     pub fn count(&self, name: &str) -> Table<Session<K>, i64> {
-        self.fold(name, "count", counting(), reducing(|one, other| one + other))
+        self.fold(name, "count", Folding::merging(counting(), reducing(|one, other| one + other)))
     }
 
     /// Combines the values of each session, and the results of sessions that merge.
@@ -97,7 +94,7 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
         V: Data,
     {
         let fold = reducing(reduce);
-        self.fold(name, "reduce", Arc::clone(&fold), fold)
+        self.fold(name, "reduce", Folding::merging(Arc::clone(&fold), fold))
     }
 
     /// Adds each value to its session's aggregate, which starts as `initial`. `merge` combines the aggregates of an earlier
@@ -109,19 +106,12 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
         add: impl Fn(&K, V, A) -> A + Send + Sync + 'static,
         merge: impl Fn(A, A) -> A + Send + Sync + 'static,
     ) -> Table<Session<K>, A> {
-        self.fold(name, "aggregate", aggregating(initial, add), reducing(merge))
+        self.fold(name, "aggregate", Folding::merging(aggregating(initial, add), reducing(merge)))
     }
 
-    fn fold<A: Data>(
-        &self,
-        name: &str,
-        operator: &str,
-        fold: Fold<K, V, A>,
-        merge: Merge<K, A>,
-    ) -> Table<Session<K>, A> {
+    pub(super) fn fold<A: Data>(&self, name: &str, operator: &str, fold: Folding<K, V, A>) -> Table<Session<K>, A> {
         let store = self.grouped.builder.store(name, Shape::Session, "sessions");
-        let aggregation =
-            Arc::new(Aggregation { sessions: self.sessions, store, is_final: self.is_final, fold, merge });
+        let aggregation = Arc::new(Aggregation { sessions: self.sessions, store, is_final: self.is_final, fold });
         let closing = Arc::clone(&aggregation);
         let changes: Stream<_, _> =
             (self.grouped.keyed)(name).then(&format!("{operator} {name}"), &[store], move |cx, node, record| {
@@ -157,20 +147,21 @@ impl<K: Data, V, A: Data> Aggregation<K, V, A> {
         let (mut merged, mut old) = (None, None);
         for entry in &near {
             let (aggregate, _) = cx.unstamp::<A>(self.store, &entry.value)?;
-            merged = Some((self.merge)(&key, aggregate.clone(), merged));
+            let replaced = self.fold.load(cx, (!self.is_final).then(|| aggregate.clone()))?;
+            merged = Some(self.fold.merge(cx, &key, aggregate, merged)?);
             if start == end {
-                old = Some(aggregate);
+                old = replaced;
             } else {
                 cx.state.remove(self.store, entry.slot())?;
                 self.update(
                     cx,
                     node,
                     Session { key: key.clone(), start: entry.extra, end: entry.time },
-                    Change::new(None, Some(aggregate)),
+                    Change::new(None, replaced),
                 )?;
             }
         }
-        let new = (self.fold)(&key, value, merged);
+        let new = self.fold.add(cx, &key, value, merged)?;
         put_timed(cx, self.store, Slot { key: &bytes, time: end, extra: start }, Some(&new), end, true)?;
         self.update(cx, node, Session { key, start, end }, Change::new(Some(new), old))
     }
@@ -182,7 +173,9 @@ impl<K: Data, V, A: Data> Aggregation<K, V, A> {
 
     fn close(&self, cx: &mut Context<'_>, node: NodeId, time: i64) -> Result<()> {
         let first_open = self.first_open(cx, time);
-        for entry in expire(cx, self.store, first_open)?.into_iter().filter(|_| self.is_final) {
+        let closed = expire(cx, self.store, first_open)?;
+        self.fold.release(cx, self.store, &closed)?;
+        for entry in closed.into_iter().filter(|_| self.is_final) {
             let session = Session { key: cx.stored::<K>(self.store, &entry.key)?, start: entry.extra, end: entry.time };
             let (value, _) = cx.unstamp::<A>(self.store, &entry.value)?;
             cx.forward(node, Record::new(session, Change::new(Some(value), None), entry.time))?;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use highwater_serdes::{Data, SerdeError};
 
-use super::grouped::{Fold, aggregating, counting, reducing};
+use super::elements::Folding;
+use super::grouped::{aggregating, counting, reducing};
 use super::stores::{expire, put_timed};
 use super::table::{Change, Lookup, OldValues};
 use super::{Grouped, Stream, Table, millis};
@@ -53,7 +54,7 @@ struct Aggregation<K, V, A> {
     store: StoreId,
     /// Where final results wait: `store` itself, unless that keeps windows after they have closed.
     pending: Option<StoreId>,
-    fold: Fold<K, V, A>,
+    fold: Folding<K, V, A>,
     old_values: OldValues,
 }
 
@@ -128,7 +129,7 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
 
     /// Counts the records of each key and window.
     pub fn count(&self, name: &str) -> Table<Windowed<K>, i64> {
-        self.fold(name, "count", counting())
+        self.fold(name, "count", counting().into())
     }
 
     /// Combines the values of each key and window.
@@ -136,7 +137,7 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
     where
         V: Data,
     {
-        self.fold(name, "reduce", reducing(reduce))
+        self.fold(name, "reduce", reducing(reduce).into())
     }
 
     /// Adds each value to the aggregate of its key and window, which starts as `initial`.
@@ -146,10 +147,10 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
         initial: A,
         add: impl Fn(&K, V, A) -> A + Send + Sync + 'static,
     ) -> Table<Windowed<K>, A> {
-        self.fold(name, "aggregate", aggregating(initial, add))
+        self.fold(name, "aggregate", aggregating(initial, add).into())
     }
 
-    fn fold<A: Data>(&self, name: &str, operator: &str, fold: Fold<K, V, A>) -> Table<Windowed<K>, A> {
+    pub(super) fn fold<A: Data>(&self, name: &str, operator: &str, fold: Folding<K, V, A>) -> Table<Windowed<K>, A> {
         let (builder, mut windows) = (&self.grouped.builder, self.windows);
         let is_valid =
             windows.advance.is_none_or(|it| (1..=windows.size).contains(&it) && windows.size / it <= OVERLAP_MAX);
@@ -226,8 +227,10 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
     ) -> Result<()> {
         let ((base, last), start) = (update.base.unzip(), update.start);
         let old = (self.old_values.are_wanted() && !update.is_new).then(|| base.clone()).flatten();
+        let old = self.fold.load(cx, old.filter(|_| self.pending.is_none()))?;
         let timestamp = record.timestamp.max(last.unwrap_or(0));
-        let new = if update.has_record { Some((self.fold)(&record.key, record.value.clone(), base)) } else { base };
+        let new =
+            if update.has_record { Some(self.fold.add(cx, &record.key, record.value.clone(), base)?) } else { base };
         for store in [self.store].into_iter().chain(self.pending.filter(|it| *it != self.store)) {
             let is_new = update.is_new || store != self.store;
             put_timed(cx, store, Slot { key, time: start, extra: 0 }, new.as_ref(), timestamp, is_new)?;
@@ -241,7 +244,11 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
     fn close(&self, cx: &mut Context<'_>, node: NodeId, time: i64) -> Result<()> {
         let time = cx.state.observe(self.store, time);
         if let Some(pending) = self.pending {
-            for entry in expire(cx, pending, self.windows.first_open(time))? {
+            let closed = expire(cx, pending, self.windows.first_open(time))?;
+            if pending == self.store {
+                self.fold.release(cx, pending, &closed)?;
+            }
+            for entry in closed {
                 let (key, (value, timestamp)) =
                     (cx.stored::<K>(pending, &entry.key)?, cx.unstamp::<A>(pending, &entry.value)?);
                 cx.forward(
@@ -251,7 +258,8 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
             }
         }
         if self.pending != Some(self.store) {
-            expire(cx, self.store, self.windows.first_kept(time))?;
+            let expired = expire(cx, self.store, self.windows.first_kept(time))?;
+            self.fold.release(cx, self.store, &expired)?;
         }
         Ok(())
     }
