@@ -236,7 +236,7 @@ impl Node {
         if self.collect_at <= now.mono {
             self.collect_at = now.mono + COLLECT_INTERVAL;
             self.pool.expire(now.mono);
-            self.runners.values().for_each(|runner| self.log.report(runner.take_entries()));
+            self.runners.values().for_each(|runner| self.log.report(runner.take_entries(now.mono)));
         }
         if self.log.poll_timeout() <= now.mono {
             self.pass(now, COMMAND_LOG, Input::Timeout, out);

@@ -65,7 +65,7 @@ impl Runner {
                     running.member.handle(now, Input::Stop, out);
                 }
                 self.due = Some(running.member.poll_timeout());
-                running.member.outcome()?.clone().map_err(|error| error.to_string())
+                running.member.outcome()?.clone().map_err(|error| running.query.explain_failure(&error))
             }
         };
         (self.running, self.due) = (None, self.wanted.as_ref().map(|_| now.mono));
@@ -86,8 +86,10 @@ impl Runner {
         self.running.as_mut()?.as_mut().ok().map(|it| &mut *it.member)
     }
 
-    pub fn take_entries(&self) -> Vec<LogEntry> {
-        self.running().map(|it| it.observer.take_entries()).unwrap_or_default()
+    pub fn take_entries(&self, now: Instant) -> Vec<LogEntry> {
+        let Some(running) = self.running() else { return Vec::new() };
+        running.observer.note_drops(now, || running.member.stats());
+        running.observer.take_entries()
     }
 
     pub fn status(&self) -> QueryStatus {
@@ -98,7 +100,7 @@ impl Runner {
             _ => QueryState::Stopped,
         };
         let counts = self.running().map(|it| it.observer.counts(&stats)).unwrap_or_default();
-        QueryStatus { state, counts, tasks: stats.running, lag: stats.lag }
+        QueryStatus { state, counts, tasks: stats.running, lag: stats.lag, stalled: None }
     }
 
     fn running(&self) -> Option<&Running> {

@@ -153,6 +153,16 @@ pub(crate) fn find<'a, T>(entries: &'a BTreeMap<String, T>, name: &Name, what: &
 }
 
 impl PersistentQuery {
+    /// The message for an error that has ended this query, with what a user of SQL can do about it.
+    pub fn explain_failure(&self, error: &highwater_streams_engine::Error) -> String {
+        use highwater_streams_engine::ErrorKind;
+
+        if !matches!(error.kind(), ErrorKind::Topic | ErrorKind::Topology) {
+            return error.to_string();
+        }
+        format!("{error}. To start over, run TERMINATE {} and create the query again", self.id)
+    }
+
     /// Its plan.
     ///
     /// # Errors

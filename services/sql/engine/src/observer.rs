@@ -3,12 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
+use highwater_base::time::Instant;
 use highwater_streams_engine::{DropReason, Stats};
 use serde_json::json;
 
 /// The most entries that wait to be taken. Further errors are only counted.
 const ENTRIES_MAX: usize = 100;
+/// How often dropped records are summed up.
+const SUMMARY_INTERVAL: Duration = Duration::from_secs(1);
 const MESSAGE_CHARS_MAX: usize = 500;
 pub(crate) const LOG_COLUMNS: [(&str, &str); 4] = [
     ("LOGGER", "STRING"),
@@ -31,6 +35,14 @@ pub struct Observer {
     /// By step: the rows that have left it, and its errors.
     steps: Vec<[AtomicU64; 2]>,
     entries: Mutex<Vec<LogEntry>>,
+    summaries: Mutex<Summaries>,
+}
+
+/// The dropped records that the processing log has.
+#[derive(Default)]
+struct Summaries {
+    logged: BTreeMap<(String, DropReason), u64>,
+    next_at: Option<Instant>,
 }
 
 /// The counts of a query's steps.
@@ -67,12 +79,31 @@ impl Observer {
             query: query.to_owned(),
             steps: (0..=steps).map(|_| Default::default()).collect(),
             entries: Mutex::default(),
+            summaries: Mutex::default(),
         }
     }
 
     /// The entries since the last call.
     pub fn take_entries(&self) -> Vec<LogEntry> {
         std::mem::take(&mut self.entries.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Adds an entry for each operator and reason with newly dropped records, at most once a second.
+    pub fn note_drops(&self, now: Instant, stats: impl FnOnce() -> Stats) {
+        let mut summaries = self.summaries.lock().unwrap_or_else(PoisonError::into_inner);
+        if summaries.next_at.is_some_and(|next_at| now < next_at) {
+            return;
+        }
+        summaries.next_at = Some(now + SUMMARY_INTERVAL);
+
+        for ((operator, reason), total) in stats().dropped {
+            let logged = summaries.logged.insert((operator.clone(), reason), total).unwrap_or(0);
+            if total > logged && reason != DropReason::Unreadable {
+                let message = format!("{operator} has dropped {} records: {reason:?}", total - logged);
+                let entry = LogEntry { query: self.query.clone(), stage: Stage::Processing, message };
+                self.entries.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
+            }
+        }
     }
 
     /// Its own counts, and those of Streams.

@@ -140,6 +140,8 @@ pub struct QueryStatus {
     pub tasks: Vec<String>,
     /// The offsets that these have yet to process.
     pub lag: u64,
+    /// Why one of these tasks makes no progress.
+    pub stalled: Option<String>,
 }
 
 /// Whether a persistent query runs.
