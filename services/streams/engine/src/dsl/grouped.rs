@@ -38,13 +38,13 @@ pub enum Either<L, R> {
 /// A table that is grouped by a new key. See [`Table::group_by`].
 #[derive(Clone)]
 #[must_use]
-pub struct GroupedTable<K, V>(Stream<K, Regrouped<V>>);
+pub struct GroupedTable<K, V>(pub(super) Stream<K, Regrouped<V>>);
 
 /// The row that joins a group, and the one that leaves it. At least one is there.
 #[derive(Clone)]
-struct Regrouped<V> {
-    new: Option<V>,
-    old: Option<V>,
+pub(super) struct Regrouped<V> {
+    pub new: Option<V>,
+    pub old: Option<V>,
 }
 
 impl<K: Data, V: Data> Grouped<K, V> {
