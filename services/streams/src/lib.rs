@@ -30,8 +30,8 @@ mod thread;
 
 pub use highwater_client::{Config, Data, Json, Serde, SerdeError, Topic};
 pub use highwater_streams_engine::{
-    Builder, Description, DropReason, Dropped, Either, Error, ErrorKind, GlobalTable, Grouped, GroupedTable,
-    JoinWindow, KeyValueStore, Processor, ProcessorContext, Record, Result, Schedule, Session, SessionGrouped,
+    Builder, Description, DropReason, Dropped, Either, Error, ErrorKind, Fault, GlobalTable, Grouped, GroupedTable,
+    JoinWindow, KeyValueStore, Processor, ProcessorContext, Record, Remedy, Result, Schedule, Session, SessionGrouped,
     SessionStore, Sessions, Store, Stream, Table, TestDriver, Topology, VersionedStore, WindowGrouped, WindowStore,
     Windowed, Windows,
 };

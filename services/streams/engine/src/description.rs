@@ -1,13 +1,12 @@
 //! A topology without its code.
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Write as _};
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Result;
-use crate::error::fail;
 use crate::topology::{Graph, NodeId};
+use crate::{Error, Fault, Remedy, Result};
 
 /// The structure of a [`Topology`](crate::Topology). It prints as text, and serde can save it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +14,9 @@ pub struct Description {
     sub_topologies: Vec<Vec<Operator>>,
     /// The kind of each store, by name.
     stores: BTreeMap<String, String>,
+    /// The encodings of each store's keys and values, by name.
+    #[serde(default)]
+    types: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,19 +31,11 @@ struct Operator {
 
 impl Description {
     pub(crate) fn of(graph: &Graph) -> Self {
-        let operator = |id: &NodeId| {
-            let (node, topic) = (&graph.nodes[*id], |topic: usize| graph.topics[topic].name.clone());
-            Operator {
-                id: *id,
-                name: node.name.clone(),
-                reads: node.source.as_ref().map(|source| topic(source.topic)),
-                writes: node.sink.map(topic),
-                stores: node.stores.iter().map(|store| graph.stores[*store].name.clone()).collect(),
-                children: node.children.clone(),
-            }
-        };
+        let operators = |nodes: &[NodeId]| nodes.iter().map(|node| Operator::of(graph, *node)).collect();
+        let types = graph.store_types.iter().map(|(store, types)| (graph.stores[*store].name.clone(), types.clone()));
         Self {
-            sub_topologies: graph.parts.iter().map(|part| part.nodes.iter().map(operator).collect()).collect(),
+            types: types.collect(),
+            sub_topologies: graph.parts.iter().map(|part| operators(&part.nodes)).collect(),
             stores: graph.stores.iter().map(|store| (store.name.clone(), store.signature.clone())).collect(),
         }
     }
@@ -50,34 +44,33 @@ impl Description {
     /// same check when it starts.
     ///
     /// # Errors
-    /// A store of `old` is missing, or has another kind or other windows.
+    /// A store of `old` is missing, or has another kind, other windows or other types.
     pub fn check_upgrade_from(&self, old: &Self) -> Result<()> {
-        let mut stores = old.stores.iter().filter(|(_, kind)| *kind != "global");
-        stores.try_for_each(|(name, kind)| check_store(name, kind, self.stores.get(name).map(String::as_str)))
+        for (name, old_kind) in old.stores.iter().filter(|(_, kind)| *kind != "global") {
+            check_store(name, old_kind, self.stores.get(name).map(String::as_str))?;
+            if let Some((old_types, types)) = old.types.get(name).zip(self.types.get(name)) {
+                check_store(name, old_types, Some(types))?;
+            }
+        }
+        Ok(())
     }
 
     /// The graph in the language of Graphviz, for `dot -Tsvg`.
     pub fn to_dot(&self) -> String {
-        let mut dot = "digraph topology {\n".to_owned();
-        let mut line = |text: fmt::Arguments| writeln!(dot, "  {text}").expect("a string takes any text");
+        let mut lines = Vec::new();
         for (number, operators) in self.sub_topologies.iter().enumerate() {
-            line(format_args!("subgraph cluster_{number} {{ label=\"sub-topology {number}\""));
-            for Operator { id, name, stores, children, .. } in operators {
-                line(format_args!("  {id} [label={name:?}]"));
-                children.iter().for_each(|child| line(format_args!("  {id} -> {child}")));
-                for store in stores {
-                    line(format_args!("  \"store {store}\" [shape=cylinder, label={store:?}]"));
-                    line(format_args!("  {id} -> \"store {store}\" [style=dashed, dir=both]"));
-                }
+            lines.push(format!("subgraph cluster_{number} {{ label=\"sub-topology {number}\""));
+            for operator in operators {
+                operator.draw(&mut lines);
             }
-            line(format_args!("}}"));
+            lines.push("}".to_owned());
         }
-        for Operator { id, reads, writes, .. } in self.sub_topologies.iter().flatten() {
-            reads.iter().chain(writes).for_each(|it| line(format_args!("\"topic {it}\" [shape=box, label={it:?}]")));
-            reads.iter().for_each(|topic| line(format_args!("\"topic {topic}\" -> {id}")));
-            writes.iter().for_each(|topic| line(format_args!("{id} -> \"topic {topic}\"")));
+
+        // Topics lie outside the clusters that they connect.
+        for operator in self.sub_topologies.iter().flatten() {
+            operator.draw_topics(&mut lines);
         }
-        dot + "}\n"
+        format!("digraph topology {{\n  {}\n}}\n", lines.join("\n  "))
     }
 }
 
@@ -85,27 +78,81 @@ impl fmt::Display for Description {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (number, operators) in self.sub_topologies.iter().enumerate() {
             writeln!(f, "sub-topology {number}")?;
-            for Operator { id, name, reads, writes, stores, children } in operators {
-                write!(f, "  {id}: {name}")?;
-                reads.iter().chain(writes).try_for_each(|topic| write!(f, " {topic}"))?;
-                if !stores.is_empty() {
-                    write!(f, " [{}]", stores.join(", "))?;
-                }
-                children.iter().try_for_each(|child| write!(f, " -> {child}"))?;
-                writeln!(f)?;
+            for operator in operators {
+                writeln!(f, "  {operator}")?;
             }
         }
-        self.stores.iter().try_for_each(|(name, kind)| writeln!(f, "store {name}: {kind}"))
+        for (name, kind) in &self.stores {
+            writeln!(f, "store {name}: {kind}")?;
+        }
+        Ok(())
     }
 }
 
-/// Fails unless a store that has state of the kind `old` still exists as such.
-pub(crate) fn check_store(name: &str, old: &str, new: Option<&str>) -> Result<()> {
-    match new {
-        None => {
-            fail!(Topology, "the state of store {name} would be orphaned: keep its name, or delete its changelog topic")
+impl Operator {
+    fn of(graph: &Graph, id: NodeId) -> Self {
+        let node = &graph.nodes[id];
+        let topic_name = |topic: usize| graph.topics[topic].name.clone();
+        Self {
+            id,
+            name: node.name.clone(),
+            reads: node.source.as_ref().map(|source| topic_name(source.topic)),
+            writes: node.sink.map(topic_name),
+            stores: node.stores.iter().map(|store| graph.stores[*store].name.clone()).collect(),
+            children: node.children.clone(),
         }
-        Some(new) if new != old => fail!(Topology, "store {name} was {old}, and is {new} now: it needs a new name"),
-        Some(_) => Ok(()),
     }
+
+    fn draw(&self, lines: &mut Vec<String>) {
+        let id = self.id;
+        lines.push(format!("  {id} [label={:?}]", self.name));
+        for child in &self.children {
+            lines.push(format!("  {id} -> {child}"));
+        }
+        for store in &self.stores {
+            lines.push(format!("  \"store {store}\" [shape=cylinder, label={store:?}]"));
+            lines.push(format!("  {id} -> \"store {store}\" [style=dashed, dir=both]"));
+        }
+    }
+
+    fn draw_topics(&self, lines: &mut Vec<String>) {
+        for topic in self.reads.iter().chain(&self.writes) {
+            lines.push(format!("\"topic {topic}\" [shape=box, label={topic:?}]"));
+        }
+        if let Some(topic) = &self.reads {
+            lines.push(format!("\"topic {topic}\" -> {}", self.id));
+        }
+        if let Some(topic) = &self.writes {
+            lines.push(format!("{} -> \"topic {topic}\"", self.id));
+        }
+    }
+}
+
+impl fmt::Display for Operator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.id, self.name)?;
+        for topic in self.reads.iter().chain(&self.writes) {
+            write!(f, " {topic}")?;
+        }
+        if !self.stores.is_empty() {
+            write!(f, " [{}]", self.stores.join(", "))?;
+        }
+        for child in &self.children {
+            write!(f, " -> {child}")?;
+        }
+        Ok(())
+    }
+}
+
+/// Fails unless a store whose state has the kind or the types `old` still exists as such.
+pub(crate) fn check_store(name: &str, old: &str, new: Option<&str>) -> Result<()> {
+    let Some(new) = new else {
+        let problem = format!("the state of store {name} would be orphaned");
+        return Err(Error::diagnosed(Fault::StoreOrphaned, Remedy::RevertTopology, problem));
+    };
+    if new != old {
+        let problem = format!("store {name} was {old}, and is {new} now");
+        return Err(Error::diagnosed(Fault::StoreChanged, Remedy::RevertTopology, problem));
+    }
+    Ok(())
 }

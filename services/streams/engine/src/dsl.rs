@@ -9,6 +9,7 @@ mod grouped;
 mod placement;
 mod processor;
 mod sessions;
+mod store_types;
 mod stores;
 mod stream;
 mod stream_join;
@@ -113,6 +114,12 @@ impl Builder {
         decode: impl Fn(i32, &Fetched) -> Result<Record<K, V>> + Send + Sync + 'static,
     ) -> Stream<K, V> {
         self.decoding(self.external(topic), is_table, decode)
+    }
+
+    /// For SQL, which creates its sinks with their configuration: a missing output topic is an error.
+    #[doc(hidden)]
+    pub fn require_outputs(&self) {
+        self.0.borrow_mut().graph.requires_outputs = true;
     }
 
     fn updates<K: Data, V: Data>(&self, topic: Topic<K, V>) -> Stream<K, Option<V>> {

@@ -1,9 +1,13 @@
 //! What can go wrong.
 
+mod fault;
+
 use std::fmt;
 
 use highwater_serdes::SerdeError;
 use serde::{Deserialize, Serialize};
+
+pub use self::fault::{Fault, Remedy};
 
 /// A result with an [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -12,7 +16,17 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Error {
     kind: ErrorKind,
-    message: String,
+    message: Box<str>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    diagnosis: Option<Box<Diagnosis>>,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Diagnosis {
+    fault: Fault,
+    remedy: Remedy,
+    /// The `application.id` for the remedy's commands.
+    application: String,
 }
 
 /// What an [`Error`] is about.
@@ -41,7 +55,7 @@ impl Error {
 
     /// An error of any kind. With [`ErrorKind::Unavailable`], the record is processed again after a pause.
     pub fn new(kind: ErrorKind, message: impl fmt::Display) -> Self {
-        Self { kind, message: message.to_string() }
+        Self { kind, message: message.to_string().into(), diagnosis: None }
     }
 
     /// What it is about.
@@ -49,8 +63,36 @@ impl Error {
         self.kind
     }
 
+    /// The change of topics, offsets or topology that has stopped the application, if that is the cause.
+    pub fn fault(&self) -> Option<Fault> {
+        self.diagnosis.as_ref().map(|diagnosis| diagnosis.fault)
+    }
+
+    /// What lets the application continue after its [`fault`](Self::fault).
+    pub fn remedy(&self) -> Option<&Remedy> {
+        self.diagnosis.as_ref().map(|diagnosis| &diagnosis.remedy)
+    }
+
+    /// The message without the advice of its [`remedy`](Self::remedy).
+    pub fn problem(&self) -> &str {
+        &self.message
+    }
+
+    pub(crate) fn diagnosed(fault: Fault, remedy: Remedy, problem: impl fmt::Display) -> Self {
+        let diagnosis = Diagnosis { fault, remedy, application: "APPLICATION".to_owned() };
+        Self { diagnosis: Some(Box::new(diagnosis)), ..Self::new(fault.kind(), problem) }
+    }
+
+    /// Names the application in the advice.
+    pub(crate) fn in_application(mut self, application: &str) -> Self {
+        if let Some(diagnosis) = &mut self.diagnosis {
+            application.clone_into(&mut diagnosis.application);
+        }
+        self
+    }
+
     pub(crate) fn about(self, subject: impl fmt::Display) -> Self {
-        Self { message: format!("{subject}: {}", self.message), ..self }
+        Self { message: format!("{subject}: {}", self.message).into(), ..self }
     }
 }
 
@@ -62,14 +104,18 @@ impl From<SerdeError> for Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
+        f.write_str(&self.message)?;
+        match self.diagnosis.as_deref() {
+            Some(Diagnosis { fault, remedy, application }) => write!(f, ": {}", remedy.advice(*fault, application)),
+            None => Ok(()),
+        }
     }
 }
 
 /// It is what `main` and `unwrap` print.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({:?})", self.message, self.kind)
+        write!(f, "{self} ({:?})", self.kind)
     }
 }
 

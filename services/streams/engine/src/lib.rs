@@ -33,7 +33,7 @@ pub use self::dsl::{
 };
 #[doc(hidden)]
 pub use self::dsl::{CollectionId, ElementAggregate, Elements};
-pub use self::error::{Error, ErrorKind, Result};
+pub use self::error::{Error, ErrorKind, Fault, Remedy, Result};
 pub use self::member::{Endpoint, Flush, Flushed, Input, Level, Machine, Member, Outbox, Routes, Stats};
 pub use self::planted::Bug;
 pub use self::query::{Query, Rows};

@@ -373,7 +373,7 @@ impl Member {
 
     fn check(&mut self, now: Now, outcome: Result<()>) {
         if let Err(error) = outcome {
-            self.stop(now, Err(error));
+            self.stop(now, Err(error.in_application(&self.settings.application)));
         }
     }
 

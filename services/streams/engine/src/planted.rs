@@ -25,4 +25,10 @@ pub enum Bug {
     TwoOwners,
     /// A task does not wait for an input that has records on the way.
     NoIdling,
+    /// An input that is created again is read from its old offset.
+    OffsetsByName,
+    /// A store is restored from whatever its changelog still has, under any configuration.
+    NoChangelogChecks,
+    /// Offsets that a tool has set are taken as they are, with the clocks of a new task.
+    NoCheckpointLog,
 }

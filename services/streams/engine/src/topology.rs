@@ -32,6 +32,10 @@ pub(crate) struct Graph {
     /// Each comes after those that forward to it.
     pub nodes: Vec<Node>,
     pub stores: Vec<StoreSpec>,
+    /// The encodings of the keys and values of those stores that have the application's types.
+    pub store_types: BTreeMap<StoreId, String>,
+    /// Whether a missing output topic is an error. Otherwise the application creates it.
+    pub requires_outputs: bool,
     pub topics: Vec<TopicSpec>,
     pub parts: Vec<SubTopology>,
     /// The topic for dropped records.

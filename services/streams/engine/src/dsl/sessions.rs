@@ -110,7 +110,7 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
     }
 
     pub(super) fn fold<A: Data>(&self, name: &str, operator: &str, fold: Folding<K, V, A>) -> Table<Session<K>, A> {
-        let store = self.grouped.builder.store(name, Shape::Session, "sessions");
+        let store = self.grouped.builder.typed_store::<K, A>(name, Shape::Session, "sessions");
         let aggregation = Arc::new(Aggregation { sessions: self.sessions, store, is_final: self.is_final, fold });
         let closing = Arc::clone(&aggregation);
         let changes: Stream<_, _> =

@@ -109,14 +109,19 @@ impl<K: Data, V: Data> Stream<K, V> {
         preserved: [bool; 2],
         join: Joiner<V, R, W>,
     ) -> Stream<K, W> {
-        let store = |suffix: &str| self.builder.store(&format!("{name}-{suffix}-join-store"), Shape::Window, "join");
+        let store_name = |suffix: &str| format!("{name}-{suffix}-join-store");
+        let store = |suffix: &str| self.builder.store(&store_name(suffix), Shape::Window, "join");
         let (kind, shared) = match preserved {
             [false, false] => ("", None),
             [false, true] => ("outer-", Some("left-shared")),
             [true, _] => ("outer-", Some("outer-shared")),
         };
         self.builder.require(!name.is_empty(), || "a join of two streams has state, and needs a name".to_owned());
-        let stores = [store(&format!("{kind}other")), store(if preserved[0] { "outer-this" } else { "this" })];
+        let left_suffix = if preserved[0] { "outer-this" } else { "this" };
+        let stores = [
+            self.builder.typed_store::<K, R>(&store_name(&format!("{kind}other")), Shape::Window, "join"),
+            self.builder.typed_store::<K, V>(&store_name(left_suffix), Shape::Window, "join"),
+        ];
         let join = Arc::new(Join { window, stores, preserved, unmatched: shared.map(store), join });
         let left = self.keyed(&format!("{name}-left")).map_values(|_, value| Either::Left(value));
         let both = left.merge(&other.keyed(&format!("{name}-right")).map_values(|_, value| Either::Right(value)));

@@ -161,7 +161,7 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
         let signature = windows
             .advance
             .map_or(format!("sliding {} ms", windows.size), |it| format!("windows {}/{it} ms", windows.size));
-        let store = builder.store(name, Shape::Window, &signature);
+        let store = builder.typed_store::<K, A>(name, Shape::Window, &signature);
         let keeps_closed = windows.advance.is_none() || windows.retention > 0;
         let pending =
             || if keeps_closed { builder.store(&format!("{name}-open"), Shape::Window, &signature) } else { store };

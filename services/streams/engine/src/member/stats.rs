@@ -47,6 +47,8 @@ pub struct Stats {
     pub is_ready: bool,
     /// Whether it has also processed and committed all input.
     pub is_idle: bool,
+    /// Whether it takes no task because the group has an instance of an older version of this library.
+    pub waits_for_older_instances: bool,
     warned_at: BTreeMap<&'static str, Instant>,
 }
 

@@ -211,7 +211,7 @@ impl Topics {
 fn is_input(graph: &Graph, topic: TopicId) -> bool {
     let is_read = graph.parts.iter().any(|part| graph.inputs(part).any(|it| it == topic))
         || graph.stores.iter().any(|it| it.topic == topic);
-    is_read && graph.topics[topic].role == TopicRole::External
+    (is_read || graph.requires_outputs) && graph.topics[topic].role == TopicRole::External
 }
 
 /// Nothing in an internal topic expires by time, since its timestamps are those of events, which may be years old.
