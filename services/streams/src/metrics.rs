@@ -7,13 +7,14 @@ use highwater_streams_engine::Stats;
 /// A name after `highwater_streams_`, its meaning, and its value for one thread.
 type Metric = (&'static str, &'static str, fn(&Stats) -> u64);
 
-const METRICS: [Metric; 13] = [
+const METRICS: [Metric; 14] = [
     ("ready", "1 if the thread runs all tasks that it owns.", |it| it.is_ready.into()),
     ("idle", "1 if it has also processed and committed all input.", |it| it.is_idle.into()),
     ("running_tasks", "The tasks that it runs.", |it| it.running.len() as u64),
     ("restoring_tasks", "The tasks that it owns and does not run yet.", |it| it.restoring as u64),
     ("standby_tasks", "The tasks that it keeps a copy of.", |it| it.standbys as u64),
     ("lag_records", "The offsets that its tasks have yet to process.", |it| it.lag),
+    ("held_records", "Of those, the records that wait for a slower partition.", |it| it.held),
     ("state_memory_bytes", "The memory of the changes that are not on the local disk yet.", |it| it.state_bytes as u64),
     ("processed_records_total", "Input records, also those of aborted transactions.", |it| it.processed),
     ("commits_total", "Committed transactions.", |it| it.commits),

@@ -20,6 +20,9 @@ pub(crate) struct Checkpoint {
     /// The stream time, or -1.
     pub time: i64,
     pub stores: BTreeMap<String, StoreMark>,
+    /// The time that the other tasks of its sub-topology should not run far ahead of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pace: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,7 +51,7 @@ pub(crate) fn check_size<'a>(stores: impl Iterator<Item = &'a StoreSpec>) -> Res
     let (end, clock) = (i64::MAX, Clock(crate::context::TIME_MAX, i32::MAX));
     let mark =
         |it: &StoreSpec| (it.name.clone(), StoreMark { kind: it.signature.clone(), topic: u32::MAX, end, clock });
-    let largest = Checkpoint { time: i64::MAX, stores: stores.map(mark).collect() };
+    let largest = Checkpoint { time: i64::MAX, stores: stores.map(mark).collect(), pace: None };
     if largest.print().len() > METADATA_BYTES_MAX {
         let (count, first) = (largest.stores.len(), largest.stores.keys().next().map_or("", String::as_str));
         fail!(

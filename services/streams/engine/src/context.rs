@@ -1,6 +1,7 @@
 //! What an operator works with while it handles a record.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::fail;
 use crate::layout::Layout;
+use crate::progress::Authors;
 use crate::state::{Blob, State};
 use crate::topology::{Graph, Handler, NodeId, StoreId, TopicId};
 use crate::{Result, Settings};
@@ -93,6 +95,10 @@ pub(crate) struct Output {
     pub records: Vec<OutgoingRecord>,
     /// Roughly the memory of `records`.
     pub bytes: usize,
+    /// The lanes of those `records` that go to a channel.
+    pub authors: Authors,
+    /// The indexes of the current step's `records` that a join has emitted after later ones.
+    pub overtaken: Vec<Range<usize>>,
     pub processed: u64,
     pub dropped: BTreeMap<(NodeId, DropReason), u64>,
     /// The error of the last record that was skipped.
@@ -129,6 +135,8 @@ impl Output {
 
     pub fn take(&mut self) -> Vec<OutgoingRecord> {
         self.bytes = 0;
+        self.authors = Authors::default();
+        self.overtaken.clear();
         std::mem::take(&mut self.records)
     }
 

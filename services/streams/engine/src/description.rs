@@ -33,10 +33,11 @@ impl Description {
     pub(crate) fn of(graph: &Graph) -> Self {
         let operators = |nodes: &[NodeId]| nodes.iter().map(|node| Operator::of(graph, *node)).collect();
         let types = graph.store_types.iter().map(|(store, types)| (graph.stores[*store].name.clone(), types.clone()));
+        let declared = (0..graph.stores.len()).filter(|id| !graph.is_buffer(*id)).map(|id| &graph.stores[id]);
         Self {
             types: types.collect(),
             sub_topologies: graph.parts.iter().map(|part| operators(&part.nodes)).collect(),
-            stores: graph.stores.iter().map(|store| (store.name.clone(), store.signature.clone())).collect(),
+            stores: declared.map(|store| (store.name.clone(), store.signature.clone())).collect(),
         }
     }
 

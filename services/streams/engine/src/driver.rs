@@ -66,7 +66,7 @@ impl TestDriver {
             let mut task = Task::new(shared, id, &BTreeMap::new(), -1, now);
             for input in &mut task.inputs {
                 input.reach_end(0);
-                input.is_reachable = true;
+                input.lag = Some(0);
             }
             (task, State::new(graph, &graph.parts[id.part].stores))
         };
@@ -198,10 +198,33 @@ impl TestDriver {
         Ok(())
     }
 
+    /// Like [`run`](Self::run), and then closes the windows that an application closes once all partitions are idle.
+    #[doc(hidden)]
+    pub fn run_until_idle(&mut self) -> Result<()> {
+        self.run()?;
+        // Each round takes the time across at least one more repartition.
+        for _ in 0..self.topology.0.channels.len() {
+            let shared =
+                Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals: None };
+            let mut times = Vec::new();
+            for (task, state) in &mut self.tasks {
+                task.start_clocks(shared);
+                times.extend(task.output_times(shared, state)?);
+            }
+            for input in self.tasks.iter_mut().flat_map(|(task, _)| &mut task.inputs) {
+                let reported = times.iter().filter(|(channel, _)| shared.graph.channels[*channel].topic == input.topic);
+                input.time = reported.map(|(_, time)| *time).fold(input.time, i64::max);
+            }
+            self.run()?;
+        }
+        Ok(())
+    }
+
     fn step(&mut self) -> Result<bool> {
         let (graph, globals) = (&*self.topology.0, Some(&self.globals));
         let shared = Shared { graph, layout: &self.layout, settings: &self.settings, globals };
-        for (task, state) in &mut self.tasks {
+        for place in earliest_task(&mut self.tasks, shared, self.now).into_iter().chain(0..self.tasks.len()) {
+            let (task, state) = &mut self.tasks[place];
             if task.step(shared, state, &mut self.out, self.now)? {
                 crate::member::log_changes(shared, task, state, &mut self.out);
                 state.commit_without_disk();
@@ -223,4 +246,23 @@ impl TestDriver {
         }
         Ok(rows)
     }
+}
+
+/// While external records are left, the task with the earliest record. That keeps the tasks in step, as progress does in
+/// an application.
+fn earliest_task(tasks: &mut [(Task, State)], shared: Shared<'_>, now: Now) -> Option<usize> {
+    let mut earliest = None;
+    let mut has_external = false;
+    for (place, (task, _)) in tasks.iter_mut().enumerate() {
+        if task.has_backlog {
+            return Some(place);
+        }
+        for input in &mut task.inputs {
+            let Some(time) = input.first_time(shared, now.wall) else { continue };
+            has_external |= shared.graph.topics[input.topic].role == TopicRole::External;
+            let rank = (time, input.is_stream(shared.graph), place);
+            earliest = Some(earliest.map_or(rank, |earliest| rank.min(earliest)));
+        }
+    }
+    earliest.filter(|_| has_external).map(|(.., place)| place)
 }

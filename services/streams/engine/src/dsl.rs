@@ -34,6 +34,7 @@ pub use self::stream_join::JoinWindow;
 pub use self::table::{GlobalTable, Table};
 pub use self::windows::{WindowGrouped, Windowed, Windows};
 use crate::context::{Context, TIME_MAX};
+use crate::progress::Timing;
 use crate::state::Shape;
 use crate::topology::{Graph, Handler, Node, NodeId, Source, StoreId, StoreSpec, TopicId, TopicRole};
 use crate::{Dropped, Error, ErrorKind, Record, Result, Topology};
@@ -186,6 +187,7 @@ impl Builder {
             sink: None,
             advance: None,
             punctuation: None,
+            timing: Timing::default(),
         });
         id
     }

@@ -31,7 +31,8 @@ pub(crate) struct Layout {
 
 impl Layout {
     pub fn names(graph: &Graph, application: &str) -> Vec<Arc<str>> {
-        let prefix = |role| if role == TopicRole::External { String::new() } else { format!("{application}-") };
+        let is_shared = |role| matches!(role, TopicRole::External | TopicRole::SharedProgress);
+        let prefix = |role| if is_shared(role) { String::new() } else { format!("{application}-") };
         graph.topics.iter().map(|topic| (prefix(topic.role) + &topic.name).into()).collect()
     }
 
@@ -40,7 +41,7 @@ impl Layout {
         let fixed = |(topic, count): (&crate::topology::TopicSpec, &Option<i32>)| match topic.role {
             TopicRole::External | TopicRole::Repartition(None) => *count,
             TopicRole::Repartition(wanted) => wanted,
-            TopicRole::Changelog | TopicRole::Ticks => None,
+            TopicRole::Changelog | TopicRole::Ticks | TopicRole::Progress | TopicRole::SharedProgress => None,
         };
         let mut counts: Vec<_> = graph.topics.iter().zip(existing).map(fixed).collect();
         let groups = graph.feeders();
@@ -54,6 +55,9 @@ impl Layout {
             for topic in part.stores.iter().map(|store| graph.stores[*store].topic).chain(part.ticks) {
                 layout.partitions[topic] = tasks;
             }
+        }
+        for channel in &graph.channels {
+            layout.partitions[channel.progress] = layout.partitions[channel.topic];
         }
         layout.check(graph, &groups, existing).map(|()| layout)
     }
@@ -70,7 +74,8 @@ impl Layout {
     /// The topics that a task reads, with its ticks last.
     pub fn inputs<'a>(&'a self, graph: &'a Graph, task: TaskId) -> impl Iterator<Item = TopicId> + 'a {
         let part = &graph.parts[task.part];
-        graph.inputs(part).chain(part.ticks).filter(move |topic| task.partition < self.partitions[*topic])
+        let topics = graph.inputs(part).chain(part.progress.iter().copied()).chain(part.ticks);
+        topics.filter(move |topic| task.partition < self.partitions[*topic])
     }
 
     pub fn partition(&self, topic: TopicId, index: i32) -> TopicPartition {
@@ -89,8 +94,8 @@ impl Layout {
                 );
             }
         }
-        for ((name, wanted), found) in self.names.iter().zip(&self.partitions).zip(existing) {
-            if let Some(found) = found.filter(|found| found != wanted) {
+        for (topic, ((name, wanted), found)) in self.names.iter().zip(&self.partitions).zip(existing).enumerate() {
+            if let Some(found) = found.filter(|found| found != wanted && !graph.can_grow(topic)) {
                 fail!(
                     Topic,
                     "{name} has {found} partitions and needs {wanted}: state cannot follow a change of partitions, so use a new application.id"

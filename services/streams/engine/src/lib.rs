@@ -2,6 +2,7 @@
 //!
 //! * `dsl` builds a [`Topology`]. Its operators are closures without state of their own, so all tasks share them.
 //! * `task` runs one partition of one sub-topology over a `state`, which has everything that a record can change.
+//! * `progress` carries event time from task to task.
 //! * [`Member`] is one thread of an application: a machine that joins the group, restores and runs tasks, and commits.
 //!
 //! It owns no clock, thread or socket, and reaches files through [`Directory`].
@@ -17,6 +18,7 @@ mod error;
 mod layout;
 mod member;
 mod planted;
+mod progress;
 mod query;
 mod settings;
 mod state;
@@ -36,6 +38,7 @@ pub use self::dsl::{CollectionId, ElementAggregate, Elements};
 pub use self::error::{Error, ErrorKind, Fault, Remedy, Result};
 pub use self::member::{Endpoint, Flush, Flushed, Input, Level, Machine, Member, Outbox, Routes, Stats};
 pub use self::planted::Bug;
+pub use self::progress::{Links, Neighbours};
 pub use self::query::{Query, Rows};
 pub use self::settings::{KEYS, Settings};
 pub use self::state::{Directory, File};

@@ -12,6 +12,8 @@ mod assignment;
 mod commit;
 mod group;
 mod offsets;
+mod probe;
+mod progress;
 mod protocol;
 mod replica;
 mod stats;
@@ -31,6 +33,7 @@ use highwater_wire::AnyRequest;
 use self::commit::Writer;
 pub(crate) use self::commit::log_changes;
 use self::group::Group;
+use self::progress::Inquiries;
 pub use self::protocol::{Endpoint, Routes};
 pub use self::replica::{Flush, Flushed};
 use self::replica::{Replica, Role};
@@ -62,6 +65,7 @@ pub struct Member {
     layout: Option<Layout>,
     group: Group,
     writer: Writer,
+    inquiries: Inquiries,
     replicas: BTreeMap<TaskId, Replica>,
     output: Output,
     stats: Stats,
@@ -148,6 +152,7 @@ impl Member {
             settings,
             directory,
             requests: Requests::default(),
+            inquiries: Inquiries::default(),
             layout: None,
             replicas: BTreeMap::new(),
             output: Output::default(),
@@ -209,6 +214,10 @@ impl Member {
                 )?;
                 layout.map_or(Ok(()), |layout| self.adopt(now, layout, out))
             }
+            Event::Completion(Completion::Answered { id, outcome }) if self.inquiries.waits_for(id) => {
+                self.handle_inquiry(now, id, outcome.as_ref().ok());
+                Ok(())
+            }
             Event::Completion(Completion::Answered { id, outcome }) => self.handle_offsets(now, id, outcome.ok()),
             Event::Completion(Completion::Unreachable { address, reason, is_kept_out }) => {
                 if is_kept_out && self.layout.is_none() {
@@ -219,6 +228,10 @@ impl Member {
                 Ok(())
             }
             Event::Completion(completion) => self.handle_fetch(now, completion, out),
+            Event::Appended { id, partition, offsets } => {
+                self.writer.handle_appended(id, partition, offsets);
+                Ok(())
+            }
             Event::Produced { id, outcome } => {
                 self.work_at = Some(now.mono);
                 self.writer.handle_produced(id, outcome)
@@ -247,6 +260,7 @@ impl Member {
         let reads = |part: &crate::topology::SubTopology| {
             graph
                 .inputs(part)
+                .chain(part.progress.iter().copied())
                 .chain(part.ticks)
                 .chain(part.stores.iter().map(|it| graph.stores[*it].topic))
                 .any(|it| it == topic)
@@ -301,7 +315,7 @@ impl Member {
         for id in later.map(|(id, _)| *id).collect::<Vec<_>>() {
             let replica = self.replicas.get_mut(&id).expect("it was just listed");
             let (Role::Running(task), false) = (&mut replica.role, replica.is_revoked) else { continue };
-            task.inputs.iter_mut().for_each(|input| input.is_reachable = self.client.lag(&input.partition).is_some());
+            task.note_lags(&self.client);
             while steps_left > 0
                 && self.output.bytes < self.settings.memory_bytes / 8
                 && task.step(shared, &mut replica.state, &mut self.output, now)?
@@ -337,6 +351,7 @@ impl Member {
         self.topics.maybe_send(now.mono, &mut self.requests);
         if self.layout.is_some() {
             self.review_replicas(now, out)?;
+            self.review_progress(now)?;
             self.review_transaction(now);
             self.review_group();
             self.review_offsets(now);

@@ -31,4 +31,8 @@ pub enum Bug {
     NoChangelogChecks,
     /// Offsets that a tool has set are taken as they are, with the clocks of a new task.
     NoCheckpointLog,
+    /// A task takes the records of a repartition without waiting for its slower writers.
+    NoProgress,
+    /// A writer that has once caught up counts as idle, although its sources have grown.
+    IdleUnverified,
 }

@@ -55,8 +55,9 @@ impl Query {
     }
 
     pub(crate) fn store_in(&self, graph: &Graph) -> Result<StoreId> {
-        let Some(store) = graph.stores.iter().position(|it| it.name == self.store) else {
-            let names: Vec<_> = graph.stores.iter().map(|it| it.name.as_str()).collect();
+        let declared = || (0..graph.stores.len()).take_while(|id| !graph.is_buffer(*id)).map(|id| &graph.stores[id]);
+        let Some(store) = declared().position(|it| it.name == self.store) else {
+            let names: Vec<_> = declared().map(|it| it.name.as_str()).collect();
             fail!(Config, "there is no store {}; the topology has [{}]", self.store, names.join(", "))
         };
         let spec = &graph.stores[store];

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::error::fail;
-use crate::{Bug, Result};
+use crate::{Bug, Neighbours, Result};
 
 const DAY_MS: i64 = 86_400_000;
 const INT_MAX: i64 = i32::MAX as i64;
@@ -25,6 +25,11 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     ("num.standby.replicas", "0", "How many other processes keep a copy of each task's state."),
     ("acceptable.recovery.lag", "10000", "The changelog records that a copy may lack to take a task over."),
     ("max.task.idle.ms", "0", "How long a task waits for an input that is at its end. With -1 it waits for no input."),
+    (
+        "partition.idle.ms",
+        "1000",
+        "How long a partition at its end holds the others back behind a repartition; -1 for no order.",
+    ),
     ("auto.offset.reset", "earliest", "Where a new application starts in its streams: `earliest` or `latest`."),
     ("timestamp.after.max.ms", "86400000", "A record that is further ahead of the clock counts as unreadable."),
     ("max.record.bytes", "1000000", "The largest record or store entry. A larger one is an error of its input record."),
@@ -55,6 +60,9 @@ pub struct Settings {
     pub acceptable_lag: u64,
     /// `None` if a task never waits.
     pub task_idle: Option<Duration>,
+    /// `None` if records do not wait for the progress of other partitions.
+    pub partition_idle: Option<Duration>,
+    pub neighbours: Neighbours,
     pub starts_at_end: bool,
     pub timestamp_after_max_ms: i64,
     pub record_bytes_max: usize,
@@ -100,6 +108,7 @@ impl Settings {
         }
         let threads = keys.integer("num.stream.threads", 1..=1024)?;
         let idle_ms = keys.integer("max.task.idle.ms", -1..=INT_MAX)?;
+        let partition_idle_ms = keys.integer("partition.idle.ms", -1..=INT_MAX)?;
         let topic_key =
             |(key, value): (&String, &String)| Some((key.strip_prefix("topic.")?.to_owned(), value.clone()));
         Ok(Self {
@@ -116,6 +125,8 @@ impl Settings {
             standbys: keys.integer("num.standby.replicas", 0..=16)? as usize,
             acceptable_lag: keys.integer("acceptable.recovery.lag", 0..=i64::MAX)?.cast_unsigned(),
             task_idle: u64::try_from(idle_ms).ok().map(Duration::from_millis),
+            partition_idle: u64::try_from(partition_idle_ms).ok().map(Duration::from_millis),
+            neighbours: Neighbours::default(),
             starts_at_end: keys.choice("auto.offset.reset", &["earliest", "latest"])? == "latest",
             timestamp_after_max_ms: keys.integer("timestamp.after.max.ms", 0..=i64::MAX)?,
             record_bytes_max: keys.integer("max.record.bytes", 1..=INT_MAX)? as usize,

@@ -99,10 +99,10 @@ impl Layer {
         old
     }
 
-    fn remove(&mut self, key: &[u8]) {
-        if let Some((key, value)) = self.entries.remove_entry(key) {
-            self.bytes -= ENTRY_BYTES + heap_bytes(&key) + value.as_ref().map_or(0, heap_bytes);
-        }
+    fn remove(&mut self, key: &[u8]) -> Option<Option<Blob>> {
+        let (key, value) = self.entries.remove_entry(key)?;
+        self.bytes -= ENTRY_BYTES + heap_bytes(&key) + value.as_ref().map_or(0, heap_bytes);
+        Some(value)
     }
 
     fn absorb(&mut self, newer: Self) {
@@ -182,7 +182,7 @@ impl State {
             value.is_none() && self.store(id).open.entries.contains_key(&key) && self.get_below(id, &key, 1)?.is_none();
         let noted = self.journal.is_some().then(|| key.clone());
         let open = &mut self.store_mut(id).open;
-        let old = if is_void { open.entries.remove(&key) } else { open.insert(key, value) };
+        let old = if is_void { open.remove(&key) } else { open.insert(key, value) };
         if let Some((journal, key)) = self.journal.as_mut().zip(noted) {
             journal.entries.push((id, key, old));
         }
@@ -241,7 +241,7 @@ impl State {
             for (key, value) in std::mem::take(&mut store.committing).entries {
                 match value {
                     Some(value) => _ = store.committed.insert(key, Some(value)),
-                    None => store.committed.remove(&key),
+                    None => _ = store.committed.remove(&key),
                 }
             }
         }

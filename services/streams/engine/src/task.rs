@@ -5,61 +5,51 @@
 //! * Given the same records in its inputs, a task takes the same steps wherever it was interrupted.
 //! * A record that is skipped leaves no change in the state and no output.
 
-use std::collections::{BTreeMap, VecDeque};
+mod event_time;
+mod input;
+mod order;
+
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
-use highwater_base::time::{Instant, Now, WallMs};
-use highwater_client_machine::{OutgoingRecord, TopicPartition};
+use highwater_base::time::{Instant, Now};
+use highwater_client_machine::{Client, OutgoingRecord};
 use highwater_wire::records::Record as Fetched;
 use serde::{Deserialize, Serialize};
 
+use self::event_time::EventTime;
+pub(crate) use self::input::Input;
+use self::order::Choice;
 use crate::context::{Context, Output, Shared, TIME_MAX};
 use crate::error::fail;
 use crate::layout::TaskId;
+use crate::progress::{Candidate, Merge};
 use crate::settings::Policy;
 use crate::state::State;
-use crate::topology::{Decoded, Graph, NodeId, TopicId, TopicRole};
-use crate::{Bug, DropReason, Error, ErrorKind, Result, Schedule};
+use crate::topology::{NodeId, TopicId};
+use crate::{DropReason, Error, ErrorKind, Result, Schedule};
 
 pub(crate) struct Task {
     pub id: TaskId,
-    /// The ticks are last, if the task has them.
+    /// The sources, then the progress topics, and the ticks last.
     pub inputs: Vec<Input>,
+    /// One for each source with a progress topic.
+    merges: Vec<Merge>,
+    event_time: EventTime,
     /// The highest timestamp so far, or -1.
     pub stream_time: i64,
     /// Whether it has taken a step since the last commit began.
     pub is_dirty: bool,
     /// Whether an operator may have windows left to close.
-    has_backlog: bool,
+    pub has_backlog: bool,
     /// Since when it has waited for an input that is at its end.
     waiting_since: Option<Instant>,
     /// When it last had a record or a tick.
     active_at: Instant,
     /// When each operator with a schedule by the wall clock is due.
     punctuations: Vec<(NodeId, Instant)>,
-}
-
-pub(crate) struct Input {
-    pub topic: TopicId,
-    pub partition: TopicPartition,
-    /// `None` for the ticks.
-    source: Option<NodeId>,
-    queue: VecDeque<Fetched>,
-    /// Roughly the memory of `queue`.
-    pub bytes: usize,
-    /// The first record of `queue`, once it was read.
-    head: Option<Result<Decoded>>,
-    /// The offset to commit, once it is known.
-    pub position: Option<i64>,
-    /// The offset to fetch from, once it is known.
-    pub fetched: Option<i64>,
-    /// Whether the broker has no more than was fetched.
-    pub is_at_end: bool,
-    /// Whether the last fetch has succeeded.
-    pub is_reachable: bool,
 }
 
 /// Moves stream time forward at a place in the inputs.
@@ -69,77 +59,10 @@ struct Tick {
     positions: BTreeMap<String, i64>,
 }
 
-impl Input {
-    pub fn extend(&mut self, records: Vec<Fetched>) {
-        self.position = self.position.or(records.first().map(|record| record.offset));
-        self.fetched = records.last().map(|record| record.offset + 1).or(self.fetched);
-        self.bytes += records.iter().map(memory_of).sum::<usize>();
-        self.is_at_end = false;
-        if self.queue.is_empty() {
-            self.queue = records.into();
-        } else {
-            self.queue.extend(records);
-        }
-    }
-
-    /// Returns whether the position has moved, over transaction markers.
-    pub fn reach_end(&mut self, offset: i64) -> bool {
-        (self.fetched, self.is_at_end) = (Some(offset), true);
-        self.queue.is_empty() && self.position.replace(offset) != Some(offset)
-    }
-
-    pub fn is_stream(&self, graph: &Graph) -> bool {
-        self.source.is_some_and(|source| !graph.source(source).is_table)
-    }
-
-    pub fn buffered(&self) -> usize {
-        self.queue.len()
-    }
-
-    pub fn is_drained(&self) -> bool {
-        self.queue.is_empty() && self.is_at_end && self.is_reachable
-    }
-
-    fn pop(&mut self) -> Fetched {
-        let record = self.queue.pop_front().expect("it was chosen for its first record");
-        self.bytes -= memory_of(&record);
-        self.position = if self.queue.is_empty() { self.fetched } else { Some(record.offset + 1) };
-        record
-    }
-
-    /// The time of the first record. An unreadable one comes before all others.
-    fn time(&mut self, shared: Shared<'_>, wall: WallMs) -> Option<i64> {
-        let (record, source) = (self.queue.front()?, shared.graph.source(self.source?));
-        let head = self.head.get_or_insert_with(|| {
-            let (time, decoded) = catching(|| (source.decode)(self.partition.index.0, record))?;
-            let is_own = shared.graph.topics[source.topic].role != TopicRole::External;
-            if time < 0 {
-                fail!(Record, "its timestamp {time} is negative");
-            }
-            if time > TIME_MAX || !is_own && time.saturating_sub(wall.0) > shared.settings.timestamp_after_max_ms {
-                fail!(Record, "its timestamp {time} is in the future, beyond timestamp.after.max.ms");
-            }
-            Ok((time, decoded))
-        });
-        Some(head.as_ref().map_or(-1, |(time, _)| *time))
-    }
-}
-
 impl Task {
     pub fn new(shared: Shared<'_>, id: TaskId, positions: &BTreeMap<TopicId, i64>, stream_time: i64, now: Now) -> Self {
         let (graph, part) = (shared.graph, &shared.graph.parts[id.part]);
-        let input = |topic| Input {
-            topic,
-            partition: shared.layout.partition(topic, id.partition),
-            source: part.sources.iter().copied().find(|node| graph.source(*node).topic == topic),
-            queue: VecDeque::new(),
-            bytes: 0,
-            head: None,
-            position: positions.get(&topic).copied(),
-            fetched: positions.get(&topic).copied(),
-            is_at_end: false,
-            is_reachable: false,
-        };
+        let input = |topic| Input::new(shared, id, topic, positions.get(&topic).copied());
         let scheduled = |node: &NodeId| match graph.nodes[*node].punctuation {
             Some((Schedule::WallClock(interval), _)) => Some((*node, now.mono + interval)),
             Some((Schedule::StreamTime(_), _)) | None => None,
@@ -147,6 +70,8 @@ impl Task {
         Self {
             id,
             inputs: shared.layout.inputs(graph, id).map(input).collect(),
+            merges: Vec::new(),
+            event_time: EventTime::new(id, shared, now.mono),
             stream_time,
             is_dirty: false,
             has_backlog: true,
@@ -162,23 +87,11 @@ impl Task {
         if self.inputs.iter().any(|input| input.position.is_none()) {
             return Ok(false);
         }
-        if std::mem::take(&mut self.has_backlog) {
-            self.advance(shared, state, out, -1)?;
-        } else if let Some(due) = self.punctuations.iter().position(|(_, at)| *at <= now.mono) {
-            self.punctuate_by_clock(due, shared, state, out, now)?;
-        } else if let Some(index) = self.choose(shared, now) {
-            self.active_at = now.mono;
-            match self.inputs[index].source {
-                Some(source) => self.process(index, source, shared, state, out)?,
-                None => self
-                    .advance(shared, state, out, parse_tick(&self.inputs[index].queue[0]).time)
-                    .map(|()| _ = self.inputs[index].pop())?,
-            }
-        } else if !self.maybe_tick(shared, state, out, now)? {
-            return Ok(false);
-        }
-        self.is_dirty = true;
-        Ok(true)
+        let first_output = out.records.len();
+        let has_stepped = self.take_step(shared, state, out, now)?;
+        self.event_time.note_records(first_output, shared, out, now.mono);
+        self.is_dirty |= has_stepped;
+        Ok(has_stepped)
     }
 
     /// When a step becomes possible without new records.
@@ -186,55 +99,72 @@ impl Task {
         if self.inputs.iter().any(|input| input.position.is_none()) {
             return None;
         }
+        let is_free = self.event_time.held.is_none() && !self.event_time.is_throttled();
         let waiting = self.waiting_since.zip(shared.settings.task_idle).map(|(since, idle)| since + idle);
-        let ticking = self.tick_at(shared).filter(|_| self.inputs.iter().all(Input::is_drained));
-        self.punctuations.iter().map(|(_, at)| *at).chain(waiting).chain(ticking).min()
+        let ticking = self.tick_at(shared).filter(|at| self.is_drained() && self.are_writers_idle(*at));
+        let for_inputs = waiting.into_iter().chain(ticking).filter(|_| is_free);
+        self.punctuations.iter().map(|(_, at)| *at).chain(for_inputs).min()
     }
 
+    /// Whether it has processed all input, and no other task is about to write more.
     pub fn is_drained(&self) -> bool {
-        !self.has_backlog && self.inputs.iter().all(Input::is_drained)
+        !self.has_backlog && self.inputs.iter().all(Input::is_drained) && self.are_writers_idle(Instant(0))
     }
 
-    /// The input with the lowest timestamp, unless a record that is on its way could have a lower one.
-    fn choose(&mut self, shared: Shared<'_>, now: Now) -> Option<usize> {
-        let ticks = self.inputs.last().filter(|input| input.source.is_none());
-        let tick = ticks.and_then(|ticks| ticks.queue.front()).map(parse_tick);
-        let (mut best, mut is_missing, mut is_any_empty) = (None, false, false);
-        for (index, input) in self.inputs.iter_mut().enumerate() {
-            let next = input.queue.front().map_or(input.position, |record| Some(record.offset));
-            if tick.as_ref().is_some_and(|tick| next >= tick.positions.get(&input.partition.topic).copied()) {
-                continue;
-            }
-            match input.time(shared, now.wall) {
-                Some(time) if best.is_none_or(|(lowest, _)| time < lowest) => best = Some((time, index)),
-                Some(_) => {}
-                None => {
-                    is_missing |= !input.is_drained();
-                    is_any_empty |= input.source.is_some();
-                }
-            }
+    /// Takes from the client how much each input has left on the brokers.
+    pub fn note_lags(&mut self, client: &Client) {
+        for input in &mut self.inputs {
+            input.lag = client.lag(&input.partition);
         }
-        let chosen = best.map(|(_, index)| index).or(tick.map(|_| self.inputs.len() - 1));
-        let Some(idle) = shared.settings.task_idle.filter(|_| !shared.settings.has(Bug::NoIdling)) else {
-            return chosen;
-        };
-        if chosen.is_none() || is_missing || !is_any_empty {
-            self.waiting_since = None;
-            return chosen.filter(|_| !is_missing);
+    }
+
+    fn take_step(&mut self, shared: Shared<'_>, state: &mut State, out: &mut Output, now: Now) -> Result<bool> {
+        let nodes = &shared.graph.parts[self.id.part].nodes;
+        if std::mem::take(&mut self.has_backlog) {
+            self.advance(nodes, shared, state, out, -1)?;
+            return Ok(true);
         }
-        chosen.filter(|_| *self.waiting_since.get_or_insert(now.mono) + idle <= now.mono)
+        if let Some(due) = self.punctuations.iter().position(|(_, at)| *at <= now.mono) {
+            self.punctuate_by_clock(due, shared, state, out, now)?;
+            return Ok(true);
+        }
+        if self.event_time.is_throttled() {
+            return Ok(false);
+        }
+
+        match self.choose(shared, state, now)? {
+            Choice::Record(chosen) => {
+                self.active_at = now.mono;
+                self.process(chosen, shared, state, out, now)?;
+            }
+            Choice::Tick => {
+                self.active_at = now.mono;
+                let tick = parse_tick(&self.inputs.last_mut().expect("it has ticks").pop());
+                self.advance(nodes, shared, state, out, tick.time)?;
+            }
+            Choice::Buffered => {}
+            Choice::Wait => match self.take_due_clock(shared, state)? {
+                Some((node, time)) => self.advance(&[node], shared, state, out, time)?,
+                None => return self.maybe_tick(shared, state, out, now),
+            },
+        }
+        Ok(true)
     }
 
     fn process(
         &mut self,
-        index: usize,
-        source: NodeId,
+        chosen: Candidate,
         shared: Shared<'_>,
         state: &mut State,
         out: &mut Output,
+        now: Now,
     ) -> Result<()> {
-        let (input, settings) = (&mut self.inputs[index], shared.settings);
-        let (head, record, topic) = (input.head.take().expect("its time was read"), input.pop(), input.topic);
+        let (record, head) = self.take(chosen, shared, state, now)?;
+        let settings = shared.settings;
+        let input = &mut self.inputs[chosen.input];
+        let topic = input.topic;
+        let source = input.source.expect("only a source has candidates");
+        input.time = input.time.max(head.as_ref().map_or(-1, |(time, _)| *time));
         let (before, outputs) = (self.stream_time, out.records.len());
         out.processed += 1;
         if settings.on_failure != Policy::Fail {
@@ -271,12 +201,19 @@ impl Task {
         self.punctuate_by_stream_time(before, shared, state, out)
     }
 
-    /// Moves the operators' clocks to at least `time`, and lets each close some windows.
-    fn advance(&mut self, shared: Shared<'_>, state: &mut State, out: &mut Output, time: i64) -> Result<()> {
+    /// Moves these operators' clocks to at least `time`, and lets each close some windows.
+    fn advance(
+        &mut self,
+        nodes: &[NodeId],
+        shared: Shared<'_>,
+        state: &mut State,
+        out: &mut Output,
+        time: i64,
+    ) -> Result<()> {
         let before = self.stream_time;
         self.stream_time = before.max(time);
         let mut cx = self.context(shared, state, out);
-        for node in &shared.graph.parts[self.id.part].nodes {
+        for node in nodes {
             if let Some(advance) = &shared.graph.nodes[*node].advance {
                 catching(|| advance(&mut cx, *node, time))
                     .map_err(|error| error.about(&shared.graph.nodes[*node].name))?;
@@ -344,7 +281,7 @@ impl Task {
 
     /// The tick is applied at once, and written in the same transaction. When it is read back it changes nothing.
     fn maybe_tick(&mut self, shared: Shared<'_>, state: &mut State, out: &mut Output, now: Now) -> Result<bool> {
-        if self.tick_at(shared).is_none_or(|at| at > now.mono) || !self.is_drained() {
+        if self.tick_at(shared).is_none_or(|at| at > now.mono || !self.are_writers_idle(at)) || !self.is_drained() {
             return Ok(false);
         }
         let idle = now.mono.since(std::mem::replace(&mut self.active_at, now.mono));
@@ -360,23 +297,13 @@ impl Task {
             value: Some(serde_json::to_vec(&Tick { time, positions }).expect("its keys are strings").into()),
             ..OutgoingRecord::default()
         });
-        self.advance(shared, state, out, time).map(|()| true)
+        self.advance(&shared.graph.parts[self.id.part].nodes, shared, state, out, time).map(|()| true)
     }
 
     fn context<'a>(&self, shared: Shared<'a>, state: &'a mut State, out: &'a mut Output) -> Context<'a> {
         let (partition, stream_time) = (self.id.partition, self.stream_time);
         Context { shared, state, out, partition, stream_time, origin: None, headers: Vec::new(), has_backlog: false }
     }
-}
-
-fn memory_of(record: &Fetched) -> usize {
-    size_of::<Fetched>()
-        + [&record.key, &record.value].into_iter().flatten().map(Bytes::len).sum::<usize>()
-        + record
-            .headers
-            .iter()
-            .map(|(name, value)| 64 + name.len() + value.as_ref().map_or(0, Bytes::len))
-            .sum::<usize>()
 }
 
 /// A record that is no tick has no effect.

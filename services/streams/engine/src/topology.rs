@@ -9,6 +9,7 @@ use highwater_wire::records::Record as Fetched;
 
 use crate::context::{Context, Record};
 use crate::error::fail;
+use crate::progress::{Channel, Lineage, Links, Timing};
 use crate::state::Shape;
 use crate::{Description, Result, Schedule, checkpoint};
 
@@ -38,6 +39,10 @@ pub(crate) struct Graph {
     pub requires_outputs: bool,
     pub topics: Vec<TopicSpec>,
     pub parts: Vec<SubTopology>,
+    /// The topics that carry progress.
+    pub channels: Vec<Channel>,
+    /// By [`NodeId`].
+    pub lineages: Vec<Lineage>,
     /// The topic for dropped records.
     pub dropped: Option<TopicId>,
     /// After how long without a record stream time follows the wall clock.
@@ -55,6 +60,7 @@ pub(crate) struct Node {
     /// Moves its clock to at least this time, and closes some of the windows that are due.
     pub advance: Option<Timer>,
     pub punctuation: Option<(Schedule, Timer)>,
+    pub timing: Timing,
 }
 
 /// Takes the partition too.
@@ -90,6 +96,10 @@ pub(crate) enum TopicRole {
     Changelog,
     /// The progress of an idle task's stream time.
     Ticks,
+    /// The progress of the writers of a repartition.
+    Progress,
+    /// The same for an external topic. All its writers and readers share it, so its name lacks the application's id.
+    SharedProgress,
 }
 
 /// Operators that reach each other, or share a store, without a topic in between.
@@ -98,8 +108,10 @@ pub(crate) struct SubTopology {
     pub nodes: Vec<NodeId>,
     /// Tables first, so that they win a tie of timestamps.
     pub sources: Vec<NodeId>,
-    /// Sorted by name.
+    /// Sorted by name, and then the buffers.
     pub stores: Vec<StoreId>,
+    /// The progress topics of its inputs.
+    pub progress: Vec<TopicId>,
     pub ticks: Option<TopicId>,
 }
 
@@ -132,10 +144,7 @@ impl Graph {
         for index in 0..self.parts.len() {
             let part = &self.parts[index];
             checkpoint::check_size(part.stores.iter().map(|store| &self.stores[*store]))?;
-            let has_clock = |node: &NodeId| {
-                let Node { advance, punctuation, .. } = &self.nodes[*node];
-                advance.is_some() || matches!(punctuation, Some((Schedule::StreamTime(_), _)))
-            };
+            let has_clock = |node: &NodeId| self.nodes[*node].has_clock();
             if let Some(store) =
                 part.stores.first().filter(|_| self.idle_ms.is_some() && part.nodes.iter().any(has_clock))
             {
@@ -143,6 +152,7 @@ impl Graph {
                 self.parts[index].ticks = Some(self.topic(name, TopicRole::Ticks));
             }
         }
+        self.plan_progress(&Links::default());
         Ok(Topology(Arc::new(self)))
     }
 

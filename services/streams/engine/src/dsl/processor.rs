@@ -115,6 +115,7 @@ impl<K: Data, V: Data> Stream<K, V> {
             processor.process(&mut ProcessorContext { cx, node, types: PhantomData }, record)?;
             after_record.iter().try_for_each(|store| store.expire(cx, -1))
         });
+        self.builder.edit(output.node, |node| node.timing.retimes = true);
         if !expiring.is_empty() {
             self.builder
                 .on_advance(output.node, move |cx, _, time| expiring.iter().try_for_each(|it| it.expire(cx, time)));

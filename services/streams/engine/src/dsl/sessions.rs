@@ -122,6 +122,7 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
                 aggregation.add(cx, node, record)?;
                 aggregation.close(cx, node, time)
             });
+        self.grouped.builder.edit(changes.node, |node| node.timing.holds = self.is_final.then_some(store));
         self.grouped.builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
         let lookup: Lookup<Session<K>, A> = Arc::new(move |cx, session, _| {
             let key = cx.bytes(&session.key)?;

@@ -251,7 +251,7 @@ impl<K: Data, V: Data> Stream<K, V> {
     ) -> Stream<K, W> {
         self.builder.assert_same(&table.changes.builder);
         let lookup = Arc::clone(&table.lookup);
-        self.keyed(name).then(
+        let joined = self.keyed(name).then(
             &format!("join {name}"),
             &table.stores,
             move |cx, node, Record { key, value, timestamp }| {
@@ -262,7 +262,9 @@ impl<K: Data, V: Data> Stream<K, V> {
                 join(value, found.map(|(found, _)| found))
                     .map_or(Ok(()), |value| cx.forward(node, Record { key, value, timestamp }))
             },
-        )
+        );
+        self.builder.edit(joined.node, |node| node.timing.needs_order = true);
+        joined
     }
 
     fn looking_up_globally<G: Data, T: Data, W: Clone + 'static>(

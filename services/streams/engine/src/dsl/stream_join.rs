@@ -127,9 +127,14 @@ impl<K: Data, V: Data> Stream<K, V> {
         let both = left.merge(&other.keyed(&format!("{name}-right")).map_values(|_, value| Either::Right(value)));
         let (closing, all) = (Arc::clone(&join), stores.into_iter().chain(join.unmatched).collect::<Vec<_>>());
         let joined = both.then(&format!("join {name}"), &all, move |cx, node, record| join.add(cx, node, record));
+        self.builder.edit(joined.node, |node| {
+            node.timing.holds = closing.unmatched;
+            node.timing.overtakes = closing.unmatched.is_some();
+        });
         self.builder.on_advance(joined.node, move |cx, node, time| {
             closing.close::<K>(cx, node, time)?;
-            closing.stores.iter().try_for_each(|store| closing.expire(cx, *store, time))
+            // Records of this very time may still come, and need all their partners.
+            closing.stores.iter().try_for_each(|store| closing.expire(cx, *store, time - 1))
         });
         joined
     }
@@ -208,6 +213,7 @@ impl<L: Data, R: Data, W: Clone + 'static> Join<L, R, W> {
         let JoinWindow { before, after, grace } = self.window;
         let reach = if self.preserved[usize::from(RIGHT)] { before.max(after) } else { after };
         let first_open = cx.state.observe(store, time) - reach - grace;
+        let first_output = cx.out.records.len();
         for entry in expire(cx, store, first_open)? {
             let pair = match entry.key.first() {
                 Some(&LEFT) => (Some(cx.unstamp(store, &entry.value)?.0), None),
@@ -216,6 +222,7 @@ impl<L: Data, R: Data, W: Clone + 'static> Join<L, R, W> {
             let key: K = cx.stored(store, entry.key.get(1..).unwrap_or_default())?;
             self.emit(cx, node, Record::new(key, pair, entry.time))?;
         }
+        cx.out.overtaken.push(first_output..cx.out.records.len());
         Ok(())
     }
 

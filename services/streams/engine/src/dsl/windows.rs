@@ -177,6 +177,7 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
                 aggregation.add(cx, node, &record)?;
                 aggregation.close(cx, node, record.timestamp)
             });
+        builder.edit(changes.node, |node| node.timing.holds = pending);
         builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
         let lookup: Lookup<Windowed<K>, A> = Arc::new(move |cx, window, _| {
             let key = cx.bytes(&window.key)?;

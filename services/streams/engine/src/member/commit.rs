@@ -5,6 +5,7 @@
 //! transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use highwater_base::ids::{CommandId, Offset, PartitionIndex};
@@ -21,6 +22,7 @@ use crate::checkpoint::{Checkpoint, StoreMark};
 use crate::context::{Output, Shared};
 use crate::error::fail;
 use crate::layout::TaskId;
+use crate::progress::Ledger;
 use crate::state::{State, split_stamp};
 use crate::task::Task;
 use crate::{Bug, Result, Settings};
@@ -33,6 +35,7 @@ pub(super) struct Writer {
     in_flight: BTreeSet<CommandId>,
     /// Of the open transaction.
     ends: BTreeMap<TopicPartition, Offset>,
+    ledger: Ledger,
     /// When the first step since the last commit began was noticed.
     dirty_since: Option<Instant>,
 }
@@ -60,7 +63,15 @@ impl Writer {
         let transactional = Some(TransactionalConfig { id, timeout: settings.transaction_timeout, bumps_epochs: true });
         let (in_flight, ends) = Default::default();
         let config = ProducerConfig { transactional, ..config };
-        Self { handle: ProducerHandle(0), config, phase: Phase::Absent(Instant(0)), in_flight, ends, dirty_since: None }
+        Self {
+            handle: ProducerHandle(0),
+            config,
+            phase: Phase::Absent(Instant(0)),
+            in_flight,
+            ends,
+            ledger: Ledger::default(),
+            dirty_since: None,
+        }
     }
 
     pub fn has_started(&self) -> bool {
@@ -101,17 +112,29 @@ impl Writer {
         Ok(())
     }
 
+    pub fn handle_appended(&mut self, id: CommandId, partition: TopicPartition, offsets: Range<Offset>) {
+        if self.in_flight.contains(&id) {
+            self.ledger.note_appended(partition, offsets);
+        }
+    }
+
     fn send(&mut self, output: &mut Output, requests: &mut Requests) {
-        if !output.records.is_empty() {
+        self.ledger.note_sent(std::mem::take(&mut output.authors));
+        self.produce(output.take(), requests);
+    }
+
+    fn produce(&mut self, records: Vec<OutgoingRecord>, requests: &mut Requests) {
+        if !records.is_empty() {
             let id = requests.next_id();
             self.in_flight.insert(id);
-            requests.operations.push(Operation::Produce { producer: self.handle, id, records: output.take() });
+            requests.operations.push(Operation::Produce { producer: self.handle, id, records });
         }
     }
 
     /// Drops the producer. Its successor has the same transactional id, so its start ends the open transaction.
     fn discard(&mut self, until: Instant, requests: &mut Requests) {
         requests.operations.push(Operation::RemoveProducer(self.handle));
+        self.ledger = Ledger::default();
         (self.phase, self.in_flight, self.ends, self.dirty_since) =
             (Phase::Absent(until), BTreeSet::new(), BTreeMap::new(), None);
     }
@@ -119,6 +142,7 @@ impl Writer {
     fn start(&mut self, requests: &mut Requests) {
         (self.handle, self.phase) = (ProducerHandle(self.handle.0 + 1), Phase::Starting);
         requests.operations.push(Operation::AddProducer { producer: self.handle, config: self.config.clone() });
+        requests.operations.push(Operation::ReportOffsets(self.handle));
         requests.operations.push(Operation::Transact { producer: self.handle, step: TransactionStep::Start });
     }
 }
@@ -135,7 +159,9 @@ impl Member {
                 let is_urgent = self.replicas.values().any(|it| it.is_revoked)
                     || self.state_bytes()[0] > self.settings.memory_bytes / 16;
                 if self.writer.due_at(&self.settings).is_some_and(|at| at <= now.mono || is_urgent) {
-                    self.writer.phase = Phase::Draining(self.seal());
+                    // Only a damaged local copy fails here, and the next review rebuilds it.
+                    let Ok(sealed) = self.seal(now) else { return self.roll_back(now) };
+                    self.writer.phase = Phase::Draining(sealed);
                     (self.writer.dirty_since, self.work_at) = (None, Some(now.mono));
                 }
                 self.writer.send(&mut self.output, &mut self.requests);
@@ -224,7 +250,7 @@ impl Member {
         }
     }
 
-    fn seal(&mut self) -> Vec<Sealed> {
+    fn seal(&mut self, now: Now) -> Result<Vec<Sealed>> {
         let (graph, layout) = (&*self.topology.0, self.layout.as_ref().expect("it has tasks"));
         let (shared, mut sealed) = (Shared { graph, layout, settings: &self.settings, globals: None }, Vec::new());
         for (id, replica) in &mut self.replicas {
@@ -232,6 +258,7 @@ impl Member {
             if !std::mem::take(&mut task.is_dirty) {
                 continue;
             }
+            let pace = task.seal_progress(shared, &mut replica.state, &mut self.writer.ledger, now.mono)?;
             let changed = log_changes(shared, task, &mut replica.state, &mut self.output);
             let mark = |feed: &super::replica::Feed| {
                 let (spec, clock) = (&graph.stores[feed.store], replica.state.clocks[feed.store]);
@@ -246,14 +273,15 @@ impl Member {
                 )
             };
             let checkpoint =
-                Some(Checkpoint { time: task.stream_time, stores: replica.feeds.iter().map(mark).collect() });
-            let positions = task.inputs.iter().filter_map(|input| Some((input.topic, input.position?))).collect();
+                Some(Checkpoint { time: task.stream_time, stores: replica.feeds.iter().map(mark).collect(), pace });
+            let positions =
+                task.inputs.iter().filter_map(|input| Some((input.topic, input.offset_to_commit()?))).collect();
             sealed.push(Sealed { task: *id, committed: Committed { positions, checkpoint }, changed });
             if self.settings.has(Bug::FlushUncommitted) {
                 replica.state.commit();
             }
         }
-        sealed
+        Ok(sealed)
     }
 
     fn commit(&mut self, now: Now) {
@@ -277,6 +305,11 @@ impl Member {
             }
         }
         let Some(mut offsets) = offsets else { return self.roll_back(now) };
+        let shared = Shared { graph, layout, settings: &self.settings, globals: None };
+        let Some(progress) = std::mem::take(&mut self.writer.ledger).into_records(shared) else {
+            return self.roll_back(now);
+        };
+        self.writer.produce(progress, &mut self.requests);
         if self.settings.has(Bug::NoGeneration) {
             (offsets.member_id, offsets.generation) = (String::new(), -1);
         }

@@ -102,7 +102,9 @@ impl Member {
             self.replicas.iter_mut().filter(|(_, it)| matches!(it.role, Role::Running(_)) && it.purge_at <= now.mono)
         {
             replica.purge_at = now.mono + PURGE_INTERVAL;
-            let is_own = |(topic, _): &(&usize, &i64)| matches!(graph.topics[**topic].role, TopicRole::Repartition(_));
+            let is_own = |(topic, _): &(&usize, &i64)| {
+                matches!(graph.topics[**topic].role, TopicRole::Repartition(_) | TopicRole::Progress)
+            };
             for (topic, offset) in replica.committed.positions.iter().filter(is_own).filter(|(_, offset)| **offset > 0)
             {
                 let (partition, rows) = (

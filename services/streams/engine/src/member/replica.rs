@@ -57,7 +57,7 @@ pub(super) enum Role {
     Pending,
     /// It reads the changelogs up to the ends in its checkpoint.
     Restoring,
-    Running(Task),
+    Running(Box<Task>),
 }
 
 /// A changelog's partition, or a global table's.
@@ -216,6 +216,15 @@ impl Replica {
         if self.assigned.remove(partition).is_none() {
             return Ok(());
         }
+        if let (ConsumeError::OutOfRange(_), Role::Running(task)) = (error, &mut self.role)
+            && let Some(input) = task.inputs.iter_mut().find(|input| input.is_progress && input.partition == *partition)
+        {
+            // Progress may expire. Its records are then read in the order of their offsets.
+            stats.warn(now, "progress", out, || format!("cannot read {partition}: {error}; it is read from its start"));
+            input.fetched = None;
+            self.retry_at = now + RETRY_PAUSE;
+            return Ok(());
+        }
         // Failures that are far apart have different causes.
         let since = self.failing_since.filter(|_| now <= self.retry_at + OUT_OF_RANGE_TIMEOUT / 4).unwrap_or(now);
         (self.failing_since, self.retry_at) = (Some(since), now + RETRY_PAUSE);
@@ -309,8 +318,9 @@ impl Replica {
                 );
             }
         }
-        let task = Task::new(shared, id, &self.committed.positions, checkpoint.map_or(-1, |it| it.time), now);
-        self.take_role(Role::Running(task), now.mono, requests);
+        let mut task = Task::new(shared, id, &self.committed.positions, checkpoint.map_or(-1, |it| it.time), now);
+        task.follow_progress(shared, &self.state, now.mono)?;
+        self.take_role(Role::Running(task.into()), now.mono, requests);
         Ok(())
     }
 

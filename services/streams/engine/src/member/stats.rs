@@ -41,6 +41,10 @@ pub struct Stats {
     pub tasks: usize,
     /// The offsets that its tasks have yet to process.
     pub lag: u64,
+    /// Of those, the records that wait for a slower partition.
+    pub held: u64,
+    /// The tasks that wait for another task, with the reasons.
+    pub waiting: BTreeMap<String, String>,
     /// The memory of the changes that are not on the local disk yet.
     pub state_bytes: usize,
     /// Whether it has its assignment, runs all of it, and has no rebalance to wait for.
@@ -67,10 +71,13 @@ impl Member {
                     let lag: u64 = task
                         .inputs
                         .iter()
+                        .filter(|input| !input.is_progress)
                         .map(|it| it.buffered() as u64 + self.client.lag(&it.partition).unwrap_or(0))
                         .sum();
                     stats.running.push(id.to_string());
-                    stats.lag += lag;
+                    stats.lag += lag + task.held_records();
+                    stats.held += task.held_records();
+                    stats.waiting.extend(task.awaited_task().map(|reason| (id.to_string(), reason)));
                     stats.is_idle &= lag == 0 && task.is_drained() && !task.is_dirty;
                 }
                 Role::Pending | Role::Restoring => stats.restoring += 1,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use highwater_base::ids::{BrokerId, CommandId};
 use highwater_base::time::Instant;
 use highwater_client_machine::{Answer, Target};
+use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
@@ -43,6 +44,7 @@ enum Step {
     ReadCheckpoints(BrokerId),
     Describe,
     Create(CreateTopicsRequest),
+    Grow(CreatePartitionsRequest),
 }
 
 impl Topics {
@@ -87,6 +89,7 @@ impl Topics {
                 )
             }
             Step::Create(request) => requests.call(Target::Controller, request.clone()),
+            Step::Grow(request) => requests.call(Target::Controller, request.clone()),
         });
     }
 
@@ -104,7 +107,8 @@ impl Topics {
         let (answer, mut layout) = (response.ok(), None);
         self.step = match (&self.step, &answer) {
             (Step::FindCoordinator | Step::ReadCheckpoints(_), None) => Step::FindCoordinator,
-            (Step::Describe | Step::Create(_), None) => Step::Describe,
+            (Step::Describe | Step::Create(_) | Step::Grow(_), None) => Step::Describe,
+            (Step::Grow(_), Some(answer)) => handle_growth(answer).map(|()| Step::Describe)?,
             (Step::FindCoordinator, Some(answer)) => self.handle_coordinator(now, answer)?,
             (Step::ReadCheckpoints(_), Some(answer)) => self.handle_checkpoints(now, answer, graph)?,
             (Step::Create(_), Some(answer)) => {
@@ -201,6 +205,9 @@ impl Topics {
                 validate_only: false,
             }));
         }
+        if let Some(request) = growth(&layout, &counts) {
+            return Ok(Step::Grow(request));
+        }
         self.orphans.clear();
         (self.layout, self.retry_at) = (Some(layout), now + WATCH_INTERVAL);
         Ok(Step::Describe)
@@ -226,7 +233,11 @@ fn creatable(graph: &Graph, layout: &Layout, topic: TopicId, settings: &Settings
     let own: &[_] = match graph.topics[topic].role {
         TopicRole::External => return creatable,
         TopicRole::Changelog => &[("cleanup.policy", "compact")],
-        TopicRole::Repartition(_) | TopicRole::Ticks => {
+        // Its readers are unknown, so nobody can delete what they have read.
+        TopicRole::SharedProgress => {
+            &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "134217728")]
+        }
+        TopicRole::Repartition(_) | TopicRole::Ticks | TopicRole::Progress => {
             &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")]
         }
     };
@@ -247,6 +258,32 @@ fn creatable(graph: &Graph, layout: &Layout, topic: TopicId, settings: &Settings
         replication_factor: settings.replication_factor,
         ..creatable
     }
+}
+
+/// The request for the partitions that progress topics and buffers lack.
+fn growth(layout: &Layout, counts: &[Option<i32>]) -> Option<CreatePartitionsRequest> {
+    let grown = |topic: TopicId| CreatePartitionsTopic {
+        name: layout.names[topic].to_string(),
+        count: layout.partitions[topic],
+        assignments: None,
+    };
+    let narrow = (0..counts.len()).filter(|topic| counts[*topic] < Some(layout.partitions[*topic]));
+    let topics: Vec<_> = narrow.map(grown).collect();
+    (!topics.is_empty()).then_some(CreatePartitionsRequest {
+        topics,
+        timeout_ms: CREATE_TIMEOUT_MS,
+        validate_only: false,
+    })
+}
+
+fn handle_growth(answer: &Answer) -> Result<()> {
+    // Another member has been faster, or brokers are down.
+    let may_pass = [ErrorCode::InvalidPartitions.code(), ErrorCode::InvalidReplicationFactor.code()];
+    let results = answer.decode::<CreatePartitionsRequest>().map(|response| response.results).unwrap_or_default();
+    for result in results.iter().filter(|result| !may_pass.contains(&result.error_code)) {
+        permanent(result.error_code, format_args!("cannot add partitions to topic {}", result.name))?;
+    }
+    Ok(())
 }
 
 /// Returns whether there are too few brokers.

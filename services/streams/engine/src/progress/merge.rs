@@ -1,0 +1,409 @@
+//! The reader's side of a channel: the records of one partition, separated into lanes, and how far each lane has got.
+//!
+//! Invariants, asserted by [`Merge::check`]:
+//! * Lanes are sorted by their keys, so that ties are broken alike after a restart.
+//! * A lane's time is at least that of every record that it has buffered.
+
+mod attribution;
+mod lane;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_base::time::Instant;
+use highwater_wire::records::Record as Fetched;
+use serde::{Deserialize, Serialize};
+
+use self::attribution::Attribution;
+use self::lane::{Lane, LaneKey};
+use super::buffer::{self, CHUNK_BYTES_MAX, NO_STAMP};
+use super::report::{Entry, LaneId, writer_id};
+use super::{Channel, LogEnds, Positions};
+use crate::context::{Shared, TIME_MAX};
+use crate::state::{Blob, State, split_stamp};
+use crate::task::Input;
+use crate::topology::{StoreId, TopicRole};
+use crate::{Bug, Result};
+
+/// The key of [`Stored`] in the buffer's store. The keys of chunks are longer.
+const LANES_KEY: &[u8] = b"lanes";
+const CHUNK_BYTES_MIN: usize = 1 << 10;
+/// How long a record waits for its report in a topic that may have other producers.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The same in a repartition, where only the records of an earlier version have none.
+const OWN_REPORT_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) struct Merge {
+    /// The places of the topic and of its progress topic among the task's inputs.
+    pub input: usize,
+    pub progress_input: usize,
+    store: StoreId,
+    stored: Stored,
+    is_changed: bool,
+    attribution: Attribution,
+    is_external: bool,
+    is_strict: bool,
+    /// The applications to wait for.
+    writers: BTreeSet<u32>,
+    /// Whether each of them has said how many tasks it has.
+    knows_lanes: bool,
+}
+
+/// What is committed with the buffered records.
+#[derive(Default, Serialize, Deserialize)]
+struct Stored {
+    lanes: Vec<Lane>,
+    /// The number of tasks of each writer.
+    tasks: BTreeMap<u32, u32>,
+    buffers_made: u32,
+    /// Whether any record so far was named by a report.
+    has_reported_records: bool,
+}
+
+/// A record that a task could take next.
+#[derive(Clone, Copy)]
+pub(crate) struct Candidate {
+    pub time: i64,
+    pub input: usize,
+    pub offset: i64,
+    /// Its lane, if its input is merged.
+    pub lane: Option<usize>,
+}
+
+/// How far a task's inputs reached at some moment. A lane that was idle afterwards does not hold back what came before.
+pub(crate) struct Horizon {
+    pub at: Instant,
+    /// By input: the end of what was fetched, all of which is committed.
+    pub fetched: Vec<i64>,
+    /// By input: the high watermark.
+    pub log_ends: Vec<i64>,
+    /// By input: the highest timestamp.
+    pub times: Vec<i64>,
+}
+
+impl Horizon {
+    /// Whether the inputs have got no further at a later horizon.
+    pub fn covers(&self, later: &Self) -> bool {
+        let reaches = |own: &[i64], other: &[i64]| own.iter().zip(other).all(|(own, other)| own >= other);
+        reaches(&self.log_ends, &later.log_ends) && reaches(&self.times, &later.times)
+    }
+}
+
+impl Merge {
+    /// Continues with what a task has committed.
+    pub fn load(channel: &Channel, inputs: &[Input], shared: Shared<'_>, state: &State, now: Instant) -> Result<Self> {
+        let (_, store) = channel.reader.expect("the task reads the channel");
+        let mut stored: Stored = match state.get(store, LANES_KEY)? {
+            Some(stamped) => postcard::from_bytes(split_stamp(&stamped).1).map_err(|_| buffer::incomplete())?,
+            None => Stored::default(),
+        };
+        for lane in &mut stored.lanes {
+            lane.buffer.load_head(store, state)?;
+            lane.caught_up_at = Some(now);
+        }
+
+        let place = |topic| inputs.iter().position(|input| input.topic == topic).expect("the task reads both topics");
+        let mut merge = Self {
+            input: place(channel.topic),
+            progress_input: place(channel.progress),
+            store,
+            stored,
+            is_changed: false,
+            attribution: Attribution::new(shared.layout.ids[channel.topic] as u32),
+            is_external: shared.graph.topics[channel.topic].role == TopicRole::External,
+            is_strict: false,
+            writers: BTreeSet::new(),
+            knows_lanes: false,
+        };
+        merge.adopt_neighbours(channel, shared);
+        Ok(merge)
+    }
+
+    /// Adds the lanes to the open transaction.
+    pub fn save(&mut self, state: &mut State) -> Result<()> {
+        if !std::mem::take(&mut self.is_changed) {
+            return Ok(());
+        }
+        let stamped = postcard::to_extend(&self.stored, NO_STAMP.to_vec()).expect("all its lengths are known");
+        state.put(self.store, Blob::from_slice(LANES_KEY), Some(stamped.into()))
+    }
+
+    /// Takes from the settings which applications to wait for.
+    pub fn adopt_neighbours(&mut self, channel: &Channel, shared: Shared<'_>) {
+        self.is_strict = channel.is_strict(shared);
+        self.writers = if self.is_external {
+            let writers = shared.settings.neighbours.writers.get(&*shared.layout.names[channel.topic]);
+            writers.into_iter().flatten().map(|application| writer_id(application)).collect()
+        } else {
+            BTreeSet::from([writer_id(&shared.settings.application)])
+        };
+        self.update_awaited();
+    }
+
+    /// The earliest of the lanes' first records.
+    pub fn first(&self) -> Option<Candidate> {
+        let heads = self.stored.lanes.iter().enumerate().filter_map(|(place, lane)| Some((place, lane.buffer.head()?)));
+        let (place, record) = heads.min_by_key(|(_, record)| record.timestamp)?;
+        Some(Candidate { time: record.timestamp, input: self.input, offset: record.offset, lane: Some(place) })
+    }
+
+    /// Whether no lane can still bring a record that comes before this one, which may be of another input.
+    pub fn allows(&self, candidate: Candidate) -> bool {
+        // What a topic had before its writers began to report is read as it is. It may be all of its retention.
+        if candidate.input == self.input && self.is_external && !self.stored.has_reported_records {
+            return true;
+        }
+        self.knows_lanes && self.lane_holding(candidate).is_none()
+    }
+
+    /// The partition number of a writing task that holds a record back.
+    pub fn lane_holding(&self, candidate: Candidate) -> Option<u32> {
+        // An earlier input wins a tie, as a table does against a stream.
+        let needed = candidate.time.saturating_add((self.input < candidate.input).into());
+        let holding = self.stored.lanes.iter().find(|lane| lane.time < needed && lane.holds_back(candidate))?;
+        holding.key.map(|(_, lane)| lane.task)
+    }
+
+    pub fn pop(&mut self, lane: usize, state: &mut State) -> Result<Fetched> {
+        self.is_changed = true;
+        self.stored.lanes[lane].buffer.pop(self.store, state)
+    }
+
+    /// Takes in a report or some records. Returns false if it has to wait for a fetch.
+    ///
+    /// `overdue` is how far the inputs reached one idle time ago.
+    pub fn read_on(
+        &mut self,
+        inputs: &mut [Input],
+        overdue: Option<&Arc<Horizon>>,
+        shared: Shared<'_>,
+        state: &mut State,
+        now: Instant,
+    ) -> Result<bool> {
+        let [records, progress] = inputs.get_disjoint_mut([self.input, self.progress_input]).expect("they differ");
+        let has_read = self.apply_reports(records, overdue, now)
+            || self.buffer_records(records, progress, shared, state)?
+            || self.read_entry(records, progress)
+            || self.forget_former_writers(progress);
+
+        self.attribution.note_wait(!has_read && records.front().is_some(), now);
+        progress.retained = self.attribution.first_unapplied();
+        self.is_changed |= has_read;
+        Ok(has_read)
+    }
+
+    /// The number of records that wait.
+    pub fn len(&self) -> u64 {
+        self.stored.lanes.iter().map(|lane| lane.buffer.len).sum()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.stored.lanes.iter().all(|lane| lane.buffer.len == 0)
+    }
+
+    /// The time of the fastest lane.
+    pub fn highest_time(&self) -> i64 {
+        self.stored.lanes.iter().map(|lane| lane.time).max().unwrap_or(-1)
+    }
+
+    /// The time of the slowest lane, if any counts. `idle_time` gives the time that an idle lane follows.
+    pub fn lowest_time(&self, idle_time: impl Fn(&Horizon) -> i64) -> Option<i64> {
+        if !self.knows_lanes {
+            return Some(-1);
+        }
+        self.stored.lanes.iter().filter_map(|lane| lane.next_time(&idle_time)).min()
+    }
+
+    /// The positions of all writers, if they have caught up and none of their records is left.
+    pub fn caught_up(&self) -> Option<Vec<&Positions>> {
+        if !self.knows_lanes || !self.is_empty() {
+            return None;
+        }
+        self.awaited().map(|lane| lane.caught_up.as_ref()).collect()
+    }
+
+    /// Whether nothing waits, and every lane was found idle at a horizon that passes a test.
+    pub fn is_idle(&self, is_recent: impl Fn(&Horizon) -> bool) -> bool {
+        self.knows_lanes && self.is_empty() && self.awaited().all(|lane| lane.idle_horizon().is_some_and(&is_recent))
+    }
+
+    /// Adds the topics whose ends could let records pass that the last probe has not. Returns whether it needs one.
+    pub fn add_topics_to_probe(
+        &self,
+        inputs: &[Input],
+        is_recent: impl Fn(&Horizon) -> bool,
+        (now, idle): (Instant, Duration),
+        topics: &mut BTreeSet<String>,
+    ) -> bool {
+        let mut is_needed = false;
+        for lane in self.awaited().filter(|lane| !lane.idle_horizon().is_some_and(&is_recent)) {
+            if let Some(positions) = lane.unchanged_for(idle, now) {
+                topics.extend(positions.topics().map(str::to_owned));
+                is_needed = true;
+            }
+        }
+        if self.attribution.has_waited(self.report_timeout(), now) {
+            topics.insert(inputs[self.progress_input].partition.topic.clone());
+            is_needed = true;
+        }
+        is_needed
+    }
+
+    /// Takes the ends that the brokers have given after a horizon.
+    pub fn handle_log_ends(&mut self, inputs: &[Input], ends: &LogEnds, horizon: &Arc<Horizon>, shared: Shared<'_>) {
+        let idle = shared.settings.partition_idle.unwrap_or_default();
+        for lane in &mut self.stored.lanes {
+            let Some(positions) = lane.unchanged_for(idle, horizon.at) else { continue };
+            if positions.topics().all(|topic| ends.0.contains_key(topic)) {
+                let is_at_end =
+                    if shared.settings.has(Bug::IdleUnverified) { Some(true) } else { positions.are_at(ends) };
+                lane.handle_probe(is_at_end, horizon);
+            }
+        }
+
+        let progress = &inputs[self.progress_input].partition;
+        if self.attribution.has_waited(self.report_timeout(), horizon.at)
+            && let Some(progress_end) = ends.of(&progress.topic, Some(progress.index.0))
+        {
+            self.attribution.bound_reports(horizon.fetched[self.input], progress_end);
+        }
+    }
+
+    pub fn check(&self) {
+        assert!(self.stored.lanes.is_sorted_by(|one, next| one.key < next.key), "lanes are sorted and distinct");
+        for lane in &self.stored.lanes {
+            lane.buffer.check();
+            let head_time = lane.buffer.head().map_or(-1, |record| record.timestamp.min(TIME_MAX));
+            assert!(head_time <= lane.time, "a lane's time covers its records");
+        }
+    }
+
+    fn apply_reports(&mut self, records: &Input, overdue: Option<&Arc<Horizon>>, now: Instant) -> bool {
+        let Some((writer, reports)) = self.attribution.take_covered(records.next_offset()) else { return false };
+        let overdue = overdue.filter(|_| !self.is_strict);
+        for report in reports {
+            self.lane_mut(Some((writer, report.lane))).apply(report, overdue, now);
+        }
+        true
+    }
+
+    /// Moves the first fetched records into their lane, if it is known.
+    fn buffer_records(
+        &mut self,
+        records: &mut Input,
+        progress: &Input,
+        shared: Shared<'_>,
+        state: &mut State,
+    ) -> Result<bool> {
+        let Some(first) = records.front() else { return Ok(false) };
+        let Some((mut key, end)) = self.attribution.find(first.offset, progress.next_offset()) else {
+            return Ok(false);
+        };
+        if let Some((_, lane)) = &mut key {
+            lane.is_overtaken &= self.is_strict;
+            self.stored.has_reported_records = true;
+        }
+
+        // Each lane of each task keeps one chunk in memory.
+        let lanes = self.stored.lanes.len().max(1) * shared.layout.partitions[records.topic] as usize;
+        let chunk_bytes = (shared.settings.memory_bytes / 32 / lanes).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX / 2);
+        let store = self.store;
+        let lane = self.lane_mut(key);
+
+        let mut encoded = Vec::with_capacity(2 * chunk_bytes);
+        let mut count = 0;
+        while encoded.len() < chunk_bytes && records.front().is_some_and(|record| record.offset < end) {
+            let record = records.pop();
+            buffer::encode(&record, &mut encoded);
+            lane.time = lane.time.max(record.timestamp.min(TIME_MAX));
+            count += 1;
+        }
+        lane.buffer.push(&encoded, count, store, state)?;
+        Ok(true)
+    }
+
+    /// Reads a record of the progress topic, unless the reports so far only wait for their records.
+    fn read_entry(&mut self, records: &Input, progress: &mut Input) -> bool {
+        if progress.front().is_none() || records.front().is_none() && self.attribution.first_unapplied().is_some() {
+            return false;
+        }
+        let record = progress.pop();
+        let entry = record.value.as_deref().and_then(Entry::decode);
+        if let Some(entry) = entry.filter(|entry| entry.topic == self.attribution.topic) {
+            self.add_lanes(&entry);
+            self.attribution.add(record.offset, entry, records.next_offset());
+        }
+        true
+    }
+
+    /// A writer's first entry makes the reader wait for all its tasks.
+    fn add_lanes(&mut self, entry: &Entry) {
+        let has_overtaken = entry.reports.iter().any(|(report, _)| report.lane.is_overtaken);
+        for task in 0..entry.tasks {
+            self.lane_mut(Some((entry.writer, LaneId { task, is_overtaken: false })));
+            if has_overtaken {
+                self.lane_mut(Some((entry.writer, LaneId { task, is_overtaken: true })));
+            }
+        }
+        if !has_overtaken {
+            let is_overtaken = |(writer, id): (u32, LaneId)| writer == entry.writer && id.is_overtaken;
+            self.stored.lanes.retain(|lane| lane.buffer.len > 0 || !lane.key.is_some_and(is_overtaken));
+        }
+        self.stored.tasks.insert(entry.writer, entry.tasks);
+        self.update_awaited();
+    }
+
+    /// An application that no longer writes the topic counts only until its last report is read.
+    fn forget_former_writers(&mut self, progress: &Input) -> bool {
+        let has_former = self.stored.tasks.keys().any(|writer| !self.writers.contains(writer));
+        if !has_former || !progress.is_drained() || self.attribution.first_unapplied().is_some() {
+            return false;
+        }
+        self.stored.tasks.retain(|writer, _| self.writers.contains(writer));
+        self.update_awaited();
+        true
+    }
+
+    fn update_awaited(&mut self) {
+        // A new writer may report before this reader learns of it, so its lanes stay when it is taken for a former one.
+        for (writer, id) in self.stored.lanes.iter().rev().filter_map(|lane| lane.key) {
+            if self.writers.contains(&writer) {
+                self.stored.tasks.entry(writer).or_insert(id.task + 1);
+            }
+        }
+        for lane in &mut self.stored.lanes {
+            lane.is_awaited = lane.key.is_some_and(|(writer, id)| {
+                let exists = self.stored.tasks.get(&writer).is_some_and(|tasks| id.task < *tasks);
+                exists && (self.is_strict || !id.is_overtaken)
+            });
+        }
+        self.knows_lanes = self.writers.iter().all(|writer| self.stored.tasks.contains_key(writer));
+    }
+
+    fn report_timeout(&self) -> Duration {
+        let has_other_producers = self.stored.lanes.first().is_some_and(|lane| lane.key.is_none());
+        if self.is_external && has_other_producers {
+            Duration::ZERO
+        } else if !self.is_external && self.stored.has_reported_records {
+            OWN_REPORT_TIMEOUT
+        } else {
+            REPORT_TIMEOUT
+        }
+    }
+
+    fn awaited(&self) -> impl Iterator<Item = &Lane> {
+        self.stored.lanes.iter().filter(|lane| lane.is_awaited)
+    }
+
+    /// Finds a lane, or adds it.
+    fn lane_mut(&mut self, key: LaneKey) -> &mut Lane {
+        let Stored { lanes, buffers_made, .. } = &mut self.stored;
+        let place = lanes.binary_search_by_key(&key, |lane| lane.key).unwrap_or_else(|place| {
+            *buffers_made += 1;
+            lanes.insert(place, Lane::new(key, *buffers_made));
+            place
+        });
+        &mut lanes[place]
+    }
+}

@@ -1,0 +1,90 @@
+//! What a reader knows of one lane: its waiting records, its time, and whether it is idle.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_base::time::Instant;
+use serde::{Deserialize, Serialize};
+
+use super::{Candidate, Horizon};
+use crate::progress::buffer::Buffer;
+use crate::progress::report::LaneId;
+use crate::progress::{Positions, Report};
+
+/// A writer's id and its lane. `None` stands for the records that no report names.
+pub(super) type LaneKey = Option<(u32, LaneId)>;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Lane {
+    pub key: LaneKey,
+    pub buffer: Buffer,
+    /// The highest of its reported times and of its records' timestamps, or -1.
+    pub time: i64,
+    /// From its last report.
+    pub caught_up: Option<Positions>,
+    /// Since when its sources may have ended at `caught_up`. `None` once they are known to have grown.
+    #[serde(skip)]
+    pub caught_up_at: Option<Instant>,
+    /// Whether other lanes wait for it.
+    #[serde(skip)]
+    pub is_awaited: bool,
+    /// What may pass it whatever its time.
+    #[serde(skip)]
+    horizon: Option<Arc<Horizon>>,
+}
+
+impl Lane {
+    pub fn new(key: LaneKey, buffer_id: u32) -> Self {
+        let buffer = Buffer::new(buffer_id);
+        Self { key, buffer, time: -1, caught_up: None, caught_up_at: None, is_awaited: false, horizon: None }
+    }
+
+    /// Takes a report whose records are buffered. If the writer has no backlog, what is `overdue` may pass.
+    pub fn apply(&mut self, report: Report, overdue: Option<&Arc<Horizon>>, now: Instant) {
+        self.time = self.time.max(report.time);
+        if self.caught_up != report.caught_up || self.caught_up_at.is_none() {
+            self.horizon = overdue.filter(|_| report.caught_up.is_some()).cloned();
+            self.caught_up = report.caught_up;
+            self.caught_up_at = Some(now);
+        }
+    }
+
+    /// Whether a record that is ahead of its time must wait for it.
+    pub fn holds_back(&self, candidate: Candidate) -> bool {
+        let has_passed = |horizon: &Horizon| candidate.offset < horizon.log_ends[candidate.input];
+        self.is_awaited && self.buffer.len == 0 && !self.horizon.as_deref().is_some_and(has_passed)
+    }
+
+    /// The lowest timestamp to expect of its next record. `None` if nobody waits for one.
+    pub fn next_time(&self, idle_time: impl Fn(&Horizon) -> i64) -> Option<i64> {
+        match self.buffer.head() {
+            Some(record) => Some(record.timestamp.min(self.time)),
+            None => self.is_awaited.then(|| self.time.max(self.horizon.as_deref().map_or(-1, idle_time))),
+        }
+    }
+
+    /// The writer's positions, if it has been caught up there for this long.
+    pub fn unchanged_for(&self, idle: Duration, now: Instant) -> Option<&Positions> {
+        self.caught_up.as_ref().filter(|_| self.caught_up_at.is_some_and(|at| at + idle <= now))
+    }
+
+    /// The horizon of the last probe, if that has found it idle.
+    pub fn idle_horizon(&self) -> Option<&Horizon> {
+        self.horizon.as_deref().filter(|horizon| self.caught_up_at.is_some_and(|at| at <= horizon.at))
+    }
+
+    pub fn handle_probe(&mut self, is_at_end: Option<bool>, horizon: &Arc<Horizon>) {
+        match is_at_end {
+            Some(true) => self.horizon = Some(Arc::clone(horizon)),
+            Some(false) => {
+                self.horizon = None;
+                self.caught_up_at = None;
+            }
+            // Producers cannot reach the partition either, and need time to catch up when it is back.
+            None => {
+                self.horizon = None;
+                self.caught_up_at = Some(horizon.at);
+            }
+        }
+    }
+}

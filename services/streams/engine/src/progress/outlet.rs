@@ -1,0 +1,98 @@
+//! The writer's side of a channel: what one task has written to it, and what it has reported.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_base::time::Instant;
+
+use super::report::LaneId;
+use super::{ChannelId, Ledger, Lineage, Positions, Report};
+use crate::context::{Output, Shared};
+use crate::topology::Graph;
+
+/// An unchanged report is repeated, so that a new reader finds one within the progress topic's retention.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(600);
+/// What a record takes in a reader's buffer besides its key and value.
+const RECORD_OVERHEAD_BYTES: usize = 28;
+
+pub(crate) struct Outlet {
+    pub channel: ChannelId,
+    task: u32,
+    has_overtaken_lane: bool,
+    /// The highest timestamp that it has written, or -1.
+    pub written_time: i64,
+    pub written_at: Instant,
+    has_unreported_records: bool,
+    reported: Vec<Report>,
+    reported_at: Instant,
+}
+
+impl Outlet {
+    pub fn new(channel: ChannelId, task: i32, shared: Shared<'_>, now: Instant) -> Self {
+        let spec = &shared.graph.channels[channel];
+        let has_overtaken = spec.writer.as_ref().is_some_and(|(_, it)| it.has_overtaken && !it.is_retimed);
+        Self {
+            channel,
+            task: task.cast_unsigned(),
+            has_overtaken_lane: has_overtaken && spec.is_parallel(shared),
+            written_time: -1,
+            written_at: now,
+            has_unreported_records: false,
+            reported: Vec::new(),
+            reported_at: now,
+        }
+    }
+
+    pub fn lineage<'a>(&self, graph: &'a Graph) -> &'a Lineage {
+        &graph.channels[self.channel].writer.as_ref().expect("the task writes the channel").1
+    }
+
+    /// Notes the lanes of its records in the output, from the index `first` on. Returns their bytes.
+    pub fn note_records(&mut self, first: usize, shared: Shared<'_>, out: &mut Output, now: Instant) -> usize {
+        let topic = &shared.layout.names[shared.graph.channels[self.channel].topic];
+        let mut bytes = 0;
+        for (index, record) in out.records.iter().enumerate().skip(first) {
+            let Some(partition) = record.partition.filter(|_| Arc::ptr_eq(&record.topic, topic)) else { continue };
+            let is_overtaken = self.has_overtaken_lane && out.overtaken.iter().any(|range| range.contains(&index));
+            out.authors.add(self.channel, partition.0, LaneId { task: self.task, is_overtaken });
+
+            self.written_time = self.written_time.max(record.timestamp.map_or(-1, |time| time.0));
+            self.written_at = now;
+            self.has_unreported_records = true;
+            bytes +=
+                RECORD_OVERHEAD_BYTES + record.key.iter().chain(&record.value).map(|part| part.len()).sum::<usize>();
+        }
+        bytes
+    }
+
+    /// The reports of its lanes at a time.
+    pub fn reports(&self, time: i64, caught_up: Option<Positions>) -> Vec<Report> {
+        let kinds: &[bool] = if self.has_overtaken_lane { &[false, true] } else { &[false] };
+        let report = |&is_overtaken| Report {
+            lane: LaneId { task: self.task, is_overtaken },
+            time,
+            caught_up: caught_up.clone(),
+        };
+        kinds.iter().map(report).collect()
+    }
+
+    /// Whether it has written nothing for `idle`, although the task had a record at `active_at`.
+    pub fn is_silent(&self, active_at: Instant, idle: Duration) -> bool {
+        self.written_at + idle < active_at
+    }
+
+    /// Whether the readers need these reports.
+    pub fn is_news(&self, reports: &[Report], now: Instant) -> bool {
+        self.has_unreported_records || self.reported != reports || self.reported_at + REPEAT_INTERVAL <= now
+    }
+
+    /// Adds reports to the transaction that is about to commit.
+    pub fn publish(&mut self, reports: Vec<Report>, ledger: &mut Ledger, now: Instant) {
+        if self.is_news(&reports, now) {
+            ledger.add_reports(self.channel, &reports);
+            self.reported = reports;
+            self.reported_at = now;
+            self.has_unreported_records = false;
+        }
+    }
+}

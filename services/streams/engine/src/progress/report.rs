@@ -1,0 +1,178 @@
+//! The records of a progress topic. They are a stored format: a version byte, and an [`Entry`] in postcard's encoding.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::context::TIME_MAX;
+
+const VERSION: u8 = 0;
+/// More tasks than a sub-topology can have. A reader allocates a lane for each.
+const TASKS_MAX: u32 = 100_000;
+
+/// What one transaction reports to the readers of one partition.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// The [`writer_id`] of the application.
+    pub writer: u32,
+    /// How many of its tasks write the topic.
+    pub tasks: u32,
+    /// The low bits of the id of the topic that the offsets belong to.
+    pub topic: u32,
+    pub reports: Vec<(Report, Vec<Run>)>,
+}
+
+/// The progress of one lane.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub lane: LaneId,
+    /// The lane's later records have at least this timestamp, unless they are out of order in their source partition.
+    pub time: i64,
+    /// How far the task has read, if it has processed all that it knows of.
+    pub caught_up: Option<Positions>,
+}
+
+/// A sequence of records that is in the order of time if its source partitions are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct LaneId {
+    /// The partition number of the task that writes it.
+    pub task: u32,
+    /// The unmatched records of a join have a lane of their own, since later matches have overtaken them.
+    pub is_overtaken: bool,
+}
+
+/// Consecutive offsets of one lane.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Run {
+    pub start: i64,
+    pub count: u32,
+}
+
+/// Offsets in the source partitions, by topic and partition. Without a partition, it is the sum over all of them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Positions(BTreeMap<(String, Option<i32>), i64>);
+
+/// The high watermark of each partition of some topics, as far as the brokers have given it.
+#[derive(Default)]
+pub(crate) struct LogEnds(pub BTreeMap<String, Vec<Option<i64>>>);
+
+impl Entry {
+    pub fn encode(&self) -> Bytes {
+        postcard::to_extend(self, vec![VERSION]).expect("all its lengths are known").into()
+    }
+
+    /// Returns `None` for the bytes of another program.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let entry: Self = postcard::from_bytes(bytes.strip_prefix(&[VERSION])?).ok()?;
+        let is_valid = |(report, _): &(Report, _)| report.lane.task < entry.tasks && report.time <= TIME_MAX;
+        (entry.tasks <= TASKS_MAX && entry.reports.iter().all(is_valid)).then_some(entry)
+    }
+}
+
+impl Run {
+    pub fn end(self) -> i64 {
+        self.start.saturating_add(self.count.into())
+    }
+}
+
+impl Positions {
+    /// Adds a position. If the partition is reached on two paths, the slower one counts.
+    pub fn add(&mut self, topic: &str, partition: Option<i32>, offset: i64) {
+        let known = self.0.entry((topic.to_owned(), partition)).or_insert(offset);
+        *known = offset.min(*known);
+    }
+
+    /// Adds the positions of all the lanes of a topic. They are summed up by topic, so that a report does not grow with
+    /// the partitions upstream.
+    pub fn add_lanes(&mut self, lanes: &[&Self]) {
+        let mut lowest = BTreeMap::new();
+        for (partition, offset) in lanes.iter().flat_map(|lane| &lane.0) {
+            let known = lowest.entry(partition).or_insert(*offset);
+            *known = (*offset).min(*known);
+        }
+
+        // A lane without positions is idle whatever its sources get, so the sums would lack its partitions.
+        if lanes.iter().any(|lane| lane.0.is_empty()) {
+            lowest.retain(|(_, partition), _| partition.is_none());
+        }
+        let mut sums = BTreeMap::<&str, i64>::new();
+        for ((topic, partition), offset) in lowest {
+            if partition.is_some() {
+                let sum = sums.entry(topic).or_default();
+                *sum = sum.saturating_add(offset);
+            } else {
+                self.add(topic, None, offset);
+            }
+        }
+        for (topic, sum) in sums {
+            self.add(topic, None, sum);
+        }
+    }
+
+    pub fn topics(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(|(topic, _)| topic.as_str())
+    }
+
+    /// Whether all partitions end at these positions. `None` if a broker has not said, or is behind.
+    pub fn are_at(&self, ends: &LogEnds) -> Option<bool> {
+        for ((topic, partition), offset) in &self.0 {
+            match ends.of(topic, *partition)?.cmp(offset) {
+                Ordering::Less => return None,
+                Ordering::Equal => {}
+                Ordering::Greater => return Some(false),
+            }
+        }
+        Some(true)
+    }
+}
+
+impl LogEnds {
+    /// The end of a partition, or the sum over all partitions.
+    pub fn of(&self, topic: &str, partition: Option<i32>) -> Option<i64> {
+        let ends = self.0.get(topic).filter(|ends| !ends.is_empty())?;
+        match partition {
+            Some(index) => *ends.get(usize::try_from(index).ok()?)?,
+            None => ends.iter().try_fold(0_i64, |sum, end| sum.checked_add((*end)?)),
+        }
+    }
+}
+
+/// Identifies an application among the writers of a topic.
+pub(super) fn writer_id(application: &str) -> u32 {
+    crc32fast::hash(application.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(partition: i32, offset: i64) -> Positions {
+        Positions([(("in".to_owned(), Some(partition)), offset)].into())
+    }
+
+    #[test]
+    fn an_entry_keeps_its_bytes() {
+        let report = Report { lane: LaneId { task: 1, is_overtaken: false }, time: 5, caught_up: Some(at(1, 9)) };
+        let entry = Entry { writer: 7, tasks: 2, topic: 3, reports: vec![(report, vec![Run { start: 4, count: 2 }])] };
+        let bytes = [0, 7, 2, 3, 1, 1, 0, 10, 1, 1, 2, b'i', b'n', 1, 2, 18, 1, 8, 2];
+
+        assert_eq!(entry.encode()[..], bytes);
+        assert_eq!(Entry::decode(&bytes), Some(entry));
+        assert!((0..bytes.len()).all(|len| Entry::decode(&bytes[..len]).is_none()));
+    }
+
+    #[test]
+    fn summed_positions_are_at_the_end_only_if_each_is() {
+        let mut sum = Positions::default();
+        sum.add_lanes(&[&at(0, 10), &at(1, 20), &at(1, 20)]);
+        let check = |ends: &[Option<i64>]| sum.are_at(&LogEnds([("in".to_owned(), ends.to_vec())].into()));
+
+        assert_eq!(check(&[Some(10), Some(20)]), Some(true));
+        assert_eq!(check(&[Some(10), Some(21)]), Some(false));
+        assert_eq!(check(&[Some(10), Some(20), Some(1)]), Some(false), "a new partition has a record");
+        assert_eq!(check(&[Some(10), None]), None, "a leader has not responded");
+        assert_eq!(check(&[Some(10), Some(19)]), None, "a leader is deposed");
+    }
+}

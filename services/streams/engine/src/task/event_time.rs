@@ -1,0 +1,331 @@
+//! How far event time has got at each operator of a task, and what follows from that: windows close without a record,
+//! the task reports to its readers, and it finds out which of its writers are idle.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use highwater_base::time::Instant;
+
+use super::{Input, Task};
+use crate::Result;
+use crate::context::{Output, Shared};
+use crate::layout::TaskId;
+use crate::progress::{
+    Candidate, Channel, Horizon, Ledger, Lineage, LogEnds, Merge, Outlet, Positions, Report, Throttle,
+};
+use crate::state::State;
+use crate::topology::NodeId;
+
+/// How many horizons are taken within one idle time.
+const HORIZONS_PER_IDLE_TIME: u32 = 10;
+
+#[derive(Default)]
+pub(super) struct EventTime {
+    outlets: Vec<Outlet>,
+    /// The operators whose clocks follow the progress of the inputs, each with the time that it was last given.
+    clocks: Vec<(NodeId, i64)>,
+    /// The record that waits, and the merge that holds it back.
+    pub held: Option<(Candidate, usize)>,
+    /// Where the inputs were when the probe in flight began.
+    probed: Option<Arc<Horizon>>,
+    /// Where they were during the last idle time, and before it.
+    recent: VecDeque<Arc<Horizon>>,
+    pub overdue: Option<Arc<Horizon>>,
+    /// `None` if no reader buffers what the task writes ahead of its peers.
+    throttle: Option<Throttle>,
+    /// The highest time of a commit.
+    committed_time: i64,
+    /// What the last commit has told the peers.
+    pace: Option<i64>,
+}
+
+impl EventTime {
+    pub fn new(id: TaskId, shared: Shared<'_>, now: Instant) -> Self {
+        let is_written = |channel: &Channel| channel.writer.as_ref().is_some_and(|(part, _)| *part == id.part);
+        let channels = shared.graph.channels.iter().enumerate().filter(|(_, channel)| is_written(channel));
+        let outlets = channels.map(|(channel, _)| Outlet::new(channel, id.partition, shared, now)).collect();
+        Self { outlets, committed_time: -1, ..Self::default() }
+    }
+
+    /// Notes what a step has added to the output, from the index `first` on.
+    pub fn note_records(&mut self, first: usize, shared: Shared<'_>, out: &mut Output, now: Instant) {
+        for outlet in &mut self.outlets {
+            let bytes = outlet.note_records(first, shared, out, now);
+            if let Some(throttle) = &mut self.throttle {
+                throttle.note_written(bytes);
+            }
+        }
+        out.overtaken.clear();
+    }
+
+    pub fn is_throttled(&self) -> bool {
+        self.throttle.as_ref().is_some_and(Throttle::must_wait)
+    }
+}
+
+impl Task {
+    /// Makes the task go by the progress of its writers. The test driver does without, since its tasks keep in step.
+    pub fn follow_progress(&mut self, shared: Shared<'_>, state: &State, now: Instant) -> Result<()> {
+        let load = |channel| Merge::load(channel, &self.inputs, shared, state, now);
+        self.merges = channels_of(&self.inputs, shared).map(load).collect::<Result<_>>()?;
+        self.start_clocks(shared);
+        self.adopt_neighbours(shared);
+        Ok(())
+    }
+
+    /// Lets the windows behind a channel close by its progress. With one partition only records close them, as in
+    /// Kafka Streams.
+    pub fn start_clocks(&mut self, shared: Shared<'_>) {
+        let graph = shared.graph;
+        let follows_progress = |node: &&NodeId| {
+            let lineage = &graph.lineages[**node];
+            let mut channels =
+                channels_of(&self.inputs, shared).filter(|channel| lineage.sources.contains(&channel.topic));
+            graph.nodes[**node].has_clock()
+                && !lineage.is_retimed
+                && channels.any(|channel| channel.is_parallel(shared))
+        };
+        let nodes = graph.parts[self.id.part].nodes.iter().filter(follows_progress);
+        self.event_time.clocks = nodes.map(|node| (*node, -1)).collect();
+    }
+
+    /// Follows a change of the applications that write its inputs or read its outputs.
+    pub fn adopt_neighbours(&mut self, shared: Shared<'_>) {
+        for (merge, channel) in self.merges.iter_mut().zip(channels_of(&self.inputs, shared)) {
+            merge.adopt_neighbours(channel, shared);
+        }
+
+        let tasks = shared.layout.tasks_of(shared.graph, &shared.graph.parts[self.id.part]) as usize;
+        let is_buffered =
+            self.written_channels(shared).any(|channel| channel.reader.is_some() || channel.is_strict(shared));
+        let has_throttle = is_buffered && tasks > 1 && shared.settings.partition_idle.is_some();
+        self.event_time.throttle = has_throttle.then(|| Throttle::new(shared.settings.memory_bytes / tasks));
+    }
+
+    /// Finds an operator whose clock is behind the progress of its inputs, and the time to advance it to.
+    pub(super) fn take_due_clock(&mut self, shared: Shared<'_>, state: &mut State) -> Result<Option<(NodeId, i64)>> {
+        for place in 0..self.event_time.clocks.len() {
+            let (node, given) = self.event_time.clocks[place];
+            let time = self.time_behind(&shared.graph.lineages[node], state)?;
+            if time > given {
+                self.event_time.clocks[place].1 = time;
+                return Ok(Some((node, time)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The time that the task has reached in each channel that it writes.
+    pub fn output_times(&self, shared: Shared<'_>, state: &mut State) -> Result<Vec<(usize, i64)>> {
+        let time = |outlet: &Outlet| Ok((outlet.channel, self.output_time(outlet, shared, state)?));
+        self.event_time.outlets.iter().map(time).collect()
+    }
+
+    /// Asks for a commit if the task has news for its readers or its peers, although it has taken no step.
+    pub fn review_progress(&mut self, shared: Shared<'_>, state: &mut State, now: Instant) -> Result<()> {
+        self.age_horizons(shared, now);
+        if self.is_dirty || self.inputs.iter().any(|input| input.position.is_none()) {
+            return Ok(());
+        }
+        self.is_dirty = self.pace(shared, now) != self.event_time.pace;
+        for outlet in &self.event_time.outlets {
+            self.is_dirty |= outlet.is_news(&self.reports(outlet, shared, state)?, now);
+        }
+        Ok(())
+    }
+
+    /// Adds its lanes and its reports to the transaction that is about to commit. Returns its pace.
+    pub fn seal_progress(
+        &mut self,
+        shared: Shared<'_>,
+        state: &mut State,
+        ledger: &mut Ledger,
+        now: Instant,
+    ) -> Result<Option<i64>> {
+        for merge in &mut self.merges {
+            merge.check();
+            merge.save(state)?;
+        }
+        for place in 0..self.event_time.outlets.len() {
+            let reports = self.reports(&self.event_time.outlets[place], shared, state)?;
+            self.event_time.outlets[place].publish(reports, ledger, now);
+        }
+
+        self.event_time.committed_time = self.time_for_peers(shared);
+        if let Some(throttle) = &mut self.event_time.throttle {
+            throttle.mark(self.event_time.committed_time);
+        }
+        self.event_time.pace = self.pace(shared, now);
+        Ok(self.event_time.pace)
+    }
+
+    pub fn throttle_mut(&mut self) -> Option<&mut Throttle> {
+        self.event_time.throttle.as_mut()
+    }
+
+    /// Adds the topics whose ends it needs to know. Returns whether it takes part in the probe.
+    pub fn begin_probe(&mut self, shared: Shared<'_>, now: Instant, topics: &mut BTreeSet<String>) -> bool {
+        if self.merges.is_empty() {
+            return false;
+        }
+        let current = self.horizon(now);
+        let tick_at = self.tick_at(shared).filter(|at| *at <= now).unwrap_or_default();
+        let is_recent = |horizon: &Horizon| horizon.covers(&current) && tick_at <= horizon.at;
+        let idle = shared.settings.partition_idle.unwrap_or_default();
+
+        let mut is_needed = false;
+        for merge in &self.merges {
+            is_needed |= merge.add_topics_to_probe(&self.inputs, is_recent, (now, idle), topics);
+        }
+        self.event_time.probed = is_needed.then(|| Arc::new(current));
+        is_needed
+    }
+
+    pub fn handle_log_ends(&mut self, ends: &LogEnds, shared: Shared<'_>) {
+        let Some(horizon) = self.event_time.probed.take() else { return };
+        for merge in &mut self.merges {
+            merge.handle_log_ends(&self.inputs, ends, &horizon, shared);
+        }
+    }
+
+    /// Whether all its writers were found idle at or after a moment, and nothing has come since.
+    pub(super) fn are_writers_idle(&self, since: Instant) -> bool {
+        self.merges.iter().all(|merge| {
+            let current = self.horizon(since);
+            merge.is_idle(|horizon| since <= horizon.at && horizon.covers(&current))
+        })
+    }
+
+    /// The records that it has read, and that wait for a slower writer.
+    pub fn held_records(&self) -> u64 {
+        self.merges.iter().map(Merge::len).sum()
+    }
+
+    /// Says which other task it waits for, if any.
+    pub fn awaited_task(&self) -> Option<String> {
+        if self.event_time.is_throttled() {
+            return Some("it is far ahead of another partition, and waits for it".to_owned());
+        }
+        let (candidate, place) = self.event_time.held?;
+        let merge = &self.merges[place];
+        let topic = &self.inputs[merge.input].partition.topic;
+        Some(match merge.lane_holding(candidate) {
+            Some(task) => format!(
+                "it waits until the task that writes {topic} from partition {task} reaches the timestamp {}, or is idle",
+                candidate.time
+            ),
+            None => format!("it waits until all writers of {topic} have started"),
+        })
+    }
+
+    fn reports(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<Vec<Report>> {
+        let lineage = outlet.lineage(shared.graph);
+        let mut caught_up = self.caught_up(lineage);
+
+        // Only its records show the time of such a writer, so it would hold its readers back for as long as it filters.
+        if lineage.is_retimed && outlet.is_silent(self.active_at, shared.settings.partition_idle.unwrap_or_default()) {
+            caught_up = caught_up.map(|_| Positions::default());
+        }
+        Ok(outlet.reports(self.output_time(outlet, shared, state)?, caught_up))
+    }
+
+    fn output_time(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<i64> {
+        let lineage = outlet.lineage(shared.graph);
+        if lineage.is_retimed { Ok(outlet.written_time) } else { self.time_behind(lineage, state) }
+    }
+
+    /// The time of the inputs of a lineage, but not beyond a result that one of its operators still holds.
+    fn time_behind(&self, lineage: &Lineage, state: &mut State) -> Result<i64> {
+        let mut time = self.input_time(lineage);
+        for store in &lineage.holds {
+            time = state.oldest(*store, time, 1)?.first().map_or(time, |entry| entry.time);
+        }
+        Ok(time)
+    }
+
+    /// The time of the slowest input of a lineage that the task waits for, or else that of the fastest.
+    fn input_time(&self, lineage: &Lineage) -> i64 {
+        let inputs = || self.inputs_of(lineage);
+        let idle_time = |horizon: &Horizon| inputs().map(|(place, _)| horizon.times[place]).max().unwrap_or(-1);
+        let awaited_time = |(place, input): (usize, &Input)| {
+            let lowest = self.merge_of(place).and_then(|merge| merge.lowest_time(idle_time));
+            lowest.or_else(|| (!input.is_drained()).then(|| input.next_time()))
+        };
+        let fastest = || inputs().map(|(_, input)| input.time).max();
+        inputs().filter_map(awaited_time).min().or_else(fastest).unwrap_or(-1)
+    }
+
+    /// The positions in all source partitions of a lineage, if the task has processed all that it knows of them.
+    fn caught_up(&self, lineage: &Lineage) -> Option<Positions> {
+        let mut positions = Positions::default();
+        for (place, input) in self.inputs_of(lineage) {
+            if self.has_backlog || !input.is_drained() {
+                return None;
+            }
+            let lanes = self.merge_of(place).map_or(Some(Vec::new()), Merge::caught_up)?;
+            if lanes.is_empty() {
+                positions.add(&input.partition.topic, Some(self.id.partition), input.position?);
+            }
+            positions.add_lanes(&lanes);
+        }
+        Some(positions)
+    }
+
+    /// Its time, if its peers should not run far ahead of it.
+    fn pace(&self, shared: Shared<'_>, now: Instant) -> Option<i64> {
+        self.event_time.throttle.as_ref()?;
+        let mut inputs = self.event_time.outlets.iter().flat_map(|outlet| self.inputs_of(outlet.lineage(shared.graph)));
+        let has_backlog = inputs.any(|(_, input)| !input.is_drained());
+        let is_awaited = self.written_channels(shared).any(|channel| channel.is_strict(shared))
+            && now < self.wrote_at() + shared.settings.partition_idle?;
+        (self.event_time.held.is_none() && (has_backlog || is_awaited)).then(|| self.time_for_peers(shared))
+    }
+
+    fn wrote_at(&self) -> Instant {
+        self.event_time.outlets.iter().map(|outlet| outlet.written_at).max().unwrap_or_default()
+    }
+
+    fn time_for_peers(&self, shared: Shared<'_>) -> i64 {
+        let times = self.event_time.outlets.iter().map(|outlet| self.input_time(outlet.lineage(shared.graph)));
+        times.fold(self.event_time.committed_time, i64::max)
+    }
+
+    /// Keeps track of where the inputs were one idle time ago.
+    fn age_horizons(&mut self, shared: Shared<'_>, now: Instant) {
+        let Some(idle) = shared.settings.partition_idle.filter(|_| !self.merges.is_empty()) else { return };
+        if self.event_time.recent.back().is_none_or(|last| last.at + idle / HORIZONS_PER_IDLE_TIME <= now) {
+            self.event_time.recent.push_back(Arc::new(self.horizon(now)));
+        }
+        while let Some(aged) = self.event_time.recent.pop_front_if(|horizon| horizon.at + idle <= now) {
+            self.event_time.overdue = Some(aged);
+        }
+    }
+
+    fn horizon(&self, at: Instant) -> Horizon {
+        let mut horizon = Horizon { at, fetched: Vec::new(), log_ends: Vec::new(), times: Vec::new() };
+        for (place, input) in self.inputs.iter().enumerate().take_while(|(_, input)| input.source.is_some()) {
+            let fetched = input.fetched.unwrap_or(0);
+            horizon.fetched.push(fetched);
+            horizon.log_ends.push(fetched.saturating_add_unsigned(input.lag.unwrap_or(0)));
+            horizon.times.push(self.merge_of(place).map_or(input.time, Merge::highest_time));
+        }
+        horizon
+    }
+
+    fn inputs_of<'a>(&'a self, lineage: &'a Lineage) -> impl Iterator<Item = (usize, &'a Input)> {
+        self.inputs.iter().enumerate().filter(|(_, input)| lineage.sources.contains(&input.topic))
+    }
+
+    fn merge_of(&self, input: usize) -> Option<&Merge> {
+        self.merges.iter().find(|merge| merge.input == input)
+    }
+
+    fn written_channels<'a>(&'a self, shared: Shared<'a>) -> impl Iterator<Item = &'a Channel> {
+        self.event_time.outlets.iter().map(move |outlet| &shared.graph.channels[outlet.channel])
+    }
+}
+
+/// The channels among a task's inputs.
+fn channels_of<'a>(inputs: &'a [Input], shared: Shared<'a>) -> impl Iterator<Item = &'a Channel> {
+    shared.graph.channels.iter().filter(|channel| inputs.iter().any(|input| input.topic == channel.topic))
+}

@@ -1,0 +1,166 @@
+//! One partition that a task reads: its fetched records, and its positions.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use highwater_base::time::WallMs;
+use highwater_client_machine::TopicPartition;
+use highwater_wire::records::Record as Fetched;
+
+use super::catching;
+use crate::Result;
+use crate::context::{Shared, TIME_MAX};
+use crate::error::fail;
+use crate::layout::TaskId;
+use crate::topology::{Decoded, Graph, NodeId, TopicId, TopicRole};
+
+/// Roughly the memory of a header besides its name and value.
+const HEADER_BYTES: usize = 64;
+
+pub(crate) struct Input {
+    pub topic: TopicId,
+    pub partition: TopicPartition,
+    /// `None` for ticks and progress.
+    pub(super) source: Option<NodeId>,
+    /// Whether it is a progress topic.
+    pub is_progress: bool,
+    /// Whether its records depend on the task's own sub-topology.
+    pub(super) is_feedback: bool,
+    /// Whether its records lead to such an input.
+    pub(super) feeds_cycle: bool,
+    queue: VecDeque<Fetched>,
+    /// Roughly the memory of `queue`.
+    pub bytes: usize,
+    /// The first record of `queue`, once it was read.
+    head: Option<Result<Decoded>>,
+    /// The highest timestamp that was processed since the task has started, or -1.
+    pub time: i64,
+    /// The offset after the records that were taken, once it is known.
+    pub position: Option<i64>,
+    /// The first record that was taken, and is needed again after a restart.
+    pub retained: Option<i64>,
+    /// The offset to fetch from, once it is known.
+    pub fetched: Option<i64>,
+    /// Whether the broker has no more than was fetched.
+    pub is_at_end: bool,
+    /// The offsets from `fetched` to the high watermark. `None` unless the last fetch has succeeded.
+    pub lag: Option<u64>,
+}
+
+impl Input {
+    pub(super) fn new(shared: Shared<'_>, task: TaskId, topic: TopicId, position: Option<i64>) -> Self {
+        let graph = shared.graph;
+        let part = &graph.parts[task.part];
+        Self {
+            topic,
+            partition: shared.layout.partition(topic, task.partition),
+            source: part.sources.iter().copied().find(|node| graph.source(*node).topic == topic),
+            is_progress: part.progress.contains(&topic),
+            is_feedback: graph.is_feedback(task.part, topic),
+            feeds_cycle: graph.feeds_cycle(task.part, topic),
+            queue: VecDeque::new(),
+            bytes: 0,
+            head: None,
+            time: -1,
+            position,
+            retained: None,
+            fetched: position,
+            is_at_end: false,
+            lag: None,
+        }
+    }
+
+    pub fn extend(&mut self, records: Vec<Fetched>) {
+        self.position = self.position.or(records.first().map(|record| record.offset));
+        self.fetched = records.last().map(|record| record.offset + 1).or(self.fetched);
+        self.bytes += records.iter().map(memory_of).sum::<usize>();
+        self.is_at_end = false;
+
+        if self.queue.is_empty() {
+            self.queue = records.into();
+        } else {
+            self.queue.extend(records);
+        }
+    }
+
+    /// Returns whether the position has moved, over transaction markers.
+    pub fn reach_end(&mut self, offset: i64) -> bool {
+        self.fetched = Some(offset);
+        self.is_at_end = true;
+        self.queue.is_empty() && self.position.replace(offset) != Some(offset)
+    }
+
+    pub fn offset_to_commit(&self) -> Option<i64> {
+        self.retained.or(self.position)
+    }
+
+    /// No record before this offset is left to take.
+    pub fn next_offset(&self) -> i64 {
+        self.front().map(|record| record.offset).or(self.position).unwrap_or(0)
+    }
+
+    pub fn is_stream(&self, graph: &Graph) -> bool {
+        self.source.is_some_and(|source| !graph.source(source).is_table)
+    }
+
+    pub fn buffered(&self) -> usize {
+        self.queue.len()
+    }
+
+    pub fn is_drained(&self) -> bool {
+        self.queue.is_empty() && self.is_at_end && self.lag.is_some()
+    }
+
+    pub fn front(&self) -> Option<&Fetched> {
+        self.queue.front()
+    }
+
+    pub fn pop(&mut self) -> Fetched {
+        let record = self.queue.pop_front().expect("it was chosen for its first record");
+        self.bytes -= memory_of(&record);
+        self.position = if self.queue.is_empty() { self.fetched } else { Some(record.offset + 1) };
+        record
+    }
+
+    /// Takes the first record, after [`first_time`](Self::first_time) has read it.
+    pub(super) fn pop_decoded(&mut self) -> (Fetched, Result<Decoded>) {
+        (self.pop(), self.head.take().expect("its time was read"))
+    }
+
+    /// The time of the first record. An unreadable one comes before all others.
+    pub fn first_time(&mut self, shared: Shared<'_>, wall: WallMs) -> Option<i64> {
+        let record = self.queue.front().filter(|_| self.source.is_some())?;
+        if self.head.is_none() {
+            self.head = Some(self.decode(record, shared, wall));
+        }
+        Some(self.head.as_ref()?.as_ref().map_or(-1, |(time, _)| *time))
+    }
+
+    /// The lowest timestamp to expect of the records that are left, unless they are out of order.
+    pub(super) fn next_time(&self) -> i64 {
+        match &self.head {
+            Some(Ok((time, _))) => self.time.max(*time),
+            Some(Err(_)) | None => self.time,
+        }
+    }
+
+    pub(super) fn decode(&self, record: &Fetched, shared: Shared<'_>, wall: WallMs) -> Result<Decoded> {
+        let source = shared.graph.source(self.source.expect("only the records of a source are decoded"));
+        let (time, decoded) = catching(|| (source.decode)(self.partition.index.0, record))?;
+        if time < 0 {
+            fail!(Record, "its timestamp {time} is negative");
+        }
+
+        let is_external = shared.graph.topics[self.topic].role == TopicRole::External;
+        if time > TIME_MAX || is_external && time.saturating_sub(wall.0) > shared.settings.timestamp_after_max_ms {
+            fail!(Record, "its timestamp {time} is in the future, beyond timestamp.after.max.ms");
+        }
+        Ok((time, decoded))
+    }
+}
+
+fn memory_of(record: &Fetched) -> usize {
+    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    let headers: usize = record.headers.iter().map(|(name, value)| HEADER_BYTES + name.len() + len(value)).sum();
+    size_of::<Fetched>() + len(&record.key) + len(&record.value) + headers
+}
