@@ -10,6 +10,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod chains;
 mod commands;
 mod planted;
 mod pool;
@@ -26,6 +27,7 @@ use highwater_streams_engine::{
     Directory, Endpoint, Error, ErrorKind, Input, Machine, Outbox, Query, Result, Rows, Stats,
 };
 
+pub use self::chains::progress_topic;
 use self::commands::CommandLog;
 pub use self::commands::Decision;
 pub use self::planted::Bug;
@@ -200,8 +202,10 @@ impl Node {
     /// Tells each runner which version of its query it is to run. A runner goes when its query has gone and its member
     /// has ended.
     fn follow(&mut self, catalog: &Catalog) {
-        for id in catalog.queries.keys() {
-            self.runners.entry(id.clone()).or_default();
+        let service_id = &self.config.service_id;
+        for (id, chain) in catalog.chains() {
+            let runner = self.runners.entry(id.to_owned()).or_default();
+            runner.link(chains::links(service_id, &chain), chains::neighbours(service_id, &chain));
         }
         let share = (self.config.memory_bytes / catalog.queries.len().max(4)).max(MEMORY_BYTES_MIN);
         for (id, runner) in &mut self.runners {

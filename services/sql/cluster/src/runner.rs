@@ -6,7 +6,7 @@ use std::time::Duration;
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::ClientConfig;
 use highwater_sql_engine::{IDLE_PROPERTY, LogEntry, Observer, PersistentQuery, QueryState, QueryStatus};
-use highwater_streams_engine::{Input, Level, Machine as _, Member, Outbox, Settings, Topology};
+use highwater_streams_engine::{Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Settings, Topology};
 
 use crate::Config;
 
@@ -24,6 +24,8 @@ pub(crate) struct Runner {
     /// When it needs [`start`](Self::start) if it has no member, and else a timeout.
     pub due: Option<Instant>,
     wanted: Option<Arc<PersistentQuery>>,
+    links: Links,
+    neighbours: Neighbours,
     memory_bytes: usize,
     /// An error if the query could not start.
     running: Option<Result<Running, String>>,
@@ -33,6 +35,7 @@ pub(crate) struct Runner {
 
 struct Running {
     query: Arc<PersistentQuery>,
+    links: Links,
     topology: Topology,
     observer: Arc<Observer>,
     member: Box<Member>,
@@ -40,6 +43,15 @@ struct Running {
 }
 
 impl Runner {
+    /// Sets its place among the other queries. A member with other links is replaced.
+    pub fn link(&mut self, links: Links, neighbours: Neighbours) {
+        if let Some(member) = self.member_mut() {
+            member.set_neighbours(&neighbours);
+        }
+        self.links = links;
+        self.neighbours = neighbours;
+    }
+
     pub fn want(&mut self, query: Option<&Arc<PersistentQuery>>, memory_bytes: usize) {
         self.memory_bytes = memory_bytes;
         self.member_mut().into_iter().for_each(|member| member.set_memory_bytes(memory_bytes));
@@ -52,7 +64,7 @@ impl Runner {
     /// A timeout must follow.
     pub fn start(&mut self, owner: u64, config: &Config) {
         self.owner = owner;
-        self.running = self.wanted.clone().map(|query| Running::new(query, owner, self.memory_bytes, config));
+        self.running = self.wanted.clone().map(|query| Running::new(query, self, config));
     }
 
     /// Returns the cause if the query has failed now.
@@ -61,7 +73,8 @@ impl Runner {
             Err(why) => Err(why.clone()),
             Ok(running) => {
                 running.member.handle(now, input, out);
-                if self.wanted.as_ref() != Some(&running.query) && !std::mem::replace(&mut running.is_stopping, true) {
+                let is_outdated = self.wanted.as_ref() != Some(&running.query) || self.links != running.links;
+                if is_outdated && !std::mem::replace(&mut running.is_stopping, true) {
                     running.member.handle(now, Input::Stop, out);
                 }
                 self.due = Some(running.member.poll_timeout());
@@ -109,7 +122,7 @@ impl Runner {
 }
 
 impl Running {
-    fn new(query: Arc<PersistentQuery>, owner: u64, memory_bytes: usize, config: &Config) -> Result<Self, String> {
+    fn new(query: Arc<PersistentQuery>, runner: &Runner, config: &Config) -> Result<Self, String> {
         let application = crate::application(&config.service_id, &query.id);
         let own = FIXED_KEYS
             .into_iter()
@@ -117,11 +130,17 @@ impl Running {
             .map(|(key, it)| (key.to_owned(), it.to_owned()));
         let keys = config.streams.clone().into_iter().chain(query.properties.clone()).chain(own).collect();
         let settings = Settings::parse(&keys).map_err(|error| error.to_string())?;
-        let settings = Settings { memory_bytes, slice: config.slice.unwrap_or(settings.slice), ..settings };
+        let settings = Settings {
+            memory_bytes: runner.memory_bytes,
+            neighbours: runner.neighbours.clone(),
+            slice: config.slice.unwrap_or(settings.slice),
+            ..settings
+        };
         let idle = keys.get(IDLE_PROPERTY).and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
         let assembled = query.plan().and_then(|plan| plan.topology(&query.id, &config.services, idle));
         let (topology, observer) = assembled.map_err(|error| error.message)?;
-        let client = ClientConfig { seed: config.client.seed.wrapping_add(owner), ..config.client.clone() };
+        let topology = topology.with_links(&runner.links);
+        let client = ClientConfig { seed: config.client.seed.wrapping_add(runner.owner), ..config.client.clone() };
         let member = Member::new(
             &topology,
             settings,
@@ -130,6 +149,6 @@ impl Running {
             &config.process,
             config.endpoint.clone(),
         );
-        Ok(Self { query, topology, observer, member: member.into(), is_stopping: false })
+        Ok(Self { query, links: runner.links.clone(), topology, observer, member: member.into(), is_stopping: false })
     }
 }

@@ -1,6 +1,6 @@
 //! What the servers of a cluster agree on: sources, persistent queries and types.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_sql_syntax::ast::{Name, Role};
@@ -27,6 +27,8 @@ pub struct Catalog {
     pub queries: BTreeMap<String, Arc<PersistentQuery>>,
     /// By name.
     pub types: BTreeMap<String, Type>,
+    /// The names of the sources that a query has ever written. Their topics have progress.
+    pub sinks: BTreeSet<String>,
 }
 
 /// A query that writes to a stream or a table until it is terminated.
@@ -93,8 +95,14 @@ impl Catalog {
         for change in changes {
             match change {
                 Change::PutSource(source) => _ = self.sources.insert(source.name.clone(), Arc::new(source)),
-                Change::DropSource(name) => _ = self.sources.remove(&name),
-                Change::PutQuery(query) => _ = self.queries.insert(query.id.clone(), Arc::new(query)),
+                Change::DropSource(name) => {
+                    self.sinks.remove(&name);
+                    self.sources.remove(&name);
+                }
+                Change::PutQuery(query) => {
+                    self.sinks.insert(query.sink.clone());
+                    self.queries.insert(query.id.clone(), Arc::new(query));
+                }
                 Change::DropQuery(id) => _ = self.queries.remove(&id),
                 Change::Pause(id, is_paused) => {
                     _ = self.queries.get_mut(&id).map(|it| Arc::make_mut(it).is_paused = is_paused)

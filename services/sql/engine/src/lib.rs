@@ -10,6 +10,7 @@
 
 mod batch;
 mod catalog;
+mod chains;
 mod codec;
 mod entity;
 mod explain;
@@ -30,6 +31,7 @@ pub use highwater_sql_expr::{Environment, Value};
 pub use highwater_sql_syntax::{Error, Piece, Result, Type};
 
 pub use self::catalog::{Catalog, Change, PersistentQuery};
+pub use self::chains::Chain;
 pub use self::codec::Registry;
 pub use self::entity::Entity;
 pub use self::observer::{Counts, LogEntry, Observer};

@@ -22,8 +22,14 @@ use crate::push::{self, Extent};
 use crate::{Catalog, Columns, Entity, Output, Platform};
 
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
-pub const PROPERTIES: [&str; 5] =
-    ["auto.offset.reset", "commit.interval.ms", "max.task.idle.ms", "num.standby.replicas", IDLE_PROPERTY];
+pub const PROPERTIES: [&str; 6] = [
+    "auto.offset.reset",
+    "commit.interval.ms",
+    "max.task.idle.ms",
+    "num.standby.replicas",
+    "partition.idle.ms",
+    IDLE_PROPERTY,
+];
 /// After how long without a record the windows of a persistent query close by the wall clock.
 pub const IDLE_PROPERTY: &str = "highwater.idle.advance.ms";
 const HEADLESS: &str = "this server is headless, so only its queries file can change anything";
