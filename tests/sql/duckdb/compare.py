@@ -1,89 +1,92 @@
-"""compare.py COUNT FIRST_SEED"""
+"""compare.py COUNT FIRST_SEED PARTITIONS..."""
 
-import itertools
-import json
-import random
-import struct
+import contextlib
 import sys
-from decimal import Decimal
+from dataclasses import dataclass
+from pathlib import Path
 
 import duckdb
-from queries import WORDS, generate
-from servers import Broker, produce, wait_for
-from sql_server import SqlServer, declare
+import sources
+import tables
+from queries import Query, generate
+from servers import Broker, wait_for
+from sql_server import SqlServer
 
-T = "id INT KEY, a INT, b BIGINT, g INT, d DOUBLE, m DECIMAL(8, 2), s STRING, f BOOLEAN"
-U = "g INT PRIMARY KEY, w INT, name STRING"
 AT_A_TIME = 50
 
 
-def load(broker, server, judge):
-    chance = random.Random(0)
+@dataclass
+class Case:
+    seed: int
+    query: Query
+    expected: tables.Table
 
-    def some(**values):
-        return {name: value if chance.random() < 0.85 else None for name, value in values.items()}
-    u = [(g, some(w=chance.randint(-5, 5), name=chance.choice(WORDS))) for g in range(1, 9)]
-    t = [(n, some(a=chance.randint(-9, 9), b=chance.randint(-99, 99), g=chance.randint(0, 6), s=chance.choice(WORDS),
-                  d=chance.randint(-40, 40) / 4, m=chance.randint(-999, 999) / 100, f=chance.random() < 0.5))
-         for n in range(120)]
-    # The table is written first, so every record of the stream finds its partner.
-    for name, columns, kind, rows in (("u", U, "TABLE", u), ("t", T, "STREAM", t)):
-        server.run(declare(name, columns, kind=kind))
-        produce(broker.bootstrap, name, [(struct.pack(">i", key), json.dumps(row)) for key, row in rows])
-        judge.execute(f"CREATE TABLE {name} ({columns.replace('INT KEY', 'INT')})")
-        for key, row in rows:
-            judge.execute(f"INSERT INTO {name} ({columns.split()[0]}, {', '.join(row)}) VALUES (?{', ?' * len(row)})",
-                          [key, *row.values()])
+    def plain_difference(self, server: SqlServer) -> str:
+        return tables.of_server(server, self.query.render(True)).difference(self.expected, self.query.is_ordered)
 
+    def persistent_difference(self, server: SqlServer) -> str:
+        found = tables.of_server(server, f"SELECT {', '.join(self.expected.names)} FROM q{self.seed}")
+        return found.difference(self.expected, is_ordered=False)
 
-def normalized(rows, query):
-    """A mean may differ in its last digits."""
-    if isinstance(rows, str):
-        return rows
-    rows = [[round(float(it), 9) + 0.0 if type(it) in (int, float, Decimal) else it for it in row] for row in rows]
-    return rows if query.is_ordered else sorted(rows, key=repr)
+    def report(self, difference: str) -> bool:
+        """Returns whether there is a difference."""
+        if difference:
+            print(f"seed {self.seed}: {self.query.render(True)}\n  {difference}", flush=True)
+        return bool(difference)
 
 
-def check_persistent(server, cases):
-    for seed, query, _ in cases:
-        key_format = ", KEY_FORMAT='JSON'" * (query.kind == "TABLE")
-        value_format = ("JSON", "AVRO")[seed // 4 % 2]
-        server.run(f"CREATE {query.kind} q{seed} WITH (VALUE_FORMAT='{value_format}'{key_format}) "
-                   f"AS {query.render(True)};")
-    for seed, query, expected in cases:
-        def found(seed=seed, query=query):
-            return normalized(server.try_rows(f"SELECT * FROM q{seed};"), query)
-        wait_for(lambda seed=seed, expected=expected: f"{expected}\nbut {found()}\nfor seed {seed}",
-                 lambda expected=expected: found() == expected)
+def check_persistent(server: SqlServer, cases: list[Case]) -> int:
+    """Returns how many differ."""
+    for case in cases:
+        key_format = ", KEY_FORMAT='JSON'" * (case.query.kind == "TABLE")
+        value_format = ("JSON", "AVRO")[case.seed // 4 % 2]
+        server.run(f"CREATE {case.query.kind} q{case.seed} WITH (VALUE_FORMAT='{value_format}'{key_format}) "
+                   f"AS {case.query.render(True)};")
+
+    # The comparison below reports what is still wrong.
+    with contextlib.suppress(TimeoutError):
+        for case in cases:
+            wait_for("result", lambda case=case: not case.persistent_difference(server))
     # An earlier state, such as the empty one, may equal the final one.
     wait_for("end of the input", lambda: all(
         line.endswith(" 0") for line in server.get("/metrics").text.splitlines() if "lag_records{" in line))
-    for seed, query, expected in cases:
-        assert normalized(server.rows(f"SELECT * FROM q{seed};"), query) == expected, (seed, query)
-        server.run(f"DROP {query.kind} q{seed} DELETE TOPIC;")
+
+    differences = 0
+    for case in cases:
+        differences += case.report(case.persistent_difference(server))
+        server.run(f"DROP {case.query.kind} q{case.seed} DELETE TOPIC;")
+    return differences
 
 
-def main(count, first):
-    judge, differences, persistent, with_rows = duckdb.connect(config={"threads": 1}), 0, [], 0
-    with Broker() as broker, SqlServer(broker) as server:
-        load(broker, server, judge)
-        for seed in range(first, first + count):
-            query = generate(seed)
-            expected = normalized(judge.execute(query.render(False)).fetchall(), query)
-            found = normalized(server.try_rows(query.render(True) + ";"), query)
-            with_rows += bool(expected)
-            if found != expected:
-                differences += 1
-                pair = found if isinstance(found, str) else next(
-                    it for it in itertools.zip_longest(found, expected) if it[0] != it[1])
-                print(f"seed {seed}: {query.render(True)}\n  here and in DuckDB: {pair}")
-            elif query.kind:
-                persistent.append((seed, query, expected))
-        print(f"{count:,} plain queries, {with_rows:,} with rows: {differences} differ", flush=True)
-        assert differences == 0
+def check(cases: list[Case], partitions: int) -> int:
+    """Returns how many differ."""
+    with Broker("log.retention.ms=-1") as broker, SqlServer(broker) as server:
+        sources.load_server(server, broker.bootstrap, partitions)
+        equal = [case for case in cases if not case.report(case.plain_difference(server))]
+        with_rows = sum(bool(case.expected.rows) for case in cases)
+        print(f"PARTITIONS={partitions}: {len(cases):,} plain queries, {with_rows:,} with rows: "
+              f"{len(cases) - len(equal)} differ", flush=True)
+
+        persistent = [case for case in equal if case.query.kind]
+        differences = 0
         for start in range(0, len(persistent), AT_A_TIME):
-            check_persistent(server, persistent[start:start + AT_A_TIME])
-        print(f"{len(persistent):,} of them also as persistent queries: none differs")
+            differences += check_persistent(server, persistent[start:start + AT_A_TIME])
+        print(f"{len(persistent):,} of them also as persistent queries: {differences} differ", flush=True)
+    return len(cases) - len(equal) + differences
+
+
+def main(count: int, first: int, *partition_counts: int) -> None:
+    judge = duckdb.connect(config={"threads": 1})
+    sources.load_judge(judge)
+    judge.execute(Path(__file__).with_name("dialect.sql").read_text())
+
+    cases = []
+    for seed in range(first, first + count):
+        query = generate(seed)
+        cases.append(Case(seed, query, tables.of_judge(judge, query.render(False))))
+
+    if sum(check(cases, partitions) for partitions in partition_counts):
+        sys.exit("repeat a seed with: tests/sql/duckdb/run 1 SEED")
 
 
 if __name__ == "__main__":
