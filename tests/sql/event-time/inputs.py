@@ -108,11 +108,13 @@ class Writer:
     """A producer that fails if a record is not delivered."""
 
     def __init__(self, bootstrap: str) -> None:
-        self.failures: list[confluent_kafka.KafkaError] = []
+        # A callback that refers to `self` would keep the producer alive after its broker.
+        failures: list[confluent_kafka.KafkaError] = []
+        self.failures = failures
         self.producer = confluent_kafka.Producer({
             "bootstrap.servers": bootstrap, "enable.idempotence": True, "queue.buffering.max.messages": 0,
-            "log_level": 4, "linger.ms": 100, "delivery.report.only.error": True,
-            "on_delivery": lambda error, _: self.failures.append(error)})
+            "linger.ms": 100, "delivery.report.only.error": True,
+            "on_delivery": lambda error, _: failures.append(error)})
 
     def write(self, records: Iterator[Record]) -> None:
         for timestamp, topic, partition, key, value in records:
