@@ -7,6 +7,7 @@ import json
 import os
 import random
 import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -14,8 +15,10 @@ from pathlib import Path
 from typing import Any
 
 # They have no types.
+duckdb: Any = importlib.import_module("duckdb")
 footprint: Any = importlib.import_module("footprint")
 kafka: Any = importlib.import_module("confluent_kafka")
+results: Any = importlib.import_module("results")
 servers: Any = importlib.import_module("servers")
 sql_server: Any = importlib.import_module("sql_server")
 
@@ -36,15 +39,32 @@ class Query:
     inputs: list[str]
     ours: str
     flinks: str = ""
+    # For DuckDB: the records that Highwater must write.
+    expected: str = ""
 
 
-def windowed(label: str, key: str, aggregate: str, ours: str, flinks: str) -> Query:
+def windowed(label: str, key: str, aggregate: str, ours: str, flinks: str, closed: str) -> Query:
+    """`closed` has the bids of all closed windows, each with the bytes of its window."""
+    key_bytes = f"printf('%016x', {key})" if key else "'00000001'"
     return Query(label, ["bid"],
                  f"SELECT {key or 1} AS k, {aggregate} AS n FROM bid WINDOW {ours} GROUP BY {key or 1} EMIT FINAL",
                  f"SELECT {key or 1} AS k, window_start, {aggregate} AS n FROM TABLE({flinks}) "
-                 f"GROUP BY {key and key + ','} window_start, window_end")
+                 f"GROUP BY {key and key + ','} window_start, window_end",
+                 f"SELECT {aggregate} AS n, {key_bytes} || bounds AS record_key FROM ({closed}) GROUP BY record_key")
 
 
+def closed_hops(advance_ms: int) -> str:
+    return f"""SELECT *, (ts // {advance_ms} - back) * {advance_ms} AS began, printf('%016x', began) AS bounds
+               FROM bid, range({10_000 // advance_ms}) hops(back) WHERE began + 10000 <= (SELECT max(ts) FROM bid)"""
+
+
+CLOSED_SESSIONS = """
+    WITH gaps AS (SELECT bidder, ts, ts - lag(ts) OVER (PARTITION BY bidder ORDER BY ts) AS gap FROM bid),
+         numbered AS (SELECT *, count(*) FILTER (gap > 10000) OVER (PARTITION BY bidder ORDER BY ts) AS nth FROM gaps)
+    SELECT bidder, printf('%016x%016x', max(ts) OVER own, min(ts) OVER own) AS bounds FROM numbered
+    WINDOW own AS (PARTITION BY bidder, nth) QUALIFY max(ts) OVER own + 10000 < (SELECT max(ts) FROM bid)"""
+SELLER_RECORDS = ("SELECT p.name, p.city, a.id AS auction, printf('%016x', p.id) AS record_key "
+                  "FROM auction a JOIN person p ON a.seller = p.id")
 SELLERS = "SELECT p.id AS person, p.name, p.city, a.id AS auction FROM auction a JOIN person p"
 LOCAL = "WHERE a.category = 10 AND p.state IN ('OR', 'ID', 'CA')"
 QUERIES = {
@@ -53,17 +73,17 @@ QUERIES = {
     "q2": Query("selection", ["bid"], "SELECT auction, price FROM bid WHERE auction % 123 = 0"),
     "q3": Query("local sellers", ["auction", "person"],
                 f"{SELLERS.replace('JOIN person', 'JOIN people')} ON a.seller = p.id {LOCAL}",
-                f"{SELLERS} ON a.seller = p.id {LOCAL}"),
+                f"{SELLERS} ON a.seller = p.id {LOCAL}", f"{SELLER_RECORDS} {LOCAL}"),
     "q5": windowed("hopping count", "auction", "COUNT(*)", "HOPPING (SIZE 10 SECONDS, ADVANCE BY 2 SECONDS)",
-                   "HOP(TABLE bid, DESCRIPTOR(t), INTERVAL '2' SECOND, INTERVAL '10' SECOND)"),
+                   "HOP(TABLE bid, DESCRIPTOR(t), INTERVAL '2' SECOND, INTERVAL '10' SECOND)", closed_hops(2_000)),
     "q7": windowed("highest bid", "", "MAX(price)", "TUMBLING (SIZE 10 SECONDS)",
-                   "TUMBLE(TABLE bid, DESCRIPTOR(t), INTERVAL '10' SECOND)"),
+                   "TUMBLE(TABLE bid, DESCRIPTOR(t), INTERVAL '10' SECOND)", closed_hops(10_000)),
     "q8": Query("new sellers", ["auction", "person"],
                 f"{SELLERS} WITHIN 10 SECONDS GRACE PERIOD 10 SECONDS ON a.seller = p.id",
                 f"{SELLERS} ON a.seller = p.id AND a.t BETWEEN p.t - INTERVAL '10' SECOND "
-                "AND p.t + INTERVAL '10' SECOND"),
+                "AND p.t + INTERVAL '10' SECOND", f"{SELLER_RECORDS} WHERE abs(a.ts - p.ts) <= 10000"),
     "q11": windowed("sessions", "bidder", "COUNT(*)", "SESSION (10 SECONDS)",
-                    "SESSION(TABLE bid PARTITION BY bidder, DESCRIPTOR(t), INTERVAL '10' SECOND)"),
+                    "SESSION(TABLE bid PARTITION BY bidder, DESCRIPTOR(t), INTERVAL '10' SECOND)", CLOSED_SESSIONS),
 }
 
 
@@ -90,8 +110,18 @@ class Nexmark:
     def __init__(self, broker: Any, bids: int) -> None:
         self.broker, self.counts = broker, {"bid": bids, "auction": bids * 6 // 10, "person": bids * 2 // 10}
         began_ms = int(time.time() * 1000) - SPAN_MS
+        self.judge = duckdb.connect(str(broker.dir / "input.duckdb"), config={"threads": 1})
+        self.judge.execute("SET enable_progress_bar = false")
+
         for topic in self.counts:
-            servers.produce(broker.bootstrap, topic, events(topic, self.counts, began_ms))
+            # No auction has the time of its seller, so the result of their join depends on no tie.
+            records = list(events(topic, self.counts, began_ms - (topic == "person")))
+            servers.produce(broker.bootstrap, topic, records)
+
+            path = broker.dir / "input.json"
+            path.write_text("\n".join(value for _, value in records))
+            self.judge.execute(f"CREATE TABLE {topic} ({COLUMNS[topic]}); COPY {topic} FROM '{path}'")
+            path.unlink()
 
     def measure(self, group: str, pid: int, inputs: list[str]) -> Any:
         """Between two commits. The first third of the input warms the JVM up. The last commit is left out, since the
@@ -102,7 +132,8 @@ class Nexmark:
         samples: dict[int, tuple[int, float, float]] = {}
 
         def is_done() -> bool:
-            inner = [it for it in consumer.list_topics().topics if it.startswith(group) and "repartition" in it]
+            inner = [topic for topic in consumer.list_topics().topics
+                     if topic.startswith(group) and topic.endswith("-repartition")]
             offsets = consumer.committed([kafka.TopicPartition(topic, 0) for topic in inputs + inner], timeout=30)
             read = sum(max(it.offset, 0) for it in offsets if it.topic in inputs)
             if total // 3 <= read < total and read not in samples:
@@ -117,8 +148,12 @@ class Nexmark:
         records, seconds, cpu = (b - a for a, b in zip(samples[min(samples)], samples[max(samples)], strict=True))
         return footprint.Result(records / seconds, cpu * 1e6 / records, footprint.peak_mib(pid))
 
-    def run_ours(self, name: str, query: Query) -> Any:
-        with sql_server.SqlServer(self.broker, {"ksql.service.id": name}) as server:
+    def run_ours(self, name: str, query: Query, other_build: Path | None = None) -> Any:
+        """A wrong output ends the benchmark, unless it is that of another build."""
+        server = sql_server.SqlServer(self.broker, {"ksql.service.id": name})
+        if other_build:
+            server.program = other_build.resolve() / "highwater-sql"
+        with server:
             time_of = ", TIMESTAMP='ts'"
             for topic, columns in COLUMNS.items():
                 keyed = columns.replace("id BIGINT", "id BIGINT KEY") if topic == "person" else columns
@@ -128,7 +163,16 @@ class Nexmark:
             (created,) = server.run(f"CREATE {'TABLE' if 'WINDOW' in query.ours else 'STREAM'} result "
                                     f"WITH (KAFKA_TOPIC='{name}') AS {query.ours};")
             group = f"_highwater-sql-{name}query_{created['commandStatus']['queryId']}"
-            return self.measure(group, server.process.pid, query.inputs)
+            result = self.measure(group, server.process.pid, query.inputs)
+
+            expectations = {name: results.Expectation(query.expected or query.ours)}
+            with results.Results(self.judge, self.broker.bootstrap, server.dir, expectations) as output:
+                verdict = output.wait(patience_seconds=10)[name]
+        if verdict.difference:
+            print(f"{name}: wrong output; of {verdict.rows:,} rows {verdict.difference}", file=sys.stderr)
+            if not other_build:
+                sys.exit(1)
+        return result
 
     def run_flink(self, name: str, query: Query) -> Any:
         common = f"'connector'='kafka', 'format'='json', 'properties.bootstrap.servers'='{self.broker.bootstrap}'"
@@ -147,12 +191,17 @@ class Nexmark:
             finally:
                 process.kill()
 
-    def compare(self, names: list[str], rounds: int) -> None:
-        print("| Query | Highwater | Flink | Ratio |\n|---|---|---|---|")
+    def compare(self, names: list[str], rounds: int, other_build: Path | None) -> None:
+        print(f"| Query | Highwater | {other_build or 'Flink'} | Ratio |\n|---|---|---|---|")
         for name in names:
             query = QUERIES[name]
-            pairs = [(self.run_ours(f"{name}-{number}-", query), self.run_flink(f"flink-{name}-{number}", query))
-                     for number in range(rounds)]
+            pairs = []
+            for number in range(rounds):
+                ours = self.run_ours(f"{name}-{number}-", query)
+                if other_build:
+                    pairs.append((ours, self.run_ours(f"other-{name}-{number}-", query, other_build)))
+                else:
+                    pairs.append((ours, self.run_flink(f"flink-{name}-{number}", query)))
             footprint.print_comparison(f"{name}, {query.label}", "record", *zip(*pairs, strict=True))
 
 
@@ -196,12 +245,13 @@ def main() -> None:
     parser.add_argument("--bids", type=int, default=1_500_000, help="auctions and people are 60 and 20 %% of them")
     parser.add_argument("--rounds", type=int, default=3, help="the runs of each system")
     parser.add_argument("--alone", action="store_true", help="measure lookups and idle queries instead")
+    parser.add_argument("--against", type=Path, metavar="FOLDER", help="another build's programs, instead of Flink")
     options = parser.parse_args()
     with servers.Broker("num.partitions=1") as broker:
         if options.alone:
             alone(broker)
         else:
-            Nexmark(broker, options.bids).compare(options.queries or list(QUERIES), options.rounds)
+            Nexmark(broker, options.bids).compare(options.queries or list(QUERIES), options.rounds, options.against)
 
 
 if __name__ == "__main__":

@@ -1,11 +1,15 @@
 """Measures stream processing. `bench/streams` runs it."""
 
 import argparse
+import collections
+import functools
 import importlib
 import os
 import re
 import subprocess
+import sys
 import time
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +21,47 @@ footprint: Any = importlib.import_module("footprint")
 PARTITIONS = 4
 USERS = 10_000
 LARGE_KEYS = 1_000_000
+
+# The input has ten records in each millisecond, from a full hour on.
+WINDOW_MS = 60_000
+RECORDS_PER_WINDOW = 10 * WINDOW_MS
+
+Record = tuple[bytes, bytes]
+
+
+def key_of(number: int, keys: int) -> bytes:
+    return b"user-%d" % (number * 7919 % keys)
+
+
+def digest(rows: Iterable[object]) -> tuple[int, int]:
+    """The number of rows, and a checksum that does not depend on their order."""
+    count = checksum = 0
+    for row in rows:
+        count += 1
+        checksum += hash(row)
+    return count, checksum
+
+
+@functools.cache
+def expected_digest(application: str, records: int) -> tuple[int, int]:
+    """Of the right output, computed from the formulas by which workload.rs generates the input."""
+    numbers = range(records)
+    if application == "windows":
+        return digest(collections.Counter((key_of(n, USERS), n // RECORDS_PER_WINDOW) for n in numbers).items())
+    if application == "join":
+        value = b'{"page":"/pages/%d","millis":%d,"country":"country-%d"}'
+        return digest(key_of(n, USERS) + value % (n % 997, 1 + n % 5000, n % USERS % 200) for n in numbers)
+    return digest(key_of(n, LARGE_KEYS) + (1000).to_bytes(8) for n in numbers)
+
+
+def output_digest(application: str, records: Iterable[Record]) -> tuple[int, int]:
+    """Of a window only the last count matters, since Java's cache leaves others out."""
+    if application != "windows":
+        return digest(key + value for key, value in records)
+    counts = dict(records)
+    first_ms = min((int.from_bytes(key[-8:]) for key in counts), default=0)
+    return digest(((key[:-8], (int.from_bytes(key[-8:]) - first_ms) / WINDOW_MS), int.from_bytes(count))
+                  for key, count in counts.items())
 
 
 class Bench:
@@ -48,30 +93,69 @@ class Bench:
 
         (first, began, cpu_before), (last, ended, cpu_after) = reach(records // 2), reach(records)
         consumer.close()
+        assert last > first, "the input is too short for two commits"
         return footprint.Result((last - first) / (ended - began), (cpu_after - cpu_before) * 1e6 / (last - first),
                                 footprint.peak_mib(pid))
 
-    def run(self, application: str, name: str, is_java: bool, records: int) -> Any:
+    def output(self, name: str) -> Iterator[Record]:
+        """The committed records, until none has come for two seconds at the ends of all partitions."""
+        consumer = kafka.Consumer({"bootstrap.servers": self.bootstrap, "group.id": "output",
+                                   "enable.auto.commit": False, "enable.partition.eof": True,
+                                   "isolation.level": "read_committed", "fetch.queue.backoff.ms": 20})
+        unfinished = set(range(PARTITIONS))
+        consumer.assign([kafka.TopicPartition(f"{name}-out", index, kafka.OFFSET_BEGINNING) for index in unfinished])
+        while (messages := consumer.consume(20_000, 2)) or unfinished:
+            for message in messages:
+                if error := message.error():
+                    assert error.name() == "_PARTITION_EOF", error
+                    unfinished.discard(message.partition())
+                else:
+                    yield message.key(), message.value()
+        consumer.close()
+
+    def verify(self, application: str, name: str, records: int, is_fatal: bool) -> None:
+        found = output_digest(application, self.output(name))
+        expected = expected_digest(application, records)
+        if found != expected:
+            print(f"{name}: wrong output; its rows and checksum are {found}, not {expected}", file=sys.stderr)
+            if is_fatal:
+                sys.exit(1)
+
+    def command(self, application: str, name: str, examples: Path | None) -> list[str]:
+        """Runs the workload program of this folder, or else Java's."""
+        state = str(self.folder / name)
+        if examples:
+            return [str(examples / "streams-workload"), "run", application, f"bootstrap.servers={self.bootstrap}",
+                    f"application.id={name}", f"state.dir={state}"]
+        return ["java", "-Xms256m", "-Xmx1g", "-cp", f"{os.environ['STREAMS_CLASSPATH']}:{self.folder}", "JavaStreams",
+                application, self.bootstrap, name, state]
+
+    def run(self, application: str, name: str, examples: Path | None, records: int, is_ours: bool) -> Any:
         users = [("users", "user", USERS, USERS)] if application == "join" else []
-        self.prepare(name, [("in", "view", records, USERS), *users])
-        java = ["java", "-Xms256m", "-Xmx1g", "-cp", f"{os.environ['STREAMS_CLASSPATH']}:{self.folder}", "JavaStreams",
-                application, self.bootstrap, name, str(self.folder / name)]
-        ours = instances.workload("run", application, f"bootstrap.servers={self.bootstrap}", f"application.id={name}",
-                                  f"state.dir={self.folder / name}")
-        with subprocess.Popen(java if is_java else ours, stderr=subprocess.DEVNULL) as process:
+        self.prepare(name, [*users, ("in", "view", records, USERS)])
+        with subprocess.Popen(self.command(application, name, examples), stderr=subprocess.DEVNULL) as process:
             try:
-                return self.measure(name, process.pid, records)
+                result = self.measure(name, process.pid, records)
+                self.verify(application, name, records, is_fatal=is_ours)
+                return result
             finally:
                 process.kill()
                 for suffix in ("in", "out"):
                     instances.highwater(self.bootstrap, "topic", "delete", f"{name}-{suffix}")
 
-    def compare(self, records: int, rounds: int) -> None:
-        print("| Workload | Highwater | Java | Ratio |\n|---|---|---|---|")
+    def compare(self, records: int, rounds: int, other_build: Path | None) -> None:
+        our_examples = Path(os.environ["EXAMPLES"])
+        other_examples = other_build / "examples" if other_build else None
+
+        print(f"| Workload | Highwater | {other_build or 'Java'} | Ratio |\n|---|---|---|---|")
         for label, application in (("Windowed count", "windows"), ("Stream-table join", "join")):
-            results = [[self.run(application, f"{application}-{number}-{is_java}", is_java, records)
-                        for is_java in (False, True)] for number in range(rounds)]
-            footprint.print_comparison(label, "record", [it[0] for it in results], [it[1] for it in results])
+            ours = []
+            others = []
+            for number in range(rounds):
+                name = f"{application}-{number}"
+                ours.append(self.run(application, f"{name}-ours", our_examples, records, is_ours=True))
+                others.append(self.run(application, f"{name}-other", other_examples, records, is_ours=False))
+            footprint.print_comparison(label, "record", ours, others)
 
     def large(self) -> None:
         """Every key gets 1 kB, and then a second value, in an order that has no locality."""
@@ -92,6 +176,9 @@ class Bench:
             print(f"After kill -9: the first commit {time.time() - assigned:.2f} s after the assignment, with "
                   f"{instance.metric('restored_records_total'):,} changelog records restored")
 
+            instances.wait_for("end of the input", lambda: instance.metric("lag_records") == 0, 900)
+            self.verify("table", "large", 2 * LARGE_KEYS + LARGE_KEYS // 4, is_fatal=True)
+
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="bench/streams", description=__doc__)
@@ -100,12 +187,13 @@ def main() -> None:
     parser.add_argument("--records", type=int, default=3_000_000, help="the records of one run")
     parser.add_argument("--rounds", type=int, default=3, help="the runs of each library")
     parser.add_argument("--large", action="store_true", help="measure only Highwater, with 1 GB of state")
+    parser.add_argument("--against", type=Path, metavar="FOLDER", help="another build's programs, instead of Java")
     options = parser.parse_args()
     bench = Bench(options.bootstrap, options.folder)
     if options.large:
         bench.large()
     else:
-        bench.compare(options.records, options.rounds)
+        bench.compare(options.records, options.rounds, options.against)
 
 
 if __name__ == "__main__":

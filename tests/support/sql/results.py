@@ -14,7 +14,8 @@ QUIET_SECONDS = 2.5
 
 @dataclass
 class Expectation:
-    # For DuckDB. The names of its columns, in capitals, are those of the values' fields.
+    # For DuckDB. The names of its columns, in capitals, are those of the values' fields. A last column
+    # `record_key` has the key in hexadecimal.
     query: str
     # Only the last record of each key counts. Otherwise every row must be written exactly once.
     has_updates: bool = False
@@ -104,11 +105,13 @@ class Results:
         records = f"""read_csv('{file.name}', delim='\t', quote='', escape='', header=false, auto_detect=false,
                                columns={{part: 'INT', position: 'BIGINT', key: 'VARCHAR', value: 'VARCHAR'}})"""
         if self.expectations[topic].has_updates:
-            records = f"""(SELECT latest AS value
-                           FROM (SELECT arg_max_null(value, position) AS latest FROM {records} GROUP BY part, key)
+            records = f"""(SELECT key, latest AS value
+                           FROM (SELECT key, arg_max_null(value, position) AS latest
+                                 FROM {records} GROUP BY part, key)
                            WHERE latest IS NOT NULL)"""
 
         expected = self.judge.table("expected")
         fields = {name.upper(): str(kind) for name, kind in zip(expected.columns, expected.types, strict=True)}
-        self.judge.execute(
-            f"CREATE OR REPLACE TABLE found AS SELECT unnest(from_json(value, '{json.dumps(fields)}')) FROM {records}")
+        key = ", key" if fields.pop("RECORD_KEY", None) else ""
+        self.judge.execute(f"""CREATE OR REPLACE TABLE found AS
+                               SELECT unnest(from_json(value, '{json.dumps(fields)}')){key} FROM {records}""")

@@ -16,6 +16,7 @@ class SqlServer(Server):
     def __init__(self, broker, settings=None, script=None, scheme="http"):
         super().__init__()
         self.url, (self.postgres_port,) = f"{scheme}://127.0.0.1:{self.port}", free_ports(1)
+        self.program = os.environ["HIGHWATER"] + "-sql"
         self.http = requests.Session()
         # Otherwise a variable of the environment replaces `verify`.
         self.http.trust_env = False
@@ -27,7 +28,7 @@ class SqlServer(Server):
         (self.dir / "sql.properties").write_text("".join(f"{k}={v}\n" for k, v in (keys | (settings or {})).items()))
 
     def command(self):
-        return [os.environ["HIGHWATER"] + "-sql", "serve", "sql.properties"]
+        return [self.program, "serve", "sql.properties"]
 
     def is_ready(self):
         try:
