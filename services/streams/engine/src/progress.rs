@@ -15,15 +15,21 @@
 //! Deliberately absent: headers and marker records, which would show in the users' topics.
 
 mod buffer;
+mod confirmation;
+mod horizon;
 mod ledger;
 mod merge;
 mod outlet;
 mod plan;
 mod report;
+#[cfg(test)]
+mod tests;
 mod throttle;
 
+pub(crate) use self::confirmation::Confirmation;
+pub(crate) use self::horizon::{Candidate, Horizon};
 pub(crate) use self::ledger::{Authors, Ledger};
-pub(crate) use self::merge::{Candidate, Horizon, Merge};
+pub(crate) use self::merge::Merge;
 pub(crate) use self::outlet::Outlet;
 pub(crate) use self::plan::{Channel, ChannelId, Lineage, Timing};
 pub use self::plan::{Links, Neighbours};

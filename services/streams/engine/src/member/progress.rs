@@ -54,7 +54,7 @@ impl Member {
     }
 
     pub(super) fn review_progress(&mut self, now: Now) -> Result<()> {
-        let Some(layout) = self.layout.as_ref().filter(|_| !self.topology.0.channels.is_empty()) else { return Ok(()) };
+        let Some(layout) = &self.layout else { return Ok(()) };
         let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals: None };
         if let Some(probe) = self.inquiries.probe.take_if(|probe| probe.is_over(now.mono)) {
             for (task, _) in running(&mut self.replicas) {
@@ -63,6 +63,9 @@ impl Member {
             self.work_at = Some(now.mono);
         }
         if now.mono < self.inquiries.review_at {
+            if running(&mut self.replicas).any(|(task, _)| task.awaits_confirmation()) {
+                self.review_at = self.review_at.min(self.inquiries.review_at);
+            }
             return Ok(());
         }
         self.inquiries.review_at = now.mono + REVIEW_INTERVAL;

@@ -19,7 +19,7 @@ use self::attribution::Attribution;
 use self::lane::{Lane, LaneKey};
 use super::buffer::{self, CHUNK_BYTES_MAX, NO_STAMP};
 use super::report::{Entry, LaneId, writer_id};
-use super::{Channel, LogEnds, Positions};
+use super::{Candidate, Channel, Horizon, LogEnds, Positions};
 use crate::context::{Shared, TIME_MAX};
 use crate::state::{Blob, State, split_stamp};
 use crate::task::Input;
@@ -59,35 +59,6 @@ struct Stored {
     buffers_made: u32,
     /// Whether any record so far was named by a report.
     has_reported_records: bool,
-}
-
-/// A record that a task could take next.
-#[derive(Clone, Copy)]
-pub(crate) struct Candidate {
-    pub time: i64,
-    pub input: usize,
-    pub offset: i64,
-    /// Its lane, if its input is merged.
-    pub lane: Option<usize>,
-}
-
-/// How far a task's inputs reached at some moment. A lane that was idle afterwards does not hold back what came before.
-pub(crate) struct Horizon {
-    pub at: Instant,
-    /// By input: the end of what was fetched, all of which is committed.
-    pub fetched: Vec<i64>,
-    /// By input: the high watermark.
-    pub log_ends: Vec<i64>,
-    /// By input: the highest timestamp.
-    pub times: Vec<i64>,
-}
-
-impl Horizon {
-    /// Whether the inputs have got no further at a later horizon.
-    pub fn covers(&self, later: &Self) -> bool {
-        let reaches = |own: &[i64], other: &[i64]| own.iter().zip(other).all(|(own, other)| own >= other);
-        reaches(&self.log_ends, &later.log_ends) && reaches(&self.times, &later.times)
-    }
 }
 
 impl Merge {
@@ -159,8 +130,7 @@ impl Merge {
 
     /// The partition number of a writing task that holds a record back.
     pub fn lane_holding(&self, candidate: Candidate) -> Option<u32> {
-        // An earlier input wins a tie, as a table does against a stream.
-        let needed = candidate.time.saturating_add((self.input < candidate.input).into());
+        let needed = candidate.time_needed_of(self.input);
         let holding = self.stored.lanes.iter().find(|lane| lane.time < needed && lane.holds_back(candidate))?;
         holding.key.map(|(_, lane)| lane.task)
     }

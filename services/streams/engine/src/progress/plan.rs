@@ -111,7 +111,7 @@ impl Graph {
     /// Adds the channels that the operators and the links need. Those of an earlier call stay.
     pub fn plan_progress(&mut self, links: &Links) {
         self.lineages = self.trace_lineages();
-        let ordered = self.with_upstream(self.ordered_inputs());
+        let ordered = self.ordered_topics();
         let linked = (0..self.topics.len()).filter(|topic| links.outputs.contains_key(&self.topics[*topic].name));
 
         for topic in self.with_upstream(linked.chain(ordered.iter().copied()).collect()) {
@@ -180,8 +180,8 @@ impl Graph {
         lineages
     }
 
-    /// The topics that reach an operator that depends on time, or one of its stores.
-    fn ordered_inputs(&self) -> BTreeSet<TopicId> {
+    /// The topics that lead to an operator that depends on time, or to one of its stores.
+    pub fn ordered_topics(&self) -> BTreeSet<TopicId> {
         let feeders = self.feeders();
         let mut topics = BTreeSet::new();
         for (node, lineage) in self.nodes.iter().zip(&self.lineages) {
@@ -191,7 +191,7 @@ impl Graph {
                 topics.extend(node.stores.iter().flat_map(|store| &feeders[*store]));
             }
         }
-        topics
+        self.with_upstream(topics)
     }
 
     /// Adds all topics whose records lead to these.

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use highwater_base::time::Instant;
 
 use super::{Input, Task};
-use crate::Result;
 use crate::context::{Output, Shared};
 use crate::layout::TaskId;
 use crate::progress::{
-    Candidate, Channel, Horizon, Ledger, Lineage, LogEnds, Merge, Outlet, Positions, Report, Throttle,
+    Candidate, Channel, Confirmation, Horizon, Ledger, Lineage, LogEnds, Merge, Outlet, Positions, Report, Throttle,
 };
 use crate::state::State;
 use crate::topology::NodeId;
+use crate::{Bug, Result};
 
 /// How many horizons are taken within one idle time.
 const HORIZONS_PER_IDLE_TIME: u32 = 10;
@@ -22,9 +22,11 @@ const HORIZONS_PER_IDLE_TIME: u32 = 10;
 #[derive(Default)]
 pub(super) struct EventTime {
     outlets: Vec<Outlet>,
+    /// One for each source without a progress topic, if its order against another source matters.
+    pub confirmations: Vec<Confirmation>,
     /// The operators whose clocks follow the progress of the inputs, each with the time that it was last given.
     clocks: Vec<(NodeId, i64)>,
-    /// The record that waits, and the merge that holds it back.
+    /// The record that waits, and the place of the input that holds it back.
     pub held: Option<(Candidate, usize)>,
     /// Where the inputs were when the probe in flight began.
     probed: Option<Arc<Horizon>>,
@@ -70,6 +72,15 @@ impl Task {
         self.merges = channels_of(&self.inputs, shared).map(load).collect::<Result<_>>()?;
         self.start_clocks(shared);
         self.adopt_neighbours(shared);
+
+        let topics = shared.graph.ordered_topics();
+        let ordered: Vec<_> =
+            (0..self.inputs.len()).filter(|place| topics.contains(&self.inputs[*place].topic)).collect();
+        let waits = shared.settings.task_idle.and(shared.settings.partition_idle).is_some();
+        if ordered.len() > 1 && waits && !shared.settings.has(Bug::NoIdling) {
+            let direct = ordered.into_iter().filter(|place| self.merge_of(*place).is_none());
+            self.event_time.confirmations = direct.map(Confirmation::new).collect();
+        }
         Ok(())
     }
 
@@ -165,7 +176,7 @@ impl Task {
 
     /// Adds the topics whose ends it needs to know. Returns whether it takes part in the probe.
     pub fn begin_probe(&mut self, shared: Shared<'_>, now: Instant, topics: &mut BTreeSet<String>) -> bool {
-        if self.merges.is_empty() {
+        if self.merges.is_empty() && self.event_time.confirmations.is_empty() {
             return false;
         }
         let current = self.horizon(now);
@@ -177,6 +188,14 @@ impl Task {
         for merge in &self.merges {
             is_needed |= merge.add_topics_to_probe(&self.inputs, is_recent, (now, idle), topics);
         }
+        for confirmation in &self.event_time.confirmations {
+            let input = &self.inputs[confirmation.input];
+            let is_confirmed = confirmation.horizon(input).is_some_and(|horizon| horizon.covers(&current));
+            if input.is_drained() && !is_confirmed && !confirmation.is_pending(input) {
+                topics.insert(input.partition.topic.clone());
+                is_needed = true;
+            }
+        }
         self.event_time.probed = is_needed.then(|| Arc::new(current));
         is_needed
     }
@@ -185,6 +204,9 @@ impl Task {
         let Some(horizon) = self.event_time.probed.take() else { return };
         for merge in &mut self.merges {
             merge.handle_log_ends(&self.inputs, ends, &horizon, shared);
+        }
+        for confirmation in &mut self.event_time.confirmations {
+            confirmation.handle_log_ends(&self.inputs[confirmation.input], ends, &horizon);
         }
     }
 
@@ -201,14 +223,23 @@ impl Task {
         self.merges.iter().map(Merge::len).sum()
     }
 
+    /// Whether a record waits only until a probe has confirmed the end of another input.
+    pub fn awaits_confirmation(&self) -> bool {
+        self.event_time.held.is_some_and(|(_, input)| self.merge_of(input).is_none())
+    }
+
     /// Says which other task it waits for, if any.
     pub fn awaited_task(&self) -> Option<String> {
         if self.event_time.is_throttled() {
             return Some("it is far ahead of another partition, and waits for it".to_owned());
         }
         let (candidate, place) = self.event_time.held?;
-        let merge = &self.merges[place];
-        let topic = &self.inputs[merge.input].partition.topic;
+        let topic = &self.inputs[place].partition.topic;
+        let Some(merge) = self.merge_of(place) else {
+            return Some(format!(
+                "it waits for the end of {topic}, which has an open transaction or no reachable leader"
+            ));
+        };
         Some(match merge.lane_holding(candidate) {
             Some(task) => format!(
                 "it waits until the task that writes {topic} from partition {task} reaches the timestamp {}, or is idle",
@@ -248,8 +279,14 @@ impl Task {
         let inputs = || self.inputs_of(lineage);
         let idle_time = |horizon: &Horizon| inputs().map(|(place, _)| horizon.times[place]).max().unwrap_or(-1);
         let awaited_time = |(place, input): (usize, &Input)| {
-            let lowest = self.merge_of(place).and_then(|merge| merge.lowest_time(idle_time));
-            lowest.or_else(|| (!input.is_drained()).then(|| input.next_time()))
+            if let Some(lowest) = self.merge_of(place).and_then(|merge| merge.lowest_time(idle_time)) {
+                return Some(lowest);
+            }
+            if !input.is_drained() {
+                return Some(input.next_time());
+            }
+            let confirmation = self.event_time.confirmations.iter().find(|confirmation| confirmation.input == place)?;
+            Some(input.time.max(confirmation.horizon(input).map_or(-1, |horizon| idle_time(horizon))))
         };
         let fastest = || inputs().map(|(_, input)| input.time).max();
         inputs().filter_map(awaited_time).min().or_else(fastest).unwrap_or(-1)
@@ -307,7 +344,7 @@ impl Task {
             let fetched = input.fetched.unwrap_or(0);
             horizon.fetched.push(fetched);
             horizon.log_ends.push(fetched.saturating_add_unsigned(input.lag.unwrap_or(0)));
-            horizon.times.push(self.merge_of(place).map_or(input.time, Merge::highest_time));
+            horizon.times.push(self.merge_of(place).map_or(input.next_time(), Merge::highest_time));
         }
         horizon
     }

@@ -53,11 +53,13 @@ impl Task {
         }
 
         for candidate in [heads.earliest, heads.earliest_feeding_cycle].into_iter().flatten() {
-            let Some(place) = self.merge_holding(candidate, shared) else { return Ok(Choice::Record(candidate)) };
-            if self.read_on(place, shared, state, now.mono)? {
+            let Some(input) = self.input_holding(candidate, shared) else { return Ok(Choice::Record(candidate)) };
+            if let Some(merge) = self.merges.iter().position(|merge| merge.input == input)
+                && self.read_on(merge, shared, state, now.mono)?
+            {
                 return Ok(Choice::Buffered);
             }
-            self.event_time.held = Some((candidate, place));
+            self.event_time.held = Some((candidate, input));
         }
         Ok(Choice::Wait)
     }
@@ -122,16 +124,19 @@ impl Task {
         *self.waiting_since.get_or_insert(now) + idle <= now
     }
 
-    /// The place of a merge whose writers have yet to reach a record's time.
-    fn merge_holding(&self, candidate: Candidate, shared: Shared<'_>) -> Option<usize> {
+    /// The place of an input that may still bring an earlier record.
+    fn input_holding(&self, candidate: Candidate, shared: Shared<'_>) -> Option<usize> {
         if shared.settings.partition_idle.is_none() || shared.settings.has(Bug::NoProgress) {
             return None;
         }
-        self.merges.iter().position(|merge| {
+        let merge = self.merges.iter().find(|merge| {
             let is_own_cycle = self.inputs[merge.input].is_feedback && self.inputs[candidate.input].feeds_cycle;
             let is_awaited = merge.input == candidate.input || shared.settings.task_idle.is_some() && !is_own_cycle;
             is_awaited && !merge.allows(candidate)
-        })
+        });
+        let mut confirmations = self.event_time.confirmations.iter();
+        let unconfirmed = confirmations.find(|other| !other.allows(candidate, &self.inputs[other.input]));
+        merge.map(|merge| merge.input).or(unconfirmed.map(|confirmation| confirmation.input))
     }
 
     fn read_on(&mut self, merge: usize, shared: Shared<'_>, state: &mut State, now: Instant) -> Result<bool> {

@@ -6,10 +6,9 @@ use std::time::Duration;
 use highwater_base::time::Instant;
 use serde::{Deserialize, Serialize};
 
-use super::{Candidate, Horizon};
 use crate::progress::buffer::Buffer;
 use crate::progress::report::LaneId;
-use crate::progress::{Positions, Report};
+use crate::progress::{Candidate, Horizon, Positions, Report};
 
 /// A writer's id and its lane. `None` stands for the records that no report names.
 pub(super) type LaneKey = Option<(u32, LaneId)>;
@@ -51,7 +50,7 @@ impl Lane {
 
     /// Whether a record that is ahead of its time must wait for it.
     pub fn holds_back(&self, candidate: Candidate) -> bool {
-        let has_passed = |horizon: &Horizon| candidate.offset < horizon.log_ends[candidate.input];
+        let has_passed = |horizon: &Horizon| horizon.includes(candidate);
         self.is_awaited && self.buffer.len == 0 && !self.horizon.as_deref().is_some_and(has_passed)
     }
 
