@@ -178,6 +178,11 @@ impl Node {
         self.runners.values_mut().filter_map(Runner::member_mut).for_each(|member| member.set_slice(slice));
     }
 
+    /// For the simulator: the errors with which queries have ended since the last call, by their ids.
+    pub fn take_errors(&mut self) -> Vec<(String, Error)> {
+        self.runners.iter_mut().filter_map(|(id, runner)| Some((id.clone(), runner.error.take()?))).collect()
+    }
+
     /// Passes an input to the command log or to a member.
     fn pass(&mut self, now: Now, owner: u64, input: Input, out: &mut Outbox) {
         let (mut own, mut has_ended) = (Outbox::default(), false);

@@ -6,7 +6,9 @@ use std::time::Duration;
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::ClientConfig;
 use highwater_sql_engine::{IDLE_PROPERTY, LogEntry, Observer, PersistentQuery, QueryState, QueryStatus};
-use highwater_streams_engine::{Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Settings, Topology};
+use highwater_streams_engine::{
+    Error, Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Settings, Topology,
+};
 
 use crate::Config;
 
@@ -23,6 +25,8 @@ pub(crate) struct Runner {
     pub owner: u64,
     /// When it needs [`start`](Self::start) if it has no member, and else a timeout.
     pub due: Option<Instant>,
+    /// The error with which its last member has ended.
+    pub error: Option<Error>,
     wanted: Option<Arc<PersistentQuery>>,
     links: Links,
     neighbours: Neighbours,
@@ -78,7 +82,8 @@ impl Runner {
                     running.member.handle(now, Input::Stop, out);
                 }
                 self.due = Some(running.member.poll_timeout());
-                running.member.outcome()?.clone().map_err(|error| running.query.explain_failure(&error))
+                self.error = running.member.outcome()?.clone().err();
+                self.error.as_ref().map_or(Ok(()), |error| Err(running.query.explain_failure(error)))
             }
         };
         (self.running, self.due) = (None, self.wanted.as_ref().map(|_| now.mono));
