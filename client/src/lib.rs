@@ -59,7 +59,7 @@ use highwater_client_machine::{
     Address, CallError, Client, ClientConfig, Command, Completion, Effect, Input, Operation, Output, ProducerHandle,
     Target, TopicPartition,
 };
-pub use highwater_serdes::{Data, Json, Serde, SerdeError, Topic};
+pub use highwater_serdes::{AsJson, Data, Json, Serde, SerdeError, Topic, Writable};
 use highwater_wire::{AnyRequest, DecodeError, RequestMessage};
 use tokio::sync::mpsc;
 use tokio::time::sleep_until;

@@ -1,19 +1,26 @@
 //! The types that have bytes of their own.
 
+use std::borrow::Cow;
+use std::sync::Arc;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::SerdeError;
+use crate::{SerdeError, json};
 
 /// A type for keys and values.
 ///
-/// Strings, numbers and bytes are encoded as by Java's serializers, and types that implement [`Json`] as JSON.
+/// Strings, numbers and bytes are encoded as by Java's serializers, and collections, tuples and other types that
+/// implement [`Json`] as JSON.
 /// `Option<T>` is `None` for null. `()` is written as null, and ignores what it is read from.
+#[diagnostic::on_unimplemented(
+    note = "add `impl Json for …` to a type of your own, or wrap any serde type in `AsJson`"
+)]
 pub trait Data: Clone + Send + Sync + 'static {
     /// How many bytes at the end of a key do not count for its partition, as the window of a windowed key does not.
     const UNPARTITIONED_BYTES: usize = 0;
 
-    /// Appends its bytes. It is not called for null.
+    /// Appends its bytes. It is not called for null. Equal keys must have equal bytes.
     ///
     /// # Errors
     /// The value has no encoding.
@@ -34,26 +41,56 @@ pub trait Data: Clone + Send + Sync + 'static {
     fn is_null(&self) -> bool {
         false
     }
+
+    /// Appends its bytes for a purpose. [`decode`](Self::decode) reads all forms.
+    #[doc(hidden)]
+    #[inline]
+    fn encode_in_form(&self, _form: Form, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+        self.encode(out)
+    }
+
+    /// Reads from a store or an internal topic, which may also have [`Form::Legacy`].
+    #[doc(hidden)]
+    #[inline]
+    fn decode_internal_form(bytes: &[u8]) -> Result<Self, SerdeError> {
+        Self::decode(bytes)
+    }
+}
+
+/// What bytes are written for. The forms differ only for JSON, and only for unusual values.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// A key or the input of a hash, which must be canonical. It is that of [`Data::encode`].
+    Key,
+    /// A value in a user's topic, which must be standard JSON.
+    Value,
+    /// A value in a store or an internal topic, which must be lossless.
+    Internal,
+    /// The output of `serde_json`, which earlier releases have stored and hashed.
+    Legacy,
 }
 
 /// Makes a type [`Data`], as JSON: `impl Json for Order {}`.
 pub trait Json: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {}
 
 impl Json for serde_json::Value {}
-impl<
-    T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static,
-    U: Serialize + DeserializeOwned + Clone + Send + Sync + 'static,
-> Json for (T, U)
-{
-}
 
 impl<T: Json> Data for T {
     fn encode(&self, out: &mut Vec<u8>) -> Result<(), SerdeError> {
-        serde_json::to_writer(out, self).map_err(SerdeError::new)
+        json::encode(self, Form::Key, out)
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, SerdeError> {
-        serde_json::from_slice(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)).map_err(SerdeError::new)
+        json::decode(bytes)
+    }
+
+    fn encode_in_form(&self, form: Form, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+        json::encode(self, form, out)
+    }
+
+    fn decode_internal_form(bytes: &[u8]) -> Result<Self, SerdeError> {
+        json::decode_internal(bytes)
     }
 }
 
@@ -75,6 +112,14 @@ impl<T: Data> Data for Option<T> {
     fn is_null(&self) -> bool {
         self.as_ref().is_none_or(T::is_null)
     }
+
+    fn encode_in_form(&self, form: Form, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+        self.as_ref().map_or(Ok(()), |value| value.encode_in_form(form, out))
+    }
+
+    fn decode_internal_form(bytes: &[u8]) -> Result<Self, SerdeError> {
+        T::decode_internal_form(bytes).map(Some)
+    }
 }
 
 impl Data for () {
@@ -95,14 +140,42 @@ impl Data for () {
     }
 }
 
-impl Data for String {
+macro_rules! utf8 {
+    ($($text:ty),*) => {$(
+        impl Data for $text {
+            fn encode(&self, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+                out.extend_from_slice(self.as_bytes());
+                Ok(())
+            }
+
+            fn decode(bytes: &[u8]) -> Result<Self, SerdeError> {
+                str::from_utf8(bytes).map(|text| text.to_owned().into()).map_err(SerdeError::new)
+            }
+        }
+    )*};
+}
+
+utf8!(String, Box<str>, Arc<str>, Cow<'static, str>);
+
+impl Data for char {
     fn encode(&self, out: &mut Vec<u8>) -> Result<(), SerdeError> {
-        out.extend_from_slice(self.as_bytes());
+        out.extend_from_slice(self.encode_utf8(&mut [0; 4]).as_bytes());
         Ok(())
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, SerdeError> {
-        str::from_utf8(bytes).map(str::to_owned).map_err(SerdeError::new)
+        str::from_utf8(bytes).map_err(SerdeError::new)?.parse().map_err(SerdeError::new)
+    }
+}
+
+impl<const N: usize> Data for [u8; N] {
+    fn encode(&self, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+        out.extend_from_slice(self);
+        Ok(())
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, SerdeError> {
+        bytes.try_into().map_err(|_| SerdeError::new(format_args!("the array has {N} bytes, not {}", bytes.len())))
     }
 }
 
@@ -141,7 +214,8 @@ macro_rules! big_endian {
             #[inline]
             fn decode(bytes: &[u8]) -> Result<Self, SerdeError> {
                 bytes.try_into().map(Self::from_be_bytes).map_err(|_| {
-                    let (name, size) = (stringify!($number), size_of::<Self>());
+                    let name = stringify!($number);
+                    let size = size_of::<Self>();
                     SerdeError::new(format_args!("{name} has {size} bytes, not {}", bytes.len()))
                 })
             }
@@ -149,11 +223,25 @@ macro_rules! big_endian {
     )*};
 }
 
-big_endian!(i16, i32, i64, u32, u64, f32, f64);
+big_endian!(i8, i16, i32, i64, i128, u8, u16, u32, u64, u128, f32, f64);
+
+/// It has eight bytes on every platform.
+impl Data for usize {
+    fn encode(&self, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+        (*self as u64).encode(out)
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, SerdeError> {
+        u64::decode(bytes)?.try_into().map_err(SerdeError::new)
+    }
+}
 
 #[cfg(test)]
 mod tests {
+    use std::collections::{BTreeMap, HashSet, VecDeque};
+
     use super::*;
+    use crate::AsJson;
 
     fn check<T: Data + PartialEq + std::fmt::Debug>(value: &T, expected: &[u8]) {
         let mut bytes = Vec::new();
@@ -169,6 +257,27 @@ mod tests {
         check(&"é".to_owned(), b"\xc3\xa9");
         check(&true, b"\x01");
         check(&(1, "a".to_owned()), br#"[1,"a"]"#);
+    }
+
+    #[test]
+    fn the_types_of_the_standard_library_are_data() {
+        check(&vec!["a".to_owned()], br#"["a"]"#);
+        check(&vec![vec![Some(1.5), None]], b"[[1.5,null]]");
+        check(&vec![(1, true, 'c')], br#"[[1,true,"c"]]"#);
+        check(&VecDeque::from([2, 1]), b"[2,1]");
+        check(&AsJson(vec![2_i64, 1]), b"[2,1]");
+        check(&HashSet::from([10, 9]), b"[9,10]");
+        check(&BTreeMap::from([(1, vec![2])]), br#"{"1":[2]}"#);
+        check(&Arc::<str>::from("a"), b"a");
+        check(&'é', b"\xc3\xa9");
+        check(b"ab", b"ab");
+        check(&1_usize, b"\0\0\0\0\0\0\0\x01");
+    }
+
+    #[test]
+    fn a_vector_of_integer_literals_is_inferred_to_be_bytes() {
+        check(&vec![1, 2], b"\x01\x02");
+        check(&Some(vec![0; 2]), b"\0\0");
     }
 
     #[test]

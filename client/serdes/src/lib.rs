@@ -2,13 +2,19 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod collections;
 mod data;
+#[doc(hidden)]
+pub mod json;
 mod topic;
+mod writable;
 
 use std::fmt;
 
-pub use self::data::{Data, Json};
+pub use self::collections::AsJson;
+pub use self::data::{Data, Form, Json};
 pub use self::topic::{Serde, Topic};
+pub use self::writable::Writable;
 
 /// Why a key or a value cannot be converted.
 #[derive(Clone, Debug, PartialEq, Eq)]

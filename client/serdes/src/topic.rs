@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::{Data, SerdeError};
+use crate::{Data, Form, SerdeError, Writable};
 
 /// Other bytes for a type than its own, such as Avro. Null never reaches it.
 pub trait Serde<T>: Send + Sync + 'static {
@@ -20,32 +20,63 @@ pub trait Serde<T>: Send + Sync + 'static {
     fn decode(&self, bytes: &[u8]) -> Result<T, SerdeError>;
 }
 
+/// A [`Serde`] without the bounds that would rule out a topic of borrowed types.
+trait Format<T: ?Sized>: Send + Sync {
+    fn write(&self, value: &T, out: &mut Vec<u8>) -> Result<(), SerdeError>;
+
+    fn read(&self, bytes: &[u8]) -> Result<T, SerdeError>
+    where
+        T: Sized;
+}
+
+impl<T, S: Serde<T>> Format<T> for S {
+    fn write(&self, value: &T, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+        self.encode(value, out)
+    }
+
+    fn read(&self, bytes: &[u8]) -> Result<T, SerdeError> {
+        self.decode(bytes)
+    }
+}
+
 type Timestamps<K, V> = Arc<dyn Fn(&K, &V) -> i64 + Send + Sync>;
 
 /// A topic's name and the formats of its keys and values. A `&str` converts to one with the types' own formats.
-#[derive(Clone)]
-pub struct Topic<K, V> {
+pub struct Topic<K: ?Sized, V: ?Sized> {
     name: Arc<str>,
-    keys: Option<Arc<dyn Serde<K>>>,
-    values: Option<Arc<dyn Serde<V>>>,
+    keys: Option<Arc<dyn Format<K>>>,
+    values: Option<Arc<dyn Format<V>>>,
     timestamps: Option<Timestamps<K, V>>,
+    value_form: Form,
 }
 
-impl<K: Data, V: Data> Topic<K, V> {
+impl<K: Writable + ?Sized, V: Writable + ?Sized> Topic<K, V> {
     /// The topic of this name.
     pub fn new(name: &str) -> Self {
-        Self { name: name.into(), keys: None, values: None, timestamps: None }
+        Self { name: name.into(), keys: None, values: None, timestamps: None, value_form: Form::Value }
+    }
+
+    /// The formats of a topic that only Streams reads, whose values are lossless. It has no name.
+    #[doc(hidden)]
+    pub fn internal() -> Self {
+        Self { value_form: Form::Internal, ..Self::new("") }
     }
 
     /// Sets the format of the keys.
     #[must_use]
-    pub fn keys(self, serde: impl Serde<K>) -> Self {
+    pub fn keys(self, serde: impl Serde<K>) -> Self
+    where
+        K: Data,
+    {
         Self { keys: Some(Arc::new(serde)), ..self }
     }
 
     /// Sets the format of the values.
     #[must_use]
-    pub fn values(self, serde: impl Serde<V>) -> Self {
+    pub fn values(self, serde: impl Serde<V>) -> Self
+    where
+        V: Data,
+    {
         Self { values: Some(Arc::new(serde)), ..self }
     }
 
@@ -77,7 +108,7 @@ impl<K: Data, V: Data> Topic<K, V> {
     /// # Errors
     /// The key has no encoding.
     pub fn encode_key(&self, key: &K, out: &mut Vec<u8>) -> Result<bool, SerdeError> {
-        encode(self.keys.as_deref(), key, out).map_err(|error| about("key", &error))
+        encode(self.keys.as_deref(), key, Form::Key, out).map_err(|error| about("key", &error))
     }
 
     /// Appends a value's bytes, and returns false for null.
@@ -85,15 +116,17 @@ impl<K: Data, V: Data> Topic<K, V> {
     /// # Errors
     /// The value has no encoding.
     pub fn encode_value(&self, value: &V, out: &mut Vec<u8>) -> Result<bool, SerdeError> {
-        encode(self.values.as_deref(), value, out).map_err(|error| about("value", &error))
+        encode(self.values.as_deref(), value, self.value_form, out).map_err(|error| about("value", &error))
     }
+}
 
+impl<K: Data, V: Data> Topic<K, V> {
     /// Reads a key.
     ///
     /// # Errors
     /// The bytes are not of the topic's format, or they are null and the type has no null.
     pub fn decode_key(&self, bytes: Option<&[u8]>) -> Result<K, SerdeError> {
-        decode(self.keys.as_deref(), bytes).map_err(|error| about("key", &error))
+        self.decode(self.keys.as_deref(), bytes).map_err(|error| about("key", &error))
     }
 
     /// Reads a value.
@@ -101,41 +134,59 @@ impl<K: Data, V: Data> Topic<K, V> {
     /// # Errors
     /// As for [`decode_key`](Self::decode_key).
     pub fn decode_value(&self, bytes: Option<&[u8]>) -> Result<V, SerdeError> {
-        decode(self.values.as_deref(), bytes).map_err(|error| about("value", &error))
+        self.decode(self.values.as_deref(), bytes).map_err(|error| about("value", &error))
+    }
+
+    fn decode<T: Data>(&self, serde: Option<&dyn Format<T>>, bytes: Option<&[u8]>) -> Result<T, SerdeError> {
+        match (serde, bytes) {
+            (_, None) => T::null().ok_or_else(|| SerdeError::new("it is null, and its type is not an Option")),
+            (Some(serde), Some(bytes)) => serde.read(bytes),
+            (None, Some(bytes)) if self.value_form == Form::Internal => T::decode_internal_form(bytes),
+            (None, Some(bytes)) => T::decode(bytes),
+        }
     }
 }
 
-impl<K: Data, V: Data> From<&str> for Topic<K, V> {
+impl<K: Writable + ?Sized, V: Writable + ?Sized> From<&str> for Topic<K, V> {
     fn from(name: &str) -> Self {
         Self::new(name)
     }
 }
 
-impl<K: Data, V: Data> From<&Self> for Topic<K, V> {
+impl<K: Writable + ?Sized, V: Writable + ?Sized> From<&Self> for Topic<K, V> {
     fn from(topic: &Self) -> Self {
         topic.clone()
     }
 }
 
-impl<K, V> fmt::Debug for Topic<K, V> {
+impl<K: ?Sized, V: ?Sized> Clone for Topic<K, V> {
+    fn clone(&self) -> Self {
+        Self {
+            name: Arc::clone(&self.name),
+            keys: self.keys.clone(),
+            values: self.values.clone(),
+            timestamps: self.timestamps.clone(),
+            value_form: self.value_form,
+        }
+    }
+}
+
+impl<K: ?Sized, V: ?Sized> fmt::Debug for Topic<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Topic").field(&self.name).finish()
     }
 }
 
-fn encode<T: Data>(serde: Option<&dyn Serde<T>>, data: &T, out: &mut Vec<u8>) -> Result<bool, SerdeError> {
+fn encode<T: Writable + ?Sized>(
+    serde: Option<&dyn Format<T>>,
+    data: &T,
+    form: Form,
+    out: &mut Vec<u8>,
+) -> Result<bool, SerdeError> {
     match serde {
-        _ if data.is_null() => Ok(false),
-        Some(serde) => serde.encode(data, out).map(|()| true),
-        None => data.encode(out).map(|()| true),
-    }
-}
-
-fn decode<T: Data>(serde: Option<&dyn Serde<T>>, bytes: Option<&[u8]>) -> Result<T, SerdeError> {
-    match (serde, bytes) {
-        (_, None) => T::null().ok_or_else(|| SerdeError::new("it is null, and its type is not an Option")),
-        (Some(serde), Some(bytes)) => serde.decode(bytes),
-        (None, Some(bytes)) => T::decode(bytes),
+        _ if data.is_written_as_null() => Ok(false),
+        Some(serde) => serde.write(data, out).map(|()| true),
+        None => data.write_in_form(form, out).map(|()| true),
     }
 }
 

@@ -28,7 +28,7 @@ mod queries;
 mod server;
 mod thread;
 
-pub use highwater_client::{Config, Data, Json, Serde, SerdeError, Topic};
+pub use highwater_client::{AsJson, Config, Data, Json, Serde, SerdeError, Topic, Writable};
 pub use highwater_streams_engine::{
     Builder, Description, DropReason, Dropped, Either, Error, ErrorKind, Fault, GlobalTable, Grouped, GroupedTable,
     JoinWindow, KeyValueStore, Processor, ProcessorContext, Record, Remedy, Result, Schedule, Session, SessionGrouped,
