@@ -14,6 +14,8 @@ pub use self::calendar::{parse_timestamp, print_timestamp};
 pub(crate) use self::decode::decode;
 pub(crate) use self::encode::encode;
 pub(crate) use self::printer::{Budget, Printer};
+pub use self::scalar::{describe as describe_kind, parse as parse_scalar};
+pub use self::shape::Shape;
 pub use self::tree::{Json, JsonError, Number, Object};
 use crate::model::{Codec, CodecError, Schema, Type, Value};
 

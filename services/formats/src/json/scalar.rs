@@ -17,7 +17,7 @@ pub(crate) enum Times {
 }
 
 /// What a message calls the values of `kind`.
-pub(super) fn describe(kind: &Kind) -> &'static str {
+pub fn describe(kind: &Kind) -> &'static str {
     match kind {
         Kind::Any => "a value without a schema",
         Kind::Boolean => "a boolean",
@@ -44,7 +44,8 @@ pub(super) fn unexpected(kind: &Kind, text: &str) -> CodecError {
     CodecError::new(format!("expected {}, found `{}`", describe(kind), excerpt(text)))
 }
 
-pub(crate) fn parse(kind: &Kind, text: &str) -> Result<Value, CodecError> {
+/// The value of `kind` that an unquoted text stands for.
+pub fn parse(kind: &Kind, text: &str) -> Result<Value, CodecError> {
     // Rust reads a number that is too large as infinity.
     let in_range = |is_finite: bool| is_finite || matches!(text, "NaN" | "Infinity" | "-Infinity");
     let value = match kind {

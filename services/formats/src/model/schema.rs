@@ -219,18 +219,20 @@ pub struct Enum {
     name: String,
     symbols: Vec<String>,
     positions: BTreeMap<String, usize>,
-    open: bool,
+    /// The number of each symbol, if the enum is open.
+    numbers: Option<Vec<i32>>,
 }
 
 impl Enum {
     /// An enum that has only these symbols, which must differ.
     pub fn closed(name: impl Into<String>, symbols: Vec<String>) -> Self {
-        Self { name: name.into(), positions: positions(symbols.iter()), symbols, open: false }
+        Self { name: name.into(), positions: positions(symbols.iter()), symbols, numbers: None }
     }
 
     /// An enum that also has numbers without a symbol, as [`Value::Int32`]. Protobuf's enums are open.
-    pub fn open(name: impl Into<String>, symbols: Vec<String>) -> Self {
-        Self { open: true, ..Self::closed(name, symbols) }
+    pub fn open(name: impl Into<String>, symbols: Vec<String>, numbers: Vec<i32>) -> Self {
+        assert_eq!(symbols.len(), numbers.len(), "each symbol has a number");
+        Self { numbers: Some(numbers), ..Self::closed(name, symbols) }
     }
 
     /// The full name, or an empty string.
@@ -250,7 +252,12 @@ impl Enum {
 
     /// Whether a number without a symbol is a value too.
     pub fn is_open(&self) -> bool {
-        self.open
+        self.numbers.is_some()
+    }
+
+    /// The number of the symbol at `position`, if the enum is open.
+    pub fn number(&self, position: usize) -> Option<i32> {
+        self.numbers.as_ref()?.get(position).copied()
     }
 }
 

@@ -13,7 +13,6 @@ use crate::model::{self, CodecError, Decimal, Value};
 #[derive(Debug)]
 pub(super) struct Symbols {
     model: Arc<model::Enum>,
-    numbers: Vec<i32>,
     positions: BTreeMap<i32, usize>,
 }
 
@@ -21,9 +20,9 @@ impl Symbols {
     pub(super) fn new(enumeration: &EnumDescriptor) -> Self {
         let values = &enumeration.enum_descriptor_proto().value;
         let names = values.iter().map(|value| value.name().to_owned()).collect();
+        let numbers = values.iter().map(|value| value.number()).collect();
         Self {
-            model: Arc::new(model::Enum::open(enumeration.full_name(), names)),
-            numbers: values.iter().map(|value| value.number()).collect(),
+            model: Arc::new(model::Enum::open(enumeration.full_name(), names, numbers)),
             positions: values.iter().enumerate().rev().map(|(position, value)| (value.number(), position)).collect(),
         }
     }
@@ -137,7 +136,7 @@ impl Scalar {
             (Kind::Sint64, &Value::Int64(number)) => Some(zigzag(number)),
             (Kind::Bool, &Value::Boolean(truth)) => Some(truth.into()),
             (Kind::Enum(_), &Value::Enum(position)) => {
-                self.symbols.as_ref().and_then(|symbols| symbols.numbers.get(position)).map(|&number| number as u64)
+                self.symbols.as_ref().and_then(|symbols| symbols.model.number(position)).map(|number| number as u64)
             }
             _ => return Err(CodecError::mismatch(name(), value)),
         };
