@@ -1,0 +1,86 @@
+//! Dates, times and timestamps as ISO 8601, which is the serde form of the usual libraries, and as structs.
+
+use highwater_formats::json::{parse_timestamp, print_timestamp};
+use highwater_formats::model::{Kind, Type};
+
+pub(super) const SECOND_NS: i128 = 1_000_000_000;
+const MILLISECOND_NS: i128 = 1_000_000;
+const MICROSECOND_NS: i128 = 1000;
+const DAY_NS: i128 = 86_400 * SECOND_NS;
+
+/// The fields of `SystemTime`, `Duration` and Protobuf's `Timestamp`.
+pub(super) const STRUCTS: [[&str; 2]; 3] =
+    [["secs_since_epoch", "nanos_since_epoch"], ["secs", "nanos"], ["seconds", "nanos"]];
+
+/// A type whose values count units of time.
+#[derive(Clone, Copy)]
+pub(super) struct Temporal {
+    meaning: Meaning,
+    pub unit_ns: i128,
+}
+
+#[derive(Clone, Copy)]
+enum Meaning {
+    Date,
+    TimeOfDay,
+    Instant,
+    LocalTimestamp,
+}
+
+impl Temporal {
+    pub fn of(ty: &Type) -> Option<Self> {
+        let (meaning, unit_ns) = match (&ty.kind, ty.name.as_deref()) {
+            (Kind::Date, _) => (Meaning::Date, DAY_NS),
+            (Kind::Time, _) => (Meaning::TimeOfDay, MILLISECOND_NS),
+            (Kind::Timestamp, _) => (Meaning::Instant, MILLISECOND_NS),
+            (Kind::Int64, Some("time-micros")) => (Meaning::TimeOfDay, MICROSECOND_NS),
+            (Kind::Int64, Some("timestamp-micros")) => (Meaning::Instant, MICROSECOND_NS),
+            (Kind::Int64, Some("local-timestamp-millis")) => (Meaning::LocalTimestamp, MILLISECOND_NS),
+            (Kind::Int64, Some("local-timestamp-micros")) => (Meaning::LocalTimestamp, MICROSECOND_NS),
+            _ => return None,
+        };
+        Some(Self { meaning, unit_ns })
+    }
+
+    /// Nanoseconds since the Unix epoch, or since midnight.
+    pub fn parse_ns(self, text: &str) -> Option<i128> {
+        match self.meaning {
+            Meaning::Date => parse_instant_ns(&format!("{text}T00:00:00Z")),
+            Meaning::TimeOfDay => parse_instant_ns(&format!("1970-01-01T{text}Z")),
+            Meaning::Instant => parse_instant_ns(text),
+            Meaning::LocalTimestamp => parse_instant_ns(&format!("{text}Z")),
+        }
+    }
+
+    /// `None` for a time that is not within a day.
+    pub fn print(self, units: i128) -> Option<String> {
+        let ns = units * self.unit_ns;
+        let instant = print_timestamp(ns.div_euclid(MILLISECOND_NS).try_into().ok()?);
+        let (date, time) = instant.strip_suffix('Z')?.split_once('T')?;
+        let micros = match self.unit_ns {
+            MICROSECOND_NS => format!("{:03}", units.rem_euclid(1000)),
+            _ => String::new(),
+        };
+
+        match self.meaning {
+            Meaning::Date => Some(date.to_owned()),
+            Meaning::TimeOfDay => (0..DAY_NS).contains(&ns).then(|| format!("{time}{micros}")),
+            Meaning::Instant => Some(format!("{date}T{time}{micros}Z")),
+            Meaning::LocalTimestamp => Some(format!("{date}T{time}{micros}")),
+        }
+    }
+}
+
+/// The calendar knows only milliseconds, so the fraction is read apart.
+fn parse_instant_ns(text: &str) -> Option<i128> {
+    let (whole, rest) = text.split_once('.').unwrap_or((text, "0"));
+    let zone = rest.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let fraction = &rest[..rest.len() - zone.len()];
+    if fraction.is_empty() {
+        return None;
+    }
+
+    let whole_ms = parse_timestamp(&format!("{whole}{zone}"))?;
+    let fraction_ns: i128 = format!("{fraction:0<9.9}").parse().ok()?;
+    Some(i128::from(whole_ms) * MILLISECOND_NS + fraction_ns)
+}
