@@ -12,10 +12,10 @@ pub(super) use self::timed::{expire, find_sessions, put_timed};
 pub(super) use self::versions::{Version, Versions};
 use super::processor::check_time;
 use super::{Builder, ProcessorContext, Session, millis};
-use crate::Result;
 use crate::context::{Context, TIME_MAX};
 use crate::state::{Shape, Slot, join};
 use crate::topology::StoreId;
+use crate::{DropReason, Result};
 
 /// A time before all records, which advances no clock.
 const NO_TIME: i64 = -1;
@@ -110,7 +110,8 @@ impl Store {
         check_time(slot.time)?;
         check_time(slot.extra)?;
         if slot.time < self.first_kept(cx, slot.time) {
-            return Ok(());
+            // Deleting what has expired loses nothing.
+            return if value.is_some() { drop_as_late(cx, self.id) } else { Ok(()) };
         }
         put_timed(cx, self.id, slot, value, slot.time, true)
     }
@@ -253,5 +254,50 @@ impl<K: Data, V: Data> VersionedStore<K, V> {
         at: Option<i64>,
     ) -> Result<Option<(V, i64)>> {
         self.versions.get(context.with(self.store.id)?, key, at)
+    }
+}
+
+/// Counts the input record as too old for a store, under the first operator that has the store.
+fn drop_as_late(cx: &mut Context<'_>, store: StoreId) -> Result<()> {
+    let owner = cx.shared.graph.nodes.iter().position(|node| node.stores.contains(&store));
+    cx.drop_record(owner.expect("an operator uses only the stores that it lists"), DropReason::Late)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Processor, Record, TestDriver};
+
+    /// Stores each value, and forwards all that its key has.
+    struct Recent(WindowStore<bool, char>);
+
+    impl Processor<bool, char> for Recent {
+        type Key = bool;
+        type Value = String;
+
+        fn process(
+            &self,
+            context: &mut ProcessorContext<'_, '_, bool, String>,
+            record: Record<bool, char>,
+        ) -> Result<()> {
+            let Record { key, value, timestamp } = record;
+            self.0.put(context, &key, timestamp, Some(&value))?;
+            let kept = self.0.fetch(context, &key, 0, TIME_MAX)?.into_iter().map(|(_, value)| value).collect();
+            context.forward(Record::new(key, kept, timestamp))
+        }
+    }
+
+    #[test]
+    fn entries_expire_after_the_retention_and_older_ones_count_as_late() {
+        let builder = Builder::new();
+        let store = builder.window_store("recent", Duration::from_millis(10));
+        builder.stream::<bool, char>("in").process("recent", &[store.into()], Recent(store)).to("out");
+
+        let mut driver = TestDriver::new(&builder.build().unwrap()).unwrap();
+        for (time, value, kept) in [(0, 'a', "a"), (9, 'b', "ab"), (10, 'c', "bc"), (0, 'd', "bc"), (1, 'e', "ebc")] {
+            driver.pipe("in", true, value, time).unwrap();
+            assert_eq!(driver.read("out").unwrap(), [Record::new(true, kept.to_owned(), time)]);
+        }
+        assert_eq!(driver.stats().dropped.values().sum::<u64>(), 1);
     }
 }

@@ -222,7 +222,7 @@ pub(super) fn versioned<K: Data, V: Data>(
         cx.forward(node, Record::new(key, Change { is_latest, ..Change::new(value, old) }, timestamp))
     });
 
-    let lookup: Lookup<K, V> = Arc::new(move |cx, key, at| versions.get(cx, key, at));
+    let lookup: Lookup<K, V> = Arc::new(move |cx, key, at| versions.look_up(cx, key, at));
     Table::of_store(changes, store, lookup, OldValues::default())
 }
 

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use highwater_serdes::{Data, Form};
 
-use super::NO_TIME;
+use super::{NO_TIME, drop_as_late};
 use crate::Result;
 use crate::context::{Context, TIME_MAX};
 use crate::state::{Blob, end_of_prefix, join, key_prefix, split_stamp};
@@ -43,14 +43,22 @@ impl Versions {
         let at = at.unwrap_or(TIME_MAX).min(TIME_MAX);
 
         // Before the history, versions may be missing, so only the latest can be known to have been valid.
-        let history_start = cx.state.clocks[self.store].0 - self.history;
-        let last = if at >= history_start { at } else { TIME_MAX };
+        let last = if at >= self.history_start(cx) { at } else { TIME_MAX };
         let Some((_, stamped)) = self.newest_until(cx, &prefix, last, 1)?.pop() else { return Ok(None) };
 
         match split_stamp(&stamped) {
             (time, [VALUE, value @ ..]) if time <= at => Ok(Some((cx.stored(self.store, value)?, time))),
             _ => Ok(None),
         }
+    }
+
+    /// Like [`get`](Self::get), for a join. A record that finds nothing before the history counts as late.
+    pub fn look_up<K: Data, V: Data>(self, cx: &mut Context<'_>, key: &K, at: Option<i64>) -> Result<Option<(V, i64)>> {
+        let found = self.get(cx, key, at)?;
+        if found.is_none() && at.is_some_and(|time| time < self.history_start(cx)) {
+            drop_as_late(cx, self.store)?;
+        }
+        Ok(found)
     }
 
     /// Adds a version, or with `None` a deletion, and removes the key's versions that have expired.
@@ -70,6 +78,10 @@ impl Versions {
             cx.state.put(self.store, expired, None)?;
         }
         Ok(if time >= latest_time { Version::Latest } else { Version::Superseded })
+    }
+
+    fn history_start(self, cx: &Context<'_>) -> i64 {
+        cx.state.clocks[self.store].0 - self.history
     }
 
     /// The stored keys and values of the newest `limit` versions at `last` or before.
@@ -107,7 +119,7 @@ fn version_value<V: Data>(value: Option<&V>) -> Result<Vec<u8>> {
 mod tests {
     use std::time::Duration;
 
-    use crate::{Builder, Record, TestDriver};
+    use crate::{Builder, DropReason, Record, TestDriver};
 
     #[test]
     fn a_lookup_finds_the_version_of_its_time_within_the_history() {
@@ -125,5 +137,8 @@ mod tests {
             driver.pipe("orders", true, true, time).unwrap();
             assert_eq!(driver.read("out").unwrap(), [Record::new(true, price, time)]);
         }
+
+        // The price and the order at 99.
+        assert_eq!(driver.stats().dropped[&("table prices".to_owned(), DropReason::Late)], 2);
     }
 }
