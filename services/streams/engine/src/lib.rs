@@ -17,6 +17,7 @@ mod dsl;
 mod error;
 mod layout;
 mod member;
+mod outputs;
 mod planted;
 mod progress;
 mod query;
