@@ -10,6 +10,7 @@ mod callers;
 mod case;
 mod connect;
 mod failover;
+mod job;
 mod planted;
 mod registries;
 mod sql;

@@ -100,9 +100,10 @@ fn run(from: u64, seeds: u64, choice: Choice) -> ExitCode {
     let run_seed = |seed| ServiceCase::of_seed(choice.service(), seed, choice.plant).run(None);
     let summary = run_many_by(&plan, run_seed, |outcome, _| {
         print_violation(outcome, &Subject::Seed(outcome.seed), choice, &["replay", "shrink"]);
-        for (state, count) in
-            outcome.branches.iter().filter(|(state, _)| state.starts_with(&format!("{}:", choice.service())))
-        {
+        // SQL runs on Streams, and reaches its states too.
+        let is_own =
+            |state: &str| state.starts_with(&format!("{}:", choice.service())) || state.starts_with("streams:");
+        for (state, count) in outcome.branches.iter().filter(|(state, _)| is_own(state)) {
             *reached.entry(*state).or_default() += count;
         }
     });

@@ -60,6 +60,16 @@ pub enum Bug {
     TwoOwners,
     /// Streams: a task does not wait for an input that has records on the way.
     NoIdling,
+    /// Streams: an input that is created again is read from its old offset.
+    OffsetsByName,
+    /// Streams: a store is restored from whatever its changelog still has, under any configuration.
+    NoChangelogChecks,
+    /// Streams: offsets that a tool has set are taken as they are, with the clocks of a new task.
+    NoCheckpointLog,
+    /// Streams: a task takes the records of a repartition without waiting for its slower writers.
+    NoProgress,
+    /// Streams: a writer that has once caught up counts as idle, although its sources have grown.
+    IdleUnverified,
     /// SQL: a command takes effect although it was planned on an older catalog.
     UnconditionalCommand,
     /// SQL: a statement counts as done when it is sent.
@@ -92,6 +102,11 @@ const IN_STREAMS: &[(Bug, streams::Bug)] = &[
     (Bug::NoChecksums, streams::Bug::NoChecksums),
     (Bug::TwoOwners, streams::Bug::TwoOwners),
     (Bug::NoIdling, streams::Bug::NoIdling),
+    (Bug::OffsetsByName, streams::Bug::OffsetsByName),
+    (Bug::NoChangelogChecks, streams::Bug::NoChangelogChecks),
+    (Bug::NoCheckpointLog, streams::Bug::NoCheckpointLog),
+    (Bug::NoProgress, streams::Bug::NoProgress),
+    (Bug::IdleUnverified, streams::Bug::IdleUnverified),
 ];
 const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::UnconditionalCommand, sql::Bug::UnconditionalCommand),

@@ -2,7 +2,9 @@
 //!
 //! Every fourth seed is headless. A statement is planned in a sandbox on its server's catalog, since planning blocks.
 
-use std::collections::BTreeMap;
+mod script;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,76 +12,29 @@ use std::time::Duration;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::{Concern, Stream};
 use highwater_sim::tenant::{Host, Tenant};
-use highwater_sql_cluster::{Bug, Config, Decision, Folders, Node, log_topic};
-use highwater_sql_engine::{Catalog, Change, Discard, Piece, Platform as _, QueryState, Sandbox, Session};
-use highwater_streams_engine::{Directory, File, RawRecord, Settings, Stats};
-use highwater_streams_sim::internal::{Comparison, Disk, Run, Scenario, Start, Workload, Written};
+use highwater_sql_cluster::{Bug, Config, Decision, Folders, Node, application, log_topic};
+use highwater_sql_engine::{Catalog, Change, Discard, Environment, Piece, Platform as _, Sandbox, Services, Session};
+use highwater_streams_engine::{Directory, Error, File, Settings, Stats};
+use highwater_streams_sim::internal::{Comparison, Disk, InputRecord, Run, Start, Workload, Written, spend};
+
+use self::script::{Extra, OWNERS, Statement};
+use crate::Service;
+use crate::job::{Job, OUTPUT, Query, batch, evaluate};
 
 const STREAM: u64 = 64_000;
 const SERVICE: &str = "sim_";
-const PARTITIONS: i32 = 2;
-const RECORDS: u64 = 160;
-const OUTPUTS: [(&str, Comparison); 6] = [
-    ("TOTALS", Comparison::Records),
-    ("ITEMS", Comparison::Table),
-    ("ENRICHED", Comparison::Records),
-    ("COPIES", Comparison::Records),
-    ("first", Comparison::Records),
-    ("second", Comparison::Records),
-];
-
-/// A statement, and whether a catalog has its effect. A client repeats it until one has.
-type Step = (&'static str, fn(&Catalog) -> bool);
-
-const ORDERS: Step = (
-    "CREATE STREAM orders (customer STRING KEY, item STRING, amount INT) WITH (kafka_topic='orders', value_format='json', partitions=2)",
-    |it| has(it, "ORDERS"),
-);
-/// Both create `WINNER`, and only one may write its topic.
-const SCRIPTS: [&[Step]; 2] = [
-    &[
-        ORDERS,
-        ("CREATE STREAM winner WITH (kafka_topic='first') AS SELECT * FROM orders", |it| has(it, "WINNER")),
-        ("CREATE TABLE totals AS SELECT customer, SUM(amount) AS total FROM orders GROUP BY customer", |it| {
-            has(it, "TOTALS")
-        }),
-        ("CREATE STREAM copies (c STRING KEY, n INT) WITH (value_format='delimited', partitions=2)", |it| {
-            has(it, "COPIES")
-        }),
-        ("INSERT INTO copies SELECT customer, 100 / amount FROM orders", |it| {
-            it.queries.values().any(|it| it.sink == "COPIES")
-        }),
-        (
-            "CREATE OR REPLACE TABLE totals AS SELECT customer, SUM(amount) + 0 AS total FROM orders GROUP BY customer",
-            |it| it.queries.values().any(|it| it.statement.contains("REPLACE")),
-        ),
-        ("PAUSE ALL", |it| it.queries.values().any(|it| it.is_paused)),
-        ("RESUME ALL", |it| it.queries.values().all(|it| !it.is_paused)),
-    ],
-    &[
-        ORDERS,
-        ("CREATE STREAM winner WITH (kafka_topic='second') AS SELECT * FROM orders", |it| has(it, "WINNER")),
-        ("CREATE STREAM ghost AS SELECT * FROM orders", |it| has(it, "GHOST")),
-        ("CREATE TABLE items AS SELECT item, COUNT(*) AS n FROM orders GROUP BY item", |it| has(it, "ITEMS")),
-        ("DROP STREAM ghost", |it| !has(it, "GHOST")),
-        (
-            "CREATE TABLE customers (name STRING PRIMARY KEY, item STRING) WITH (kafka_topic='customers', value_format='json', partitions=2)",
-            |it| has(it, "CUSTOMERS"),
-        ),
-        (
-            "CREATE STREAM enriched AS SELECT customer, amount, c.item FROM orders o LEFT JOIN customers c ON o.customer = c.name",
-            |it| has(it, "ENRICHED"),
-        ),
-    ],
-];
 
 struct Servers {
+    job: Job,
+    extra: Option<Extra>,
     fixed: Option<Catalog>,
     bug: Option<Bug>,
     rng: Stream,
     clients: Vec<Client>,
     /// For each server: how often it has started, and the sequence that was acknowledged before its last start.
     starts: [(u64, u64); 3],
+    /// For each server, the last catalog that was compared with the others.
+    compared: [Option<Arc<Catalog>>; 3],
     /// By sequence, as the first server has had it.
     catalogs: BTreeMap<u64, Arc<Catalog>>,
     /// By the sequence that they have produced.
@@ -87,7 +42,7 @@ struct Servers {
 }
 
 struct Client {
-    steps: &'static [Step],
+    statements: VecDeque<Statement>,
     /// It uses no older catalog, as with `commandSequenceNumber`.
     sequence: u64,
     ready_at: SimTime,
@@ -107,38 +62,40 @@ struct QueryFolder(Disk, String);
 
 struct ServerFolders(Disk);
 
+/// Makes `RANDOM()` a function that takes this long.
+struct SlowEnvironment(Duration);
+
 pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tenant> {
-    let (mut rng, mut inputs) = (Stream::new(seed, Concern::Client, STREAM), BTreeMap::<_, Vec<_>>::new());
-    for number in 0..RECORDS {
-        let json = format!(r#"{{"item": "i{}", "amount": {}}}"#, rng.below(5), rng.below(9));
-        let value = (!rng.chance(50)).then(|| if rng.chance(50) { "{".into() } else { json.into() });
-        let record = RawRecord {
-            timestamp: number as i64,
-            key: Some(format!("c{}", rng.below(7)).into()),
-            value,
-            ..RawRecord::default()
-        };
-        inputs.entry(if rng.chance(200) { "customers" } else { "orders" }.to_owned()).or_default().push(record);
+    let mut rng = Stream::new(seed, Concern::Client, STREAM);
+    let job = Job::draw(Service::Sql, &mut rng);
+    let mut scenario = job.scenario(&mut rng);
+
+    // The administrator needs to know which queries read an input.
+    let extra = scenario.intervention.is_none().then(|| Extra::draw(&job, &mut rng));
+    for topic in extra.into_iter().flat_map(Extra::outputs) {
+        scenario.outputs.insert((*topic).to_owned(), Comparison::Records);
     }
-    let outputs = OUTPUTS.map(|(topic, comparison)| (topic.to_owned(), comparison)).into();
-    let fixed =
-        (seed % 4 == 3).then(|| SCRIPTS.concat().into_iter().fold(Catalog::new(&log_topic(SERVICE)), with_effect));
-    let client = |steps| Client { steps, sequence: 0, ready_at: SimTime(0), waiting: None };
-    let clients = SCRIPTS.into_iter().filter(|_| fixed.is_none()).map(client).collect();
+    if job.query == Query::Chain {
+        scenario.outputs.insert(OWNERS.to_owned(), Comparison::Unordered);
+    }
+
+    let scripts = script::scripts(&job, extra);
+    let fixed = (seed % 4 == 3).then(|| scripts.iter().flatten().fold(Catalog::new(&log_topic(SERVICE)), with_effect));
+    let client =
+        |script: Vec<_>| Client { statements: script.into(), sequence: 0, ready_at: SimTime(0), waiting: None };
     let servers = Servers {
+        job,
+        extra,
+        clients: if fixed.is_some() { Vec::new() } else { scripts.map(client).into() },
         fixed,
         bug,
         rng,
-        clients,
         starts: Default::default(),
+        compared: Default::default(),
         catalogs: BTreeMap::new(),
         acknowledged: BTreeMap::new(),
     };
-    Box::new(Run::new(Scenario { partitions: PARTITIONS, keys: BTreeMap::new(), inputs, outputs }, servers, rng_seed))
-}
-
-fn has(catalog: &Catalog, source: &str) -> bool {
-    catalog.sources.contains_key(source)
+    Box::new(Run::new(scenario, servers, rng_seed))
 }
 
 fn plan(catalog: &Catalog, text: &str) -> Vec<Change> {
@@ -147,9 +104,9 @@ fn plan(catalog: &Catalog, text: &str) -> Vec<Change> {
     outcome.map(|_| sandbox.submitted()).expect("a statement without its effect is valid")
 }
 
-fn with_effect(mut catalog: Catalog, (text, is_done): Step) -> Catalog {
-    if !is_done(&catalog) {
-        catalog.apply(plan(&catalog, text));
+fn with_effect(mut catalog: Catalog, statement: &Statement) -> Catalog {
+    if !statement.is_done(&catalog) {
+        catalog.apply(plan(&catalog, &statement.text));
     }
     catalog
 }
@@ -157,7 +114,12 @@ fn with_effect(mut catalog: Catalog, (text, is_done): Step) -> Catalog {
 impl Servers {
     fn check(&mut self, index: usize, node: &Node, host: &mut Host<'_>) {
         let Some(catalog) = node.catalog() else { return };
-        let (sequence, needed) = (catalog.sequence, self.starts[index].1);
+        if self.compared[index].replace(Arc::clone(catalog)).is_some_and(|before| Arc::ptr_eq(&before, catalog)) {
+            return;
+        }
+
+        let sequence = catalog.sequence;
+        let needed = self.starts[index].1;
         host.require(sequence >= needed, "UpToDate", || {
             format!("server {index} uses sequence {sequence}, and started after {needed}")
         });
@@ -165,12 +127,16 @@ impl Servers {
         host.require(first == catalog, "SameCatalog", || {
             format!("server {index} has another catalog at sequence {sequence}")
         });
-        for id in catalog.queries.keys() {
-            let failure = if let QueryState::Failed(why) = node.status(id).state { Some(why) } else { None };
-            host.require(failure.as_ref().is_none_or(|it| it.contains("state.dir")), "NoFailure", || {
-                format!("{id}: {failure:?}")
-            });
-        }
+    }
+
+    fn newest_catalog(&self) -> Option<&Arc<Catalog>> {
+        self.catalogs.values().next_back()
+    }
+
+    fn runs_newest_catalog(&self, node: &Node) -> bool {
+        node.catalog().zip(self.newest_catalog()).is_some_and(|(own, newest)| {
+            own.sequence == newest.sequence && node.stats().map(|(id, _)| id).eq(newest.queries.keys())
+        })
     }
 
     /// An acknowledged statement has taken the catalog that it was planned on to the next.
@@ -205,13 +171,15 @@ impl Client {
     fn step(&mut self, server: (usize, u64), node: &mut Node, now: SimTime, pause: Duration) {
         let Some(catalog) = node.catalog().filter(|it| it.sequence >= self.sequence).cloned() else { return };
         self.sequence = catalog.sequence;
-        match self.steps {
-            [(_, is_done), rest @ ..] if is_done(&catalog) => (self.steps, self.ready_at) = (rest, now + pause),
-            [(text, _), ..] => {
-                let (sequence, changes) = (catalog.sequence, plan(&catalog, text));
-                self.waiting = Some(Submitted { server, id: node.submit(sequence, &changes), sequence, changes });
-            }
-            [] => {}
+        let Some(statement) = self.statements.front() else { return };
+
+        if statement.is_done(&catalog) {
+            self.statements.pop_front();
+            self.ready_at = now + pause;
+        } else {
+            let changes = plan(&catalog, &statement.text);
+            let id = node.submit(self.sequence, &changes);
+            self.waiting = Some(Submitted { server, id, sequence: self.sequence, changes });
         }
     }
 }
@@ -229,7 +197,10 @@ impl Workload for Servers {
             process: index.to_string(),
             endpoint,
             fixed: self.fixed.clone(),
-            services: Sandbox::default().services().clone(),
+            services: Services {
+                environment: Arc::new(SlowEnvironment(self.job.cost)),
+                ..Sandbox::default().services().clone()
+            },
             folders: Box::new(ServerFolders(disk)),
             slice: Some(settings.slice),
             bug: self.bug,
@@ -242,6 +213,17 @@ impl Workload for Servers {
 
     fn set_slice(node: &mut Node, slice: (usize, Duration)) {
         node.set_slice(slice);
+    }
+
+    fn take_errors(node: &mut Node, _: &Settings) -> Vec<(String, Error)> {
+        node.take_errors().into_iter().map(|(id, error)| (application(SERVICE, &id), error)).collect()
+    }
+
+    /// The id of a chain's stream sorts before that of its table.
+    fn applications(&self, _: &Settings) -> Vec<String> {
+        let complete =
+            self.newest_catalog().filter(|catalog| catalog.sources.values().any(|source| source.topic == OUTPUT));
+        complete.into_iter().flat_map(|catalog| catalog.queries.keys()).map(|id| application(SERVICE, id)).collect()
     }
 
     fn review(&mut self, nodes: &mut [Option<&mut Node>], host: &mut Host<'_>) -> Option<String> {
@@ -257,40 +239,46 @@ impl Workload for Servers {
             {
                 host.count("sql: a statement's server ends");
             }
-            let (index, pause) = (self.rng.index(nodes.len()), Duration::from_millis(self.rng.skewed(1, 1_500)));
+
+            let index = self.rng.index(nodes.len());
+            let pause = Duration::from_millis(self.rng.skewed(1, 1_500));
             if let Some(node) =
                 nodes[index].as_mut().filter(|_| client.waiting.is_none() && client.ready_at <= host.now())
             {
                 client.step((index, self.starts[index].0), node, host.now(), pause);
             }
         }
-        let wanted =
-            self.catalogs.values().next_back().map(|it| (it.sequence, it.queries.keys().map(String::as_str).collect()));
-        let found = |node: &Option<&mut Node>| {
-            node.as_ref()
-                .and_then(|it| Some((it.catalog()?.sequence, it.stats().map(|(id, _)| id).collect::<Vec<_>>())))
-                .map(|it| format!("{it:?}"))
-        };
-        let wanted = wanted.map(|it: (u64, Vec<_>)| format!("{it:?}"));
-        let behind = nodes
-            .iter()
-            .map(found)
-            .find(|it| it.is_none() || *it != wanted)
-            .map(|it| format!("a server runs {it:?}, not {wanted:?}"));
-        self.clients.iter().find_map(|it| it.steps.first()).map(|(text, _)| (*text).to_owned()).or(behind)
+
+        if let Some(statement) = self.clients.iter().find_map(|client| client.statements.front()) {
+            return Some(statement.text.clone());
+        }
+        let behind = nodes.iter().position(|node| !node.as_ref().is_some_and(|node| self.runs_newest_catalog(node)))?;
+        Some(format!("server {behind} does not run exactly the queries of the newest catalog"))
     }
 
-    /// Timestamps are distinct, and give the order.
-    fn expected(&self, mut inputs: Vec<(&str, i32, &RawRecord)>, _: &Settings, _: i32) -> Result<Written, String> {
-        let catalog = self.catalogs.values().next_back().ok_or("no server has had a catalog")?;
-        let sandbox = Sandbox::with_catalog(Arc::clone(catalog)).map_err(|error| error.message)?;
-        inputs.sort_by_key(|(.., record)| record.timestamp);
-        let written = inputs
-            .into_iter()
-            .try_for_each(|(topic, partition, record)| sandbox.produce(topic, vec![(partition, record.clone())]));
-        written
-            .map(|()| OUTPUTS.map(|(topic, _)| (topic.to_owned(), sandbox.records(topic))).into())
-            .map_err(|error| error.message)
+    fn expected(&self, inputs: &[InputRecord], _: &Settings) -> Result<Written, String> {
+        let catalog = self.newest_catalog().ok_or("no server has had a catalog")?;
+        let mut written = Written::new();
+        written.insert(OUTPUT.to_owned(), evaluate(inputs, |events| batch::result(&self.job, events)));
+        written.insert(OWNERS.to_owned(), evaluate(inputs, |events| batch::owners(&self.job, events)));
+
+        for topic in self.extra.into_iter().flat_map(Extra::outputs) {
+            let is_written = catalog.sources.values().any(|source| source.topic == *topic);
+            let records = if is_written { evaluate(inputs, batch::quotients) } else { Vec::new() };
+            written.insert((*topic).to_owned(), records);
+        }
+        Ok(written)
+    }
+}
+
+impl Environment for SlowEnvironment {
+    fn now_ms(&self) -> i64 {
+        0
+    }
+
+    fn random(&self) -> u64 {
+        spend(self.0);
+        0
     }
 }
 
@@ -300,11 +288,11 @@ impl Folders for ServerFolders {
     }
 
     fn retain(&self, is_kept: &dyn Fn(&str) -> bool) {
-        let names = self.0.list().unwrap_or_default();
-        names
-            .iter()
-            .filter(|name| name.split_once('/').is_some_and(|(id, _)| !is_kept(id)))
-            .for_each(|name| _ = self.0.remove(name));
+        for name in self.0.list().unwrap_or_default() {
+            if name.split_once('/').is_some_and(|(id, _)| !is_kept(id)) {
+                _ = self.0.remove(&name);
+            }
+        }
     }
 }
 

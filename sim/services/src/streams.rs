@@ -1,136 +1,222 @@
-//! The Streams applications that are simulated. A seed picks one, and draws its input.
+//! A job as a Streams application.
+
+mod replay;
 
 use std::time::Duration;
 
-use highwater_sim::rng::{Concern, Stream};
+use highwater_sim::rng::{self, Concern};
+use highwater_sim::tenant::Tenant;
 use highwater_streams_engine::{
-    Builder, Error, JoinWindow, KeyValueStore, Processor, ProcessorContext, Record, Result, Schedule, Sessions, Windows,
+    Bug, Builder, Error, ErrorKind, JoinWindow, KeyValueStore, Processor, ProcessorContext, Record, Result, Schedule,
+    Sessions, Stream, Windowed, Windows,
 };
-use highwater_streams_sim::Simulation;
+use highwater_streams_sim::internal::{Application, Judge, Run, Written, spend, without_faults};
 
-/// The random stream of the input.
+use crate::Service;
+use crate::job::{By, Job, JoinKind, OUTPUT, Query, batch, evaluate};
+
+/// The random stream of the job.
 const STREAM: u64 = 63_000;
-/// The records of all inputs together.
-const RECORDS: u64 = 240;
 
-type Text = Option<String>;
+/// A count and a sum.
+type Aggregate = (i64, i64);
 
-struct Application {
-    define: fn(&Builder),
-    inputs: &'static [&'static str],
-    /// The outputs whose records must be equal, and those that race, of which only the final tables must be.
-    records: &'static [&'static str],
-    tables: &'static [&'static str],
+/// Tumbling windows that a punctuation closes. The store has each aggregate with the time of its latest record.
+struct Tumbling {
+    job: Job,
+    store: KeyValueStore<Windowed<String>, (Aggregate, i64)>,
 }
 
-const APPLICATIONS: [Application; 5] = [
-    Application { define: counts, inputs: &["a"], records: &["totals"], tables: &["counts"] },
-    Application { define: windows, inputs: &["a"], records: &["hopping", "final", "sessions", "sliding"], tables: &[] },
-    Application { define: stream_joins, inputs: &["a", "b", "c"], records: &["enriched", "outer"], tables: &[] },
-    Application { define: table_joins, inputs: &["a", "b"], records: &[], tables: &["joined", "sizes"] },
-    Application { define: processors, inputs: &["a", "b", "c"], records: &["batches"], tables: &["reasons"] },
-];
+pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tenant> {
+    let mut rng = rng::Stream::new(seed, Concern::Client, STREAM);
+    let job = Job::draw(Service::Streams, &mut rng);
+    let mut scenario = job.scenario(&mut rng);
 
-pub(crate) fn application(seed: u64) -> Simulation {
-    let (application, builder) = (&APPLICATIONS[seed as usize % APPLICATIONS.len()], Builder::new());
-    (application.define)(&builder);
-    let mut rng = Stream::new(seed, Concern::Client, STREAM);
-    let mut simulation = Simulation::new(&builder.build().expect("it is valid")).partitions(rng.between(2, 3) as i32);
-    for topic in application.inputs {
-        let (keys, count) = (rng.between(3, 12), RECORDS / application.inputs.len() as u64);
-        let record = |number: u64| {
-            let value = (!rng.chance(150)).then(|| format!("k{} v{number}", rng.below(keys)));
-            let lateness = if rng.chance(250) { rng.below(150) } else { 0 };
-            Record::new(format!("k{}", rng.below(keys)), value, (number * 10).saturating_sub(lateness).cast_signed())
-        };
-        simulation = simulation.input::<String, Text>(*topic, (0..count).map(record));
+    let builder = Builder::new();
+    let input = job.inputs().contains(&"a").then(|| builder.stream("a"));
+    define(&job, &builder, input.as_ref());
+    if let Some((replay, input)) = job.replay.zip(input) {
+        for (topic, comparison) in replay::define(replay, &builder, &input) {
+            scenario.outputs.insert(topic.to_owned(), comparison);
+        }
     }
-    let simulation = application.records.iter().fold(simulation, |it, topic| it.expect_records(topic));
-    application
-        .tables
-        .iter()
-        .fold(simulation, |it, topic| it.expect_table(topic))
-        .set("processing.exception.handler", "skip")
+    let topology = builder.build().expect("every job is valid");
+
+    let replayed = job.replay.map(|_| topology.clone());
+    let judge: Judge = Box::new(move |inputs, settings| {
+        let mut written = match &replayed {
+            Some(topology) => without_faults(topology, job.partitions, inputs, settings)?,
+            None => Written::new(),
+        };
+        written.insert(OUTPUT.to_owned(), evaluate(inputs, |events| batch::result(&job, events)));
+        Ok(written)
+    });
+    Box::new(Run::new(scenario, Application { topology, bug, judge }, rng_seed))
 }
 
-fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
+fn define(job: &Job, builder: &Builder, input: Option<&Stream<String, Option<String>>>) {
+    let facts = || numbers(job, input.expect("the query reads the stream"));
+    let table = |topic: &str| builder.table::<String, String>(topic);
+    match job.query {
+        Query::Totals => facts().group_by_key().aggregate("totals", (0, 0), add).map_values(print).to(OUTPUT),
+        Query::Windows { overlap, is_final: false } => {
+            let grouped = facts().group_by_key().windowed_by(windows(job, overlap));
+            grouped.aggregate("windows", (0, 0), add).map_values(print).to(OUTPUT);
+        }
+        Query::Windows { overlap, is_final: true } => {
+            final_windows(job, &facts(), overlap).map_values(print).to(OUTPUT)
+        }
+        Query::Sessions { is_final } => sessions(job, &facts(), is_final),
+        Query::Pairs(kind) => pairs(job, kind, &facts(), &numbers(job, &builder.stream("b"))),
+        Query::Lookup => {
+            let join = |left, row: Option<String>| pair(Some(left), row.as_deref().and_then(number));
+            facts().left_join_table("lookup", &table("t"), join).to(OUTPUT);
+        }
+        Query::Chain => {
+            let owned = |left, row: Option<String>| (reference(row.as_deref().unwrap_or("nobody")), left);
+            let regrouped = facts().left_join_table("lookup", &table("t"), owned).map(|_, owned| owned);
+            final_windows(job, &regrouped, 1).map_values(print).to(OUTPUT);
+        }
+        Query::Tables(kind) => table_join(builder, kind, By::Key),
+        Query::ForeignKey(kind) => table_join(builder, kind, By::Reference),
+        Query::Regrouped => {
+            let grouped = table("t").group_by(|_, row| (reference(&row), number(&row).expect("tables are readable")));
+            let totals = grouped.aggregate("totals", (0, 0), add, |_, number, (count, sum)| (count - 1, sum - number));
+            totals.filter(|_, (count, _)| *count > 0).map_values(print).to(OUTPUT);
+        }
+        Query::Punctuated => {
+            let store = builder.key_value_store("windows");
+            let placed = if job.by == By::Key { facts() } else { facts().repartition("windows", None) };
+            let results = placed.process("tumbling", &[store.into()], Tumbling { job: job.clone(), store });
+            results.map_values(print).to(OUTPUT);
+        }
+        Query::Rollup => {
+            let sums = final_windows(job, &facts(), 1).map(|_, (_, sum)| ("all".to_owned(), sum));
+            let grouped = sums.group_by_key().windowed_by(Windows::tumbling(ms(2 * job.size_ms)));
+            grouped.aggregate("rollup", (0, 0), add).map_values(print).to(OUTPUT);
+        }
+    }
 }
 
-fn first_word(text: &str) -> String {
-    text.split(' ').next().unwrap_or_default().to_owned()
+/// The numbers of a stream under the job's key. Reading one takes time, and may fail.
+fn numbers(job: &Job, input: &Stream<String, Option<String>>) -> Stream<String, i64> {
+    let cost = job.cost;
+    let parsed = input.flat_map_values(|_, text| text).try_map_values(move |_, text| {
+        spend(cost);
+        Ok((reference(&text), number(&text).ok_or_else(|| Error::record("it has no number"))?))
+    });
+    match job.by {
+        By::Key => parsed.map_values(|_, (_, number)| number),
+        By::Reference => parsed.map(|_, parsed| parsed),
+    }
 }
 
-/// A short value that depends on every text and on their order.
-fn digest(so_far: i64, text: &Text) -> i64 {
-    text.iter().flat_map(|it| it.bytes()).fold(so_far + 1, |sum, byte| (sum * 31 + i64::from(byte)) % 1_000_000_007)
+fn windows(job: &Job, overlap: i64) -> Windows {
+    Windows::hopping(ms(job.size_ms), ms(job.size_ms / overlap)).grace(ms(job.grace_ms))
 }
 
-fn counts(builder: &Builder) {
-    let input = builder.stream::<String, Text>("a");
-    input.group_by_key().aggregate("totals", 0, |_, text, sum| digest(sum, &text)).to("totals");
-    input.group_by(|_, text| text.as_deref().map(first_word)).count("counts").to("counts");
+fn final_windows(job: &Job, facts: &Stream<String, i64>, overlap: i64) -> Stream<Windowed<String>, Aggregate> {
+    let grouped = facts.group_by_key().windowed_by(windows(job, overlap)).final_results();
+    grouped.aggregate("windows", (0, 0), add).to_stream().try_map_values(checked(job))
 }
 
-fn windows(builder: &Builder) {
-    let grouped = builder.stream::<String, Text>("a").group_by_key();
-    let add = |_: &String, text: Text, sum| digest(sum, &text);
-    grouped.windowed_by(Windows::hopping(ms(100), ms(50)).grace(ms(20))).aggregate("hopping", 0, add).to("hopping");
-    grouped.windowed_by(Windows::tumbling(ms(200))).final_results().aggregate("final", 0, add).to("final");
-    grouped.windowed_by(Windows::sliding(ms(60)).grace(ms(40))).count("sliding").to("sliding");
-    grouped.sessions(Sessions::with_gap(ms(50)).grace(ms(30))).count("sessions").to("sessions");
+fn sessions(job: &Job, facts: &Stream<String, i64>, is_final: bool) {
+    let grouped = facts.group_by_key().sessions(Sessions::with_gap(ms(job.size_ms)).grace(ms(job.grace_ms)));
+    let merge = |one: Aggregate, other: Aggregate| (one.0 + other.0, one.1 + other.1);
+    if is_final {
+        let results = grouped.final_results().aggregate("sessions", (0, 0), add, merge);
+        results.to_stream().try_map_values(checked(job)).map_values(print).to(OUTPUT);
+    } else {
+        grouped.aggregate("sessions", (0, 0), add, merge).map_values(print).to(OUTPUT);
+    }
 }
 
-fn stream_joins(builder: &Builder) {
-    let (left, right) = (builder.stream::<String, Text>("a"), builder.stream::<String, Text>("b"));
-    left.left_join_table("enrich", &builder.table::<String, String>("c"), |it, row| format!("{it:?} {row:?}"))
-        .to("enriched");
-    let window = JoinWindow::within(ms(60)).grace(ms(40));
-    left.outer_join("outer", &right, window, |left, right| format!("{left:?} {right:?}")).to("outer");
+fn pairs(job: &Job, kind: JoinKind, lefts: &Stream<String, i64>, rights: &Stream<String, i64>) {
+    let window = JoinWindow::within(ms(job.size_ms)).grace(ms(job.grace_ms));
+    let joined = match kind {
+        JoinKind::Inner => lefts.join("pairs", rights, window, |left, right| pair(Some(left), Some(right))),
+        JoinKind::Left => lefts.left_join("pairs", rights, window, |left, right| pair(Some(left), right)),
+        JoinKind::Full => lefts.outer_join("pairs", rights, window, pair),
+    };
+    joined.to(OUTPUT);
 }
 
-fn table_joins(builder: &Builder) {
-    let (left, right) = (builder.table::<String, String>("a"), builder.table::<String, String>("b"));
-    left.join_on("joined", &right, |_, text| Some(first_word(text)), |left, right| format!("{left} {right}"))
-        .to("joined");
-    left.group_by(|key, text| (first_word(&text), key.clone())).count("sizes").to("sizes");
+fn table_join(builder: &Builder, kind: JoinKind, by: By) {
+    let lefts = builder.table::<String, String>("t");
+    let rights = builder.table::<String, String>("u");
+    let full = |left: Option<String>, right: Option<String>| {
+        pair(left.as_deref().and_then(number), right.as_deref().and_then(number))
+    };
+    let left = move |left, right| full(Some(left), right);
+    let inner = move |left, right| full(Some(left), Some(right));
+    let foreign_key = |_: &String, row: &String| Some(reference(row));
+
+    let joined = match (by, kind) {
+        (By::Key, JoinKind::Inner) => lefts.join(&rights, inner),
+        (By::Key, JoinKind::Left) => lefts.left_join(&rights, left),
+        (By::Key, JoinKind::Full) => lefts.outer_join(&rights, full),
+        (By::Reference, JoinKind::Inner) => lefts.join_on("joined", &rights, foreign_key, inner),
+        (By::Reference, JoinKind::Left) => lefts.left_join_on("joined", &rights, foreign_key, left),
+        (By::Reference, JoinKind::Full) => unreachable!("there is no full join by a foreign key"),
+    };
+    joined.to(OUTPUT);
 }
 
-/// Collects each key's values, fails on some after it has stored them, and emits and deletes them by stream time.
-struct Batching(KeyValueStore<String, i64>);
+impl Processor<String, i64> for Tumbling {
+    type Key = Windowed<String>;
+    type Value = Aggregate;
 
-impl Processor<String, Text> for Batching {
-    type Key = String;
-    type Value = i64;
-
-    fn process(&self, context: &mut ProcessorContext<String, i64>, record: Record<String, Text>) -> Result<()> {
-        let sum = digest(self.0.get(context, &record.key)?.unwrap_or(0), &record.value);
-        self.0.put(context, &record.key, Some(&sum))?;
-        if sum % 7 == 0 { Err(Error::record("it is a multiple of seven")) } else { Ok(()) }
+    fn process(&self, context: &mut ProcessorContext<Self::Key, Aggregate>, record: Record<String, i64>) -> Result<()> {
+        let window = Windowed { key: record.key, start: record.timestamp / self.job.size_ms * self.job.size_ms };
+        let (aggregate, time) = self.store.get(context, &window)?.unwrap_or_default();
+        self.store.put(context, &window, Some(&(add(&window, record.value, aggregate), time.max(record.timestamp))))
     }
 
     fn schedule(&self) -> Option<Schedule> {
-        Some(Schedule::StreamTime(ms(120)))
+        Some(Schedule::StreamTime(ms(30)))
     }
 
-    fn punctuate(&self, context: &mut ProcessorContext<String, i64>, time: i64) -> Result<()> {
-        for (key, sum) in self.0.range(context, (None, None), usize::MAX)? {
-            self.0.put(context, &key, None)?;
-            context.forward(Record::new(key, sum, time))?;
+    fn punctuate(&self, context: &mut ProcessorContext<Self::Key, Aggregate>, time: i64) -> Result<()> {
+        for (window, (aggregate, latest)) in self.store.range(context, (None, None), usize::MAX)? {
+            if window.start + self.job.size_ms + self.job.grace_ms <= time {
+                self.store.put(context, &window, None)?;
+                context.forward(Record::new(window, aggregate, latest))?;
+            }
         }
         Ok(())
     }
 }
 
-fn processors(builder: &Builder) {
-    let (versions, global) =
-        (builder.versioned_table::<String, String>("b", ms(100)), builder.global_table::<String, String>("c"));
-    let store = builder.key_value_store("batches");
-    builder
-        .stream::<String, Text>("a")
-        .left_join_table("versions", &versions, |it, row| format!("{} {row:?}", it.unwrap_or_default()))
-        .left_join_global(&global, |_, text| first_word(text), |it, row| Some(format!("{it} {row:?}")))
-        .process("batching", &[store.into()], Batching(store))
-        .to("batches");
-    builder.dropped().group_by(|(), it| format!("{} {:?}", it.operator, it.reason)).count("reasons").to("reasons");
+/// An operator on final results, which fails on some if the job says so.
+fn checked<K>(job: &Job) -> impl Fn(&K, Option<Aggregate>) -> Result<Aggregate> + use<K> {
+    let may_fail = job.has_failing_results;
+    move |_, result| match result {
+        Some((_, sum)) if may_fail && sum % 5 == 0 => Err(Error::record("its sum is a multiple of five")),
+        Some(aggregate) => Ok(aggregate),
+        None => Err(Error::new(ErrorKind::Topology, "a final result is a tombstone")),
+    }
+}
+
+fn add<K>(_: &K, number: i64, (count, sum): Aggregate) -> Aggregate {
+    (count + 1, sum + number)
+}
+
+fn print<K>(_: &K, (count, sum): Aggregate) -> String {
+    format!("{count},{sum}")
+}
+
+fn pair(left: Option<i64>, right: Option<i64>) -> String {
+    [left, right].map(|side| side.map(|number| number.to_string()).unwrap_or_default()).join(",")
+}
+
+fn reference(text: &str) -> String {
+    text.split(',').next().unwrap_or_default().to_owned()
+}
+
+fn number(text: &str) -> Option<i64> {
+    text.split_once(',')?.1.parse().ok()
+}
+
+fn ms(ms: i64) -> Duration {
+    Duration::from_millis(ms.cast_unsigned())
 }

@@ -1,25 +1,23 @@
 //! The instance on one broker's machine, and the faults that only it suffers. It ends with its broker.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_core::Now;
-use highwater_core::client::{Address, ClientConfig, Effect, PeerInput};
+use highwater_core::client::PeerInput;
 use highwater_core::ids::ConnectionId;
-use highwater_core::time::Instant;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::Stream;
 use highwater_sim::tenant::Host;
-use highwater_streams_engine::{Endpoint, ErrorKind, Flush, Input, Machine, Outbox, Settings, Stats};
+use highwater_streams_engine::{Endpoint, Error, ErrorKind, Input, Machine, Settings, Stats};
 use highwater_wire::ApiKey;
 
 use crate::disk::Disk;
+use crate::link::{Wire, client_config};
+use crate::process::Process;
 use crate::workload::{Start, Workload};
 
-/// The simulator's faults are short, so clients give up on a connection sooner than by default.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// More inputs at one instant mean that the member is busy without waiting for anything.
-const INPUTS_MAX: usize = 100_000;
+/// The pause before an instance that has ended with a named error is started again.
+const RESTART_PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) struct Instance<W: Workload> {
     index: usize,
@@ -34,76 +32,6 @@ pub(crate) struct Instance<W: Workload> {
     pub start_at: SimTime,
 }
 
-struct Process<P> {
-    /// Of the broker, whose connections it shares.
-    incarnation: u64,
-    program: P,
-    wire: Wire,
-    inputs: VecDeque<Input>,
-    out: Outbox,
-    flushes: VecDeque<(SimTime, Flush)>,
-    due: SimTime,
-    /// From when and until when it does not run, and its monotonic clock stands still.
-    suspended: Option<(SimTime, SimTime)>,
-    /// How far that clock is behind the machine's.
-    behind: Duration,
-    /// Until when it runs without sending or receiving.
-    cut_until: Option<SimTime>,
-    /// For how long it is suspended when it is about to end a transaction.
-    trap: Option<Duration>,
-}
-
-/// The connections of one client, under ids that no other client on its machine has.
-pub(crate) struct Wire {
-    prefix: u64,
-    open: BTreeSet<ConnectionId>,
-}
-
-impl Wire {
-    pub fn new(client: u64) -> Self {
-        Self { prefix: client << 32, open: BTreeSet::new() }
-    }
-
-    pub fn perform(&mut self, mut effect: Effect, broker: usize, host: &mut Host<'_>) {
-        let (Effect::Connect { connection, .. } | Effect::Send { connection, .. } | Effect::Close { connection }) =
-            &mut effect;
-        let own = std::mem::replace(connection, ConnectionId(connection.0 | self.prefix));
-        match effect {
-            Effect::Connect { .. } => _ = self.open.insert(own),
-            Effect::Close { .. } => _ = self.open.remove(&own),
-            Effect::Send { .. } => {}
-        }
-        host.perform(broker, effect);
-    }
-
-    /// The client's own id for one of its connections.
-    pub fn own(&self, id: ConnectionId) -> Option<ConnectionId> {
-        Some(ConnectionId(id.0 ^ self.prefix)).filter(|own| self.open.contains(own))
-    }
-
-    /// Returns the connections that were open.
-    pub fn close_all(&mut self, broker: Option<usize>, host: &mut Host<'_>) -> BTreeSet<ConnectionId> {
-        let open = std::mem::take(&mut self.open);
-        for (broker, own) in broker.into_iter().flat_map(|broker| open.iter().map(move |own| (broker, own))) {
-            host.perform(broker, Effect::Close { connection: ConnectionId(own.0 | self.prefix) });
-        }
-        open
-    }
-}
-
-pub(crate) fn client_config(brokers: usize, seed: u64) -> ClientConfig {
-    let bootstrap = (1..=brokers).map(|number| Address { host: format!("broker-{number}"), port: 9092 });
-    let mut config =
-        ClientConfig { seed, retry_backoff: Duration::from_millis(20), ..ClientConfig::new(bootstrap.collect()) };
-    (config.request_timeout, config.connect_timeout, config.call_timeout) =
-        (REQUEST_TIMEOUT, REQUEST_TIMEOUT, 2 * REQUEST_TIMEOUT);
-    (config.producer.linger, config.producer.ack_timeout) = (Duration::ZERO, REQUEST_TIMEOUT / 2);
-    // A batch must fit a segment, and internal topics have segments from 4 KiB on.
-    config.producer.batch_bytes = 2048;
-    config.consumer.fetch_wait_max = Duration::from_millis(300);
-    config
-}
-
 impl<W: Workload> Instance<W> {
     pub fn new(index: usize, keys: BTreeMap<String, String>, settings: Settings, rng: Stream) -> Self {
         Self {
@@ -115,7 +43,7 @@ impl<W: Workload> Instance<W> {
             was_full: false,
             process: None,
             starts: 0,
-            start_at: SimTime::NEVER,
+            start_at: SimTime(0),
         }
     }
 
@@ -127,11 +55,21 @@ impl<W: Workload> Instance<W> {
         self.process.as_mut().map(|process| &mut process.program)
     }
 
+    pub fn is_stopped(&self) -> bool {
+        self.process.is_none()
+    }
+
+    pub fn delete_state(&mut self) {
+        assert!(self.is_stopped(), "a process has its files open");
+        self.disk.wipe();
+    }
+
     pub fn inject_fault(&mut self, host: &mut Host<'_>) {
-        let (short, session) = (Duration::from_millis(self.rng.skewed(50, 4_000)), self.settings.session_timeout);
-        let (now, long) = (host.now(), session + Duration::from_millis(self.rng.between(300, 2_500)));
+        let now = host.now();
+        let short = Duration::from_millis(self.rng.skewed(50, 4_000));
+        let long = self.settings.session_timeout + Duration::from_millis(self.rng.between(300, 2_500));
         let Some(process) = &mut self.process else { return };
-        let what = match self.rng.below(16) {
+        let what = match self.rng.below(18) {
             0..=1 => {
                 self.kill(now + short, false, host);
                 "streams: an instance is killed"
@@ -141,15 +79,16 @@ impl<W: Workload> Instance<W> {
                 "streams: an instance loses power"
             }
             4..=6 => {
-                self.stop(now + short);
+                process.stop();
+                self.start_at = now + short;
                 "streams: an instance is stopped"
             }
             7..=8 => {
-                process.suspended.get_or_insert((now, now + *self.rng.pick(&[short, long])));
+                process.suspend(*self.rng.pick(&[short, long]), host);
                 "streams: an instance is suspended"
             }
             9..=10 => {
-                process.trap = Some(long);
+                process.trap = Some((ApiKey::EndTxn, long));
                 "streams: an instance is suspended in a commit"
             }
             11 => {
@@ -168,6 +107,11 @@ impl<W: Workload> Instance<W> {
                 self.disk.wipe();
                 "streams: local state is lost"
             }
+            15..=16 => {
+                // No offsets are pending yet, so its successor starts at once, and only the generation fences it.
+                process.trap = Some((ApiKey::TxnOffsetCommit, long));
+                "streams: an instance is suspended before it commits offsets"
+            }
             _ => {
                 self.was_full = true;
                 self.disk.set_full(true);
@@ -178,60 +122,55 @@ impl<W: Workload> Instance<W> {
         host.log(self.index, || what.to_owned());
     }
 
-    pub fn stop(&mut self, start_at: SimTime) {
-        self.start_at = start_at;
-        self.process.iter_mut().for_each(|process| process.inputs.push_back(Input::Stop));
-    }
-
     /// Ends its faults, and lets it work at full speed.
     pub fn heal(&mut self, now: SimTime) {
         self.disk.set_full(false);
+        self.start_at = now;
         self.settings.slice = (self.settings.slice.0 * 8, Duration::from_millis(1));
         if let Some(process) = &mut self.process {
             W::set_slice(&mut process.program, self.settings.slice);
-            process.suspended.iter_mut().for_each(|(_, until)| *until = now);
-            (process.cut_until, process.trap) = (None, None);
+            process.heal(now);
         }
     }
 
     pub fn receive(&mut self, id: ConnectionId, input: PeerInput) {
-        if let Some((own, process)) = self.process.as_mut().and_then(|it| Some((it.wire.own(id)?, it))) {
+        if let Some(process) = &mut self.process
+            && let Some(own) = process.wire.own(id)
+        {
             process.inputs.push_back(Input::Connection(own, input));
         }
     }
 
-    /// Lets it do all that it can do now.
-    pub fn run(&mut self, workload: &mut W, host: &mut Host<'_>) {
-        if self.process.as_ref().is_some_and(|it| host.incarnation(self.index) != Some(it.incarnation)) {
+    /// Lets it do all that it can do now. Returns the applications that have failed, other than for a full disk.
+    pub fn run(&mut self, is_wanted: bool, workload: &mut W, host: &mut Host<'_>) -> Vec<(String, Error)> {
+        if self.process.as_ref().is_some_and(|process| host.incarnation(self.index) != Some(process.incarnation)) {
             let loses_power = self.rng.chance(500);
             self.kill(self.start_at, loses_power, host);
         }
-        if self.process.is_none() && self.start_at <= host.now() {
+        if is_wanted && self.process.is_none() && self.start_at <= host.now() {
             self.start(workload, host);
         }
-        let Some(process) = &mut self.process else { return };
-        process.run(self.index, &mut self.rng, host);
-        if let Some(outcome) = process.program.outcome().cloned() {
-            if let Err(error) = outcome {
-                host.require(
-                    self.was_full && error.kind() == ErrorKind::State && error.to_string().contains("state.dir"),
-                    "NoFailure",
-                    || error.to_string(),
-                );
-                host.count("streams: an instance ends for its full disk");
-                self.disk.set_full(false);
-            }
-            self.kill(self.start_at, false, host);
+
+        let Some(process) = &mut self.process else { return Vec::new() };
+        if !is_wanted {
+            process.stop();
         }
+        process.run(&mut self.rng, host);
+
+        let mut errors = W::take_errors(&mut process.program, &self.settings);
+        if errors.extract_if(.., |(_, error)| self.was_full && is_about_disk(error)).count() > 0 {
+            host.count("streams: an instance ends for its full disk");
+            self.disk.set_full(false);
+        }
+        if process.program.outcome().is_some() {
+            let start_at = if errors.is_empty() { self.start_at } else { host.now() + RESTART_PAUSE };
+            self.kill(start_at, false, host);
+        }
+        errors
     }
 
     pub fn poll_timeout(&self) -> Option<SimTime> {
-        let process = self.process.as_ref()?;
-        let flush = process.flushes.front().map(|(at, _)| *at);
-        process
-            .suspended
-            .map(|(_, until)| until)
-            .or_else(|| [Some(process.due), flush, process.cut_until].into_iter().flatten().min())
+        self.process.as_ref().map(Process::poll_timeout)
     }
 
     /// A flush that is under way gets some of its writes out.
@@ -248,83 +187,38 @@ impl<W: Workload> Instance<W> {
             self.disk.lose_power(&mut self.rng);
         }
         for stats in W::stats(&process.program).values() {
-            (0..stats.rebuilds).for_each(|_| host.count("streams: local state is rebuilt"));
-            (0..stats.aborts).for_each(|_| host.count("streams: a transaction is given up"));
+            for _ in 0..stats.rebuilds {
+                host.count("streams: local state is rebuilt");
+            }
+            for _ in 0..stats.aborts {
+                host.count("streams: a transaction is given up");
+            }
         }
-        process.wire.close_all(Some(self.index).filter(|it| host.incarnation(*it) == Some(process.incarnation)), host);
+
+        let has_broker = host.incarnation(self.index) == Some(process.incarnation);
+        process.wire.close_all(has_broker.then_some(self.index), host);
     }
 
     fn start(&mut self, workload: &mut W, host: &mut Host<'_>) {
         let Some(incarnation) = host.incarnation(self.index) else { return };
-        self.starts += 1;
-        let mut config = client_config(host.brokers(), self.rng.bits());
-        config.consumer.partition_bytes_max = self.rng.skewed(100, 20_000) as i32;
-        let (disk, endpoint) = (self.disk.clone(), Endpoint { instance: self.rng.bits(), ..Endpoint::default() });
-        self.process = Some(Process {
-            incarnation,
-            program: workload.start(Start {
-                index: self.index,
-                keys: &self.keys,
-                settings: &self.settings,
-                client: config,
-                disk,
-                endpoint,
-            }),
-            wire: Wire::new(self.starts),
-            inputs: [Input::Timeout].into(),
-            out: Outbox::default(),
-            flushes: VecDeque::new(),
-            due: SimTime(0),
-            suspended: None,
-            behind: Duration::ZERO,
-            cut_until: None,
-            trap: None,
+        let mut client = client_config(self.rng.bits());
+        client.consumer.partition_bytes_max = self.rng.skewed(100, 20_000) as i32;
+        let program = workload.start(Start {
+            index: self.index,
+            keys: &self.keys,
+            settings: &self.settings,
+            client,
+            disk: self.disk.clone(),
+            endpoint: Endpoint { instance: self.rng.bits(), ..Endpoint::default() },
         });
+
+        self.starts += 1;
+        self.process = Some(Process::new(program, self.index, incarnation, Wire::new(self.starts)));
         host.log(self.index, || "an instance starts".to_owned());
     }
 }
 
-impl<P: Machine> Process<P> {
-    fn run(&mut self, index: usize, rng: &mut Stream, host: &mut Host<'_>) {
-        let now = host.now();
-        if let Some((since, _)) = self.suspended.take_if(|(_, until)| *until <= now) {
-            // Clocks drift, and this one must not go back.
-            self.behind += now.since(since) * 9 / 10;
-        }
-        self.cut_until.take_if(|until| *until <= now);
-        if self.suspended.is_some() {
-            return;
-        }
-        let clock = host.clock(index);
-        let clock = Now { mono: Instant(clock.mono.0.saturating_sub(self.behind.as_nanos() as u64)), ..clock };
-        for count in 0.. {
-            assert!(count < INPUTS_MAX, "a member is busy without waiting for anything");
-            let is_cut = self.cut_until.is_some();
-            let input = match (self.inputs.pop_front_if(|_| !is_cut), self.flushes.pop_front_if(|(at, _)| *at <= now)) {
-                (input, Some((_, flush))) => {
-                    input.into_iter().for_each(|input| self.inputs.push_front(input));
-                    Input::Flushed(flush.run())
-                }
-                (Some(input), None) => input,
-                (None, None) if self.program.outcome().is_none() && self.program.poll_timeout() <= clock.mono => {
-                    Input::Timeout
-                }
-                (None, None) => break,
-            };
-            self.program.handle(clock, input, &mut self.out);
-        }
-        self.due = host.reaches(index, self.program.poll_timeout() + self.behind);
-        self.flushes
-            .extend(self.out.flushes.drain(..).map(|flush| (now + Duration::from_millis(rng.skewed(1, 600)), flush)));
-        for (_, line) in self.out.lines.drain(..) {
-            host.hash(line.as_bytes());
-            host.log(index, || line.clone());
-        }
-        let is_end = |it: &Effect| matches!(it, Effect::Send { frame, .. } if frame[4..6] == (ApiKey::EndTxn as i16).to_be_bytes());
-        if let Some(duration) = self.trap.take_if(|_| self.out.effects.iter().any(is_end)) {
-            self.suspended = Some((now, now + duration));
-        } else if self.cut_until.is_none() {
-            self.out.effects.drain(..).for_each(|effect| self.wire.perform(effect, index, host));
-        }
-    }
+/// Whether an error tells its reader to look at the state folder.
+fn is_about_disk(error: &Error) -> bool {
+    error.kind() == ErrorKind::State && error.remedy().is_none() && error.problem().contains("state.dir")
 }

@@ -14,10 +14,17 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod administrator;
+mod busy;
+mod comparison;
+mod consumer;
 mod disk;
 mod instance;
+mod link;
+mod process;
+mod producer;
 mod run;
-mod user;
+mod scenario;
 mod workload;
 
 use std::fmt;
@@ -27,17 +34,20 @@ use std::time::Duration;
 use highwater_serdes::{Data, Topic};
 use highwater_sim::tenant::{self, Tenant};
 use highwater_sim::trace::EventLog;
-use highwater_streams_engine::{Bug, RawRecord, Record, Topology};
+use highwater_streams_engine::{RawRecord, Record, Topology};
 
-use self::run::{Comparison, Run, Scenario};
-use self::workload::Application;
+use self::internal::{Application, Comparison, InputRecord, Judge, Run, Scenario, without_faults};
 
-/// For the simulation of SQL.
+/// For `sim-services`.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::administrator::{Change, Intervention};
+    pub use crate::busy::spend;
+    pub use crate::comparison::Comparison;
     pub use crate::disk::Disk;
-    pub use crate::run::{Comparison, Run, Scenario};
-    pub use crate::workload::{Start, Workload, Written};
+    pub use crate::run::Run;
+    pub use crate::scenario::{Burst, InputRecord, Scenario};
+    pub use crate::workload::{Application, Judge, Start, Workload, Written, without_faults};
 }
 
 /// How long faults are injected, in simulated time.
@@ -93,28 +103,34 @@ impl Simulation {
         records: impl IntoIterator<Item = Record<K, V>>,
     ) -> Self {
         let topic = topic.into();
-        let encode = |Record { key, value, timestamp }| {
-            let (mut key_bytes, mut value_bytes) = (Vec::new(), Vec::new());
-            let key =
-                topic.encode_key(&key, &mut key_bytes).expect("the key has an encoding").then(|| key_bytes.into());
-            let value = topic
-                .encode_value(&value, &mut value_bytes)
-                .expect("the value has an encoding")
-                .then(|| value_bytes.into());
-            RawRecord { timestamp, key, value, ..RawRecord::default() }
-        };
-        self.scenario.inputs.entry(topic.name().to_string()).or_default().extend(records.into_iter().map(encode));
+        self.scenario.inputs.insert(topic.name().to_string());
+        for Record { key, value, timestamp } in records {
+            let mut key_bytes = Vec::new();
+            let has_key = topic.encode_key(&key, &mut key_bytes).expect("the key has an encoding");
+            let mut value_bytes = Vec::new();
+            let has_value = topic.encode_value(&value, &mut value_bytes).expect("the value has an encoding");
+
+            let record = RawRecord {
+                timestamp,
+                key: has_key.then(|| key_bytes.into()),
+                value: has_value.then(|| value_bytes.into()),
+                ..RawRecord::default()
+            };
+            self.scenario.backlog.push(InputRecord { topic: topic.name().to_string(), partition: 0, record });
+        }
         self
     }
 
     /// Requires each key of an output to have the same values and timestamps, in the same order, as without faults. That
-    /// cannot hold after a repartition, where the records of several tasks race.
+    /// cannot hold after a repartition, where the records of several tasks race. A run fails if the application
+    /// writes no such topic.
     pub fn expect_records(mut self, topic: &str) -> Self {
         self.scenario.outputs.insert(topic.to_owned(), Comparison::Records);
         self
     }
 
-    /// Requires each key of an output to have the same last value as without faults.
+    /// Requires each key of an output to have the same last value as without faults. A run fails if the application
+    /// writes no such topic.
     pub fn expect_table(mut self, topic: &str) -> Self {
         self.scenario.outputs.insert(topic.to_owned(), Comparison::Table);
         self
@@ -136,10 +152,14 @@ impl Simulation {
         self.run_seed(seed, Some(&EventLog::printed()))
     }
 
-    /// For `sim-services`.
-    #[doc(hidden)]
-    pub fn tenant(&self, seed: u64, plant: Option<Bug>) -> Box<dyn Tenant> {
-        Box::new(Run::new(self.scenario.clone(), Application { topology: self.topology.clone(), bug: plant }, seed))
+    fn tenant(&self, seed: u64) -> Box<dyn Tenant> {
+        let mut scenario = self.scenario.clone();
+        scenario.place_backlog();
+
+        let topology = self.topology.clone();
+        let partitions = scenario.partitions;
+        let judge: Judge = Box::new(move |inputs, settings| without_faults(&topology, partitions, inputs, settings));
+        Box::new(Run::new(scenario, Application { topology: self.topology.clone(), bug: None, judge }, seed))
     }
 
     fn run_seed(&self, seed: u64, log: Option<&EventLog>) -> Result<(), Failure> {
@@ -147,8 +167,7 @@ impl Simulation {
             !self.scenario.outputs.is_empty(),
             "a simulation needs an output to compare: call expect_records or expect_table"
         );
-        let outcome =
-            tenant::cluster_for_clients(seed, CHAOS).run_with_tenant(|seed| self.tenant(seed, None), u64::MAX, log);
+        let outcome = tenant::cluster_for_clients(seed, CHAOS).run_with_tenant(|seed| self.tenant(seed), u64::MAX, log);
         outcome.violation.map_or(Ok(()), |it| Err(Failure { seed, property: it.property, witness: it.witness }))
     }
 }
@@ -183,6 +202,22 @@ mod tests {
         Simulation::new(&builder.build().unwrap())
             .input("in", (0..100).map(|n| Record::new(n % 5, n, n)))
             .expect_records("out")
+    }
+
+    #[test]
+    fn an_expectation_for_a_topic_that_is_not_written_fails() {
+        let failure = simulation(|_, value| value).expect_table("sums").run(1..2).unwrap_err();
+        assert_eq!(failure.witness, "the application writes no topic sums");
+        let failure = simulation(|_, value| value).expect_records("otu").run(1..2).unwrap_err();
+        assert_eq!(failure.witness, "the application writes no topic otu");
+    }
+
+    #[test]
+    fn an_output_may_stay_empty() {
+        let builder = Builder::new();
+        builder.stream::<i64, i64>("in").filter(|_, _| false).to("out");
+        let simulation = Simulation::new(&builder.build().unwrap()).input("in", [Record::new(1_i64, 1_i64, 0)]);
+        simulation.expect_records("out").run(1..2).unwrap();
     }
 
     #[test]

@@ -1,17 +1,20 @@
-//! One run: the faults, and in the end the comparison with a run without any.
+//! One run: the faults, and in the end the comparison with the expected output.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
+use highwater_core::client::PeerInput;
+use highwater_core::ids::ConnectionId;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::{Concern, Stream};
 use highwater_sim::tenant::{Host, Tenant, TenantEvent};
-use highwater_streams_engine::{RawRecord, Settings, Stats};
+use highwater_streams_engine::{Settings, Stats};
 
-use crate::CHAOS;
+use crate::administrator::Administrator;
+use crate::consumer::Consumer;
 use crate::instance::Instance;
-use crate::user::User;
+use crate::producer::Producer;
+use crate::scenario::Scenario;
 use crate::workload::Workload;
 
 const STREAM: u64 = 62_000;
@@ -19,33 +22,9 @@ const INSTANCES: usize = 3;
 const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
 /// How long all instances must be idle. It outlasts a fetch, so each has seen what the others wrote.
 const QUIET: Duration = Duration::from_millis(800);
-/// The input is processed in about this many slices.
-const SLICES: usize = 120;
-
-/// Each key's values and timestamps.
-type ByKey = BTreeMap<Option<Bytes>, Vec<(Option<Bytes>, i64)>>;
-
-/// The topics of a run.
-#[derive(Clone, Default)]
-pub struct Scenario {
-    /// Of each.
-    pub partitions: i32,
-    /// The keys of Streams that are not drawn.
-    pub keys: BTreeMap<String, String>,
-    /// By topic.
-    pub inputs: BTreeMap<String, Vec<RawRecord>>,
-    /// By topic.
-    pub outputs: BTreeMap<String, Comparison>,
-}
-
-/// What must be equal for each key of an output.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Comparison {
-    /// All values and timestamps, in order.
-    Records,
-    /// The last value.
-    Table,
-}
+/// How long a wrong output may stay so while all instances are idle. Meanwhile partitions become idle, which closes
+/// windows, and instances notice what the administrator has done.
+const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Three instances of a workload, as a tenant of the simulated brokers.
 pub struct Run<W: Workload> {
@@ -53,21 +32,25 @@ pub struct Run<W: Workload> {
     workload: W,
     settings: Settings,
     instances: Vec<Instance<W>>,
-    user: User,
+    administrator: Administrator,
+    producer: Producer,
+    consumer: Consumer,
     rng: Stream,
     phase: Phase,
     is_healed: bool,
-    /// What the last review has found.
-    last_obstacle: String,
+    /// What has kept the run from its end at the last review.
+    obstacle: String,
+    /// When a review has last found work to be done.
+    busy_at: SimTime,
     review_at: SimTime,
     fault_at: SimTime,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    Writing,
-    /// With the time since which all instances have been idle.
-    Processing(Option<SimTime>),
+    /// The topics are created, and the backlog is written.
+    Preparing,
+    Processing,
     Reading,
     Stopping,
     Over,
@@ -75,102 +58,143 @@ enum Phase {
 
 impl<W: Workload> Run<W> {
     /// It draws the settings and the faults from the seed.
-    pub fn new(scenario: Scenario, workload: W, seed: u64) -> Self {
-        let mut rng = Stream::new(seed, Concern::Client, STREAM);
-        let (keys, settings) = draw_settings(&scenario, &mut rng);
-        let instance = |index| {
-            let rng = Stream::new(seed, Concern::Client, STREAM + 1 + index as u64);
-            Instance::new(index, keys.clone(), settings.clone(), rng)
-        };
-        let (instances, user) = ((0..INSTANCES).map(instance).collect(), User::new(rng.bits()));
+    pub fn new(mut scenario: Scenario, workload: W, seed: u64) -> Self {
+        let stream = |number: usize| Stream::new(seed, Concern::Client, STREAM + number as u64);
+        let mut rng = stream(0);
+        let (keys, settings) = scenario.draw_settings(&mut rng);
+        scenario.keys.clone_from(&keys);
+        let instance = |index| Instance::new(index, keys.clone(), settings.clone(), stream(1 + index));
+
         Self {
+            instances: (0..INSTANCES).map(instance).collect(),
+            administrator: Administrator::new(&scenario, stream(1 + INSTANCES)),
+            producer: Producer::new(&scenario),
+            consumer: Consumer::new(),
             scenario,
             workload,
             settings,
-            instances,
-            user,
             rng,
-            phase: Phase::Writing,
+            phase: Phase::Preparing,
             is_healed: false,
-            last_obstacle: String::new(),
+            obstacle: String::new(),
+            busy_at: SimTime(0),
             review_at: SimTime(0),
             fault_at: SimTime::NEVER,
         }
     }
 
+    fn handle_connection(&mut self, now: SimTime, broker: usize, id: ConnectionId, input: PeerInput) {
+        let links = [&mut self.producer.link, &mut self.consumer.link, self.administrator.link()];
+        match links.into_iter().find(|link| link.owns(id)) {
+            Some(link) => link.receive(now, id, input),
+            None => self.instances[broker].receive(id, input),
+        }
+    }
+
     fn review(&mut self, host: &mut Host<'_>) {
-        let now = host.now();
-        let awaited =
-            self.workload.review(&mut self.instances.iter_mut().map(Instance::program).collect::<Vec<_>>(), host);
-        self.last_obstacle = self.is_healed.then(|| awaited.or_else(|| self.obstacle())).flatten().unwrap_or_default();
-        self.phase = match self.phase {
-            Phase::Writing if self.user.has_written() => {
+        let mut programs: Vec<_> = self.instances.iter_mut().map(Instance::program).collect();
+        let awaited = self.workload.review(&mut programs, host);
+        self.administrator.applications = self.workload.applications(&self.settings);
+
+        if !self.is_healed {
+            self.busy_at = host.now();
+        } else if let Some(obstacle) = self.administrator.waits_for().or(awaited).or_else(|| self.pending_work()) {
+            self.obstacle = obstacle;
+            self.busy_at = host.now();
+        }
+        self.advance(host);
+    }
+
+    /// Enters the next phase if this one is complete.
+    fn advance(&mut self, host: &mut Host<'_>) {
+        let is_quiet = self.busy_at + QUIET <= host.now();
+        match self.phase {
+            Phase::Preparing if self.administrator.wants_instances => {
+                host.log(0, || format!("the scenario starts: {} {:?}", self.scenario.description, self.scenario.keys));
                 // One that starts late is given tasks that are running.
-                let late = now + Duration::from_millis(self.rng.skewed(1, 4_000));
-                self.instances.iter_mut().zip([now, now, late]).for_each(|(instance, at)| instance.start_at = at);
-                self.fault_at = now + Duration::from_millis(700);
-                Phase::Processing(None)
+                self.instances[INSTANCES - 1].start_at = host.now() + Duration::from_millis(self.rng.skewed(1, 4_000));
+                self.fault_at = host.now() + Duration::from_millis(700);
+                self.phase = Phase::Processing;
             }
-            Phase::Processing(_) if !self.is_healed || !self.last_obstacle.is_empty() => Phase::Processing(None),
-            Phase::Processing(Some(since)) if since + QUIET <= now => {
-                self.user.begin_reading(&self.scenario, now);
-                Phase::Reading
+            Phase::Processing if is_quiet => {
+                self.consumer.start(&self.scenario, host);
+                self.phase = Phase::Reading;
             }
-            Phase::Processing(since) => Phase::Processing(since.or(Some(now))),
-            Phase::Reading if let Some(unread) = self.user.unread() => {
-                self.last_obstacle = unread;
-                Phase::Reading
+            Phase::Reading if self.administrator.waits_for().is_some() => {
+                self.consumer.stop(host);
+                self.phase = Phase::Processing;
             }
-            Phase::Reading => {
-                let difference = self.compare().err();
-                host.require(difference.is_none(), "SameOutput", || difference.unwrap_or_default());
-                self.instances.iter_mut().for_each(|instance| instance.stop(SimTime::NEVER));
-                Phase::Stopping
+            Phase::Reading if is_quiet => self.judge(host),
+            Phase::Stopping if self.instances.iter().all(Instance::is_stopped) => {
+                self.consumer.stop(host);
+                self.producer.link.reset(host);
+                self.administrator.link().reset(host);
+                self.phase = Phase::Over;
             }
-            Phase::Stopping if self.instances.iter().all(|instance| instance.stats().is_none()) => {
-                self.user.leave(host);
-                Phase::Over
-            }
-            phase @ (Phase::Writing | Phase::Stopping | Phase::Over) => phase,
-        };
+            Phase::Preparing | Phase::Processing | Phase::Reading | Phase::Stopping | Phase::Over => {}
+        }
     }
 
     /// What keeps an application from being idle, with every task on one instance and the tasks evenly spread.
-    fn obstacle(&self) -> Option<String> {
+    fn pending_work(&self) -> Option<String> {
+        if !self.producer.is_idle() {
+            return Some("the input is not written".to_owned());
+        }
         let Some(all) = self.instances.iter().map(Instance::stats).collect::<Option<Vec<_>>>() else {
             return Some("an instance is not running".to_owned());
         };
         all.iter().flat_map(BTreeMap::keys).find_map(|application| {
-            let stats: Option<Vec<_>> = all.iter().map(|it| it.get(application)).collect();
+            let stats: Option<Vec<_>> = all.iter().map(|instance| instance.get(application)).collect();
             (!stats.as_deref().is_some_and(is_settled)).then(|| format!("{application} {stats:?}"))
         })
     }
 
+    fn judge(&mut self, host: &mut Host<'_>) {
+        if let Some(unread) = self.consumer.unread() {
+            self.obstacle = unread;
+        } else if let Err(difference) = self.compare() {
+            host.require(host.now() < self.busy_at + PATIENCE, "SameOutput", || difference.clone());
+            self.obstacle = difference;
+        } else {
+            self.phase = Phase::Stopping;
+        }
+    }
+
     fn compare(&self) -> Result<(), String> {
-        let Scenario { partitions, inputs, outputs, .. } = &self.scenario;
-        let read = self.user.read.iter().filter(|(partition, _)| inputs.contains_key(&partition.topic));
-        let read = read.flat_map(|(at, records)| records.iter().map(|record| (at.topic.as_str(), at.index.0, record)));
-        let written = self.workload.expected(read.collect(), &self.settings, *partitions);
-        let written = written.map_err(|error| format!("the run without faults fails: {error}"))?;
-        for (topic, comparison) in outputs {
-            let found = self
-                .user
-                .read
-                .iter()
-                .filter(|(partition, _)| partition.topic == *topic)
-                .flat_map(|(_, records)| records);
-            let (found, expected) =
-                (by_key(found, *comparison), by_key(written.get(topic.as_str()).into_iter().flatten(), *comparison));
-            if let Some(key) = found.keys().chain(expected.keys()).find(|key| found.get(*key) != expected.get(*key)) {
-                let [found, expected] = [&found, &expected].map(|it| it.get(key).map_or(&[][..], Vec::as_slice));
-                let at = found.iter().zip(expected).take_while(|(one, other)| one == other).count();
-                let (found, expected) = (found.get(at), expected.get(at));
-                return Err(format!(
-                    "record {at} of key {key:?} in {topic} is {found:?}, and without faults {expected:?}"
-                ));
+        let mut inputs = self.administrator.departed.clone();
+        for topic in &self.scenario.inputs {
+            inputs.extend(self.consumer.records(topic));
+        }
+        let written = self.workload.expected(&inputs, &self.settings)?;
+
+        for (topic, comparison) in &self.scenario.outputs {
+            let expected = written.get(topic).ok_or_else(|| format!("the application writes no topic {topic}"))?;
+            let found: Vec<_> = self.consumer.records(topic).into_iter().map(|output| output.record).collect();
+            if let Some(difference) = comparison.difference(&found, expected) {
+                return Err(format!("in {topic}, {difference}"));
             }
         }
         Ok(())
+    }
+
+    fn run_clients(&mut self, host: &mut Host<'_>) {
+        let are_stopped = self.instances.iter().all(Instance::is_stopped);
+        if self.phase != Phase::Stopping {
+            self.administrator.run(&mut self.producer, are_stopped, host);
+        }
+        self.producer.run(host);
+        self.consumer.run(host);
+
+        let is_wanted = self.administrator.wants_instances && matches!(self.phase, Phase::Processing | Phase::Reading);
+        let loses_state = std::mem::take(&mut self.administrator.wants_state_deleted);
+        for instance in &mut self.instances {
+            if loses_state {
+                instance.delete_state();
+            }
+            for (application, error) in instance.run(is_wanted, &mut self.workload, host) {
+                self.administrator.handle_error(&application, &error, host);
+            }
+        }
     }
 }
 
@@ -179,22 +203,20 @@ impl<W: Workload> Tenant for Run<W> {
         let now = host.now();
         match event {
             _ if self.phase == Phase::Over => return,
-            TenantEvent::Image(..) => return,
+            TenantEvent::Image(broker, image) => return self.administrator.handle_image(broker, image),
             TenantEvent::Woken => {}
-            TenantEvent::Connection(_, id, input) if self.user.owns(id) => self.user.receive(now, id, input),
-            TenantEvent::Connection(broker, id, input) => {
-                self.instances.get_mut(broker).into_iter().zip([input]).for_each(|(it, input)| it.receive(id, input))
-            }
+            TenantEvent::Connection(broker, id, input) => self.handle_connection(now, broker, id, input),
             TenantEvent::Healed => {
                 self.is_healed = true;
                 for instance in &mut self.instances {
                     instance.heal(now);
-                    instance.start_at = if self.phase == Phase::Writing { SimTime::NEVER } else { now };
                 }
             }
         }
+
+        self.producer.is_hurried |= self.is_healed;
         if !self.is_healed && self.fault_at <= now {
-            self.fault_at = now + Duration::from_millis(self.rng.between(200, 2_000));
+            self.fault_at = now + Duration::from_millis(self.rng.between(200, 1_750));
             self.instances[self.rng.index(INSTANCES)].inject_fault(host);
         }
         if self.review_at <= now {
@@ -202,8 +224,7 @@ impl<W: Workload> Tenant for Run<W> {
             self.review(host);
         }
         if self.phase != Phase::Over {
-            self.user.run(&self.scenario, host);
-            self.instances.iter_mut().for_each(|instance| instance.run(&mut self.workload, host));
+            self.run_clients(host);
         }
     }
 
@@ -215,78 +236,37 @@ impl<W: Workload> Tenant for Run<W> {
         64
     }
 
-    /// The timestamps of an application's records are not those of the simulated clocks. A segment must hold the record of its group,
-    /// also while that has the members of killed instances.
     fn broker_configs(&self) -> &'static [(&'static str, &'static str)] {
-        &[("log.retention.ms", "-1"), ("internal.log.segment.bytes", "16384")]
+        &[
+            // The timestamps of an application's records are not those of the simulated clocks.
+            ("log.retention.ms", "-1"),
+            // A segment must hold the record of a group, also while that has the members of killed instances.
+            ("internal.log.segment.bytes", "16384"),
+            // The brokers' own seeds poll as often as every millisecond, which a client cannot observe.
+            ("log.cleaner.backoff.ms", "500"),
+            ("log.retention.check.interval.ms", "1000"),
+            ("replica.fetch.wait.max.ms", "500"),
+        ]
     }
 
     fn poll_timeout(&self) -> Option<SimTime> {
-        let others = self.instances.iter().filter_map(Instance::poll_timeout).chain(self.user.poll_timeout());
-        others.chain([self.review_at]).min().filter(|_| self.phase != Phase::Over)
+        let clients =
+            [self.producer.poll_timeout(), self.consumer.link.poll_timeout(), self.administrator.poll_timeout()];
+        let timeouts = self.instances.iter().map(Instance::poll_timeout).chain(clients).flatten();
+        (self.phase != Phase::Over).then(|| timeouts.fold(self.review_at, SimTime::min))
     }
 
     fn waits_for(&self) -> Option<String> {
-        (self.phase != Phase::Over).then(|| format!("Streams in phase {:?}: {}", self.phase, self.last_obstacle))
+        (self.phase != Phase::Over).then(|| format!("Streams in phase {:?}: {}", self.phase, self.obstacle))
     }
 }
 
 fn is_settled(all: &[&Stats]) -> bool {
     let mut running: Vec<_> = all.iter().flat_map(|stats| &stats.running).collect();
     running.sort();
+    let runs_each_once = running.len() == all[0].tasks && running.windows(2).all(|pair| pair[0] != pair[1]);
+
     let counts = || all.iter().map(|stats| stats.running.len());
-    running.len() == all[0].tasks
-        && running.windows(2).all(|it| it[0] != it[1])
-        && counts().max() <= counts().min().map(|it| it + 1)
-        && all.iter().all(|stats| stats.is_idle)
-}
-
-fn draw_settings(scenario: &Scenario, rng: &mut Stream) -> (BTreeMap<String, String>, Settings) {
-    let session = rng.between(800, 2_000);
-    let numbers = [
-        ("session.timeout.ms", session),
-        ("heartbeat.interval.ms", session / 4),
-        ("commit.interval.ms", rng.between(50, 600)),
-        ("transaction.timeout.ms", rng.between(2_000, 8_000)),
-        ("state.flush.interval.ms", rng.skewed(200, 4_000)),
-        ("state.cleanup.delay.ms", rng.skewed(500, 30_000)),
-        ("num.standby.replicas", rng.below(2)),
-        ("acceptable.recovery.lag", rng.skewed(1, 200)),
-        ("timestamp.after.max.ms", i64::MAX.cast_unsigned()),
-        ("replication.factor", 3),
-        ("topic.min.insync.replicas", 2),
-        // Small segments let the brokers compact the changelogs within a run.
-        ("topic.segment.ms", 2_000),
-        ("topic.internal.segment.bytes", rng.skewed(4_096, 20_000)),
-    ];
-    let texts =
-        [("application.id", "app"), ("topic.min.cleanable.dirty.ratio", "0.01")].map(|(key, it)| (key, it.to_owned()));
-    let drawn = numbers
-        .into_iter()
-        .map(|(key, number)| (key, number.to_string()))
-        .chain(texts)
-        .map(|(key, it)| (key.to_owned(), it));
-    let keys = drawn.chain(scenario.keys.clone()).collect();
-    let mut settings = Settings::parse(&keys).expect("the configuration is valid");
-    let records: usize = scenario.inputs.values().map(Vec::len).sum();
-    settings.slice = (records.div_ceil(SLICES).max(1), CHAOS * 2 / SLICES as u32);
-    if rng.chance(300) && !scenario.keys.contains_key("state.memory.bytes") {
-        // Below what the key allows, so that a few records fill it.
-        settings.memory_bytes = rng.between(8_000, 60_000) as usize * records.div_ceil(1_000).max(1);
-    }
-    (keys, settings)
-}
-
-fn by_key<'a>(records: impl IntoIterator<Item = &'a RawRecord>, comparison: Comparison) -> ByKey {
-    let mut by_key = ByKey::new();
-    for RawRecord { key, value, timestamp, .. } in records {
-        match comparison {
-            Comparison::Records => by_key.entry(key.clone()).or_default().push((value.clone(), *timestamp)),
-            Comparison::Table if value.is_none() => _ = by_key.remove(key),
-            Comparison::Table => _ = by_key.insert(key.clone(), vec![(value.clone(), 0)]),
-        }
-    }
-    // Records without a key are in any partition.
-    by_key.get_mut(&None).into_iter().for_each(|records| records.sort());
-    by_key
+    let is_even = counts().max() <= counts().min().map(|least| least + 1);
+    runs_each_once && is_even && all.iter().all(|stats| stats.is_idle)
 }

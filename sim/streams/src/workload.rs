@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use highwater_core::client::ClientConfig;
 use highwater_sim::tenant::Host;
-use highwater_streams_engine::{Bug, Endpoint, Machine, Member, RawRecord, Settings, Stats, TestDriver, Topology};
+use highwater_streams_engine::{
+    Bug, Endpoint, Error, Machine, Member, RawRecord, Settings, Stats, TestDriver, Topology,
+};
 
 use crate::disk::Disk;
+use crate::scenario::InputRecord;
 
 /// Records by topic.
 pub type Written = BTreeMap<String, Vec<RawRecord>>;
@@ -23,23 +26,25 @@ pub trait Workload: 'static {
     fn stats(program: &Self::Program) -> BTreeMap<String, Stats>;
     /// See [`Settings::slice`].
     fn set_slice(program: &mut Self::Program, slice: (usize, Duration));
+    /// The ids and errors of the applications that have failed since the last call.
+    fn take_errors(program: &mut Self::Program, settings: &Settings) -> Vec<(String, Error)>;
+    /// The ids of its applications, from upstream to downstream. Empty until all are known.
+    fn applications(&self, settings: &Settings) -> Vec<String>;
 
     /// Is called at intervals with each instance's program, if it runs. Returns what it still waits for.
     fn review(&mut self, _programs: &mut [Option<&mut Self::Program>], _host: &mut Host<'_>) -> Option<String> {
         None
     }
 
-    /// The output of a run without faults, for the records of each input partition.
+    /// The right output for these records, which are in the order of their partitions' logs.
     ///
     /// # Errors
-    /// That run fails.
-    fn expected(
-        &self,
-        inputs: Vec<(&str, i32, &RawRecord)>,
-        settings: &Settings,
-        partitions: i32,
-    ) -> Result<Written, String>;
+    /// It cannot be computed.
+    fn expected(&self, inputs: &[InputRecord], settings: &Settings) -> Result<Written, String>;
 }
+
+/// Computes [`Workload::expected`].
+pub type Judge = Box<dyn Fn(&[InputRecord], &Settings) -> Result<Written, String>>;
 
 /// What a process starts with.
 #[expect(missing_docs, reason = "they are the arguments of `Member::new`")]
@@ -53,9 +58,14 @@ pub struct Start<'a> {
     pub endpoint: Endpoint,
 }
 
-pub(crate) struct Application {
+/// One Streams application.
+pub struct Application {
+    /// What it runs.
     pub topology: Topology,
+    /// The bug that is planted in it.
     pub bug: Option<Bug>,
+    /// Gives its right output.
+    pub judge: Judge,
 }
 
 impl Workload for Application {
@@ -80,21 +90,40 @@ impl Workload for Application {
         member.set_slice(slice);
     }
 
-    fn expected(
-        &self,
-        inputs: Vec<(&str, i32, &RawRecord)>,
-        settings: &Settings,
-        partitions: i32,
-    ) -> Result<Written, String> {
-        let run = || {
-            let mut driver = TestDriver::with_partitions(&self.topology, settings.clone(), |_| partitions)?;
-            inputs
-                .into_iter()
-                .try_for_each(|(topic, partition, it)| driver.append(topic, Some(partition), it.clone()).map(drop))?;
-            driver
-                .run()
-                .map(|()| driver.read_all().into_iter().map(|(topic, records)| (topic.to_string(), records)).collect())
-        };
-        run().map_err(|error| error.to_string())
+    fn take_errors(member: &mut Member, settings: &Settings) -> Vec<(String, Error)> {
+        let Some(Err(error)) = member.outcome() else { return Vec::new() };
+        vec![(settings.application.clone(), error.clone())]
     }
+
+    fn applications(&self, settings: &Settings) -> Vec<String> {
+        vec![settings.application.clone()]
+    }
+
+    fn expected(&self, inputs: &[InputRecord], settings: &Settings) -> Result<Written, String> {
+        (self.judge)(inputs, settings)
+    }
+}
+
+/// The output of the test driver, with an entry for each topic that the application can be seen to write.
+///
+/// # Errors
+/// The application fails.
+pub fn without_faults(
+    topology: &Topology,
+    partitions: i32,
+    inputs: &[InputRecord],
+    settings: &Settings,
+) -> Result<Written, String> {
+    let explain = |error: Error| format!("the run without faults fails: {error}");
+    let mut driver = TestDriver::with_partitions(topology, settings.clone(), |_| partitions).map_err(explain)?;
+    for input in inputs {
+        driver.append(&input.topic, Some(input.partition), input.record.clone()).map_err(explain)?;
+    }
+    driver.run_until_idle().map_err(explain)?;
+
+    let mut written: Written = topology.outputs(settings).into_iter().map(|topic| (topic, Vec::new())).collect();
+    for (topic, records) in driver.read_all() {
+        written.insert(topic.to_string(), records);
+    }
+    Ok(written)
 }

@@ -1,0 +1,250 @@
+//! What a seed of Streams or SQL computes, on which input, and under which circumstances.
+//!
+//! All records are text. A key is `kN`, and a value `kM,NUMBER`: a reference to another key, and a number that no other
+//! record has. The streams are `a` and `b`, and the tables `t` and `u`.
+
+pub(crate) mod batch;
+mod input;
+
+use std::time::Duration;
+
+use highwater_sim::rng::Stream;
+use highwater_streams_engine::RawRecord;
+use highwater_streams_sim::internal::{Change, Comparison, InputRecord, Intervention, Scenario};
+
+use self::batch::{Event, Row};
+use crate::Service;
+
+/// The topic of the query's result.
+pub(crate) const OUTPUT: &str = "out";
+
+/// One query with its circumstances.
+#[derive(Clone, Debug)]
+pub(crate) struct Job {
+    pub query: Query,
+    /// What its windows and joins of streams go by.
+    pub by: By,
+    /// The size of a window, the gap of a session, or the reach of a join.
+    pub size_ms: i64,
+    pub grace_ms: i64,
+    /// Whether an operator fails on the final results whose sum is a multiple of five.
+    pub has_failing_results: bool,
+    /// The simulated time that a closure takes for each record of a stream.
+    pub cost: Duration,
+    /// More operators, whose every record is compared with the test driver's.
+    pub replay: Option<Replay>,
+    pub partitions: i32,
+    is_live: bool,
+    intervention: Option<Intervention>,
+}
+
+/// Aggregates are `COUNT,SUM` of the numbers, and the results of joins `LEFT,RIGHT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Query {
+    /// The aggregate of `a`.
+    Totals,
+    /// The aggregate of `a` in windows, of which each record is in this many.
+    Windows {
+        overlap: i64,
+        is_final: bool,
+    },
+    Sessions {
+        is_final: bool,
+    },
+    /// `a` joined with `b`.
+    Pairs(JoinKind),
+    /// `a` left-joined with `t` as of each record's time.
+    Lookup,
+    /// That lookup, regrouped by the reference of `t`, in final tumbling windows. In SQL it is two queries.
+    Chain,
+    /// `t` joined with `u` by their keys.
+    Tables(JoinKind),
+    /// `t` joined with the row of `u` that it refers to.
+    ForeignKey(JoinKind),
+    /// The aggregate of `t` by its references.
+    Regrouped,
+    /// Final tumbling windows, kept by a processor and emitted by its punctuation. Not in SQL.
+    Punctuated,
+    /// The sums of final tumbling windows, all under one key, in windows of twice the size. Not in SQL.
+    Rollup,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum JoinKind {
+    Inner,
+    Left,
+    Full,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum By {
+    Key,
+    /// It needs a repartition.
+    Reference,
+}
+
+/// Operators on an input with late records, whose results depend on the exact order of processing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Replay {
+    Windows,
+    Joins,
+    Processors,
+}
+
+impl Job {
+    pub fn draw(service: Service, rng: &mut Stream) -> Self {
+        let mut job = Self {
+            query: Query::draw(service, rng),
+            by: if rng.chance(800) { By::Reference } else { By::Key },
+            size_ms: *rng.pick(&[40, 60, 100]),
+            grace_ms: *rng.pick(&[0, 0, 15, 40]),
+            has_failing_results: service == Service::Streams && rng.chance(500),
+            cost: Duration::from_micros(rng.skewed(1, 2_000)),
+            replay: None,
+            partitions: *rng.pick(&[1, 2, 2, 2, 3, 3, 3, 4]),
+            is_live: rng.chance(500),
+            intervention: None,
+        };
+
+        if service == Service::Streams && rng.chance(150) {
+            job.replay = Some(*rng.pick(&[Replay::Windows, Replay::Joins, Replay::Processors]));
+            job.query = *rng.pick(&[Query::Totals, Query::Windows { overlap: 2, is_final: true }]);
+            job.by = By::Key;
+            job.partitions = job.partitions.clamp(2, 3);
+        }
+        if job.query.inputs().contains(&"a") && rng.chance(200) {
+            job.cost = Duration::from_millis(rng.between(30, 120));
+        }
+
+        // The punctuation emits many results in one call, which would fail as a whole.
+        job.has_failing_results &= job.query != Query::Punctuated;
+        job.is_live &= job.may_be_live();
+        if rng.chance(400) {
+            let change = job.draw_change(rng);
+            job.is_live |= matches!(change, Change::RecreateInput(_) | Change::TrimInput(_));
+            job.intervention = Some(Intervention { after: Duration::from_millis(rng.between(1_500, 8_000)), change });
+        }
+        job
+    }
+
+    /// Draws the input.
+    pub fn scenario(&self, rng: &mut Stream) -> Scenario {
+        let mut live = input::draw(self, rng);
+        let backlog_bursts = if self.is_live { rng.skewed(1, live.len() as u64 / 2) as usize - 1 } else { live.len() };
+        let backlog = live.drain(..backlog_bursts).flat_map(|burst| burst.records).collect();
+
+        let keys = [
+            ("processing.exception.handler", "skip".to_owned()),
+            ("partition.idle.ms", rng.skewed(100, 1_000).to_string()),
+        ];
+        Scenario {
+            description: format!("{self:?}"),
+            partitions: self.partitions,
+            keys: keys.map(|(key, value)| (key.to_owned(), value)).into(),
+            inputs: self.inputs().iter().map(|topic| (*topic).to_owned()).collect(),
+            backlog,
+            live,
+            outputs: [(OUTPUT.to_owned(), self.comparison())].into(),
+            has_slow_closures: self.cost >= Duration::from_millis(30),
+            intervention: self.intervention.clone(),
+        }
+    }
+
+    pub fn inputs(&self) -> &'static [&'static str] {
+        match self.replay {
+            None | Some(Replay::Windows) => self.query.inputs(),
+            Some(Replay::Joins) => &["a", "b", "t"],
+            Some(Replay::Processors) => &["a", "b", "t", "u"],
+        }
+    }
+
+    fn comparison(&self) -> Comparison {
+        match self.query {
+            Query::Totals | Query::Lookup | Query::Windows { .. } if self.by == By::Key => Comparison::Records,
+            Query::Windows { is_final: true, .. }
+            | Query::Sessions { is_final: true }
+            | Query::Pairs(_)
+            | Query::Lookup
+            | Query::Chain
+            | Query::Punctuated => Comparison::Unordered,
+            Query::Totals
+            | Query::Windows { is_final: false, .. }
+            | Query::Sessions { is_final: false }
+            | Query::Tables(_)
+            | Query::ForeignKey(_)
+            | Query::Regrouped
+            | Query::Rollup => Comparison::Table,
+        }
+    }
+
+    /// The order of late records in several inputs is defined only if all are written beforehand.
+    fn may_be_live(&self) -> bool {
+        matches!(self.replay, None | Some(Replay::Windows))
+    }
+
+    fn draw_change(&self, rng: &mut Stream) -> Change {
+        let mut changes =
+            vec![Change::DeleteInternal, Change::TrimInternal, Change::ReconfigureInternal, Change::ResetOffsets];
+        if self.may_be_live() {
+            let input = self.query.inputs()[0].to_owned();
+            changes.extend([Change::RecreateInput(input.clone()), Change::TrimInput(input)]);
+        }
+        // Most other changes end in a reset too.
+        if rng.chance(50) { Change::Reset } else { rng.pick(&changes).clone() }
+    }
+}
+
+impl Query {
+    fn draw(service: Service, rng: &mut Stream) -> Self {
+        let is_final = rng.chance(600);
+        let kind = *rng.pick(&[JoinKind::Inner, JoinKind::Left, JoinKind::Full]);
+        let mut queries = vec![
+            Self::Totals,
+            Self::Windows { overlap: 1, is_final },
+            Self::Windows { overlap: 2, is_final },
+            Self::Sessions { is_final },
+            Self::Pairs(kind),
+            Self::Lookup,
+            Self::Chain,
+            Self::ForeignKey(*rng.pick(&[JoinKind::Inner, JoinKind::Left])),
+            *rng.pick(&[Self::Tables(kind), Self::Regrouped]),
+        ];
+        if service == Service::Streams {
+            queries.extend([Self::Punctuated, Self::Rollup]);
+        }
+        *rng.pick(&queries)
+    }
+
+    fn inputs(self) -> &'static [&'static str] {
+        match self {
+            Self::Totals | Self::Windows { .. } | Self::Sessions { .. } | Self::Punctuated | Self::Rollup => &["a"],
+            Self::Pairs(_) => &["a", "b"],
+            Self::Lookup | Self::Chain => &["a", "t"],
+            Self::Tables(_) | Self::ForeignKey(_) => &["t", "u"],
+            Self::Regrouped => &["t"],
+        }
+    }
+}
+
+/// Runs a batch evaluation on the records of a run.
+pub(crate) fn evaluate(inputs: &[InputRecord], evaluation: impl Fn(&[Event<'_>]) -> Vec<Row>) -> Vec<RawRecord> {
+    let text = |bytes| str::from_utf8(bytes).expect("the input is text");
+    let mut events = Vec::new();
+    for InputRecord { topic, partition, record } in inputs {
+        events.push(Event {
+            topic,
+            partition: *partition,
+            time: record.timestamp,
+            key: text(record.key.as_deref().expect("the input has keys")),
+            value: record.value.as_deref().map(text),
+        });
+    }
+
+    let record = |row: Row| RawRecord {
+        timestamp: row.time,
+        key: Some(row.key.into()),
+        value: Some(row.value.into()),
+        ..RawRecord::default()
+    };
+    evaluation(&events).into_iter().map(record).collect()
+}

@@ -1,0 +1,70 @@
+//! Reads the inputs and the committed outputs back, at the end of a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_core::client::{Command, Completion, Position, TopicPartition};
+use highwater_core::ids::PartitionIndex;
+use highwater_sim::tenant::Host;
+use highwater_streams_engine::RawRecord;
+
+use crate::link::{Link, Owner};
+use crate::scenario::{InputRecord, Scenario};
+
+pub(crate) struct Consumer {
+    pub link: Link,
+    read: BTreeMap<TopicPartition, Vec<RawRecord>>,
+    /// The partitions whose ends it has reached.
+    finished: BTreeSet<TopicPartition>,
+}
+
+impl Consumer {
+    pub fn new() -> Self {
+        Self { link: Link::new(Owner::Consumer), read: BTreeMap::new(), finished: BTreeSet::new() }
+    }
+
+    pub fn start(&mut self, scenario: &Scenario, host: &mut Host<'_>) {
+        for topic in scenario.inputs.iter().chain(scenario.outputs.keys()) {
+            for index in 0..scenario.partitions {
+                self.read.insert(TopicPartition::new(topic, PartitionIndex(index)), Vec::new());
+            }
+        }
+        let assign = |partition| Command::Assign { partition, from: Position::Earliest };
+        self.link.submit(self.read.keys().cloned().map(assign).collect(), host);
+    }
+
+    /// Also forgets what it has read.
+    pub fn stop(&mut self, host: &mut Host<'_>) {
+        self.link.reset(host);
+        self.read.clear();
+        self.finished.clear();
+    }
+
+    pub fn run(&mut self, host: &mut Host<'_>) {
+        for completion in self.link.poll(host) {
+            match completion {
+                Completion::Fetched { partition, records, .. } => {
+                    self.read.entry(partition).or_default().extend(records)
+                }
+                Completion::ReachedEnd { partition, .. } => _ = self.finished.insert(partition),
+                _ => {}
+            }
+        }
+    }
+
+    /// A partition that it has not read to its high watermark. An open transaction could hide records.
+    pub fn unread(&self) -> Option<String> {
+        let is_read = |partition| self.finished.contains(partition) && self.link.lag(partition) == Some(0);
+        let (partition, records) = self.read.iter().find(|(partition, _)| !is_read(*partition))?;
+        Some(format!("{partition} is read up to record {}, with the lag {:?}", records.len(), self.link.lag(partition)))
+    }
+
+    /// The records of a topic, partition by partition.
+    pub fn records(&self, topic: &str) -> Vec<InputRecord> {
+        let mut all = Vec::new();
+        for (partition, records) in self.read.iter().filter(|(partition, _)| partition.topic == topic) {
+            let placed = |record| InputRecord { topic: topic.to_owned(), partition: partition.index.0, record };
+            all.extend(records.iter().cloned().map(placed));
+        }
+        all
+    }
+}
