@@ -12,6 +12,7 @@ mod assignment;
 mod commit;
 mod group;
 mod offsets;
+mod prefetch;
 mod probe;
 mod progress;
 mod protocol;

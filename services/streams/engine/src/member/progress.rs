@@ -85,6 +85,7 @@ impl Member {
             self.inquiries.probe = Some(Probe::start(topics, now.mono, &mut self.requests));
         }
         self.maybe_ask_for_paces();
+        self.limit_prefetch();
         Ok(())
     }
 
@@ -151,7 +152,7 @@ impl Member {
     }
 }
 
-fn running(replicas: &mut BTreeMap<TaskId, Replica>) -> impl Iterator<Item = (&mut Task, &mut State)> {
+pub(super) fn running(replicas: &mut BTreeMap<TaskId, Replica>) -> impl Iterator<Item = (&mut Task, &mut State)> {
     replicas.values_mut().filter(|replica| !replica.is_revoked).filter_map(|replica| {
         let Role::Running(task) = &mut replica.role else { return None };
         Some((&mut **task, &mut replica.state))

@@ -307,3 +307,15 @@ fn a_repartition_that_leads_to_no_window_or_join_has_no_progress() {
     let app = Application::new(|builder| builder.stream::<i64, i64>("in").group_by(|_, it| *it).count("n").to("out"));
     assert!(app.topology.0.channels.is_empty());
 }
+
+#[test]
+fn records_that_were_given_up_are_fetched_again() {
+    let mut app = gathering();
+    app.write("in", 0, &[10, 20, 30]);
+    app.write("in", 1, &[30]);
+    let (task, _) = app.tasks.get_mut(&FAST).unwrap();
+    fetch(task, &app.logs, "");
+
+    assert_eq!(task.inputs[0].truncate(0), Some(1));
+    assert_eq!(app.run(&[FAST, SLOW, READER]), [10, 20, 30, 30]);
+}

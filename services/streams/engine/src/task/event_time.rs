@@ -223,6 +223,12 @@ impl Task {
         self.merges.iter().map(Merge::len).sum()
     }
 
+    /// Whether it cannot go on before another task has, or before another input is fetched.
+    pub fn is_waiting(&self) -> bool {
+        let is_missing = |input: &Input| input.buffered() == 0 && !input.is_drained();
+        self.event_time.held.is_some() || self.event_time.is_throttled() || self.inputs.iter().any(is_missing)
+    }
+
     /// Whether a record waits only until a probe has confirmed the end of another input.
     pub fn awaits_confirmation(&self) -> bool {
         self.event_time.held.is_some_and(|(_, input)| self.merge_of(input).is_none())

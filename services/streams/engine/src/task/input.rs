@@ -31,6 +31,8 @@ pub(crate) struct Input {
     queue: VecDeque<Fetched>,
     /// Roughly the memory of `queue`.
     pub bytes: usize,
+    /// The same with the records that were taken from it, whose fetch stays in memory until its last record goes.
+    pub pinned_bytes: usize,
     /// The first record of `queue`, once it was read.
     head: Option<Result<Decoded>>,
     /// The highest timestamp that was processed since the task has started, or -1.
@@ -60,6 +62,7 @@ impl Input {
             feeds_cycle: graph.feeds_cycle(task.part, topic),
             queue: VecDeque::new(),
             bytes: 0,
+            pinned_bytes: 0,
             head: None,
             time: -1,
             position,
@@ -73,7 +76,9 @@ impl Input {
     pub fn extend(&mut self, records: Vec<Fetched>) {
         self.position = self.position.or(records.first().map(|record| record.offset));
         self.fetched = records.last().map(|record| record.offset + 1).or(self.fetched);
-        self.bytes += records.iter().map(memory_of).sum::<usize>();
+        let added: usize = records.iter().map(memory_of).sum();
+        self.bytes += added;
+        self.pinned_bytes += added;
         self.is_at_end = false;
 
         if self.queue.is_empty() {
@@ -118,8 +123,31 @@ impl Input {
     pub fn pop(&mut self) -> Fetched {
         let record = self.queue.pop_front().expect("it was chosen for its first record");
         self.bytes -= memory_of(&record);
-        self.position = if self.queue.is_empty() { self.fetched } else { Some(record.offset + 1) };
+        self.position = Some(record.offset + 1);
+        if self.queue.is_empty() {
+            self.position = self.fetched;
+            self.queue = VecDeque::new();
+            self.pinned_bytes = 0;
+        }
         record
+    }
+
+    /// Keeps copies of its first records, at least one and otherwise `bytes_max`. If it gives any up, it returns the
+    /// offset to fetch from again.
+    pub fn truncate(&mut self, bytes_max: usize) -> Option<i64> {
+        let mut rest = std::mem::take(&mut self.queue);
+        self.bytes = 0;
+        while let Some(record) = rest.pop_front_if(|next| self.bytes == 0 || self.bytes + memory_of(next) <= bytes_max)
+        {
+            self.bytes += memory_of(&record);
+            self.queue.push_back(detach(record));
+        }
+        self.queue.shrink_to_fit();
+        self.pinned_bytes = self.bytes;
+
+        self.fetched = Some(rest.front()?.offset);
+        self.is_at_end = false;
+        self.fetched
     }
 
     /// Takes the first record, after [`first_time`](Self::first_time) has read it.
@@ -157,6 +185,15 @@ impl Input {
         }
         Ok((time, decoded))
     }
+}
+
+/// Copies a record's bytes out of its fetch.
+fn detach(mut record: Fetched) -> Fetched {
+    let headers = record.headers.iter_mut().map(|(_, value)| value);
+    for bytes in [&mut record.key, &mut record.value].into_iter().chain(headers).flatten() {
+        *bytes = Bytes::copy_from_slice(bytes);
+    }
+    record
 }
 
 fn memory_of(record: &Fetched) -> usize {
