@@ -39,6 +39,7 @@ mod registry;
 mod schema;
 mod size;
 mod status;
+mod streams;
 pub mod table;
 mod timestamp;
 mod token;
@@ -77,6 +78,9 @@ pub enum Command {
     /// List, describe, configure and delete consumer groups, and reset their offsets.
     #[command(subcommand)]
     Group(group::Command),
+    /// Reset Streams applications.
+    #[command(subcommand)]
+    Streams(streams::Command),
     /// List, describe and abort transactions, and find hanging ones.
     #[command(subcommand)]
     Transaction(transaction::Command),
@@ -116,6 +120,7 @@ pub fn run(command: Command) -> Exit {
         Command::Consume(args) => wait_for(consume::run(args)),
         Command::Schema(command) => schema::run(&command),
         Command::Group(command) => wait_for(group::run(command)),
+        Command::Streams(command) => wait_for(streams::run(command)),
         Command::Transaction(command) => wait_for(transaction::run(command)),
         Command::User(command) => wait_for(user::run(command)),
         Command::Acl(command) => wait_for(acl::run(command)),

@@ -1,7 +1,7 @@
 //! `group list|describe|alter|reset-offsets|delete`.
 
 mod describe;
-mod reset;
+pub mod reset;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use highwater_wire::describe_cluster::DescribeClusterRequest;
 use highwater_wire::find_coordinator::FindCoordinatorRequest;
 use highwater_wire::list_groups::ListGroupsRequest;
 use highwater_wire::metadata::MetadataResponsePartition;
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponsePartitions};
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
@@ -189,7 +189,7 @@ async fn delete(options: &ClientOptions, groups: &[String], if_exists: bool) -> 
 }
 
 /// The broker that coordinates a group, once there is one.
-async fn find_coordinator(session: &mut Session, options: &ClientOptions, group: &str) -> Result<Target, CliError> {
+pub async fn find_coordinator(session: &mut Session, options: &ClientOptions, group: &str) -> Result<Target, CliError> {
     coordinator::find(session, options, FindCoordinatorRequest::GROUPS, group).await
 }
 
@@ -200,6 +200,17 @@ async fn committed(
     coordinator: &Target,
     group: &str,
 ) -> Result<BTreeMap<(String, i32), i64>, CliError> {
+    let commits = commits(session, options, coordinator, group).await?;
+    Ok(commits.into_iter().map(|(partition, row)| (partition, row.committed_offset)).collect())
+}
+
+/// As [`committed`], with each offset's metadata.
+pub async fn commits(
+    session: &mut Session,
+    options: &ClientOptions,
+    coordinator: &Target,
+    group: &str,
+) -> Result<BTreeMap<(String, i32), OffsetFetchResponsePartitions>, CliError> {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(options.timeout);
     let group_row = loop {
         let asked = OffsetFetchRequestGroup { group_id: group.to_owned(), topics: None, ..Default::default() };
@@ -223,7 +234,7 @@ async fn committed(
         // A topic that is gone by now has no lag.
         let Some(name) = name else { continue };
         let known = topic.partitions.iter().filter(|row| row.error_code == 0 && row.committed_offset >= 0);
-        offsets.extend(known.map(|row| ((name.clone(), row.partition_index), row.committed_offset)));
+        offsets.extend(known.map(|row| ((name.clone(), row.partition_index), row.clone())));
     }
     Ok(offsets)
 }
@@ -244,7 +255,7 @@ async fn partitions_of(
 }
 
 /// Translates a group error code into an error with a hint.
-fn rejected(what: &str, code: ErrorCode) -> CliError {
+pub fn rejected(what: &str, code: ErrorCode) -> CliError {
     match code {
         ErrorCode::GroupIdNotFound => {
             CliError::NotFound(format!("cannot {what}: there is no such group; see `highwater group list`"))

@@ -60,6 +60,17 @@ pub async fn run(
     if !dry_run {
         commit(&mut session, &coordinator, group, &ids, &targets).await?;
     }
+    report(options, group, &old, targets, dry_run)
+}
+
+/// Prints the old and the new offsets.
+pub fn report(
+    options: &ClientOptions,
+    group: &str,
+    old: &Targets,
+    targets: Targets,
+    dry_run: bool,
+) -> Result<(), CliError> {
     let row = |((topic, partition), new_offset)| {
         let old_offset = old.get(&(String::clone(&topic), partition)).copied();
         ResetRow { topic, partition, old_offset, new_offset }
@@ -68,7 +79,7 @@ pub async fn run(
 }
 
 /// The offset of each partition.
-type Targets = BTreeMap<(String, i32), i64>;
+pub type Targets = BTreeMap<(String, i32), i64>;
 
 /// The ids of the topics, and the offset that each partition goes to.
 async fn targets(
@@ -115,7 +126,8 @@ fn unknown(topic: &str) -> CliError {
     CliError::rejected(&format!("find topic {topic}"), ErrorCode::UnknownTopicOrPartition, None)
 }
 
-async fn commit(
+/// Commits offsets without metadata. `ids` has the topics' ids.
+pub async fn commit(
     session: &mut Session,
     coordinator: &Target,
     group: &str,
