@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::TIME_MAX;
 use crate::error::fail;
-use crate::state::{Blob, Shape, Slot, State, join, split_stamp};
+use crate::state::{Blob, Shape, Slot, State, join};
 use crate::topology::{Graph, StoreId};
 use crate::{Error, ErrorKind, Result, Session, Windowed};
 
@@ -50,16 +50,18 @@ impl Query {
     pub fn times<K: Data>(store: &str, key: &K, first: i64, last: i64) -> Result<Self> {
         let key = bytes(key)?;
         let at = |time: i64| Slot { key: &key, time: time.clamp(0, TIME_MAX + 2), extra: 0 }.key().to_vec();
-        let (from, end) = (at(first), Some(at(last.saturating_add(1))));
+        let from = at(first);
+        let end = Some(at(last.saturating_add(1)));
         Ok(Self { store: store.to_owned(), key: Some(key), is_timed: true, from, end })
     }
 
     pub(crate) fn store_in(&self, graph: &Graph) -> Result<StoreId> {
         let declared = || (0..graph.stores.len()).take_while(|id| !graph.is_buffer(*id)).map(|id| &graph.stores[id]);
-        let Some(store) = declared().position(|it| it.name == self.store) else {
-            let names: Vec<_> = declared().map(|it| it.name.as_str()).collect();
+        let Some(store) = declared().position(|spec| spec.name == self.store) else {
+            let names: Vec<_> = declared().map(|spec| spec.name.as_str()).collect();
             fail!(Config, "there is no store {}; the topology has [{}]", self.store, names.join(", "))
         };
+
         let spec = &graph.stores[store];
         if self.is_timed != matches!(spec.shape, Shape::Window | Shape::Session) || spec.signature == "versioned" {
             fail!(Config, "store {} ({}) cannot be read with this kind of query", self.store, spec.signature);
@@ -68,12 +70,16 @@ impl Query {
     }
 
     pub(crate) fn run(&self, state: &State, store: StoreId) -> Result<Rows> {
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let mut rows = Vec::new();
+        let mut bytes = 0;
         state.visit(store, (&self.from, self.end.as_deref()), true, |key, value| {
-            bytes += value.map_or(0, |value| key.len() + value.len() + size_of::<(Blob, Blob)>());
-            rows.extend(value.map(|value| (key.to_vec(), value.to_vec())));
+            if let Some(value) = value {
+                bytes += key.len() + value.len() + size_of::<(Blob, Blob)>();
+                rows.push((key.to_vec(), value.to_vec()));
+            }
             if bytes > RESULT_BYTES_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
+
         if bytes > RESULT_BYTES_MAX {
             fail!(Config, "the result from store {} exceeds 4 MiB in one partition: narrow the range", self.store);
         }
@@ -111,7 +117,10 @@ impl Rows {
 
     fn timed<K: Data, V: Data, W>(&self, window: impl Fn(K, Slot<'_>) -> W) -> Result<Vec<(W, V)>> {
         let row = |(key, value): &(Vec<u8>, Vec<u8>)| {
-            let slot = Slot::of_key(key.get(20).map(|_| &key[..]).ok_or_else(malformed)?);
+            if key.len() < Slot::KEY_BYTES_MIN {
+                return Err(malformed());
+            }
+            let slot = Slot::of_key(key);
             Ok((window(decode(slot.key)?, slot), unstamp(value)?))
         };
         self.0.iter().map(row).collect()
@@ -125,7 +134,7 @@ fn bytes<K: Data>(key: &K) -> Result<Vec<u8>> {
 }
 
 fn unstamp<V: Data>(value: &[u8]) -> Result<V> {
-    decode(split_stamp(value.get(7).map(|_| value).ok_or_else(malformed)?).1)
+    decode(value.get(size_of::<i64>()..).ok_or_else(malformed)?)
 }
 
 fn decode<T: Data>(bytes: &[u8]) -> Result<T> {

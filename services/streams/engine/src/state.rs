@@ -22,7 +22,7 @@ pub use self::checksums::{Directory, File};
 pub(crate) use self::disk::{Disk, DiskError, Marks};
 pub(crate) use self::timed::{Entry, Slot, key_prefix};
 use crate::error::fail;
-use crate::topology::{Graph, StoreId};
+use crate::topology::{Graph, StoreId, StoreSpec};
 use crate::{Error, ErrorKind, Result};
 
 /// A key or a value. Most are short enough to need no allocation.
@@ -30,6 +30,8 @@ pub(crate) type Blob = smallvec::SmallVec<[u8; 32]>;
 
 /// What an entry takes in a layer besides long keys and values, at the usual fill of a B-tree's nodes.
 const ENTRY_BYTES: usize = 150;
+/// The open layer and the committing one.
+const UNCOMMITTED_LAYERS: usize = 2;
 
 /// How a store's keys relate to those of its changelog.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -83,6 +85,13 @@ struct Journal {
     entries: Vec<(StoreId, Blob, Option<Option<Blob>>)>,
 }
 
+impl Shape {
+    /// Whether its keys have a window or a session.
+    pub fn is_timed(self) -> bool {
+        matches!(self, Self::Window | Self::Session)
+    }
+}
+
 impl Clock {
     pub const NEW: Self = Self(-1, 0);
 }
@@ -109,7 +118,9 @@ impl Layer {
         if self.entries.is_empty() {
             *self = newer;
         } else {
-            newer.entries.into_iter().for_each(|(key, value)| _ = self.insert(key, value));
+            for (key, value) in newer.entries {
+                self.insert(key, value);
+            }
         }
     }
 }
@@ -117,12 +128,8 @@ impl Layer {
 impl State {
     /// Empty stores without a disk.
     pub fn new(graph: &Graph, own: &[StoreId]) -> Self {
-        let store = |id: StoreId| {
-            let (name, shape) = (graph.stores[id].name.clone(), graph.stores[id].shape);
-            let [open, committing, committed] = Default::default();
-            Store { name, shape, open, committing, committed, flushing: Arc::default(), table: None, earliest: 0 }
-        };
-        let stores = (0..graph.stores.len()).map(|id| own.contains(&id).then(|| store(id))).collect();
+        let stores =
+            (0..graph.stores.len()).map(|id| own.contains(&id).then(|| Store::new(&graph.stores[id]))).collect();
         Self { stores, clocks: vec![Clock::NEW; graph.stores.len()], journal: None, is_damaged: Cell::new(false) }
     }
 
@@ -141,13 +148,17 @@ impl State {
         if end.is_some_and(|end| end <= from) {
             return Ok(());
         }
-        let (store, range) = (self.store(id), (Bound::Included(from), end.map_or(Bound::Unbounded, Bound::Excluded)));
+
+        let store = self.store(id);
+        let range = (Bound::Included(from), end.map_or(Bound::Unbounded, Bound::Excluded));
         let mut layers = store.layers().map(|layer| layer.entries.range::<[u8], _>(range).peekable());
-        let layers = &mut layers[if is_committed { 2 } else { 0 }..];
+        let layers = &mut layers[if is_committed { UNCOMMITTED_LAYERS } else { 0 }..];
+
         let damaged = |error: redb::StorageError| self.damaged(store, &error);
         let rows = store.table.as_ref().map(|table| redb::ReadableTable::range(table, range)).transpose();
         let mut rows = rows.map_err(damaged)?.into_iter().flatten();
         let mut row = rows.next().transpose().map_err(damaged)?;
+
         loop {
             // Among equal keys, `min_by_key` returns the first, which is of the newest layer.
             let changed = layers.iter_mut().filter_map(|layer| layer.peek().copied()).min_by_key(|(key, _)| *key);
@@ -159,7 +170,11 @@ impl State {
             if visit(key, value).is_break() {
                 return Ok(());
             }
-            layers.iter_mut().for_each(|layer| _ = layer.next_if(|(next, _)| next[..] == *key));
+
+            // The older versions of this key are hidden.
+            for layer in layers.iter_mut() {
+                layer.next_if(|(next, _)| next[..] == *key);
+            }
             if on_disk.is_some_and(|(next, _)| next == key) {
                 row = rows.next().transpose().map_err(damaged)?;
             }
@@ -181,6 +196,7 @@ impl State {
         let is_void =
             value.is_none() && self.store(id).open.entries.contains_key(&key) && self.get_below(id, &key, 1)?.is_none();
         let noted = self.journal.is_some().then(|| key.clone());
+
         let open = &mut self.store_mut(id).open;
         let old = if is_void { open.remove(&key) } else { open.insert(key, value) };
         if let Some((journal, key)) = self.journal.as_mut().zip(noted) {
@@ -207,6 +223,7 @@ impl State {
         journal.clocks.clone_from(&self.clocks);
     }
 
+    /// Reverts the changes since [`mark`](Self::mark).
     pub fn undo(&mut self) {
         let journal = self.journal.take().expect("the record was marked");
         self.clocks = journal.clocks;
@@ -226,13 +243,17 @@ impl State {
             assert!(store.committing.entries.is_empty(), "one transaction commits at a time");
             store.committing = std::mem::take(&mut store.open);
             for (key, value) in &store.committing.entries {
-                timed::changelog_key(store.shape, key).into_iter().for_each(|key| log(id, &key, value.as_deref()));
+                if let Some(key) = timed::changelog_key(store.shape, key) {
+                    log(id, &key, value.as_deref());
+                }
             }
         }
     }
 
     pub fn commit(&mut self) {
-        self.own_mut().for_each(|(_, store)| store.committed.absorb(std::mem::take(&mut store.committing)));
+        for (_, store) in self.own_mut() {
+            store.committed.absorb(std::mem::take(&mut store.committing));
+        }
     }
 
     /// Nothing lies below the committed layer then, so it keeps no deletions.
@@ -247,9 +268,12 @@ impl State {
         }
     }
 
+    /// Drops all changes that are not committed.
     pub fn roll_back(&mut self) {
         for (_, store) in self.own_mut() {
-            (store.open, store.committing, store.earliest) = Default::default();
+            store.open = Layer::default();
+            store.committing = Layer::default();
+            store.earliest = 0;
         }
     }
 
@@ -261,6 +285,7 @@ impl State {
             store.committed.insert(Blob::from_slice(key), value);
             return Ok(());
         }
+
         let Some(slot) = Slot::of_changelog(store.shape, key) else {
             fail!(State, "the changelog of store {} has a key without a window", store.name)
         };
@@ -272,26 +297,33 @@ impl State {
 
     /// The committed changes of each store, which stay readable until [`read_from`](Self::read_from).
     pub fn begin_flush(&mut self) -> Vec<(String, Arc<Layer>)> {
-        let begin = |(_, store): (StoreId, &mut Store)| {
+        let mut layers = Vec::new();
+        for (_, store) in self.own_mut() {
+            assert!(store.flushing.entries.is_empty(), "one flush runs at a time, or its changes would be unreadable");
             store.flushing = Arc::new(std::mem::take(&mut store.committed));
-            (store.name.clone(), Arc::clone(&store.flushing))
-        };
-        self.own_mut().map(begin).collect()
+            layers.push((store.name.clone(), Arc::clone(&store.flushing)));
+        }
+        layers
     }
 
     /// Reads from what the disk has now.
     pub fn read_from(&mut self, disk: &Disk) -> Result<(), DiskError> {
         for (_, store) in self.own_mut() {
-            (store.table, store.flushing) = (disk.table(&store.name)?, Arc::default());
+            store.table = disk.table(&store.name)?;
+            store.flushing = Arc::default();
         }
         Ok(())
     }
 
     /// The memory of each layer, from the newest on.
     pub fn bytes(&self) -> [usize; 4] {
-        let add =
-            |sums: [usize; 4], store: &Store| std::array::from_fn(|layer| sums[layer] + store.layers()[layer].bytes);
-        self.stores.iter().flatten().fold([0; 4], add)
+        let mut sums = [0; 4];
+        for store in self.stores.iter().flatten() {
+            for (sum, layer) in sums.iter_mut().zip(store.layers()) {
+                *sum += layer.bytes;
+            }
+        }
+        sums
     }
 
     fn get_below(&self, id: StoreId, key: &[u8], skipped_layers: usize) -> Result<Option<Blob>> {
@@ -326,6 +358,19 @@ impl State {
 }
 
 impl Store {
+    fn new(spec: &StoreSpec) -> Self {
+        Self {
+            name: spec.name.clone(),
+            shape: spec.shape,
+            open: Layer::default(),
+            committing: Layer::default(),
+            committed: Layer::default(),
+            flushing: Arc::default(),
+            table: None,
+            earliest: 0,
+        }
+    }
+
     fn layers(&self) -> [&Layer; 4] {
         [&self.open, &self.committing, &self.committed, &self.flushing]
     }
@@ -337,7 +382,9 @@ fn heap_bytes(blob: &Blob) -> usize {
 
 pub(crate) fn join(parts: &[&[u8]]) -> Blob {
     let mut blob = Blob::with_capacity(parts.iter().map(|part| part.len()).sum());
-    parts.iter().for_each(|part| blob.extend_from_slice(part));
+    for part in parts {
+        blob.extend_from_slice(part);
+    }
     blob
 }
 
@@ -351,4 +398,52 @@ pub(crate) fn split_stamp(stamped: &[u8]) -> (i64, &[u8]) {
 pub(crate) fn end_of_prefix(prefix: &[u8]) -> Option<Blob> {
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
     Some(join(&[&prefix[..last], &[prefix[last] + 1]]))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::Builder;
+
+    const TABLE: StoreId = 0;
+    const WINDOWS: StoreId = 1;
+
+    fn state() -> State {
+        let builder = Builder::new();
+        builder.table::<String, String>("table");
+        builder.window_store::<String, String>("windows", Duration::from_secs(1));
+        State::new(&builder.build().unwrap().0, &[TABLE, WINDOWS])
+    }
+
+    fn blob(text: &str) -> Blob {
+        Blob::from_slice(text.as_bytes())
+    }
+
+    #[test]
+    fn the_newest_layer_wins_until_it_is_rolled_back() {
+        let mut state = state();
+        state.put(TABLE, blob("a"), Some(blob("committed"))).unwrap();
+        state.seal(|_, _, _| {});
+        state.commit();
+
+        state.put(TABLE, blob("b"), Some(blob("committing"))).unwrap();
+        state.seal(|_, _, _| {});
+        state.put(TABLE, blob("a"), None).unwrap();
+        assert_eq!(state.scan(TABLE, (&[], None), 9).unwrap(), [(blob("b"), blob("committing"))]);
+
+        state.roll_back();
+        assert_eq!(state.scan(TABLE, (&[], None), 9).unwrap(), [(blob("a"), blob("committed"))]);
+    }
+
+    #[test]
+    fn a_lost_clock_is_inferred_from_the_open_windows() {
+        let mut state = state();
+        for (start, sequence, timestamp) in [(100_i64, 7_u32, 150), (200, 3, 201)] {
+            let key = join(&[b"key", &start.to_be_bytes(), &sequence.to_be_bytes()]);
+            state.restore(WINDOWS, &key, Some(b"value"), timestamp).unwrap();
+        }
+        assert_eq!(state.infer_clock(WINDOWS).unwrap(), Clock(201, 7));
+    }
 }

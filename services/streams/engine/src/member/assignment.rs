@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use super::protocol::{Assignment, Subscription};
+use super::protocol::{Assignment, Subscription, VERSION};
 use crate::layout::TaskId;
 use crate::{Bug, Settings};
 
@@ -15,80 +15,117 @@ const WARM_UPS_MAX: usize = 2;
 
 struct Leader<'a> {
     members: &'a [Subscription],
+    /// By member: how far each of its copies has got.
     positions: Vec<BTreeMap<TaskId, i64>>,
     /// The members that have the leader's topology.
     eligible: Vec<usize>,
+    /// The members that claim each task.
     owners: BTreeMap<TaskId, Vec<usize>>,
 }
 
-/// `tasks` says for each whether it has state.
+/// How good a member's copy of a task is. The greater is the better.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct CopyQuality {
+    is_warm: bool,
+    position: i64,
+}
+
+/// An even distribution of the tasks, while it is built.
+struct Distribution {
+    targets: BTreeMap<TaskId, usize>,
+    /// By member: its tasks.
+    loads: Vec<Vec<TaskId>>,
+    /// How many tasks every member gets.
+    quota: usize,
+    /// How many more members may get one task above the quota.
+    extras: usize,
+}
+
+/// Returns the share of each member. `tasks` says for each task whether it has state.
 pub(super) fn assign(
     tasks: &BTreeMap<TaskId, bool>,
     topology: u32,
     members: &[Subscription],
     settings: &Settings,
 ) -> Vec<Assignment> {
-    let mut shares = vec![Assignment::default(); members.len()];
-    let (eligible, others): (Vec<_>, Vec<_>) = (0..members.len()).partition(|it| members[*it].topology == topology);
-    // Their tasks may have any of the partitions. They give them up, and join again.
-    if eligible.is_empty() || others.iter().any(|it| !members[*it].owned.is_empty()) {
+    let mut shares = vec![Assignment { version: VERSION, ..Assignment::default() }; members.len()];
+    let leader = Leader::new(topology, members);
+
+    // The tasks of another topology may have any of the partitions. Their members give them up, and join again.
+    let runs_other_topology = |member: &Subscription| member.topology != topology && !member.owned.is_empty();
+    if leader.eligible.is_empty() || members.iter().any(runs_other_topology) {
         return shares;
     }
-    let mut owners = BTreeMap::<_, Vec<_>>::new();
-    for member in &eligible {
-        members[*member].owned.iter().for_each(|task| owners.entry(*task).or_default().push(*member));
-    }
-    let positions = members.iter().map(|it| it.positions.iter().copied().collect()).collect();
-    let leader = Leader { members, positions, eligible, owners };
+
     for (task, target) in leader.targets(tasks) {
-        let runner = leader.runner(task, tasks[&task], target, settings);
-        runner.into_iter().for_each(|member| _ = shares[member].active.insert(task));
-        if tasks[&task] {
+        let has_state = tasks[&task];
+        let runner = leader.runner(task, has_state, target, settings);
+        if let Some(member) = runner {
+            shares[member].active.insert(task);
+        }
+        if has_state {
             leader.add_standbys(task, runner, target, settings.standbys, &mut shares);
         }
     }
+
     let owners: Vec<_> =
         members.iter().zip(&shares).map(|(member, share)| (member.endpoint.clone(), share.active.clone())).collect();
-    leader.eligible.iter().for_each(|member| shares[*member].owners.clone_from(&owners));
+    for member in leader.eligible {
+        shares[member].owners.clone_from(&owners);
+    }
     shares
 }
 
-impl Leader<'_> {
-    fn targets(&self, tasks: &BTreeMap<TaskId, bool>) -> BTreeMap<TaskId, usize> {
-        let (quota, mut extras) = (tasks.len() / self.eligible.len(), tasks.len() % self.eligible.len());
-        let (mut targets, mut loads) = (BTreeMap::new(), BTreeMap::<(usize, Option<usize>), usize>::new());
-        let load = |loads: &BTreeMap<_, usize>, member, part| loads.get(&(member, part)).copied().unwrap_or(0);
-        // A member that has too many keeps those that nobody else has a copy of, and some of each sub-topology.
-        let mut order: Vec<_> = tasks.keys().copied().collect();
-        order.sort_by_cached_key(|task| {
-            let others = self.eligible.iter().filter(|it| !self.members[**it].owned.contains(task));
-            let (is_warm, position) = others.map(|it| self.copy(*it, *task)).max().unwrap_or_default();
-            (is_warm, position > 0, task.partition, task.part)
-        });
-        for is_keeping in [true, false] {
-            for task in if is_keeping { order.clone() } else { order.iter().rev().copied().collect() } {
-                let has_room = |member: &&usize| load(&loads, **member, None) < quota + usize::from(extras > 0);
-                let candidates =
-                    if is_keeping { self.owners.get(&task).map_or(&[][..], |it| &it[..1]) } else { &self.eligible };
-                let rank = |it: &&usize| {
-                    (Reverse(self.copy(**it, task)), load(&loads, **it, Some(task.part)), load(&loads, **it, None))
-                };
-                let Some(member) = candidates
-                    .iter()
-                    .filter(has_room)
-                    .min_by_key(rank)
-                    .filter(|_| !targets.contains_key(&task))
-                    .copied()
-                else {
-                    continue;
-                };
-                extras -= usize::from(load(&loads, member, None) == quota);
-                [None, Some(task.part)].into_iter().for_each(|part| *loads.entry((member, part)).or_default() += 1);
-                targets.insert(task, member);
+impl<'a> Leader<'a> {
+    fn new(topology: u32, members: &'a [Subscription]) -> Self {
+        let eligible: Vec<_> = (0..members.len()).filter(|member| members[*member].topology == topology).collect();
+        let positions = members.iter().map(|member| member.positions.iter().copied().collect()).collect();
+
+        let mut owners = BTreeMap::<_, Vec<_>>::new();
+        for member in &eligible {
+            for task in &members[*member].owned {
+                owners.entry(*task).or_default().push(*member);
             }
         }
-        assert_eq!(targets.len(), tasks.len(), "the quotas add up to the tasks");
-        targets
+        Self { members, positions, eligible, owners }
+    }
+
+    /// The member that each task is to end up on.
+    fn targets(&self, tasks: &BTreeMap<TaskId, bool>) -> BTreeMap<TaskId, usize> {
+        let mut distribution = Distribution {
+            targets: BTreeMap::new(),
+            loads: vec![Vec::new(); self.members.len()],
+            quota: tasks.len() / self.eligible.len(),
+            extras: tasks.len() % self.eligible.len(),
+        };
+
+        let mut homeless = Vec::new();
+        for task in self.keeping_order(tasks) {
+            match self.owners.get(&task).map(|owners| owners[0]) {
+                Some(owner) if distribution.has_capacity(owner) => distribution.place(task, owner),
+                Some(_) | None => homeless.push(task),
+            }
+        }
+
+        // The tasks with the best copies choose first.
+        for task in homeless.into_iter().rev() {
+            let candidates = self.eligible.iter().copied().filter(|member| distribution.has_capacity(*member));
+            let best =
+                candidates.min_by_key(|member| (Reverse(self.copy(*member, task)), distribution.load(*member, task)));
+            distribution.place(task, best.expect("the quotas add up to the tasks"));
+        }
+        distribution.targets
+    }
+
+    /// A member that has too many tasks keeps those that nobody else has a copy of, and some of each sub-topology.
+    fn keeping_order(&self, tasks: &BTreeMap<TaskId, bool>) -> Vec<TaskId> {
+        let mut order: Vec<_> = tasks.keys().copied().collect();
+        order.sort_by_cached_key(|task| {
+            let others = self.eligible.iter().filter(|member| !self.members[**member].owned.contains(task));
+            let best = others.map(|member| self.copy(*member, *task)).max().unwrap_or_default();
+            (best.is_warm, best.position > 0, task.partition, task.part)
+        });
+        order
     }
 
     /// Who runs a task in this generation.
@@ -99,8 +136,9 @@ impl Leader<'_> {
             Some(_) => settings.has(Bug::TwoOwners).then_some(target),
             None if is_ready => Some(target),
             None => {
-                let best = self.eligible.iter().copied().max_by_key(|it| self.copy(*it, task)).unwrap_or(target);
-                let gap = self.copy(best, task).1.saturating_sub(self.copy(target, task).1);
+                let best =
+                    self.eligible.iter().copied().max_by_key(|member| self.copy(*member, task)).unwrap_or(target);
+                let gap = self.copy(best, task).position.saturating_sub(self.copy(target, task).position);
                 Some(if gap.max(0).cast_unsigned() <= settings.acceptable_lag { target } else { best })
             }
         }
@@ -114,26 +152,51 @@ impl Leader<'_> {
         wanted: usize,
         shares: &mut [Assignment],
     ) {
-        let mut holders = vec![runner.unwrap_or(target)];
         if runner.is_none() {
             shares[target].standbys.insert(task);
         } else if runner != Some(target) && shares[target].warm_ups.len() < WARM_UPS_MAX {
             shares[target].standbys.insert(task);
             shares[target].warm_ups.insert(task);
         }
+
+        // A copy in the same process would be lost together with the task.
+        let mut holders = vec![runner.unwrap_or(target)];
         for _ in 0..wanted {
-            let is_apart =
-                |it: &usize| holders.iter().all(|holder| self.members[*holder].process != self.members[*it].process);
-            let rank = |it: &usize| (Reverse(self.copy(*it, task)), shares[*it].standbys.len());
+            let is_apart = |member: &usize| {
+                holders.iter().all(|holder| self.members[*holder].process != self.members[*member].process)
+            };
+            let rank = |member: &usize| (Reverse(self.copy(*member, task)), shares[*member].standbys.len());
             let Some(member) = self.eligible.iter().copied().filter(is_apart).min_by_key(rank) else { return };
             shares[member].standbys.insert(task);
             holders.push(member);
         }
     }
 
-    /// How good a member's copy of a task is.
-    fn copy(&self, member: usize, task: TaskId) -> (bool, i64) {
-        (self.members[member].warm.contains(&task), self.positions[member].get(&task).copied().unwrap_or(0))
+    fn copy(&self, member: usize, task: TaskId) -> CopyQuality {
+        CopyQuality {
+            is_warm: self.members[member].warm.contains(&task),
+            position: self.positions[member].get(&task).copied().unwrap_or(0),
+        }
+    }
+}
+
+impl Distribution {
+    fn has_capacity(&self, member: usize) -> bool {
+        self.loads[member].len() < self.quota + usize::from(self.extras > 0)
+    }
+
+    /// How many tasks a member has of the sub-topology of `task`, and how many in all.
+    fn load(&self, member: usize, task: TaskId) -> (usize, usize) {
+        let tasks = &self.loads[member];
+        (tasks.iter().filter(|other| other.part == task.part).count(), tasks.len())
+    }
+
+    fn place(&mut self, task: TaskId, member: usize) {
+        if self.loads[member].len() == self.quota {
+            self.extras -= 1;
+        }
+        self.loads[member].push(task);
+        assert!(self.targets.insert(task, member).is_none(), "a task has one target");
     }
 }
 

@@ -13,6 +13,9 @@ use crate::layout::TaskId;
 use crate::state::Shape;
 use crate::{Query, Result, Topology};
 
+/// Members of different versions cannot run tasks at the same time. Those of version 0 write no progress.
+pub(super) const VERSION: u32 = 1;
+
 /// Where a member answers queries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoint {
@@ -27,6 +30,8 @@ pub struct Endpoint {
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Subscription {
+    /// The member's [`VERSION`].
+    pub version: u32,
     /// Task ids mean the same only to members with the same topology.
     pub topology: u32,
     pub process: String,
@@ -43,6 +48,8 @@ pub(super) struct Subscription {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Assignment {
+    /// The leader's [`VERSION`].
+    pub version: u32,
     pub active: BTreeSet<TaskId>,
     pub standbys: BTreeSet<TaskId>,
     /// The standbys that take over once they are warm. Their member then starts a rebalance.
@@ -53,9 +60,18 @@ pub(super) struct Assignment {
 /// Who has which part of the stores, as of a rebalance.
 #[derive(Clone, Default)]
 pub struct Routes {
-    /// By [`StoreId`](crate::topology::StoreId): its sub-topology, the partitions that its keys are hashed to, and its tasks.
-    pub(super) stores: Vec<Option<(usize, i32, i32)>>,
+    /// By [`StoreId`](crate::topology::StoreId); `None` for a global table.
+    pub(super) stores: Vec<Option<StoreRoute>>,
     pub(super) owners: Vec<(Endpoint, BTreeSet<TaskId>)>,
+}
+
+/// The tasks that have a store.
+#[derive(Clone, Copy)]
+pub(super) struct StoreRoute {
+    pub part: usize,
+    /// The number of partitions that its keys are hashed to.
+    pub key_partitions: i32,
+    pub tasks: i32,
 }
 
 impl Routes {
@@ -68,47 +84,77 @@ impl Routes {
         if topology.0.stores[store].shape == Shape::Global {
             return Ok(vec![(0, None)]);
         }
-        let Some(Some((part, hashed, tasks))) = self.stores.get(store).copied() else {
+        let Some(Some(route)) = self.stores.get(store).copied() else {
             fail!(Unavailable, "no task has store {} yet", query.store)
         };
-        let own = query.key.as_ref().map(|key| partition_of_key(key, hashed as usize) as i32);
-        let owner = |partition| match self.owners.iter().find(|(_, tasks)| tasks.contains(&TaskId { part, partition }))
-        {
-            Some((endpoint, _)) => Ok((partition, Some(endpoint))),
-            None => fail!(Unavailable, "partition {partition} of store {} is moving", query.store),
+
+        let partitions = match &query.key {
+            Some(key) => {
+                let partition = partition_of_key(key, route.key_partitions as usize) as i32;
+                partition..partition + 1
+            }
+            None => 0..route.tasks,
         };
-        own.map_or(0..tasks, |it| it..it + 1).map(owner).collect()
+
+        let mut found = Vec::new();
+        for partition in partitions {
+            let task = TaskId { part: route.part, partition };
+            let Some((endpoint, _)) = self.owners.iter().find(|(_, tasks)| tasks.contains(&task)) else {
+                fail!(Unavailable, "partition {partition} of store {} is moving", query.store)
+            };
+            found.push((partition, Some(endpoint)));
+        }
+        Ok(found)
     }
 }
 
-/// A subscription has only topics, and an assignment also their partitions.
+/// Writes version 0 of the consumer protocol. A subscription has only topics, and an assignment also their partitions.
 pub(super) fn encode(topics: &BTreeMap<&str, Vec<i32>>, has_partitions: bool, data: &impl Serialize) -> Bytes {
-    let (mut out, data) = (vec![0, 0], serde_json::to_vec(data).expect("it has no map"));
+    let mut out = vec![0, 0];
     out.put_u32(topics.len() as u32);
     for (topic, partitions) in topics {
         out.put_u16(topic.len() as u16);
         out.put_slice(topic.as_bytes());
         if has_partitions {
             out.put_u32(partitions.len() as u32);
-            partitions.iter().for_each(|partition| out.put_i32(*partition));
+            for partition in partitions {
+                out.put_i32(*partition);
+            }
         }
     }
+
+    let data = serde_json::to_vec(data).expect("it has no map");
     out.put_u32(data.len() as u32);
     out.put_slice(&data);
     out.into()
 }
 
-/// What cannot be read counts as empty.
-pub(super) fn decode<T: DeserializeOwned + Default>(mut bytes: &[u8], has_partitions: bool) -> T {
-    let mut parse = || {
-        bytes = bytes.get(2..)?;
-        for _ in 0..bytes.try_get_u32().ok()? {
-            let len = bytes.try_get_u16().ok()?;
-            bytes = bytes.get(len.into()..)?;
-            let count = if has_partitions { bytes.try_get_u32().ok()? } else { 0 };
-            bytes = bytes.get(4 * count as usize..)?;
+/// Reads the user data of a subscription or an assignment.
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], has_partitions: bool) -> Option<T> {
+    let mut rest = bytes.get(2..)?;
+    for _ in 0..rest.try_get_u32().ok()? {
+        let name_bytes = rest.try_get_u16().ok()?;
+        rest = rest.get(name_bytes.into()..)?;
+        let partitions = if has_partitions { rest.try_get_u32().ok()? } else { 0 };
+        rest = rest.get(4 * partitions as usize..)?;
+    }
+    serde_json::from_slice(rest.get(4..)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_assignment_without_a_version_is_of_an_older_leader_and_a_truncated_one_is_unreadable() {
+        let bytes = encode(&[("in", vec![0, 3])].into(), true, &serde_json::json!({ "active": [[0, 3]] }));
+
+        let assignment: Assignment = decode(&bytes, true).unwrap();
+        assert!(assignment.version < VERSION);
+        assert_eq!(assignment.active, [TaskId { part: 0, partition: 3 }].into());
+
+        for len in 0..bytes.len() {
+            assert_eq!(decode::<Assignment>(&bytes[..len], true), None);
         }
-        serde_json::from_slice(bytes.get(4..)?).ok()
-    };
-    parse().unwrap_or_default()
+    }
 }

@@ -63,12 +63,15 @@ impl Checksummed {
     pub fn open(file: Arc<dyn File>, verifies: bool) -> io::Result<Self> {
         let total = usize::try_from(file.size()?).map_err(io::Error::other)? / PAGE;
         let groups = total.div_ceil(SUMS_PER_PAGE + 1);
-        let (mut of_pages, mut page) = (Vec::new(), [0; PAGE]);
+
+        let mut of_pages = Vec::new();
+        let mut page = [0; PAGE];
         for group in 0..groups {
             file.read(place_of_sums(group), &mut page)?;
             of_pages.extend(page.as_chunks().0.iter().copied().map(u32::from_le_bytes));
         }
         of_pages.truncate(total - groups);
+
         let sums = Mutex::new(Sums { of_pages, dirty: BTreeSet::new() });
         Ok(Self { file, sums, sum_of_zeros: crc32fast::hash(&[0; PAGE]), verifies })
     }
@@ -178,9 +181,11 @@ fn place_of_sums(group: usize) -> u64 {
 
 /// For each page of a range: its number, the bytes within it, and their place in the range.
 fn pieces(offset: u64, len: usize) -> impl Iterator<Item = (usize, std::ops::Range<usize>, std::ops::Range<usize>)> {
-    let (start, end) = (offset as usize, (offset as usize).saturating_add(len));
+    let start = offset as usize;
+    let end = start.saturating_add(len);
     (start / PAGE..end.div_ceil(PAGE)).map(move |page| {
-        let (from, to) = (start.max(page * PAGE), end.min((page + 1) * PAGE));
+        let from = start.max(page * PAGE);
+        let to = end.min((page + 1) * PAGE);
         (page, from - page * PAGE..to - page * PAGE, from - start..to - start)
     })
 }

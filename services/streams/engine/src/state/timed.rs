@@ -3,7 +3,9 @@
 //! An entry is at `0, length, key, time, extra`, so a key's entries are adjacent and in the order of time. An index
 //! entry without a value is at `1, time, key, extra`, for closing them. The index is not in the changelog.
 
-use super::{Blob, Shape, State, join};
+use std::ops::ControlFlow;
+
+use super::{Blob, Clock, Shape, State, join, split_stamp};
 use crate::Result;
 use crate::topology::StoreId;
 
@@ -27,6 +29,9 @@ pub(crate) struct Entry {
 }
 
 impl<'a> Slot<'a> {
+    /// The length of a stored key whose own key is empty.
+    pub const KEY_BYTES_MIN: usize = 1 + 4 + 8 + 8;
+
     pub fn key(self) -> Blob {
         let len = (self.key.len() as u32).to_be_bytes();
         join(&[&[ENTRY], &len, self.key, &self.time.to_be_bytes(), &self.extra.to_be_bytes()])
@@ -88,9 +93,11 @@ impl State {
         if earliest >= end {
             return Ok(Vec::new());
         }
+
         let [from, to] = [earliest, end].map(|time| join(&[&[INDEX], &time.to_be_bytes()]));
         let entry = |(indexed, _): (Blob, Blob)| {
-            let ((time, _), (key, extra)) = (super::split_stamp(&indexed[1..]), split_number(&indexed[9..]));
+            let (time, rest) = split_stamp(&indexed[1..]);
+            let (key, extra) = split_number(rest);
             let value = self.get(id, &Slot { key, time, extra }.key())?.expect("an index entry has its entry");
             Ok(Entry { key: Blob::from_slice(key), time, extra, value })
         };
@@ -99,10 +106,30 @@ impl State {
         Ok(entries)
     }
 
+    /// The clock of a store whose checkpoint is lost: the highest timestamp and sequence number of its open windows.
+    pub fn infer_clock(&self, id: StoreId) -> Result<Clock> {
+        let shape = self.store(id).shape;
+        let mut clock = Clock::NEW;
+        if !shape.is_timed() {
+            return Ok(clock);
+        }
+
+        self.visit(id, (&[ENTRY], Some(&[INDEX])), true, |key, value| {
+            if let Some(value) = value {
+                clock.0 = clock.0.max(split_stamp(value).0);
+            }
+            if shape == Shape::Window {
+                clock.1 = clock.1.max(Slot::of_key(key).extra as i32);
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(clock)
+    }
+
     /// Whether any window or session store has an entry.
     pub fn has_windows(&self) -> Result<bool> {
         for (id, store) in self.stores.iter().enumerate() {
-            let Some(store) = store.as_ref().filter(|it| matches!(it.shape, Shape::Window | Shape::Session)) else {
+            let Some(store) = store.as_ref().filter(|store| store.shape.is_timed()) else {
                 continue;
             };
             if !self.scan(id, (&join(&[&[INDEX], &store.earliest.to_be_bytes()]), None), 1)?.is_empty() {
