@@ -1,6 +1,7 @@
 //! The applications of the suites and the benchmark, and their input. `KEY=VALUE` arguments configure them.
 //!
-//! * `run APPLICATION`: `copy`, `words`, `windows`, `join` or `table`. Its topics start with its `application.id`.
+//! * `run APPLICATION`: `copy`, `words`, `windows`, `join`, `table` or another of [`topology`]. Its topics start with
+//!   its `application.id`.
 //! * `load TOPIC KIND FIRST COUNT KEYS`: records of the kind `view`, `user` or `kilobyte`.
 //! * `query WORD...`: runs `words`, and prints the counts of these words once it is ready.
 //! * `clients`: checks the typed clients and the registry's formats.
@@ -8,7 +9,7 @@
 mod clients;
 
 use highwater_client::{Producer, ProducerRecord};
-use highwater_streams::{Builder, Config, Json, Streams, Topology, Windows};
+use highwater_streams::{Builder, Config, Json, Streams, Topic, Topology, Windows};
 use serde::{Deserialize, Serialize};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -102,6 +103,37 @@ fn topology(application: &str, config: &Config) -> Result<Topology> {
             .reduce("last", |_, new| new)
             .map_values(|_, it| it.len() as i64)
             .to(output),
+        // Versions of one application.
+        "count" | "count-and-last" => {
+            let grouped = builder.stream::<String, String>(input).group_by_key();
+            grouped.count("totals").map_values(|_, count| count.to_string()).to(output);
+            if application == "count-and-last" {
+                grouped.reduce("last", |_, new| new);
+            }
+        }
+        "count-floats" => {
+            let grouped = builder.stream::<String, String>(input).group_by_key();
+            grouped.aggregate("totals", 0.0, |_, _, count: f64| count + 1.0).to(output);
+        }
+        // Each value is its record's time.
+        "minutes" => builder
+            .stream(Topic::<String, String>::new(input).timestamps(|_, time| time.parse().unwrap_or(-1)))
+            .repartition("shuffle", None)
+            .group_by_key()
+            .windowed_by(Windows::tumbling(std::time::Duration::from_mins(1)))
+            .final_results()
+            .count("counts")
+            .to_stream()
+            .map(|window, count| (window.start.to_string(), count.unwrap_or(0).to_string()))
+            .to(output),
+        "global" => {
+            let names = builder.global_table::<String, String>(users.as_str());
+            let or_unknown = |_, name: Option<String>| name.unwrap_or("unknown".to_owned());
+            builder
+                .stream::<String, String>(input)
+                .left_join_global(&names, |key, _| key.clone(), or_unknown)
+                .to(output);
+        }
         _ => return Err("there is no such application".into()),
     }
     Ok(builder.build()?)

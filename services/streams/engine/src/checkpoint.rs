@@ -1,21 +1,35 @@
 //! What a task commits with its offsets, as their metadata.
 //!
 //! It has the end of each changelog, so restoration needs no broker's word on where a log ends. It also has every
-//! clock, so a task that moves drops and emits the same records as one that stays.
+//! clock, so a task that moves drops and emits the same records as one that stays. Topics are named with their ids.
+
+mod log;
+mod resume;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::log::{LoggedCommit, topic_records};
+pub(crate) use self::resume::{GroupOffset, Resumption};
 use crate::Result;
+use crate::context::{Shared, TIME_MAX};
 use crate::error::fail;
+use crate::layout::TaskId;
 use crate::state::Clock;
-use crate::topology::StoreSpec;
+use crate::topology::{StoreId, StoreSpec, TopicId};
 
 /// The default of the brokers' `offset.metadata.max.bytes`.
 const METADATA_BYTES_MAX: usize = 4096;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// A task's commit.
+#[derive(Debug, Default)]
+pub(crate) struct Committed {
+    pub positions: BTreeMap<TopicId, i64>,
+    pub checkpoint: Option<Checkpoint>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Checkpoint {
     /// The stream time, or -1.
     pub time: i64,
@@ -23,41 +37,134 @@ pub(crate) struct Checkpoint {
     /// The time that the other tasks of its sub-topology should not run far ahead of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pace: Option<i64>,
+    /// The short ids of the task's inputs, and of the repartitions that it writes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub topics: BTreeMap<String, u32>,
+    /// Whether its buffers have records that are not processed yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub holds: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct StoreMark {
     /// The store's signature.
     pub kind: String,
-    /// The low bits of the changelog's topic id.
+    /// The encodings of its keys and values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub types: Option<String>,
+    /// The short id of its changelog.
     pub topic: u32,
     pub end: i64,
+    /// Whether the commit has written changelog records beyond `end`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_tail: bool,
     pub clock: Clock,
 }
 
+impl Committed {
+    /// What the checkpoint says about a store.
+    pub fn mark(&self, store: &StoreSpec) -> Option<&StoreMark> {
+        self.checkpoint.as_ref()?.stores.get(&store.name)
+    }
+}
+
 impl Checkpoint {
+    /// That of a task at a stream time. `stores` has the end of each store's changelog, and its clock.
+    pub fn new(
+        shared: Shared<'_>,
+        task: TaskId,
+        time: i64,
+        stores: impl Iterator<Item = (StoreId, i64, Clock)>,
+    ) -> Self {
+        let Shared { graph, layout, .. } = shared;
+        let mut checkpoint = Self { time, ..Self::default() };
+
+        for (store, end, clock) in stores {
+            let spec = &graph.stores[store];
+            let types = graph.store_types.get(&store).cloned();
+            let topic = layout.short_id(spec.topic);
+            let mark = StoreMark { kind: spec.signature.clone(), types, topic, end, has_tail: false, clock };
+            checkpoint.stores.insert(spec.name.clone(), mark);
+        }
+
+        let written = graph.sinks(&graph.parts[task.part]).filter(|topic| graph.is_repartition(*topic));
+        for topic in layout.inputs(graph, task).chain(written) {
+            checkpoint.topics.insert(layout.names[topic].to_string(), layout.short_id(topic));
+        }
+        checkpoint
+    }
+
     /// `None` for the metadata of another program, such as a tool that has reset the offsets.
     pub fn parse(metadata: &str) -> Option<Self> {
         serde_json::from_str(metadata).ok()
     }
 
+    /// The metadata of an offset. Ids and types that do not fit are left to the checkpoint log.
     pub fn print(&self) -> String {
-        serde_json::to_string(self).expect("its keys are strings")
+        let whole = serde_json::to_string(self).expect("its keys are strings");
+        if whole.len() <= METADATA_BYTES_MAX {
+            return whole;
+        }
+
+        let mut brief = Self { topics: BTreeMap::new(), ..self.clone() };
+        for mark in brief.stores.values_mut() {
+            mark.types = None;
+        }
+        serde_json::to_string(&brief).expect("its keys are strings")
+    }
+
+    /// Adds what another checkpoint knows. A task has several if its inputs were in different sub-topologies before.
+    fn absorb(&mut self, other: &Self) {
+        self.time = self.time.max(other.time);
+        for (name, id) in &other.topics {
+            self.topics.entry(name.clone()).or_insert(*id);
+        }
+
+        for (name, mark) in &other.stores {
+            let own = self.stores.entry(name.clone()).or_insert_with(|| mark.clone());
+            if own.topic != mark.topic {
+                continue;
+            }
+            if own.end < mark.end {
+                own.clone_from(mark);
+            } else if own.types.is_none() {
+                own.types.clone_from(&mark.types);
+            }
+        }
     }
 }
 
 /// Fails if the checkpoint of these stores could be too large for a broker.
 pub(crate) fn check_size<'a>(stores: impl Iterator<Item = &'a StoreSpec>) -> Result<()> {
-    let (end, clock) = (i64::MAX, Clock(crate::context::TIME_MAX, i32::MAX));
-    let mark =
-        |it: &StoreSpec| (it.name.clone(), StoreMark { kind: it.signature.clone(), topic: u32::MAX, end, clock });
-    let largest = Checkpoint { time: i64::MAX, stores: stores.map(mark).collect(), pace: None };
+    let mut largest = Checkpoint { time: i64::MAX, ..Checkpoint::default() };
+    for store in stores {
+        let kind = store.signature.clone();
+        let clock = Clock(TIME_MAX, i32::MAX);
+        let mark = StoreMark { kind, types: None, topic: u32::MAX, end: i64::MAX, has_tail: false, clock };
+        largest.stores.insert(store.name.clone(), mark);
+    }
+
     if largest.print().len() > METADATA_BYTES_MAX {
-        let (count, first) = (largest.stores.len(), largest.stores.keys().next().map_or("", String::as_str));
+        let count = largest.stores.len();
+        let first = largest.stores.keys().next().map_or("", String::as_str);
         fail!(
             Topology,
             "the sub-topology of store {first} has too many stores ({count}): divide it with a repartition"
         );
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WITHOUT_IDS: &str = r#"{"time":7,"stores":{"counts":{"kind":"table","topic":1,"end":2,"clock":[7,0]}}}"#;
+
+    #[test]
+    fn a_task_with_hundreds_of_inputs_commits_the_format_without_ids() {
+        let mut checkpoint = Checkpoint::parse(WITHOUT_IDS).unwrap();
+        checkpoint.topics = (0..500).map(|id| (format!("input-{id}"), id)).collect();
+        assert_eq!(checkpoint.print(), WITHOUT_IDS);
+    }
 }

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::TopicPartition;
+use highwater_wire::Uuid;
 use serde::{Deserialize, Serialize};
 
-use crate::Result;
 use crate::error::fail;
-use crate::topology::{Graph, SubTopology, TopicId, TopicRole};
+use crate::topology::{Graph, SubTopology, TopicId, TopicRole, TopicSpec};
+use crate::{Error, Fault, Remedy, Result};
 
 /// One partition number of one sub-topology.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -31,15 +32,14 @@ pub(crate) struct Layout {
 
 impl Layout {
     pub fn names(graph: &Graph, application: &str) -> Vec<Arc<str>> {
-        let is_shared = |role| matches!(role, TopicRole::External | TopicRole::SharedProgress);
-        let prefix = |role| if is_shared(role) { String::new() } else { format!("{application}-") };
+        let prefix = |role: TopicRole| if role.is_own() { format!("{application}-") } else { String::new() };
         graph.topics.iter().map(|topic| (prefix(topic.role) + &topic.name).into()).collect()
     }
 
     /// Decides the partitions of the internal topics. `existing` has those of the topics that exist.
     pub fn plan(graph: &Graph, names: Vec<Arc<str>>, existing: &[Option<i32>]) -> Result<Self> {
-        let fixed = |(topic, count): (&crate::topology::TopicSpec, &Option<i32>)| match topic.role {
-            TopicRole::External | TopicRole::Repartition(None) => *count,
+        let fixed = |(topic, count): (&TopicSpec, &Option<i32>)| match topic.role {
+            TopicRole::External | TopicRole::Repartition(None) | TopicRole::CheckpointLog => *count,
             TopicRole::Repartition(wanted) => wanted,
             TopicRole::Changelog | TopicRole::Ticks | TopicRole::Progress | TopicRole::SharedProgress => None,
         };
@@ -48,6 +48,8 @@ impl Layout {
         while let Some((topic, count)) = next_count(graph, &groups, &counts) {
             counts[topic] = Some(count);
         }
+
+        // The other internal topics have a partition for each task that uses them.
         let partitions = counts.into_iter().map(|count| count.unwrap_or(1)).collect();
         let mut layout = Self { ids: vec![0; names.len()], names, partitions };
         for part in &graph.parts {
@@ -59,7 +61,10 @@ impl Layout {
         for channel in &graph.channels {
             layout.partitions[channel.progress] = layout.partitions[channel.topic];
         }
-        layout.check(graph, &groups, existing).map(|()| layout)
+
+        layout.check_co_partitioning(graph, &groups)?;
+        layout.check_existing(graph, existing)?;
+        Ok(layout)
     }
 
     pub fn tasks_of(&self, graph: &Graph, part: &SubTopology) -> i32 {
@@ -67,7 +72,8 @@ impl Layout {
     }
 
     pub fn tasks<'a>(&'a self, graph: &'a Graph) -> impl Iterator<Item = TaskId> + 'a {
-        let of_part = move |(part, it)| (0..self.tasks_of(graph, it)).map(move |partition| TaskId { part, partition });
+        let of_part =
+            move |(part, spec)| (0..self.tasks_of(graph, spec)).map(move |partition| TaskId { part, partition });
         graph.parts.iter().enumerate().flat_map(of_part)
     }
 
@@ -82,24 +88,40 @@ impl Layout {
         TopicPartition::new(&*self.names[topic], PartitionIndex(index))
     }
 
-    fn check(&self, graph: &Graph, groups: &[BTreeSet<TopicId>], existing: &[Option<i32>]) -> Result<()> {
+    /// The low bits of a topic's id, as checkpoints have them.
+    pub fn short_id(&self, topic: TopicId) -> u32 {
+        self.ids[topic] as u32
+    }
+
+    /// Whether a response means this topic. It has either the name or the id, depending on its version.
+    pub fn is_named(&self, topic: TopicId, name: &str, id: Uuid) -> bool {
+        *self.names[topic] == *name || id != Uuid::ZERO && id.0 == self.ids[topic]
+    }
+
+    fn check_co_partitioning(&self, graph: &Graph, groups: &[BTreeSet<TopicId>]) -> Result<()> {
         for (store, group) in graph.stores.iter().zip(groups) {
-            if group.iter().map(|topic| self.partitions[*topic]).collect::<BTreeSet<_>>().len() > 1 {
-                let counts =
-                    group.iter().map(|topic| format!("{} has {}", self.names[*topic], self.partitions[*topic]));
-                let (name, counts) = (&store.name, counts.collect::<Vec<_>>().join(", "));
-                fail!(
-                    Topic,
-                    "the topics that reach store {name} are not co-partitioned ({counts}): repartition one of them"
-                );
+            let distinct: BTreeSet<_> = group.iter().map(|topic| self.partitions[*topic]).collect();
+            if distinct.len() <= 1 {
+                continue;
             }
+
+            let name = &store.name;
+            let counts = group.iter().map(|topic| format!("{} has {}", self.names[*topic], self.partitions[*topic]));
+            let counts = counts.collect::<Vec<_>>().join(", ");
+            fail!(
+                Topic,
+                "the topics that reach store {name} are not co-partitioned ({counts}): repartition one of them"
+            );
         }
-        for (topic, ((name, wanted), found)) in self.names.iter().zip(&self.partitions).zip(existing).enumerate() {
-            if let Some(found) = found.filter(|found| found != wanted && !graph.can_grow(topic)) {
-                fail!(
-                    Topic,
-                    "{name} has {found} partitions and needs {wanted}: state cannot follow a change of partitions, so use a new application.id"
-                );
+        Ok(())
+    }
+
+    fn check_existing(&self, graph: &Graph, existing: &[Option<i32>]) -> Result<()> {
+        for (topic, name) in self.names.iter().enumerate() {
+            let wanted = self.partitions[topic];
+            if let Some(found) = existing[topic].filter(|found| *found != wanted && !graph.can_grow(topic)) {
+                let problem = format!("{name} has {found} partitions and needs {wanted}, but its keys cannot move");
+                return Err(Error::diagnosed(Fault::PartitionsChanged, Remedy::Reset, problem));
             }
         }
         Ok(())
@@ -108,15 +130,16 @@ impl Layout {
 
 /// A topic takes the partitions of one that it is co-partitioned with, or else the tasks of its writer.
 fn next_count(graph: &Graph, groups: &[BTreeSet<TopicId>], counts: &[Option<i32>]) -> Option<(TopicId, i32)> {
-    let by_partner = groups.iter().find_map(|group| {
-        Some((*group.iter().find(|topic| counts[**topic].is_none())?, group.iter().find_map(|topic| counts[*topic])?))
-    });
-    let by_writer = |part: &SubTopology| {
-        let tasks = graph.inputs(part).map(|topic| counts[topic]).collect::<Option<Vec<_>>>()?.into_iter().max()?;
-        let mut sinks = part.nodes.iter().filter_map(|node| graph.nodes[*node].sink);
-        Some((sinks.find(|topic| counts[*topic].is_none())?, tasks))
+    let is_open = |topic: &TopicId| counts[*topic].is_none();
+    let by_partner = |group: &BTreeSet<TopicId>| {
+        let count = group.iter().find_map(|topic| counts[*topic])?;
+        Some((group.iter().copied().find(is_open)?, count))
     };
-    by_partner.or_else(|| graph.parts.iter().find_map(by_writer))
+    let by_writer = |part: &SubTopology| {
+        let inputs: Vec<_> = graph.inputs(part).map(|topic| counts[topic]).collect::<Option<_>>()?;
+        Some((graph.sinks(part).find(is_open)?, inputs.into_iter().max()?))
+    };
+    groups.iter().find_map(by_partner).or_else(|| graph.parts.iter().find_map(by_writer))
 }
 
 impl From<(usize, i32)> for TaskId {

@@ -9,8 +9,10 @@
 //! Deliberately absent: KIP-1071, so that it runs on any broker that has transactions.
 
 mod assignment;
+mod checkpoint_log;
 mod commit;
 mod group;
+mod leftovers;
 mod offsets;
 mod prefetch;
 mod probe;
@@ -31,9 +33,11 @@ use highwater_client_machine::{
 };
 use highwater_wire::AnyRequest;
 
+use self::checkpoint_log::LogReader;
 use self::commit::Writer;
 pub(crate) use self::commit::log_changes;
 use self::group::Group;
+use self::leftovers::Leftovers;
 use self::progress::Inquiries;
 pub use self::protocol::{Endpoint, Routes};
 pub use self::replica::{Flush, Flushed};
@@ -67,6 +71,8 @@ pub struct Member {
     group: Group,
     writer: Writer,
     inquiries: Inquiries,
+    leftovers: Leftovers,
+    log_reader: Option<LogReader>,
     replicas: BTreeMap<TaskId, Replica>,
     output: Output,
     stats: Stats,
@@ -142,10 +148,11 @@ impl Member {
         process: &str,
         endpoint: Endpoint,
     ) -> Self {
+        let may_auto_create = client.create_topics;
         let client = with_guarantees(client, &settings);
         let transactional_id = format!("{}-{process}-{}", settings.application, endpoint.thread);
         Self {
-            topics: Topics::new(&topology.0, &settings),
+            topics: Topics::new(&topology.0, &settings, may_auto_create),
             writer: Writer::new(transactional_id, client.producer.clone(), &settings),
             group: Group::new(process, endpoint, client.seed),
             client: Client::new(&client),
@@ -154,6 +161,8 @@ impl Member {
             directory,
             requests: Requests::default(),
             inquiries: Inquiries::default(),
+            leftovers: Leftovers::Due(Instant(0)),
+            log_reader: None,
             layout: None,
             replicas: BTreeMap::new(),
             output: Output::default(),
@@ -204,13 +213,11 @@ impl Member {
     fn handle_event(&mut self, now: Now, event: Event, out: &mut Outbox) -> Result<()> {
         match event {
             Event::Completion(Completion::Answered { id, outcome }) if self.topics.waits_for(id) => {
-                let outcome = outcome.map_err(|error| error.to_string());
                 let layout = self.topics.handle_response(
                     now.mono,
-                    outcome,
+                    outcome.as_ref().ok(),
                     &self.topology.0,
                     &self.settings,
-                    &mut self.requests,
                     out,
                 )?;
                 layout.map_or(Ok(()), |layout| self.adopt(now, layout, out))
@@ -219,7 +226,7 @@ impl Member {
                 self.handle_inquiry(now, id, outcome.as_ref().ok());
                 Ok(())
             }
-            Event::Completion(Completion::Answered { id, outcome }) => self.handle_offsets(now, id, outcome.ok()),
+            Event::Completion(Completion::Answered { id, outcome }) => self.handle_offsets(now, id, outcome.ok(), out),
             Event::Completion(Completion::Unreachable { address, reason, is_kept_out }) => {
                 if is_kept_out && self.layout.is_none() {
                     fail!(Config, "cannot connect to {address}: {reason}");
@@ -232,6 +239,9 @@ impl Member {
             Event::Appended { id, partition, offsets } => {
                 self.writer.handle_appended(id, partition, offsets);
                 Ok(())
+            }
+            Event::Produced { id, outcome } if self.topics.waits_for(id) => {
+                self.topics.handle_registered(now.mono, outcome.err(), &mut self.requests)
             }
             Event::Produced { id, outcome } => {
                 self.work_at = Some(now.mono);
@@ -249,10 +259,16 @@ impl Member {
         else {
             return Ok(());
         };
+        if self.log_reader.as_ref().is_some_and(|reader| reader.reads(partition)) {
+            return self.handle_log_fetch(now.mono, completion);
+        }
+        if self.leftovers.reads(partition) {
+            return self.handle_leftovers_fetch(now.mono, completion);
+        }
         let reader = self.reader_of(partition);
         let Some(replica) = reader.and_then(|task| self.replicas.get_mut(&task)) else { return Ok(()) };
         self.work_at = Some(now.mono);
-        replica.handle_fetch(now.mono, completion, &mut self.stats, out)
+        replica.handle_fetch(now.mono, completion, &self.topology.0, &mut self.stats, out)
     }
 
     fn reader_of(&self, partition: &TopicPartition) -> Option<TaskId> {
@@ -354,7 +370,7 @@ impl Member {
             self.review_replicas(now, out)?;
             self.review_progress(now)?;
             self.review_transaction(now);
-            self.review_group();
+            self.review_group(now.mono);
             self.review_offsets(now);
             self.review_fetching();
         }
@@ -472,6 +488,7 @@ impl Requests {
 
 /// Sets what the guarantees and the memory budget depend on, whatever the keys say.
 fn with_guarantees(mut config: ClientConfig, settings: &Settings) -> ClientConfig {
+    config.create_topics = false;
     let (producer, consumer) = (&mut config.producer, &mut config.consumer);
     (producer.acks, producer.idempotent, producer.transactional) = (Acks::All, true, None);
     (producer.buffer_bytes_max, producer.retries_max) = (usize::MAX / 2, u32::MAX);

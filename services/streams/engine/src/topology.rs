@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
 use highwater_wire::records::Record as Fetched;
 
 use crate::context::{Context, Record};
@@ -43,6 +44,8 @@ pub(crate) struct Graph {
     pub channels: Vec<Channel>,
     /// By [`NodeId`].
     pub lineages: Vec<Lineage>,
+    /// The topic with a copy of each commit.
+    pub checkpoint_log: Option<TopicId>,
     /// The topic for dropped records.
     pub dropped: Option<TopicId>,
     /// After how long without a record stream time follows the wall clock.
@@ -100,6 +103,8 @@ pub(crate) enum TopicRole {
     Progress,
     /// The same for an external topic. All its writers and readers share it, so its name lacks the application's id.
     SharedProgress,
+    /// A copy of each task's last commit.
+    CheckpointLog,
 }
 
 /// Operators that reach each other, or share a store, without a topic in between.
@@ -113,6 +118,8 @@ pub(crate) struct SubTopology {
     /// The progress topics of its inputs.
     pub progress: Vec<TopicId>,
     pub ticks: Option<TopicId>,
+    /// The changelogs and repartitions that must be gone before its tasks can start over.
+    pub dependents: Vec<TopicId>,
 }
 
 impl Topology {
@@ -134,31 +141,39 @@ impl fmt::Debug for Topology {
     }
 }
 
+impl TopicRole {
+    /// Whether the topic belongs to one application, whose id starts its name.
+    pub fn is_own(self) -> bool {
+        !matches!(self, Self::External | Self::SharedProgress)
+    }
+}
+
 impl Graph {
+    /// Checks the graph, divides it, and adds the topics and stores that the engine itself needs.
     pub fn finish(mut self) -> Result<Topology> {
-        self.check_names()?;
+        self.check_store_names()?;
+        self.check_topic_names()?;
+        self.check_single_readers()?;
+
         self.parts = self.divide();
         if self.parts.is_empty() {
             fail!(Topology, "the topology reads no topic");
         }
-        for index in 0..self.parts.len() {
-            let part = &self.parts[index];
+        for part in &self.parts {
             checkpoint::check_size(part.stores.iter().map(|store| &self.stores[*store]))?;
-            let has_clock = |node: &NodeId| self.nodes[*node].has_clock();
-            if let Some(store) =
-                part.stores.first().filter(|_| self.idle_ms.is_some() && part.nodes.iter().any(has_clock))
-            {
-                let name = format!("{}-ticks", self.stores[*store].name);
-                self.parts[index].ticks = Some(self.topic(name, TopicRole::Ticks));
-            }
+        }
+
+        if self.idle_ms.is_some() {
+            self.plan_ticks();
         }
         self.plan_progress(&Links::default());
+        self.plan_checkpoint_log();
         Ok(Topology(Arc::new(self)))
     }
 
     /// Adds a topic. An external one is added once.
     pub fn topic(&mut self, name: String, role: TopicRole) -> TopicId {
-        let is_same = |it: &TopicSpec| role == TopicRole::External && it.role == role && it.name == name;
+        let is_same = |known: &TopicSpec| role == TopicRole::External && known.role == role && known.name == name;
         self.topics.iter().position(is_same).unwrap_or_else(|| {
             self.topics.push(TopicSpec { name, role });
             self.topics.len() - 1
@@ -174,6 +189,32 @@ impl Graph {
         part.sources.iter().map(|node| self.source(*node).topic)
     }
 
+    /// The topics that a sub-topology's operators write.
+    pub fn sinks<'a>(&'a self, part: &'a SubTopology) -> impl Iterator<Item = TopicId> + 'a {
+        part.nodes.iter().filter_map(|node| self.nodes[*node].sink)
+    }
+
+    pub fn is_repartition(&self, topic: TopicId) -> bool {
+        matches!(self.topics[topic].role, TopicRole::Repartition(_))
+    }
+
+    /// A sub-topology, and all that its results reach through topics.
+    pub fn downstream_of(&self, part: usize) -> impl Iterator<Item = &SubTopology> {
+        let mut reached = BTreeSet::from([part]);
+        let mut unvisited = vec![part];
+        while let Some(writer) = unvisited.pop() {
+            for sink in self.sinks(&self.parts[writer]) {
+                let reader = self.parts.iter().position(|part| self.inputs(part).any(|input| input == sink));
+                if let Some(reader) = reader
+                    && reached.insert(reader)
+                {
+                    unvisited.push(reader);
+                }
+            }
+        }
+        reached.into_iter().map(|part| &self.parts[part])
+    }
+
     pub fn global_stores(&self) -> impl Iterator<Item = StoreId> {
         (0..self.stores.len()).filter(|store| self.stores[*store].shape == Shape::Global)
     }
@@ -185,19 +226,33 @@ impl Graph {
         for (id, node) in self.nodes.iter().enumerate() {
             let mut topics = std::mem::take(&mut reached[id]);
             topics.extend(node.source.as_ref().map(|source| source.topic));
-            node.children.iter().for_each(|child| reached[*child].extend(&topics));
-            node.stores.iter().for_each(|store| feeders[*store].extend(&topics));
+
+            for child in &node.children {
+                reached[*child].extend(&topics);
+            }
+            for store in &node.stores {
+                feeders[*store].extend(&topics);
+            }
         }
         feeders
     }
 
-    fn check_names(&self) -> Result<()> {
-        let is_valid = |name: &str, max| {
-            (1..=max).contains(&name.len()) && name.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it))
-        };
+    /// Gives each sub-topology with a clock a topic for its ticks, named after its first store.
+    fn plan_ticks(&mut self) {
+        for index in 0..self.parts.len() {
+            let part = &self.parts[index];
+            let has_clock = part.nodes.iter().any(|node| self.nodes[*node].has_clock());
+            if let Some(store) = part.stores.first().filter(|_| has_clock) {
+                let name = format!("{}-ticks", self.stores[*store].name);
+                self.parts[index].ticks = Some(self.topic(name, TopicRole::Ticks));
+            }
+        }
+    }
+
+    fn check_store_names(&self) -> Result<()> {
         let mut names = BTreeSet::new();
         for StoreSpec { name, signature, .. } in &self.stores {
-            if !is_valid(name, NAME_BYTES_MAX) {
+            if !is_valid_name(name, NAME_BYTES_MAX) {
                 fail!(
                     Topology,
                     "state ({signature}) needs a name of 1 to 100 letters, digits, '.', '_' and '-', not {name:?}"
@@ -207,9 +262,13 @@ impl Graph {
                 fail!(Topology, "two stores are named {name}");
             }
         }
+        Ok(())
+    }
+
+    fn check_topic_names(&self) -> Result<()> {
         let mut internal = BTreeSet::new();
         for TopicSpec { name, role } in &self.topics {
-            if !is_valid(name, 249) || name.starts_with('-') && *role != TopicRole::External {
+            if !is_valid_name(name, TOPIC_NAME_BYTES_MAX) || name.starts_with('-') && *role != TopicRole::External {
                 fail!(Topology, "{name:?} is no valid name for a topic");
             }
             if *role != TopicRole::External && !internal.insert(name) {
@@ -219,14 +278,18 @@ impl Graph {
                 fail!(Topology, "{name} needs at least one partition");
             }
         }
+        Ok(())
+    }
+
+    fn check_single_readers(&self) -> Result<()> {
         let sources = self.nodes.iter().filter_map(|node| Some(node.source.as_ref()?.topic));
         let mut read = BTreeSet::new();
-        match sources.chain(self.global_stores().map(|store| self.stores[store].topic)).find(|it| !read.insert(*it)) {
-            Some(topic) => {
-                fail!(Topology, "topic {} is read twice; use one stream or table for both", self.topics[topic].name)
+        for topic in sources.chain(self.global_stores().map(|store| self.stores[store].topic)) {
+            if !read.insert(topic) {
+                fail!(Topology, "topic {} is read twice; use one stream or table for both", self.topics[topic].name);
             }
-            None => Ok(()),
         }
+        Ok(())
     }
 
     fn divide(&self) -> Vec<SubTopology> {
@@ -239,11 +302,13 @@ impl Graph {
             member
         };
         for (id, node) in self.nodes.iter().enumerate() {
-            for other in node.children.iter().copied().chain(node.stores.iter().map(|it| self.nodes.len() + it)) {
-                let (one, other) = (root(&parents, id), root(&parents, other));
+            for other in node.children.iter().copied().chain(node.stores.iter().map(|store| self.nodes.len() + store)) {
+                let one = root(&parents, id);
+                let other = root(&parents, other);
                 parents[one.max(other)] = one.min(other);
             }
         }
+
         let mut parts = BTreeMap::<_, SubTopology>::new();
         for (id, node) in self.nodes.iter().enumerate() {
             let part = parts.entry(root(&parents, id)).or_default();
@@ -251,6 +316,7 @@ impl Graph {
             part.sources.extend(node.source.as_ref().map(|_| id));
             part.stores.extend(&node.stores);
         }
+
         for part in parts.values_mut() {
             part.sources.sort_by_key(|node| !self.source(*node).is_table);
             part.stores.sort_by_key(|store| &self.stores[*store].name);
@@ -258,4 +324,9 @@ impl Graph {
         }
         parts.into_values().collect()
     }
+}
+
+fn is_valid_name(name: &str, bytes_max: usize) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    (1..=bytes_max).contains(&name.len()) && name.bytes().all(is_allowed)
 }

@@ -18,7 +18,7 @@ use highwater_wire::ErrorCode;
 
 use super::replica::{Committed, Role};
 use super::{GLOBALS, Member, Outbox, RETRY_PAUSE, Requests};
-use crate::checkpoint::{Checkpoint, StoreMark};
+use crate::checkpoint::LoggedCommit;
 use crate::context::{Output, Shared};
 use crate::error::fail;
 use crate::layout::TaskId;
@@ -164,6 +164,7 @@ impl Member {
                     self.writer.phase = Phase::Draining(sealed);
                     (self.writer.dirty_since, self.work_at) = (None, Some(now.mono));
                 }
+                self.topics.computed.note_sent(&self.output.records);
                 self.writer.send(&mut self.output, &mut self.requests);
             }
             Phase::Absent(_) | Phase::Starting | Phase::Draining(_) | Phase::Committing(_) => {}
@@ -188,6 +189,7 @@ impl Member {
         let Err(error) = outcome else {
             if let Phase::Committing(sealed) = std::mem::replace(&mut self.writer.phase, Phase::Open) {
                 self.stats.commits += 1;
+                self.topics.computed.note_committed();
                 for Sealed { task, committed, .. } in sealed {
                     self.replicas
                         .get_mut(&task)
@@ -260,23 +262,11 @@ impl Member {
             }
             let pace = task.seal_progress(shared, &mut replica.state, &mut self.writer.ledger, now.mono)?;
             let changed = log_changes(shared, task, &mut replica.state, &mut self.output);
-            let mark = |feed: &super::replica::Feed| {
-                let (spec, clock) = (&graph.stores[feed.store], replica.state.clocks[feed.store]);
-                (
-                    spec.name.clone(),
-                    StoreMark {
-                        kind: spec.signature.clone(),
-                        topic: layout.ids[spec.topic] as u32,
-                        end: feed.position,
-                        clock,
-                    },
-                )
-            };
-            let checkpoint =
-                Some(Checkpoint { time: task.stream_time, stores: replica.feeds.iter().map(mark).collect(), pace });
-            let positions =
-                task.inputs.iter().filter_map(|input| Some((input.topic, input.offset_to_commit()?))).collect();
-            sealed.push(Sealed { task: *id, committed: Committed { positions, checkpoint }, changed });
+            let committed = replica.snapshot(shared, pace);
+            if let Some(record) = LoggedCommit::record(shared, *id, &committed, &changed) {
+                self.output.push(record);
+            }
+            sealed.push(Sealed { task: *id, committed, changed });
             if self.settings.has(Bug::FlushUncommitted) {
                 replica.state.commit();
             }

@@ -1,4 +1,4 @@
-//! Reads the committed offsets of new tasks, and deletes what is committed of repartition topics.
+//! Finds the last commit of each new task, and deletes what is committed of repartition topics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,115 +6,220 @@ use std::time::Duration;
 use highwater_base::ids::CommandId;
 use highwater_base::time::Now;
 use highwater_client_machine::{Answer, Target};
+use highwater_wire::Uuid;
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
-use highwater_wire::{ErrorCode, Uuid};
+use highwater_wire::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponseGroup,
+};
 
-use super::replica::{Committed, Role};
-use super::{Member, permanent};
-use crate::checkpoint::Checkpoint;
-use crate::topology::TopicRole;
+use super::checkpoint_log::LogState;
+use super::replica::{Replica, Role};
+use super::{Level, Member, Outbox, permanent};
+use crate::checkpoint::{Checkpoint, GroupOffset, Resumption};
+use crate::context::Shared;
+use crate::layout::TaskId;
+use crate::topology::{TopicId, TopicRole};
 use crate::{Bug, Result};
 
 /// The wait for a transaction of a task's last owner to end.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const PURGE_INTERVAL: Duration = Duration::from_secs(10);
 
+/// How far the search for a task's last commit has got.
+#[derive(Default)]
+pub(super) struct Lookup {
+    /// The OffsetFetch in flight.
+    pub request: Option<CommandId>,
+    pub log: LogState,
+    /// Whether the offsets did not fit the state, and are read a second time.
+    pub is_repeated: bool,
+}
+
 impl Member {
     pub(super) fn review_offsets(&mut self, now: Now) {
+        self.maybe_read_checkpoint_log();
         self.maybe_look_up(now);
         self.maybe_purge(now);
     }
 
-    /// The producer starts first, since that ends the transaction of this member's predecessor.
-    fn maybe_look_up(&mut self, now: Now) {
-        let (graph, Some(layout)) = (&self.topology.0, &self.layout) else { return };
-        let Some(coordinator) = self.group.coordinator.filter(|_| self.writer.has_started()) else { return };
-        let waiting = self
-            .replicas
-            .iter_mut()
-            .filter(|(_, it)| matches!(it.role, Role::Pending) && it.lookup.is_none() && it.retry_at <= now.mono);
-        let (waiting, mut topics): (Vec<_>, BTreeMap<_, Vec<_>>) = (waiting.collect(), BTreeMap::new());
-        for (task, _) in &waiting {
-            layout.inputs(graph, **task).for_each(|topic| topics.entry(topic).or_default().push(task.partition));
+    pub(super) fn handle_offsets(
+        &mut self,
+        now: Now,
+        id: CommandId,
+        answer: Option<Answer>,
+        out: &mut Outbox,
+    ) -> Result<()> {
+        if self.leftovers.waits_for(id) {
+            return self.handle_leftovers_response(now.mono, answer.as_ref());
         }
-        if topics.is_empty() {
-            return;
-        }
-        let topic = |(topic, partition_indexes): (usize, _)| OffsetFetchRequestTopics {
-            name: layout.names[topic].to_string(),
-            topic_id: Uuid(layout.ids[topic]),
-            partition_indexes,
-        };
-        let topics = Some(topics.into_iter().map(topic).collect());
-        let groups =
-            vec![OffsetFetchRequestGroup { group_id: self.settings.application.clone(), topics, ..Default::default() }];
-        let request = OffsetFetchRequest {
-            groups,
-            require_stable: !self.settings.has(Bug::UnstableOffsets),
-            ..Default::default()
-        };
-        let id = self.requests.call(Target::Broker(coordinator), request);
-        waiting.into_iter().for_each(|(_, replica)| replica.lookup = Some(id));
-    }
 
-    pub(super) fn handle_offsets(&mut self, now: Now, id: CommandId, answer: Option<Answer>) -> Result<()> {
         let mut waiting = Vec::new();
-        for (task, replica) in self.replicas.iter_mut().filter(|(_, it)| it.lookup == Some(id)) {
-            (replica.lookup, replica.retry_at) = (None, now.mono + RETRY_PAUSE);
+        for (task, replica) in self.replicas.iter_mut().filter(|(_, replica)| replica.lookup.request == Some(id)) {
+            replica.lookup.request = None;
+            replica.retry_at = now.mono + RETRY_PAUSE;
             waiting.push(*task);
         }
         if waiting.is_empty() {
             return Ok(());
         }
-        let group = answer.and_then(|it| it.decode::<OffsetFetchRequest>().ok()).and_then(|mut it| it.groups.pop());
-        group.iter().try_for_each(|it| permanent(it.error_code, "cannot read the group's offsets"))?;
-        let Some(group) = group.filter(|it| it.error_code == 0) else {
-            self.group.distrust_coordinator();
-            return Ok(());
-        };
-        'tasks: for task in waiting {
-            let (graph, layout) = (&self.topology.0, self.layout.as_ref().expect("it has tasks"));
-            let (mut positions, mut checkpoint) = (BTreeMap::new(), None);
-            for topic in layout.inputs(graph, task) {
-                let (name, id) = (&layout.names[topic], layout.ids[topic]);
-                let rows = group.topics.iter().filter(|it| it.name == **name || id != 0 && it.topic_id.0 == id);
-                let Some(row) = rows.flat_map(|it| &it.partitions).find(|it| it.partition_index == task.partition)
-                else {
-                    continue 'tasks;
-                };
-                permanent(row.error_code, format_args!("cannot read the offset of {name}"))?;
-                if row.error_code != ErrorCode::None.code() {
-                    continue 'tasks;
-                }
-                positions.extend((row.committed_offset >= 0).then_some((topic, row.committed_offset)));
-                checkpoint = checkpoint.or_else(|| Checkpoint::parse(row.metadata.as_ref()?));
+
+        let Some(group) = self.decode_offsets(answer.as_ref())? else { return Ok(()) };
+        for task in waiting {
+            if let Some(offsets) = self.offsets_of(task, &group)? {
+                self.resume(now, task, offsets, out)?;
             }
-            self.restore(now, task, Committed { positions, checkpoint })?;
+        }
+        Ok(())
+    }
+
+    /// The group's part of a response to OffsetFetch. `None` if it must be asked for again, after a rebalance.
+    pub(super) fn decode_offsets(&mut self, answer: Option<&Answer>) -> Result<Option<OffsetFetchResponseGroup>> {
+        match answer.and_then(|answer| answer.decode::<OffsetFetchRequest>().ok()?.groups.pop()) {
+            Some(group) if group.error_code == 0 => return Ok(Some(group)),
+            Some(group) => permanent(group.error_code, "cannot read the group's offsets")?,
+            None => {}
+        }
+        self.group.distrust_coordinator();
+        Ok(None)
+    }
+
+    /// The producer starts first, since that ends the transaction of this member's predecessor.
+    fn maybe_look_up(&mut self, now: Now) {
+        let Some(coordinator) = self.group.coordinator.filter(|_| self.writer.has_started()) else { return };
+        let is_due = |replica: &Replica| {
+            let is_waiting = replica.lookup.request.is_some() || replica.lookup.log.is_awaited();
+            matches!(replica.role, Role::Pending) && !is_waiting && replica.retry_at <= now.mono
+        };
+        if !self.replicas.values().any(is_due) {
+            return;
+        }
+        if !self.leftovers.is_cleared() {
+            return self.maybe_search_leftovers(now.mono, coordinator);
+        }
+
+        let due = self.replicas.iter().filter(|(_, replica)| is_due(replica));
+        let request = self.offsets_request(due.map(|(task, _)| *task));
+        let id = self.requests.call(Target::Broker(coordinator), request);
+        for replica in self.replicas.values_mut().filter(|replica| is_due(replica)) {
+            replica.lookup.request = Some(id);
+        }
+    }
+
+    fn offsets_request(&self, tasks: impl Iterator<Item = TaskId>) -> OffsetFetchRequest {
+        let layout = self.layout.as_ref().expect("it has tasks");
+        let mut partitions = BTreeMap::<TopicId, Vec<_>>::new();
+        for task in tasks {
+            for topic in layout.inputs(&self.topology.0, task) {
+                partitions.entry(topic).or_default().push(task.partition);
+            }
+        }
+
+        let topics = partitions.into_iter().map(|(topic, partition_indexes)| OffsetFetchRequestTopics {
+            name: layout.names[topic].to_string(),
+            topic_id: Uuid(layout.ids[topic]),
+            partition_indexes,
+        });
+        let group_id = self.settings.application.clone();
+        OffsetFetchRequest {
+            groups: vec![OffsetFetchRequestGroup { group_id, topics: Some(topics.collect()), ..Default::default() }],
+            require_stable: !self.settings.has(Bug::UnstableOffsets),
+            ..Default::default()
+        }
+    }
+
+    /// A task's offsets in a response. `None` if one of them is not stable yet.
+    fn offsets_of(
+        &self,
+        task: TaskId,
+        group: &OffsetFetchResponseGroup,
+    ) -> Result<Option<BTreeMap<TopicId, GroupOffset>>> {
+        let layout = self.layout.as_ref().expect("it has tasks");
+        let mut offsets = BTreeMap::new();
+        for topic in layout.inputs(&self.topology.0, task) {
+            let listed = group.topics.iter().filter(|listed| layout.is_named(topic, &listed.name, listed.topic_id));
+            let mut rows = listed.flat_map(|listed| &listed.partitions);
+            let Some(row) = rows.find(|row| row.partition_index == task.partition) else { return Ok(None) };
+
+            permanent(row.error_code, format_args!("cannot read the offset of {}", layout.names[topic]))?;
+            if row.error_code != 0 {
+                return Ok(None);
+            }
+            if row.committed_offset >= 0 {
+                let checkpoint = row.metadata.as_deref().and_then(Checkpoint::parse);
+                offsets.insert(topic, GroupOffset { offset: row.committed_offset, checkpoint });
+            }
+        }
+        Ok(Some(offsets))
+    }
+
+    /// Begins to restore a task, unless more must be read first.
+    fn resume(
+        &mut self,
+        now: Now,
+        task: TaskId,
+        offsets: BTreeMap<TopicId, GroupOffset>,
+        out: &mut Outbox,
+    ) -> Result<()> {
+        let layout = self.layout.as_ref().expect("it has tasks");
+        let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals: None };
+        let replica = self.replicas.get_mut(&task).expect("it has asked");
+
+        let log = replica.lookup.log.commits();
+        let resumption = Resumption { shared, task, offsets, log: log.unwrap_or_default() };
+        if log.is_none() && resumption.needs_log() {
+            replica.lookup.log = LogState::Wanted;
+            return Ok(());
+        }
+
+        let mut warnings = Vec::new();
+        match resumption.decide(&mut warnings) {
+            Ok(committed) => {
+                out.lines.extend(warnings.into_iter().map(|warning| (Level::Warn, warning)));
+                replica.committed = committed;
+                replica.take_role(Role::Restoring, now.mono, &mut self.requests);
+            }
+            // A deposed coordinator lacks the commits of this member's successor, which the log may have.
+            Err(_) if log.is_some() && !replica.lookup.is_repeated => {
+                replica.lookup.is_repeated = true;
+                self.group.distrust_coordinator();
+            }
+            Err(error) => return Err(error),
         }
         Ok(())
     }
 
     /// Its responses are ignored: the next request deletes whatever this one has not.
     fn maybe_purge(&mut self, now: Now) {
-        let (graph, Some(layout)) = (&self.topology.0, &self.layout) else { return };
-        for (task, replica) in
-            self.replicas.iter_mut().filter(|(_, it)| matches!(it.role, Role::Running(_)) && it.purge_at <= now.mono)
-        {
+        let Some(layout) = &self.layout else { return };
+        for (task, replica) in &mut self.replicas {
+            if !matches!(replica.role, Role::Running(_)) || now.mono < replica.purge_at {
+                continue;
+            }
             replica.purge_at = now.mono + PURGE_INTERVAL;
-            let is_own = |(topic, _): &(&usize, &i64)| {
-                matches!(graph.topics[**topic].role, TopicRole::Repartition(_) | TopicRole::Progress)
-            };
-            for (topic, offset) in replica.committed.positions.iter().filter(is_own).filter(|(_, offset)| **offset > 0)
-            {
-                let (partition, rows) = (
-                    layout.partition(*topic, task.partition),
-                    vec![DeleteRecordsPartition { partition_index: task.partition, offset: *offset }],
-                );
+
+            for (topic, offset) in &replica.committed.positions {
+                let role = self.topology.0.topics[*topic].role;
+                if *offset == 0 || !matches!(role, TopicRole::Repartition(_) | TopicRole::Progress) {
+                    continue;
+                }
+                let partition = layout.partition(*topic, task.partition);
+                let rows = vec![DeleteRecordsPartition { partition_index: task.partition, offset: *offset }];
                 let topics = vec![DeleteRecordsTopic { name: partition.topic.clone(), partitions: rows }];
                 // It would hold up the requests behind it while it waits for the followers.
                 self.requests.call(Target::Leader(partition), DeleteRecordsRequest { topics, timeout_ms: 0 });
             }
         }
     }
+}
+
+/// The request for all offsets of a group, without those of open transactions.
+pub(super) fn all_offsets_request(group: &str) -> OffsetFetchRequest {
+    let group = OffsetFetchRequestGroup { group_id: group.to_owned(), topics: None, ..Default::default() };
+    OffsetFetchRequest { groups: vec![group], ..Default::default() }
+}
+
+/// The checkpoints among a group's offsets.
+pub(super) fn checkpoints(group: &OffsetFetchResponseGroup) -> impl Iterator<Item = Checkpoint> {
+    let rows = group.topics.iter().flat_map(|topic| &topic.partitions);
+    rows.filter_map(|row| Checkpoint::parse(row.metadata.as_ref()?))
 }

@@ -1,4 +1,12 @@
 //! Finds and creates an application's topics, checks that its state still has a use, and then watches the topics.
+//!
+//! Invariants:
+//! * A layout is handed out only when all its topics exist, are listed in the checkpoint log, and keep their records.
+//! * A topic keeps its id for as long as the member runs. If it is replaced, the member stops.
+
+mod computed;
+mod configs;
+mod create;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,28 +14,36 @@ use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, CommandId};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Answer, Target};
-use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
-use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use highwater_client_machine::{
+    Acks, Answer, Operation, OutgoingRecord, ProduceError, ProduceErrorReason, ProducerConfig, ProducerHandle, Target,
+};
+use highwater_wire::create_partitions::CreatePartitionsRequest;
+use highwater_wire::create_topics::CreateTopicsRequest;
+use highwater_wire::describe_configs::DescribeConfigsRequest;
+use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponseTopic};
+use highwater_wire::offset_fetch::OffsetFetchRequest;
 use highwater_wire::{ErrorCode, FindCoordinatorRequest};
 
-use super::{Level, Outbox, Requests, permanent};
-use crate::checkpoint::Checkpoint;
+use self::computed::ComputedTopics;
+use self::configs::Configs;
+use super::offsets::{all_offsets_request, checkpoints};
+use super::{Outbox, Requests, permanent};
+use crate::checkpoint::topic_records;
 use crate::description::check_store;
 use crate::error::fail;
 use crate::layout::Layout;
 use crate::topology::{Graph, TopicId, TopicRole};
-use crate::{Result, Settings};
+use crate::{Error, Fault, Remedy, Result, Settings};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 /// How long a topic may be missing, since a broker's metadata can be behind.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(10);
-const CREATE_TIMEOUT_MS: i32 = 10_000;
+/// Handles of the producers that list the internal topics start here, above those of the transactional ones.
+const FIRST_REGISTRAR: u64 = 1 << 62;
 
 pub(super) struct Topics {
+    pub computed: ComputedTopics,
     group: String,
     names: Vec<Arc<str>>,
     step: Step,
@@ -36,27 +52,36 @@ pub(super) struct Topics {
     missing_since: Option<Instant>,
     /// The changelogs of the stores that the group's offsets name and the topology lacks, with these stores.
     orphans: BTreeMap<String, String>,
+    is_registered: bool,
+    configs: Configs,
     layout: Option<Layout>,
 }
 
+/// The request that is due or in flight. After any failure, the next is `FindCoordinator` or `Describe`.
 enum Step {
     FindCoordinator,
     ReadCheckpoints(BrokerId),
     Describe,
     Create(CreateTopicsRequest),
     Grow(CreatePartitionsRequest),
+    Register(Vec<OutgoingRecord>),
+    CheckConfigs(DescribeConfigsRequest, Layout),
 }
 
 impl Topics {
-    pub fn new(graph: &Graph, settings: &Settings) -> Self {
+    pub fn new(graph: &Graph, settings: &Settings, may_auto_create: bool) -> Self {
+        let names = Layout::names(graph, &settings.application);
         Self {
+            computed: ComputedTopics::new(&names, may_auto_create),
             group: settings.application.clone(),
-            names: Layout::names(graph, &settings.application),
+            names,
             step: Step::FindCoordinator,
             asked: None,
             retry_at: Instant(0),
             missing_since: None,
             orphans: BTreeMap::new(),
+            is_registered: false,
+            configs: Configs::new(graph, settings),
             layout: None,
         }
     }
@@ -65,31 +90,31 @@ impl Topics {
         self.asked == Some(id)
     }
 
+    /// For how long a local copy may not have followed a topic, and still get all its tombstones.
+    pub fn copy_age_max_ms(&self, topic: TopicId) -> i64 {
+        self.configs.copy_ages_max_ms[topic]
+    }
+
     pub fn maybe_send(&mut self, now: Instant, requests: &mut Requests) {
+        self.computed.maybe_send(now, requests);
         if self.asked.is_some() || self.retry_at > now {
             return;
         }
+
         self.asked = Some(match &self.step {
-            Step::FindCoordinator => requests.call(
-                Target::Any,
-                FindCoordinatorRequest { coordinator_keys: vec![self.group.clone()], ..Default::default() },
-            ),
-            Step::ReadCheckpoints(broker) => {
-                let group =
-                    OffsetFetchRequestGroup { group_id: self.group.clone(), topics: None, ..Default::default() };
-                requests.call(Target::Broker(*broker), OffsetFetchRequest { groups: vec![group], ..Default::default() })
+            Step::FindCoordinator => {
+                let coordinator_keys = vec![self.group.clone()];
+                requests.call(Target::Any, FindCoordinatorRequest { coordinator_keys, ..Default::default() })
             }
+            Step::ReadCheckpoints(broker) => requests.call(Target::Broker(*broker), all_offsets_request(&self.group)),
             Step::Describe => {
-                let names = self.names.iter().map(|name| name.to_string()).chain(self.orphans.keys().cloned());
-                let topics =
-                    Some(names.map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() }).collect());
-                requests.call(
-                    Target::Any,
-                    MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() },
-                )
+                let names = self.names.iter().map(Arc::as_ref).chain(self.orphans.keys().map(String::as_str));
+                requests.call(Target::Any, metadata_request(names))
             }
             Step::Create(request) => requests.call(Target::Controller, request.clone()),
             Step::Grow(request) => requests.call(Target::Controller, request.clone()),
+            Step::Register(records) => register(records.clone(), requests),
+            Step::CheckConfigs(request, _) => requests.call(Target::Any, request.clone()),
         });
     }
 
@@ -97,210 +122,231 @@ impl Topics {
     pub fn handle_response(
         &mut self,
         now: Instant,
-        response: Result<Answer, String>,
+        answer: Option<&Answer>,
         graph: &Graph,
         settings: &Settings,
-        requests: &mut Requests,
         out: &mut Outbox,
     ) -> Result<Option<Layout>> {
-        (self.asked, self.retry_at) = (None, now + RETRY_PAUSE);
-        let (answer, mut layout) = (response.ok(), None);
-        self.step = match (&self.step, &answer) {
-            (Step::FindCoordinator | Step::ReadCheckpoints(_), None) => Step::FindCoordinator,
-            (Step::Describe | Step::Create(_) | Step::Grow(_), None) => Step::Describe,
-            (Step::Grow(_), Some(answer)) => handle_growth(answer).map(|()| Step::Describe)?,
-            (Step::FindCoordinator, Some(answer)) => self.handle_coordinator(now, answer)?,
-            (Step::ReadCheckpoints(_), Some(answer)) => self.handle_checkpoints(now, answer, graph)?,
-            (Step::Create(_), Some(answer)) => {
-                let lacks_brokers = handle_creation(answer, out)?;
-                self.retry_at =
-                    self.retry_at.max(now + if lacks_brokers { WATCH_INTERVAL / 3 } else { Duration::ZERO });
-                Step::Describe
-            }
-            (Step::Describe, Some(answer)) => {
-                let Ok(metadata) = answer.decode::<MetadataRequest>() else { return Ok(None) };
-                let before = self.layout.clone();
-                let step = self.handle_metadata(now, &metadata, graph, settings)?;
-                layout = self.layout.clone().filter(|_| self.layout != before);
-                step
-            }
-        };
-        self.maybe_send(now, requests);
-        Ok(layout)
-    }
+        let step = self.finish_step(now);
+        let Some(answer) = answer else { return Ok(None) };
 
-    fn handle_coordinator(&mut self, now: Instant, answer: &Answer) -> Result<Step> {
-        let found = answer.decode::<FindCoordinatorRequest>().ok().and_then(|mut it| it.coordinators.pop());
-        found.iter().try_for_each(|it| permanent(it.error_code, format_args!("group {}", self.group)))?;
-        let Some(found) = found.filter(|it| it.error_code == 0) else { return Ok(Step::FindCoordinator) };
-        self.retry_at = now;
-        Ok(Step::ReadCheckpoints(BrokerId(found.node_id)))
-    }
-
-    fn handle_checkpoints(&mut self, now: Instant, answer: &Answer, graph: &Graph) -> Result<Step> {
-        let Some(group) = answer.decode::<OffsetFetchRequest>().ok().and_then(|mut it| it.groups.pop()) else {
-            fail!(
-                Topic,
-                "the brokers cannot report the offsets of group {}; Streams needs Kafka 3.0 or later",
-                self.group
-            )
-        };
-        if group.error_code != 0 && group.error_code != ErrorCode::GroupIdNotFound.code() {
-            return permanent(group.error_code, format_args!("group {}", self.group)).map(|()| Step::FindCoordinator);
-        }
-        let partitions = group.topics.iter().flat_map(|topic| &topic.partitions);
-        for (store, _) in partitions.filter_map(|it| Checkpoint::parse(it.metadata.as_ref()?)).flat_map(|it| it.stores)
-        {
-            if !graph.stores.iter().any(|it| it.name == store) {
-                self.orphans.insert(format!("{}-{store}-changelog", self.group), store);
+        let before = self.layout.clone();
+        match step {
+            Step::FindCoordinator => self.handle_coordinator(now, answer)?,
+            Step::ReadCheckpoints(_) => self.handle_checkpoints(now, answer, graph)?,
+            Step::Describe => self.handle_metadata(now, answer, graph, settings)?,
+            Step::Create(_) => self.retry_at = now + create::handle_creation(answer, out)?,
+            Step::Grow(_) => create::handle_growth(answer)?,
+            Step::Register(_) => unreachable!("it is no call"),
+            Step::CheckConfigs(_, layout) => {
+                if self.configs.handle_response(answer, graph, &layout, out)? {
+                    self.accept(now, layout);
+                }
             }
         }
-        self.retry_at = now;
-        Ok(Step::Describe)
+        Ok(self.layout.clone().filter(|_| self.layout != before))
     }
 
-    fn handle_metadata(
+    /// Handles the outcome of listing the internal topics in the checkpoint log.
+    pub fn handle_registered(
         &mut self,
         now: Instant,
-        metadata: &MetadataResponse,
-        graph: &Graph,
-        settings: &Settings,
-    ) -> Result<Step> {
-        let found: BTreeMap<_, _> = metadata.topics.iter().filter_map(|it| Some((it.name.as_deref()?, it))).collect();
-        found.iter().try_for_each(|(name, it)| permanent(it.error_code, format_args!("topic {name}")))?;
-        let existing = |name: &str| found.get(name).filter(|it| !it.partitions.is_empty());
-        if let Some((topic, store)) = self.orphans.iter().find(|(topic, _)| existing(topic).is_some()) {
-            check_store(store, "", None).map_err(|error| error.about(topic))?;
+        error: Option<ProduceError>,
+        requests: &mut Requests,
+    ) -> Result<()> {
+        requests.operations.push(Operation::RemoveProducer(registrar(self.asked.expect("it waits for the outcome"))));
+        self.finish_step(now);
+
+        let Some(error) = error else {
+            self.is_registered = true;
+            self.proceed(now, Step::Describe);
+            return Ok(());
+        };
+        if let ProduceErrorReason::Refused { code, .. } = error.reason {
+            permanent(code.code(), format_args!("cannot write to topic {}-task-checkpoints", self.group))?;
         }
-        let counts: Vec<_> =
-            self.names.iter().map(|name| existing(name).map(|it| it.partitions.len() as i32)).collect();
-        let ids: Vec<_> = self.names.iter().map(|name| existing(name).map_or(0, |it| it.topic_id.0)).collect();
-        let is_replaced = |topic: TopicId| self.layout.as_ref().is_some_and(|it| it.ids[topic] != ids[topic]);
-        let is_needed = |topic: TopicId| self.layout.is_some() || is_input(graph, topic);
-        if let Some(topic) =
-            (0..counts.len()).find(|topic| counts[*topic].is_none() && is_needed(*topic) || is_replaced(*topic))
-        {
-            if *self.missing_since.get_or_insert(now) + MISSING_TIMEOUT <= now {
-                fail!(
-                    Topic,
-                    "topic {} {}",
-                    self.names[topic],
-                    if self.layout.is_some() { "was deleted" } else { "does not exist" }
-                );
+        Ok(())
+    }
+
+    /// Returns the step that has ended, and prepares for the case that it has failed.
+    fn finish_step(&mut self, now: Instant) -> Step {
+        let needs_checkpoints = matches!(self.step, Step::FindCoordinator | Step::ReadCheckpoints(_));
+        self.asked = None;
+        self.retry_at = now + RETRY_PAUSE;
+        std::mem::replace(&mut self.step, if needs_checkpoints { Step::FindCoordinator } else { Step::Describe })
+    }
+
+    fn proceed(&mut self, now: Instant, step: Step) {
+        self.step = step;
+        self.retry_at = now;
+    }
+
+    fn accept(&mut self, now: Instant, layout: Layout) {
+        self.orphans.clear();
+        self.layout = Some(layout);
+        self.retry_at = now + WATCH_INTERVAL;
+    }
+
+    fn handle_coordinator(&mut self, now: Instant, answer: &Answer) -> Result<()> {
+        let response = answer.decode::<FindCoordinatorRequest>().ok();
+        let Some(found) = response.and_then(|mut response| response.coordinators.pop()) else { return Ok(()) };
+        if found.error_code == 0 {
+            self.proceed(now, Step::ReadCheckpoints(BrokerId(found.node_id)));
+        }
+        permanent(found.error_code, format_args!("group {}", self.group))
+    }
+
+    fn handle_checkpoints(&mut self, now: Instant, answer: &Answer, graph: &Graph) -> Result<()> {
+        let name = &self.group;
+        let Some(group) = answer.decode::<OffsetFetchRequest>().ok().and_then(|mut response| response.groups.pop())
+        else {
+            fail!(Topic, "the brokers cannot report the offsets of group {name}; Streams needs Kafka 3.0 or later")
+        };
+        if group.error_code != 0 && group.error_code != ErrorCode::GroupIdNotFound.code() {
+            return permanent(group.error_code, format_args!("group {name}"));
+        }
+
+        // A buffer may go if it is empty, which is known only when its task has stopped: see `leftovers`.
+        for (store, mark) in checkpoints(&group).flat_map(|checkpoint| checkpoint.stores) {
+            if mark.kind != "buffer" && !graph.stores.iter().any(|spec| spec.name == store) {
+                self.orphans.insert(format!("{name}-{store}-changelog"), store);
             }
-            return Ok(Step::Describe);
+        }
+        self.proceed(now, Step::Describe);
+        Ok(())
+    }
+
+    fn handle_metadata(&mut self, now: Instant, answer: &Answer, graph: &Graph, settings: &Settings) -> Result<()> {
+        let Ok(metadata) = answer.decode::<MetadataRequest>() else { return Ok(()) };
+        let found = self.existing_topics(&metadata.topics)?;
+        if let Err(error) = self.check_presence(&found, graph, settings) {
+            let is_lasting = *self.missing_since.get_or_insert(now) + MISSING_TIMEOUT <= now;
+            return if is_lasting { Err(error) } else { Ok(()) };
         }
         self.missing_since = None;
+
         // A broker whose metadata is behind does not take partitions away.
-        let known = |topic: TopicId| self.layout.as_ref().map(|it| it.partitions[topic]);
-        let counts: Vec<_> = counts.into_iter().enumerate().map(|(topic, count)| count.max(known(topic))).collect();
+        let count = |topic: TopicId| {
+            let known = self.layout.as_ref().map(|layout| layout.partitions[topic]);
+            found[topic].map(|found| found.partitions.len() as i32).max(known)
+        };
+        let counts: Vec<_> = (0..found.len()).map(count).collect();
+        let ids = found.iter().map(|topic| topic.map_or(0, |topic| topic.topic_id.0)).collect();
         let layout = Layout { ids, ..Layout::plan(graph, self.names.clone(), &counts)? };
-        let missing = (0..counts.len()).filter(|topic| counts[*topic].is_none());
-        let topics: Vec<_> = missing.map(|topic| creatable(graph, &layout, topic, settings)).collect();
-        if !topics.is_empty() {
-            self.retry_at = now;
-            return Ok(Step::Create(CreateTopicsRequest {
-                topics,
-                timeout_ms: CREATE_TIMEOUT_MS,
-                validate_only: false,
-            }));
+
+        let unregistered = if self.is_registered { Vec::new() } else { topic_records(graph, &layout) };
+        if let Some(request) = create::creation(graph, &layout, &counts, settings) {
+            self.proceed(now, Step::Create(request));
+        } else if let Some(request) = create::growth(&layout, &counts) {
+            self.proceed(now, Step::Grow(request));
+        } else if !unregistered.is_empty() {
+            self.proceed(now, Step::Register(unregistered));
+        } else if let Some(request) = configs::request(graph, &layout, settings) {
+            self.proceed(now, Step::CheckConfigs(request, layout));
+        } else {
+            self.accept(now, layout);
         }
-        if let Some(request) = growth(&layout, &counts) {
-            return Ok(Step::Grow(request));
-        }
-        self.orphans.clear();
-        (self.layout, self.retry_at) = (Some(layout), now + WATCH_INTERVAL);
-        Ok(Step::Describe)
+        Ok(())
     }
-}
 
-/// Whether another program must create the topic.
-fn is_input(graph: &Graph, topic: TopicId) -> bool {
-    let is_read = graph.parts.iter().any(|part| graph.inputs(part).any(|it| it == topic))
-        || graph.stores.iter().any(|it| it.topic == topic);
-    (is_read || graph.requires_outputs) && graph.topics[topic].role == TopicRole::External
-}
-
-/// Nothing in an internal topic expires by time, since its timestamps are those of events, which may be years old.
-fn creatable(graph: &Graph, layout: &Layout, topic: TopicId, settings: &Settings) -> CreatableTopic {
-    const UNLIMITED: &str = "9223372036854775807";
-    let mut creatable = CreatableTopic {
-        name: layout.names[topic].to_string(),
-        num_partitions: -1,
-        replication_factor: -1,
-        ..Default::default()
-    };
-    let own: &[_] = match graph.topics[topic].role {
-        TopicRole::External => return creatable,
-        TopicRole::Changelog => &[("cleanup.policy", "compact")],
-        // Its readers are unknown, so nobody can delete what they have read.
-        TopicRole::SharedProgress => {
-            &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "134217728")]
-        }
-        TopicRole::Repartition(_) | TopicRole::Ticks | TopicRole::Progress => {
-            &[("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")]
-        }
-    };
-    let common = [
-        ("message.timestamp.type", "CreateTime"),
-        ("message.timestamp.after.max.ms", UNLIMITED),
-        ("message.timestamp.before.max.ms", UNLIMITED),
-    ];
-    let given = settings.topic_configs.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    let configs: BTreeMap<_, _> =
-        [("segment.bytes", "52428800")].into_iter().chain(given).chain(common).chain(own.iter().copied()).collect();
-    creatable.configs = configs
-        .into_iter()
-        .map(|(name, value)| CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_owned()) })
-        .collect();
-    CreatableTopic {
-        num_partitions: layout.partitions[topic],
-        replication_factor: settings.replication_factor,
-        ..creatable
-    }
-}
-
-/// The request for the partitions that progress topics and buffers lack.
-fn growth(layout: &Layout, counts: &[Option<i32>]) -> Option<CreatePartitionsRequest> {
-    let grown = |topic: TopicId| CreatePartitionsTopic {
-        name: layout.names[topic].to_string(),
-        count: layout.partitions[topic],
-        assignments: None,
-    };
-    let narrow = (0..counts.len()).filter(|topic| counts[*topic] < Some(layout.partitions[*topic]));
-    let topics: Vec<_> = narrow.map(grown).collect();
-    (!topics.is_empty()).then_some(CreatePartitionsRequest {
-        topics,
-        timeout_ms: CREATE_TIMEOUT_MS,
-        validate_only: false,
-    })
-}
-
-fn handle_growth(answer: &Answer) -> Result<()> {
-    // Another member has been faster, or brokers are down.
-    let may_pass = [ErrorCode::InvalidPartitions.code(), ErrorCode::InvalidReplicationFactor.code()];
-    let results = answer.decode::<CreatePartitionsRequest>().map(|response| response.results).unwrap_or_default();
-    for result in results.iter().filter(|result| !may_pass.contains(&result.error_code)) {
-        permanent(result.error_code, format_args!("cannot add partitions to topic {}", result.name))?;
-    }
-    Ok(())
-}
-
-/// Returns whether there are too few brokers.
-fn handle_creation(answer: &Answer, out: &mut Outbox) -> Result<bool> {
-    let mut lacks_brokers = false;
-    for result in answer.decode::<CreateTopicsRequest>().map(|it| it.topics).unwrap_or_default() {
-        let (name, reason) = (&result.name, result.error_message.as_deref().unwrap_or_default());
-        match ErrorCode::try_from(result.error_code) {
-            Ok(ErrorCode::None) => out.lines.push((Level::Info, format!("created topic {name}"))),
-            Ok(ErrorCode::TopicAlreadyExists) => {}
-            // The other brokers may be starting.
-            Ok(ErrorCode::InvalidReplicationFactor) => {
-                lacks_brokers = true;
-                out.lines.push((Level::Warn, format!("cannot create topic {name} yet: {reason}")));
+    /// The metadata of each topic that exists, by [`TopicId`]. Fails if the changelog of an orphan does.
+    fn existing_topics<'a>(
+        &self,
+        listed: &'a [MetadataResponseTopic],
+    ) -> Result<Vec<Option<&'a MetadataResponseTopic>>> {
+        let mut existing = BTreeMap::new();
+        for topic in listed {
+            let name = topic.name.as_deref().unwrap_or_default();
+            permanent(topic.error_code, format_args!("topic {name}"))?;
+            if topic.partitions.is_empty() {
+                continue;
             }
-            _ => permanent(result.error_code, format_args!("cannot create topic {name} ({reason})"))?,
+
+            if let Some(store) = self.orphans.get(name) {
+                check_store(store, "", None).map_err(|error| error.about(name))?;
+            }
+            existing.insert(name, topic);
         }
+        Ok(self.names.iter().map(|name| existing.get(&**name).copied()).collect())
     }
-    Ok(lacks_brokers)
+
+    /// Fails if a topic that the member cannot create is missing, or if one that it uses has gone.
+    fn check_presence(
+        &self,
+        found: &[Option<&MetadataResponseTopic>],
+        graph: &Graph,
+        settings: &Settings,
+    ) -> Result<()> {
+        for (topic, name) in self.names.iter().enumerate() {
+            let id = found[topic].map(|found| found.topic_id.0);
+            if let Some(fault) = fault_if_missing(graph, topic).filter(|_| id.is_none()) {
+                let state = if self.layout.is_some() { "was deleted" } else { "does not exist" };
+                let remedy = Remedy::CreateTopic { topic: name.to_string() };
+                return Err(Error::diagnosed(fault, remedy, format_args!("topic {name} {state}")));
+            }
+            if self.layout.as_ref().is_none_or(|layout| id == Some(layout.ids[topic])) {
+                continue;
+            }
+
+            let fault = match graph.topics[topic].role {
+                TopicRole::Changelog => Fault::ChangelogLost,
+                TopicRole::Repartition(_) => Fault::RepartitionLost,
+                TopicRole::External
+                | TopicRole::Ticks
+                | TopicRole::Progress
+                | TopicRole::SharedProgress
+                | TopicRole::CheckpointLog => {
+                    return Err(replaced(name, graph, settings));
+                }
+            };
+            return Err(Error::diagnosed(fault, Remedy::Reset, format_args!("topic {name} was deleted")));
+        }
+        Ok(())
+    }
+}
+
+/// `None` for a topic that the application creates.
+fn fault_if_missing(graph: &Graph, topic: TopicId) -> Option<Fault> {
+    if graph.topics[topic].role != TopicRole::External {
+        return None;
+    }
+    let is_source = graph.parts.iter().any(|part| graph.inputs(part).any(|input| input == topic));
+    if is_source || graph.stores.iter().any(|store| store.topic == topic) {
+        return Some(Fault::InputMissing);
+    }
+    graph.requires_outputs.then_some(Fault::OutputMissing)
+}
+
+fn replaced(topic: &str, graph: &Graph, settings: &Settings) -> Error {
+    // Without a checkpoint log, the next start cannot tell a new topic from a new application.
+    let caveat = if settings.starts_at_end && graph.checkpoint_log.is_none() {
+        " (with auto.offset.reset=latest, a new input is read from its end unless the group's offsets are set)"
+    } else {
+        ""
+    };
+    let problem = format!("topic {topic} was deleted while it was in use{caveat}");
+    Error::diagnosed(Fault::TopicReplaced, Remedy::Restart, problem)
+}
+
+fn metadata_request<'a>(names: impl Iterator<Item = &'a str>) -> MetadataRequest {
+    let topics = names.map(|name| MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() });
+    MetadataRequest { topics: Some(topics.collect()), allow_auto_topic_creation: false, ..Default::default() }
+}
+
+/// Writes outside any transaction, so that even an application that never commits can be reset.
+fn register(records: Vec<OutgoingRecord>, requests: &mut Requests) -> CommandId {
+    let id = requests.next_id();
+    let config = ProducerConfig {
+        acks: Acks::All,
+        idempotent: false,
+        delivery_timeout: MISSING_TIMEOUT,
+        ..ProducerConfig::default()
+    };
+    requests.operations.push(Operation::AddProducer { producer: registrar(id), config });
+    requests.operations.push(Operation::Produce { producer: registrar(id), id, records });
+    id
+}
+
+fn registrar(id: CommandId) -> ProducerHandle {
+    ProducerHandle(FIRST_REGISTRAR + id.0)
 }

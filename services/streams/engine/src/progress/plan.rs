@@ -79,6 +79,7 @@ impl Topology {
             node.timing.retimes = is_output && links.retimes_outputs;
         }
         graph.plan_progress(links);
+        graph.plan_checkpoint_log();
         self
     }
 }

@@ -1,0 +1,174 @@
+//! Searches for records that an earlier topology has left in a repartition or a buffer that this one lacks.
+//!
+//! Their inputs are committed, so nothing would process them. The search runs whenever a member gets tasks after
+//! having had none: only then have the instances with another topology stopped writing.
+
+use std::collections::BTreeSet;
+
+use highwater_base::ids::{BrokerId, CommandId, Offset, PartitionIndex};
+use highwater_base::time::Instant;
+use highwater_client_machine::{Answer, Command, Completion, ConsumeError, Position, Target, TopicPartition};
+use highwater_wire::metadata::{MetadataRequest, MetadataResponseTopic};
+use highwater_wire::offset_fetch::{OffsetFetchResponseGroup, OffsetFetchResponseTopics};
+
+use super::checkpoint_log::check_retriable;
+use super::offsets::{all_offsets_request, checkpoints};
+use super::{Member, RETRY_PAUSE, Requests};
+use crate::{Error, Fault, Remedy, Result};
+
+const REPARTITION_SUFFIXES: [&str; 3] =
+    ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+
+/// The steps of the search.
+pub(super) enum Leftovers {
+    /// It begins no earlier than this.
+    Due(Instant),
+    FetchingOffsets(CommandId),
+    /// All topics are listed, since offsets may name theirs by id.
+    ListingTopics(CommandId, OffsetFetchResponseGroup),
+    /// The partitions that are not known to be drained. They are read, since transaction markers also count as lag.
+    Reading(BTreeSet<TopicPartition>),
+}
+
+impl Leftovers {
+    /// Whether the search has ended without finding a record.
+    pub fn is_cleared(&self) -> bool {
+        matches!(self, Self::Reading(partitions) if partitions.is_empty())
+    }
+
+    pub fn waits_for(&self, id: CommandId) -> bool {
+        matches!(self, Self::FetchingOffsets(asked) | Self::ListingTopics(asked, _) if *asked == id)
+    }
+
+    pub fn reads(&self, partition: &TopicPartition) -> bool {
+        matches!(self, Self::Reading(partitions) if partitions.contains(partition))
+    }
+
+    /// Forgets what was found so far.
+    pub fn restart(&mut self, at: Instant, requests: &mut Requests) {
+        if let Self::Reading(partitions) = std::mem::replace(self, Self::Due(at)) {
+            for partition in partitions {
+                requests.command(Command::Unassign(partition));
+            }
+        }
+    }
+}
+
+impl Member {
+    pub(super) fn maybe_search_leftovers(&mut self, now: Instant, coordinator: BrokerId) {
+        if matches!(self.leftovers, Leftovers::Due(at) if at <= now) {
+            let request = all_offsets_request(&self.settings.application);
+            self.leftovers = Leftovers::FetchingOffsets(self.requests.call(Target::Broker(coordinator), request));
+        }
+    }
+
+    pub(super) fn handle_leftovers_response(&mut self, now: Instant, answer: Option<&Answer>) -> Result<()> {
+        match std::mem::replace(&mut self.leftovers, Leftovers::Due(now + RETRY_PAUSE)) {
+            Leftovers::FetchingOffsets(_) => {
+                if let Some(group) = self.decode_offsets(answer)? {
+                    self.leftovers = self.maybe_list_topics(group);
+                }
+            }
+            Leftovers::ListingTopics(_, group) => {
+                if let Some(metadata) = answer.and_then(|answer| answer.decode::<MetadataRequest>().ok()) {
+                    self.leftovers = self.read_removed_topics(&group, &metadata.topics)?;
+                }
+            }
+            Leftovers::Due(_) | Leftovers::Reading(_) => unreachable!("these steps wait for no response"),
+        }
+        Ok(())
+    }
+
+    pub(super) fn handle_leftovers_fetch(&mut self, now: Instant, completion: Completion) -> Result<()> {
+        let Leftovers::Reading(partitions) = &mut self.leftovers else { unreachable!("only this step reads") };
+        match completion {
+            Completion::Fetched { partition, .. } => return Err(unprocessed(&partition.topic)),
+            Completion::ReachedEnd { partition, .. } if self.client.lag(&partition) == Some(0) => {
+                partitions.remove(&partition);
+                self.requests.command(Command::Unassign(partition));
+            }
+            Completion::ConsumeFailed { partition, error: ConsumeError::OutOfRange(_) } => {
+                self.requests.command(Command::Assign { partition, from: Position::Earliest });
+            }
+            Completion::ConsumeFailed { partition, error } => {
+                self.leftovers.restart(now + RETRY_PAUSE, &mut self.requests);
+                check_retriable(&partition, &error)?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Ends the search unless the group's offsets name a topic that the topology lacks.
+    fn maybe_list_topics(&mut self, group: OffsetFetchResponseGroup) -> Leftovers {
+        let layout = self.layout.as_ref().expect("it has tasks");
+        let is_known = |listed: &OffsetFetchResponseTopics| {
+            (0..layout.names.len()).any(|topic| layout.is_named(topic, &listed.name, listed.topic_id))
+        };
+        if group.topics.iter().all(is_known) && self.removed_topics(&group).is_empty() {
+            return Leftovers::Reading(BTreeSet::new());
+        }
+
+        let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
+        Leftovers::ListingTopics(self.requests.call(Target::Any, request), group)
+    }
+
+    fn read_removed_topics(
+        &mut self,
+        group: &OffsetFetchResponseGroup,
+        topics: &[MetadataResponseTopic],
+    ) -> Result<Leftovers> {
+        let removed = self.removed_topics(group);
+        let mut partitions = BTreeSet::new();
+
+        for topic in topics {
+            let Some(name) = topic.name.as_deref().filter(|name| self.is_unused_own_name(name)) else { continue };
+            if removed.contains(name) && name.ends_with("-buffer-changelog") {
+                return Err(unprocessed(name));
+            }
+
+            let offsets = group
+                .topics
+                .iter()
+                .find(|listed| listed.name == name || listed.name.is_empty() && listed.topic_id == topic.topic_id);
+            let was_used = offsets.is_some() || removed.contains(name);
+            if !was_used || !REPARTITION_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
+                continue;
+            }
+
+            for index in topic.partitions.iter().map(|partition| partition.partition_index) {
+                let row =
+                    offsets.and_then(|offsets| offsets.partitions.iter().find(|row| row.partition_index == index));
+                let from = Position::Offset(Offset(row.map_or(0, |row| row.committed_offset.max(0))));
+                let partition = TopicPartition::new(name, PartitionIndex(index));
+                self.requests.command(Command::Assign { partition: partition.clone(), from });
+                partitions.insert(partition);
+            }
+        }
+        Ok(Leftovers::Reading(partitions))
+    }
+
+    /// The topics that the checkpoints name and the topology lacks. Changelogs count only if their task held records.
+    fn removed_topics(&self, group: &OffsetFetchResponseGroup) -> BTreeSet<String> {
+        let mut topics = BTreeSet::new();
+        for checkpoint in checkpoints(group) {
+            if checkpoint.holds {
+                let application = &self.settings.application;
+                topics.extend(checkpoint.stores.keys().map(|store| format!("{application}-{store}-changelog")));
+            }
+            topics.extend(checkpoint.topics.into_keys());
+        }
+        topics.retain(|name| self.is_unused_own_name(name));
+        topics
+    }
+
+    fn is_unused_own_name(&self, name: &str) -> bool {
+        let layout = self.layout.as_ref().expect("it has tasks");
+        name.starts_with(&self.settings.application) && !layout.names.iter().any(|used| **used == *name)
+    }
+}
+
+fn unprocessed(topic: &str) -> Error {
+    let problem = format!("topic {topic} has records that were not processed, and this topology does not read it");
+    Error::diagnosed(Fault::RepartitionUnread, Remedy::RevertTopology, problem)
+}

@@ -1,0 +1,201 @@
+//! A replica's file in the state folder: finding it, loading it, and flushing to it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use highwater_base::ids::CommandId;
+use highwater_base::time::{Instant, Now};
+
+use super::{Replica, stores_of};
+use crate::layout::TaskId;
+use crate::member::{GLOBALS, Level, Member, Outbox};
+use crate::state::{Disk, DiskError, Layer, Marks};
+use crate::topology::Graph;
+use crate::{Bug, Error, ErrorKind, Result, Settings};
+
+const FILE_SUFFIX: &str = ".redb";
+
+pub(super) struct LocalFile {
+    pub name: String,
+    /// Tells it from an earlier file of its name.
+    id: CommandId,
+    disk: Disk,
+    marks: Marks,
+    flush_at: Instant,
+    is_flushing: bool,
+}
+
+/// Writes committed state to the local disk.
+pub struct Flush {
+    /// For whoever has several members. It comes back in [`Flushed`].
+    pub owner: u64,
+    id: CommandId,
+    disk: Disk,
+    stores: Vec<(String, Arc<Layer>)>,
+    marks: Marks,
+}
+
+/// The outcome of a [`Flush`].
+pub struct Flushed {
+    /// That of the [`Flush`].
+    pub owner: u64,
+    id: CommandId,
+    outcome: Result<(), DiskError>,
+}
+
+impl Flush {
+    /// Blocks until it is done.
+    pub fn run(self) -> Flushed {
+        Flushed { owner: self.owner, id: self.id, outcome: self.disk.write(&self.stores, &self.marks) }
+    }
+}
+
+impl Replica {
+    pub fn is_flushing(&self) -> bool {
+        self.local.as_ref().is_some_and(|local| local.is_flushing)
+    }
+
+    pub(super) fn maybe_flush(&mut self, now: Instant, is_urgent: bool, settings: &Settings, out: &mut Outbox) {
+        let Some(local) = &mut self.local else { return };
+        if local.is_flushing || !is_urgent && now < local.flush_at {
+            return;
+        }
+        let [_, _, committed_bytes, _] = self.state.bytes();
+        if committed_bytes == 0 {
+            return;
+        }
+
+        local.marks.offsets = self.feeds.iter().map(|feed| (feed.partition.to_string(), feed.position)).collect();
+        local.marks.current_at = self.current_at;
+        local.is_flushing = true;
+        local.flush_at = now + settings.flush_interval;
+
+        let stores = self.state.begin_flush();
+        out.flushes.push(Flush {
+            owner: 0,
+            id: local.id,
+            disk: local.disk.clone(),
+            stores,
+            marks: local.marks.clone(),
+        });
+    }
+}
+
+impl Member {
+    /// Opens the files of this topology's tasks, so that the leader learns of them, and deletes those of others.
+    pub(in crate::member) fn open_local_state(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
+        let graph = &self.topology.0;
+        let layout = self.layout.as_ref().expect("it was just adopted");
+        let mut tasks = BTreeMap::new();
+        for task in layout.tasks(graph).chain([GLOBALS]) {
+            tasks.extend(file_names(graph, task).map(|name| (name, task)));
+        }
+
+        for name in self.directory.list().map_err(unusable)?.iter().filter(|name| name.ends_with(FILE_SUFFIX)) {
+            match tasks.get(name).filter(|task| !self.replicas.contains_key(task)) {
+                Some(task) => self.open_file(now, *task, name, out)?,
+                None => self.directory.remove(name).map_err(unusable)?,
+            }
+        }
+        self.open_globals(now, out)
+    }
+
+    /// Makes sure that a task has a replica.
+    pub(in crate::member) fn open(&mut self, now: Now, task: TaskId, out: &mut Outbox) -> Result<()> {
+        if self.replicas.contains_key(&task) {
+            return Ok(());
+        }
+        let name = file_names(&self.topology.0, task).next();
+        if let Some(name) = name {
+            return self.open_file(now, task, &name, out);
+        }
+
+        let layout = self.layout.as_ref().expect("it has tasks");
+        self.replicas.insert(task, Replica::new(&self.topology.0, layout, task, now));
+        Ok(())
+    }
+
+    pub(in crate::member) fn handle_flushed(&mut self, flushed: Flushed, out: &mut Outbox) -> Result<()> {
+        let has_file = |replica: &&mut Replica| replica.local.as_ref().is_some_and(|local| local.id == flushed.id);
+        let Some(replica) = self.replicas.values_mut().find(has_file) else { return Ok(()) };
+        let local = replica.local.as_mut().expect("the replica was found by its file");
+
+        // The tasks may have waited for the memory.
+        self.work_at = Some(Instant(0));
+        match flushed.outcome.and_then(|()| replica.state.read_from(&local.disk)) {
+            Ok(()) => local.is_flushing = false,
+            Err(DiskError::Damaged(reason)) => {
+                out.lines.push((Level::Warn, format!("cannot write the local state: {reason}")));
+                replica.state.is_damaged.set(true);
+            }
+            Err(DiskError::Failed(reason)) => {
+                replica.local = None;
+                return Err(unusable(reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a replica with what a file has. A file that does not fit the task is replaced by an empty one.
+    fn open_file(&mut self, now: Now, task: TaskId, name: &str, out: &mut Outbox) -> Result<()> {
+        let loaded = self.load(now, task, name);
+        if let Err(DiskError::Damaged(reason)) = &loaded {
+            self.stats.rebuilds += 1;
+            out.lines.push((Level::Warn, format!("the local state in {name} is rebuilt from its changelog: {reason}")));
+            self.directory.remove(name).map_err(unusable)?;
+        }
+
+        let loaded = loaded.or_else(|_| self.load(now, task, name));
+        let replica = loaded.map_err(|(DiskError::Damaged(reason) | DiskError::Failed(reason))| unusable(reason))?;
+        self.replicas.insert(task, replica);
+        Ok(())
+    }
+
+    fn load(&mut self, now: Now, task: TaskId, name: &str) -> Result<Replica, DiskError> {
+        let graph = &*self.topology.0;
+        let layout = self.layout.as_ref().expect("it has tasks");
+
+        // A member may get every task, and a cache cannot shrink.
+        let files = layout.tasks(graph).chain([GLOBALS]).filter(|task| !stores_of(graph, *task).is_empty()).count();
+        let cache_bytes = self.settings.memory_bytes / 4 / files;
+        let file = self.directory.open(name).map_err(|error| DiskError::Failed(error.to_string()))?;
+        let (disk, marks) = Disk::open(file, cache_bytes, !self.settings.has(Bug::NoChecksums))?;
+        let mut marks = marks.unwrap_or(Marks { current_at: now.wall.0, ..Marks::default() });
+
+        // A store that the task has gained starts empty in the same file.
+        let specs = stores_of(graph, task).into_iter().map(|store| &graph.stores[store]);
+        let topics: BTreeMap<_, _> = specs.map(|spec| (spec.name.clone(), layout.ids[spec.topic])).collect();
+        if marks.topics.iter().any(|(store, id)| topics.get(store) != Some(id)) {
+            return Err(DiskError::Damaged("it is of other stores or topics".to_owned()));
+        }
+        marks.topics = topics;
+
+        let mut replica = Replica::new(graph, layout, task, now);
+        replica.state.read_from(&disk)?;
+        replica.current_at = marks.current_at;
+        for feed in &mut replica.feeds {
+            feed.position = marks.offsets.get(&feed.partition.to_string()).copied().unwrap_or(0);
+        }
+
+        let id = self.requests.next_id();
+        let flush_at = now.mono + self.settings.flush_interval;
+        replica.local = Some(LocalFile { name: name.to_owned(), id, disk, marks, flush_at, is_flushing: false });
+        Ok(replica)
+    }
+}
+
+/// The names that a task's file may have; a new file gets the first. They are those of its stores, which stay when
+/// sub-topologies get other numbers.
+fn file_names(graph: &Graph, task: TaskId) -> impl Iterator<Item = String> {
+    stores_of(graph, task).into_iter().map(move |store| {
+        if task == GLOBALS {
+            format!("global{FILE_SUFFIX}")
+        } else {
+            format!("{}-{}{FILE_SUFFIX}", graph.stores[store].name, task.partition)
+        }
+    })
+}
+
+pub(super) fn unusable(reason: impl std::fmt::Display) -> Error {
+    Error::new(ErrorKind::State, format_args!("cannot use state.dir: {reason}"))
+}
