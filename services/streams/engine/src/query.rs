@@ -138,7 +138,8 @@ fn unstamp<V: Data>(value: &[u8]) -> Result<V> {
 }
 
 fn decode<T: Data>(bytes: &[u8]) -> Result<T> {
-    T::decode(bytes).or_else(|error| fail!(Config, "the store has no {}: {error}", std::any::type_name::<T>()))
+    T::decode_internal_form(bytes)
+        .or_else(|error| fail!(Config, "the store has no {}: {error}", std::any::type_name::<T>()))
 }
 
 fn malformed() -> Error {

@@ -28,7 +28,16 @@ impl Builder {
 fn encoding<T: 'static>() -> &'static str {
     let built_in = [
         (ids_of::<String>(), "string"),
-        (ids_of::<&str>(), "string"),
+        (ids_of::<Box<str>>(), "string"),
+        (ids_of::<std::sync::Arc<str>>(), "string"),
+        (ids_of::<std::borrow::Cow<str>>(), "string"),
+        (ids_of::<char>(), "string"),
+        (ids_of::<usize>(), "u64"),
+        (ids_of::<i8>(), "i8"),
+        (ids_of::<u8>(), "u8"),
+        (ids_of::<u16>(), "u16"),
+        (ids_of::<i128>(), "i128"),
+        (ids_of::<u128>(), "u128"),
         (ids_of::<Vec<u8>>(), "bytes"),
         (ids_of::<bool>(), "bool"),
         (ids_of::<i16>(), "i16"),
