@@ -17,7 +17,7 @@ use highwater_serdes::Data;
 
 use super::grouped::Fold;
 use super::table::{Change, Lookup, OldValues, plain_lookup};
-use super::{Builder, Grouped, Session, SessionGrouped, Stream, Table, WindowGrouped, Windowed};
+use super::{Builder, Grouped, GroupedTable, Session, SessionGrouped, Stream, Table, WindowGrouped, Windowed};
 use crate::context::{CLOSE_MAX, Context};
 use crate::state::{Blob, Entry, Shape, end_of_prefix, join, split_stamp};
 use crate::topology::StoreId;
@@ -92,6 +92,15 @@ impl<K: Data, V: Data> Grouped<K, V> {
     pub fn aggregate_elements<A: Data>(&self, name: &str, aggregate: Arc<dyn ElementAggregate<V, A>>) -> Table<K, A> {
         let updates = (self.keyed)(name).map_values(|_, value| Change::new(Some(value), None));
         WithElements::new(&self.builder, name, aggregate).without_windows(name, &updates)
+    }
+}
+
+impl<K: Data, V: Data> GroupedTable<K, V> {
+    /// Like `aggregate`, whose state it can continue.
+    #[doc(hidden)]
+    pub fn aggregate_elements<A: Data>(&self, name: &str, aggregate: Arc<dyn ElementAggregate<V, A>>) -> Table<K, A> {
+        let updates = self.0.through(name, None, true).map_values(|_, update| Change::new(update.new, update.old));
+        WithElements::new(&updates.builder, name, aggregate).without_windows(name, &updates)
     }
 }
 
@@ -213,7 +222,7 @@ impl<V, A> WithElements<V, A> {
 impl<V: Data, A: Data> WithElements<V, A> {
     /// `updates` are in their keys' partitions, and have the value that leaves a group and the one that joins it.
     fn without_windows<K: Data>(&self, name: &str, updates: &Stream<K, Change<V>>) -> Table<K, A> {
-        let store = updates.builder.store(name, Shape::Plain, "table");
+        let store = updates.builder.typed_store::<K, A>(name, Shape::Plain, "table");
         let old_values = OldValues::default();
 
         let with = self.clone();
