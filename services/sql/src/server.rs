@@ -129,23 +129,18 @@ fn http_policy(hosts: Vec<String>) -> highwater_http_server::Config {
 
 /// PostgreSQL's listener is held to the same rules as one of the REST API, and has TLS if one of those has it.
 fn bind(config: &Config, log: &Logger) -> Result<(Listeners, Vec<Listener>), Failure> {
-    let mut urls = config.list("listeners");
+    let urls = config.list("listeners");
     let scheme = if urls.iter().any(|it| it.to_lowercase().starts_with("https")) { "https" } else { "http" };
-    let postgres = Some(config.text("postgres.listener"))
-        .filter(|it| !it.is_empty())
-        .map(|address| format!("{scheme}://{address}"));
-    urls.extend(postgres.as_deref());
-    let mut listeners = Listeners::bind(&urls, &config.0, config.client_keys(), config.parsed(UNAUTHENTICATED)?, log)
-        .map_err(|mut failure| {
-        if let Some(url) = postgres.as_ref().filter(|url| failure.message.contains(*url)) {
-            failure.message = failure
-                .message
-                .replace(url, config.text("postgres.listener"))
-                .replace("set listeners", "set postgres.listener");
-        }
-        failure
-    })?;
-    let postgres = listeners.bound.pop_if(|_| postgres.is_some()).unwrap_or_default();
+    let mut bound = urls.iter().map(|url| Listener::bind(url)).collect::<Result<Vec<_>, _>>()?;
+
+    let address = config.text("postgres.listener");
+    if !address.is_empty() {
+        bound.push(Listener::bind_for(&format!("{scheme}://{address}"), "postgres.listener", address)?);
+    }
+
+    let mut listeners =
+        Listeners::secure(bound, &config.0, config.client_keys(), config.parsed(UNAUTHENTICATED)?, log)?;
+    let postgres = listeners.bound.pop_if(|_| !address.is_empty()).unwrap_or_default();
     Ok((listeners, postgres))
 }
 
@@ -202,6 +197,11 @@ impl Server {
 }
 
 impl Admission {
+    /// Whether callers need no credentials.
+    pub fn is_open(&self) -> bool {
+        self.listeners.callers.is_none()
+    }
+
     pub async fn authenticate(
         &self,
         authorization: Authorization,

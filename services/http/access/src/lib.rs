@@ -51,6 +51,20 @@ impl Listeners {
         log: &Logger,
     ) -> Result<Self, Failure> {
         let bound = urls.iter().map(|url| Listener::bind(url)).collect::<Result<Vec<_>, _>>()?;
+        Self::secure(bound, keys, client_keys, allows_anybody, log)
+    }
+
+    /// The same for listeners that are bound already.
+    ///
+    /// # Errors
+    /// As for [`bind`](Self::bind).
+    pub fn secure(
+        bound: Vec<Vec<Listener>>,
+        keys: &Properties,
+        client_keys: Properties,
+        allows_anybody: bool,
+        log: &Logger,
+    ) -> Result<Self, Failure> {
         let certificate = bound.iter().flatten().any(|it| it.is_https).then(|| Certificate::new(keys, log)).transpose();
         let certificate = certificate.map_err(|why| invalid(format!("the HTTPS listener: {why}")))?.map(Rc::new);
         let callers = Callers::new(keys, client_keys, log).map_err(invalid)?.map(Rc::new);

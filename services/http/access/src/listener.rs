@@ -50,10 +50,18 @@ impl Listener {
     /// # Errors
     /// It is malformed, or in use.
     pub fn bind(url: &str) -> Result<Vec<Self>, Failure> {
+        Self::bind_for(url, "listeners", url)
+    }
+
+    /// The same for a URL that was made from the `value` of another `key`, which an error names.
+    ///
+    /// # Errors
+    /// As for [`bind`](Self::bind).
+    pub fn bind_for(url: &str, key: &str, value: &str) -> Result<Vec<Self>, Failure> {
         let expected = || failure::invalid("listeners: expected http://HOST:PORT or https://HOST:PORT");
         let (is_https, host, port) = parse(url).ok_or_else(expected)?;
         let failed =
-            |error| Failure::failed(format_args!("cannot listen on {url}: {error}; set listeners to another address"));
+            |error| Failure::failed(format_args!("cannot listen on {value}: {error}; set {key} to another address"));
         let bind = |address| {
             let socket = TcpListener::bind(address)?;
             Ok(Self { address: socket.local_addr()?, socket, host: host.to_owned(), is_https })
