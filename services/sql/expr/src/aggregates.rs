@@ -27,11 +27,31 @@ pub struct Aggregate {
     kind: Kind,
 }
 
+/// How the state of an aggregate grows with its group, for those who store its elements one by one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Growth {
+    /// By each distinct value, without a limit. Only their number is the result.
+    Distinct,
+    /// By each distinct value, with its count.
+    Counts,
+    /// By each distinct value, in the order of arrival.
+    Set,
+    /// By each value, until it is full.
+    First,
+    /// By each value, which then displaces the oldest.
+    Last,
+    /// By each value, which then displaces the least.
+    Greatest {
+        /// Whether equal values count once.
+        is_distinct: bool,
+    },
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     /// The state is the count.
     Count,
-    /// The sorted values.
+    /// The sorted values, or only their number if they are stored elsewhere.
     CountDistinct,
     /// The count, and the sum.
     Sum,
@@ -81,7 +101,12 @@ pub const AGGREGATES: &[Aggregate] = &[
         Kind::Earliest,
     ),
     new("LATEST_BY_OFFSET", BY_OFFSET, "The last value, or the last n. With false, NULL counts too.", Kind::Latest),
-    new("TOPK", "T, INT -> ARRAY<T>", "The k greatest values.", Kind::Top { is_distinct: false }),
+    new(
+        "TOPK",
+        "T, INT -> ARRAY<T>",
+        "The k greatest values. `TOPK(a, b, c, k)` has structs of `sort_col`, `col0` and `col1`.",
+        Kind::Top { is_distinct: false },
+    ),
     new("TOPKDISTINCT", "T, INT -> ARRAY<T>", "The k greatest distinct values.", Kind::Top { is_distinct: true }),
     new("STDDEV_SAMPLE", "DOUBLE -> DOUBLE", "The standard deviation of a sample.", Kind::Deviation),
     new("CORRELATION", "DOUBLE, DOUBLE -> DOUBLE", "Pearson's correlation coefficient.", Kind::Correlation),
@@ -115,11 +140,13 @@ impl Aggregate {
         })
     }
 
-    /// Whether a row can be taken out again, as the aggregation of a table needs.
+    /// Whether a row can be taken out again, as the aggregation of a table needs. `COUNT_DISTINCT` can only do so where
+    /// its elements are stored with their counts.
     pub fn can_subtract(&self) -> bool {
         matches!(
             self.kind,
             Kind::Count
+                | Kind::CountDistinct
                 | Kind::Sum
                 | Kind::Average
                 | Kind::List
@@ -129,15 +156,56 @@ impl Aggregate {
         )
     }
 
+    /// How the state of a call grows, and the most elements that it gets. `None` if it has a fixed size.
+    pub fn growth(&self, args: &[Expr]) -> Option<(Growth, i64)> {
+        let limit = args.get(1).and_then(Expr::value).as_ref().and_then(value::integer);
+        let most = ELEMENTS_MAX as i64;
+        match self.kind {
+            Kind::CountDistinct => Some((Growth::Distinct, i64::MAX)),
+            Kind::Histogram => Some((Growth::Counts, most)),
+            Kind::Set => Some((Growth::Set, most)),
+            Kind::List => Some((Growth::First, most)),
+            Kind::Earliest => Some((Growth::First, limit?)),
+            Kind::Latest => Some((Growth::Last, limit?)),
+            Kind::Top { is_distinct } => Some((Growth::Greatest { is_distinct }, limit?)),
+            Kind::Count | Kind::Sum | Kind::Average | Kind::Extreme(_) | Kind::Deviation | Kind::Correlation => None,
+        }
+    }
+
+    /// The elements of a state that grows, in their order, each with its count.
+    pub fn elements_of(&self, state: Value) -> Vec<(Value, i64)> {
+        match state {
+            Value::Map(counts) => {
+                counts.into_iter().map(|(key, count)| (key, value::integer(&count).unwrap_or(0))).collect()
+            }
+            Value::Array(values) => values.into_iter().skip(self.has_limit().into()).map(|value| (value, 1)).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The reverse of [`elements_of`](Self::elements_of).
+    pub fn state_of(&self, elements: Vec<(Value, i64)>, limit: i64) -> Value {
+        if self.kind == Kind::Histogram {
+            return Value::Map(elements.into_iter().map(|(key, count)| (key, Value::Int64(count))).collect());
+        }
+        let values = elements.into_iter().flat_map(|(value, count)| std::iter::repeat_n(value, count as usize));
+        Value::Array(self.has_limit().then_some(Value::Int64(limit)).into_iter().chain(values).collect())
+    }
+
+    /// Whether a row with these arguments has no effect, because of a NULL.
+    pub fn ignores(&self, args: &[Cow<'_, Value>]) -> bool {
+        let takes_null = matches!(self.kind, Kind::List | Kind::Set)
+            || args.iter().skip(1).any(|arg| **arg == Value::Boolean(false));
+        !takes_null && args.iter().any(|arg| is_null(arg))
+    }
+
     /// Adds a row's arguments to a state, or takes them out with a `sign` of -1. `ty` is that of the result.
     ///
     /// # Errors
     /// A sum overflows.
     pub fn update(&self, state: &mut Value, args: &[Cow<'_, Value>], sign: i64, ty: &Type) -> Result<()> {
         let first = args.first().map_or(&Value::Boolean(true), |it| it);
-        let takes_null =
-            matches!(self.kind, Kind::List | Kind::Set) || args.iter().skip(1).any(|it| **it == Value::Boolean(false));
-        if !takes_null && args.iter().any(|it| is_null(it)) {
+        if self.ignores(args) {
             return Ok(());
         }
         let limit = args.get(1).and_then(|it| value::integer(it)).unwrap_or(1);
@@ -204,7 +272,7 @@ impl Aggregate {
         let [count, _, _, xx, yy, xy] = moments(state);
         match (self.kind, parts) {
             (Kind::Count, _) => Value::Int64(value::integer(state).unwrap_or(0)),
-            (Kind::CountDistinct, _) => Value::Int64(parts.len() as i64),
+            (Kind::CountDistinct, _) => Value::Int64(value::integer(state).unwrap_or(parts.len() as i64)),
             (Kind::Sum, [_, sum]) => sum.clone(),
             (Kind::Average, [Value::Int64(count), sum]) => Value::Float64(double(sum) / *count as f64),
             (Kind::Histogram, _) if is_null(state) => Value::Map(Vec::new()),

@@ -9,7 +9,9 @@ use std::fmt;
 use highwater_sql_syntax::{Error, Result, Type};
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
+use smallvec::SmallVec;
 
+use crate::logical::ConnectSchema;
 use crate::value::{self, Text};
 use crate::{Value, cast};
 
@@ -22,8 +24,16 @@ pub enum Times {
     Text,
 }
 
+/// Reads JSON as one type.
 #[derive(Clone, Copy)]
-struct Typed<'a>(&'a Type);
+pub struct Typed<'a> {
+    /// The type of the result.
+    pub ty: &'a Type,
+    /// The writer's schema, for its logical types.
+    pub schema: Option<&'a ConnectSchema>,
+    /// Whether a conversion that changes a value is an error, as are two fields for one column. For an inferred type.
+    pub is_exact: bool,
+}
 
 #[derive(serde::Deserialize)]
 struct FieldName<'a>(#[serde(borrow)] Cow<'a, str>);
@@ -33,9 +43,7 @@ struct FieldName<'a>(#[serde(borrow)] Cow<'a, str>);
 /// # Errors
 /// It is not JSON, or not of this type.
 pub fn read(bytes: &[u8], ty: &Type) -> Result<Value> {
-    let text = str::from_utf8(bytes).map_err(|_| Error::new("it is not JSON in UTF-8"))?;
-    let mut reader = serde_json::Deserializer::from_str(text.strip_prefix('\u{feff}').unwrap_or(text));
-    Typed(ty).deserialize(&mut reader).and_then(|value| reader.end().map(|()| value)).map_err(Error::new)
+    Typed { ty, schema: None, is_exact: false }.read(bytes)
 }
 
 /// Appends a value.
@@ -122,21 +130,95 @@ fn write_list<T>(
     out.push(ends[1]);
 }
 
+impl<'a> Typed<'a> {
+    /// Reads a document.
+    ///
+    /// # Errors
+    /// It is not JSON, or not of this type.
+    pub fn read(self, bytes: &[u8]) -> Result<Value> {
+        let text = str::from_utf8(bytes).map_err(|_| Error::new("it is not JSON in UTF-8"))?;
+        let mut reader = serde_json::Deserializer::from_str(text.strip_prefix('\u{feff}').unwrap_or(text));
+        self.deserialize(&mut reader).and_then(|value| reader.end().map(|()| value)).map_err(Error::new)
+    }
+
+    fn items(self, ty: &'a Type) -> Self {
+        Self { ty, schema: self.schema.and_then(|schema| schema.items.as_deref()), ..self }
+    }
+
+    fn read_scalar(self, raw: &RawValue) -> Result<Value> {
+        let json = raw.get();
+        if let Some(outcome) = self.schema.and_then(|schema| schema.read(json, self.ty)) {
+            return outcome;
+        }
+
+        match json.as_bytes().first() {
+            Some(b'n') => Ok(Value::Null),
+            _ if self.is_exact && !is_exactly(json, self.ty) => {
+                Err(Error::new(format_args!("{json:.60} is not a value of {}", self.ty)))
+            }
+            Some(b'-' | b'0'..=b'9') => cast::parse_number(json, self.ty),
+            Some(b'"') if *self.ty == Type::Boolean => Err(Error::new("a string is not a BOOLEAN")),
+            _ => text_of(raw).and_then(|text| cast::parse(&text, self.ty)),
+        }
+    }
+
+    fn read_struct<'de, A: MapAccess<'de>>(
+        self,
+        fields: &'a [(String, Type)],
+        mut entries: A,
+    ) -> Result<Value, A::Error> {
+        let mut values = vec![Value::Null; fields.len()];
+        // A field with the very name of a column takes precedence over one in another case, in either order.
+        let mut settled = SmallVec::<[usize; 16]>::new();
+
+        while let Some(FieldName(name)) = entries.next_key()? {
+            let position = cast::position(fields, &name);
+            let is_settled = position.is_some_and(|at| settled.contains(&at));
+            if is_settled && self.is_exact {
+                return Err(de::Error::custom(format_args!("{name} and another field have one column")));
+            }
+            let Some(at) = position.filter(|at| !is_settled || fields[*at].0 == name) else {
+                entries.next_value::<IgnoredAny>()?;
+                continue;
+            };
+
+            let (column, ty) = &fields[at];
+            if self.is_exact || *column == name {
+                settled.push(at);
+            }
+            let schema = self.schema.and_then(|schema| schema.field(&name));
+            values[at] = entries.next_value_seed(Self { ty, schema, ..self })?;
+        }
+        Ok(Value::Struct(values))
+    }
+}
+
+/// Whether a number type has the value of a JSON text without rounding. A fraction counts as a DOUBLE.
+fn is_exactly(json: &str, ty: &Type) -> bool {
+    let (whole, fraction) = json.split_once('.').unwrap_or((json, ""));
+    let integer = whole.parse::<i128>().ok();
+    let is_double = integer.is_none_or(|integer| integer as f64 as i128 == integer);
+    let has_scale = |scale: u8| {
+        fraction.bytes().all(|byte| byte.is_ascii_digit()) && fraction.trim_end_matches('0').len() <= scale.into()
+    };
+
+    match ty {
+        Type::Double => json.parse().is_ok_and(f64::is_finite) && (is_double || !fraction.is_empty()),
+        // An integer with a point is read through a DOUBLE.
+        Type::Int | Type::BigInt => integer.is_some() && has_scale(0) && (is_double || fraction.is_empty()),
+        Type::Decimal(_, scale) => integer.is_some() && has_scale(*scale),
+        _ => true,
+    }
+}
+
 impl<'de> DeserializeSeed<'de> for Typed<'_> {
     type Value = Value;
 
     fn deserialize<D: Deserializer<'de>>(self, reader: D) -> Result<Value, D::Error> {
-        if self.0.is_nested() {
+        if self.ty.is_nested() {
             return reader.deserialize_any(self);
         }
-        let raw = <&RawValue>::deserialize(reader)?;
-        match raw.get().as_bytes().first() {
-            Some(b'n') => Ok(Value::Null),
-            Some(b'-' | b'0'..=b'9') => cast::parse_number(raw.get(), self.0),
-            Some(b'"') if *self.0 == Type::Boolean => Err(Error::new("a string is not a BOOLEAN")),
-            _ => text_of(raw).and_then(|text| cast::parse(&text, self.0)),
-        }
-        .map_err(de::Error::custom)
+        self.read_scalar(<&RawValue>::deserialize(reader)?).map_err(de::Error::custom)
     }
 }
 
@@ -144,7 +226,7 @@ impl<'de> Visitor<'de> for Typed<'_> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if matches!(self.0, Type::Array(_)) { "an array" } else { "an object" })
+        f.write_str(if matches!(self.ty, Type::Array(_)) { "an array" } else { "an object" })
     }
 
     fn visit_unit<E>(self) -> Result<Value, E> {
@@ -152,34 +234,25 @@ impl<'de> Visitor<'de> for Typed<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Value, A::Error> {
-        let Type::Array(ty) = self.0 else { return Err(de::Error::invalid_type(de::Unexpected::Seq, &self)) };
-        std::iter::from_fn(|| elements.next_element_seed(Typed(ty)).transpose())
+        let Type::Array(ty) = self.ty else { return Err(de::Error::invalid_type(de::Unexpected::Seq, &self)) };
+        std::iter::from_fn(|| elements.next_element_seed(self.items(ty)).transpose())
             .collect::<Result<_, _>>()
             .map(Value::Array)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
-        match self.0 {
+        match self.ty {
             Type::Map(keys, values) => {
                 let mut read = Vec::new();
                 while let Some(FieldName(key)) = entries.next_key()? {
                     read.push((
                         cast::parse(&key, keys).map_err(de::Error::custom)?,
-                        entries.next_value_seed(Typed(values))?,
+                        entries.next_value_seed(self.items(values))?,
                     ));
                 }
                 Ok(value::map(read))
             }
-            Type::Struct(fields) => {
-                let mut read = vec![Value::Null; fields.len()];
-                while let Some(FieldName(name)) = entries.next_key()? {
-                    match cast::position(fields, &name) {
-                        Some(at) => read[at] = entries.next_value_seed(Typed(&fields[at].1))?,
-                        None => _ = entries.next_value::<IgnoredAny>()?,
-                    }
-                }
-                Ok(Value::Struct(read))
-            }
+            Type::Struct(fields) => self.read_struct(fields, entries),
             _ => Err(de::Error::invalid_type(de::Unexpected::Map, &self)),
         }
     }

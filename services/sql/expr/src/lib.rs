@@ -16,13 +16,14 @@ mod decimal;
 mod expr;
 mod functions;
 pub mod json;
+pub mod logical;
 mod signature;
 mod time;
 pub mod value;
 
 pub use highwater_formats::model::Value;
 
-pub use self::aggregates::{AGGREGATES, Aggregate};
+pub use self::aggregates::{AGGREGATES, Aggregate, Growth};
 pub use self::cast::{cast, common_type};
 pub use self::compile::{Compiled, Context, Environment};
 pub use self::expr::{Expr, Op};

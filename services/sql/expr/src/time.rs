@@ -13,14 +13,16 @@ use crate::Value;
 
 pub(crate) const DAY_MS: i64 = 86_400_000;
 const PATTERN_BYTES_MAX: usize = 256;
+/// Each optional section doubles the forms that a text is tried with.
+const OPTIONAL_SECTIONS_MAX: usize = 6;
 
 /// A pattern such as `yyyy-MM-dd'T'HH:mm:ssX`, with the time zone of texts that name none.
 #[derive(Clone, Debug)]
 pub struct TimePattern {
     /// For `strftime`, if the offset is not zero, and if it is.
     formats: [String; 2],
-    /// For `strptime`: those two, and the forms in which an offset may be longer or shorter.
-    alternatives: Vec<String>,
+    /// For `strptime`: with and without each optional section, and with each form of an offset. True if that is `Z`.
+    alternatives: Vec<(String, bool)>,
     zone: TimeZone,
 }
 
@@ -33,10 +35,20 @@ impl TimePattern {
         if pattern.len() > PATTERN_BYTES_MAX {
             fail!("a time pattern has at most {PATTERN_BYTES_MAX} bytes");
         }
-        let with = |offset| translate(pattern, offset);
-        let formats = [with(None)?, with(Some("Z"))?];
-        let mut alternatives = [&formats[..], &[with(Some("%z"))?, with(Some("%:::z"))?]].concat();
-        alternatives.dedup();
+
+        let variants = expand_optional_sections(pattern)?;
+        let formats = [translate(&variants[0], None)?, translate(&variants[0], Some("Z"))?];
+
+        // A text may also have the brackets themselves, as the times of a web server's log do.
+        let mut alternatives = Vec::new();
+        for variant in variants.iter().map(String::as_str).chain([pattern]) {
+            for offset in [None, Some("Z"), Some("%z"), Some("%:::z")] {
+                let format = translate(variant, offset)?;
+                if alternatives.iter().all(|(known, _)| *known != format) {
+                    alternatives.push((format, offset == Some("Z")));
+                }
+            }
+        }
         Ok(Self { formats, alternatives, zone: zone.map_or(Ok(TimeZone::UTC), time_zone)? })
     }
 
@@ -54,11 +66,10 @@ impl TimePattern {
     /// # Errors
     /// The text does not fit the pattern.
     pub fn parse(&self, text: &str) -> Result<i64> {
-        let read = |format| Some((BrokenDownTime::parse(format, text).ok()?, format));
-        let resolve = |(time, format): (BrokenDownTime, &String)| {
+        let read = |(format, is_zulu): &(String, bool)| Some((BrokenDownTime::parse(format, text).ok()?, *is_zulu));
+        let resolve = |(time, is_zulu): (BrokenDownTime, bool)| {
             let partial = || Date::new(time.year().unwrap_or(1970), time.month().unwrap_or(1), time.day().unwrap_or(1));
             let day = time.to_date().or_else(|_| partial()).ok()?;
-            let is_zulu = *format == self.formats[1] && self.formats[0] != self.formats[1];
             let zone = match (time.offset(), time.iana_time_zone()) {
                 (Some(offset), _) => TimeZone::fixed(offset),
                 (None, Some(name)) => time_zone(name).ok()?,
@@ -79,6 +90,38 @@ impl TimePattern {
             .map(Timestamp::as_millisecond)
             .ok_or_else(|| Error::new(format_args!("'{text:.60}' does not fit the time pattern")))
     }
+}
+
+/// The patterns with and without each section in square brackets. The first has all sections.
+fn expand_optional_sections(pattern: &str) -> Result<Vec<String>> {
+    let mut variants = vec![String::new()];
+    // For each open section, the variants that leave it out.
+    let mut without = Vec::new();
+    let mut sections = 0;
+    let mut is_quoted = false;
+
+    for character in pattern.chars() {
+        is_quoted ^= character == '\'';
+        if character == '[' && !is_quoted {
+            sections += 1;
+            if sections > OPTIONAL_SECTIONS_MAX {
+                fail!("a time pattern has at most {OPTIONAL_SECTIONS_MAX} optional sections");
+            }
+            without.push(variants.clone());
+        } else if character == ']'
+            && !is_quoted
+            && let Some(shorter) = without.pop()
+        {
+            variants.extend(shorter);
+        } else {
+            for variant in &mut variants {
+                variant.push(character);
+            }
+        }
+    }
+
+    variants.extend(without.into_iter().flatten());
+    Ok(variants)
 }
 
 /// `offset` stands for the letter `X`.
@@ -189,5 +232,19 @@ pub(crate) fn print(value: &Value, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     match DateTime::constant(1970, 1, 1, 0, 0, 0, 0).checked_add(jiff::SignedDuration::from_millis(ms)) {
         Ok(time) => write!(f, "{}", time.strftime(format)),
         Err(_) => write!(f, "{}", crate::value::integer(value).unwrap_or(0)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn optional_sections_are_printed_and_may_be_missing() {
+        let pattern = TimePattern::new("'['HH:mm[:ss[.SSS]][XXX]", None).unwrap();
+        assert_eq!(pattern.format(61_005).unwrap(), "[00:01:01.005Z");
+        for (text, ms) in [("[00:01", 60_000), ("[00:01:01.005Z", 61_005), ("[01:00:02+01:00", 2000)] {
+            assert_eq!(pattern.parse(text), Ok(ms), "{text}");
+        }
     }
 }

@@ -108,10 +108,22 @@ pub fn encode(value: &Value, out: &mut Vec<u8>) {
     }
 }
 
-/// Like [`encode`], with one form for both zeros and for every NaN.
+/// Like [`encode`], with one form for both zeros and for every NaN, at any depth.
 pub fn encode_key(value: &Value, out: &mut Vec<u8>) {
     match value {
         Value::Float64(number) => encode(&Value::Float64(if number.is_nan() { f64::NAN } else { number + 0.0 }), out),
+        Value::Array(parts) | Value::Struct(parts) => {
+            put(if matches!(value, Value::Array(_)) { 12 } else { 13 }, parts.len() as i64, out);
+            for part in parts {
+                encode_key(part, out);
+            }
+        }
+        Value::Map(entries) => {
+            put(14, entries.len() as i64, out);
+            for part in by_key(entries) {
+                encode_key(part, out);
+            }
+        }
         other => encode(other, out),
     }
 }
