@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use highwater_environment::http;
 use highwater_sql_cluster::{Decision, Node, application};
-use highwater_sql_engine::{Access, Catalog, Change, Error, LogEntry, Platform as _, QueryState, QueryStatus, Result};
+use highwater_sql_engine::{Access, Catalog, Change, Error, LogEntry, Platform as _, QueryStatus, Result};
 use highwater_sql_syntax::fail;
 use highwater_streams::internal::Request;
 use highwater_streams_engine::{Endpoint, Error as StreamsError, ErrorKind, Query, Rows};
@@ -57,6 +57,8 @@ pub(crate) struct Workers {
     threads: Vec<tokio::sync::mpsc::Sender<Request<Worker>>>,
     /// `None` until it is up to date.
     pub catalog: tokio::sync::watch::Receiver<Option<Arc<Catalog>>>,
+    /// What each thread has last published, so that a probe need not wait for it.
+    stalls: Vec<tokio::sync::watch::Receiver<Option<String>>>,
     /// By URL.
     peers: Mutex<BTreeMap<String, Arc<http::Endpoint>>>,
     log: Logger,
@@ -83,6 +85,11 @@ impl Cluster for Local {
 }
 
 impl Workers {
+    /// A query that makes no progress on this server, and the reason.
+    pub fn stalled(&self) -> Option<String> {
+        self.stalls.iter().find_map(|stall| stall.borrow().clone())
+    }
+
     /// Reads a key that one of this server's threads has, if the caller may read its table.
     pub fn answer(
         &self,
@@ -206,16 +213,12 @@ impl Cluster for Workers {
             let id = query.to_owned();
             self.ask(thread, move |node| node.status(&id)).ok()
         };
-        let add = |mut all: QueryStatus, one: QueryStatus| {
-            all.counts.add(&one.counts);
-            all.tasks.extend(one.tasks);
-            QueryStatus {
-                state: if matches!(one.state, QueryState::Failed(_)) { one.state } else { all.state },
-                lag: all.lag + one.lag,
-                ..all
-            }
-        };
-        (0..self.threads.len()).filter_map(ask).reduce(add).unwrap_or_default()
+
+        let mut status = ask(0).unwrap_or_default();
+        for other in (1..self.threads.len()).filter_map(ask) {
+            status.add(other);
+        }
+        status
     }
 
     fn look_up(&self, caller: &Brokers, query: &str, lookup: &Query) -> Result<Rows> {

@@ -206,8 +206,7 @@ impl Service for Rest {
             Ok(Route::Health) => Ok(status::health(&self.server)),
             Ok(Route::Status) => Ok(status::command(&self.server, &request.path)),
             Ok(Route::ClusterStatus) => self.run(&request, |server, _| status::cluster(server)).await,
-            Ok(Route::Ready) if self.server.is_ready() => Ok(Response::new(200, "text/plain", "ready\n")),
-            Ok(Route::Ready) => Ok(Response::new(503, "text/plain", "it has not read the command topic yet\n")),
+            Ok(Route::Ready) => Ok(status::ready(&self.server, self.admission.is_open())),
             Ok(Route::Metrics) => self.run(&request, |server, _| status::metrics(server)).await,
             Ok(Route::Lookup) => match parse(&request.body) {
                 Ok(lookup) => {

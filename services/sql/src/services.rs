@@ -60,6 +60,14 @@ impl Registry for Remote {
         }
     }
 
+    fn delete(&self, subject: &str) -> Result<(), SerdeError> {
+        if self.latest(subject)?.is_none() {
+            return Ok(());
+        }
+        let deleted = self.0.client().delete(subject, None, false).map(drop);
+        deleted.map_err(|error| SerdeError::transient(format_args!("cannot delete the subject {subject}: {error}")))
+    }
+
     fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32, SerdeError> {
         let definition = Definition { schema_type: schema.kind(), text: schema.canonical(), references: Vec::new() };
         let id = self.0.client().register(subject, &definition, false);

@@ -13,7 +13,7 @@ use highwater_environment::exit::Exit;
 use highwater_environment::failure::{Failure, printable};
 use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Session, Venue};
 use highwater_sql_syntax::ast::Statement;
-use highwater_sql_syntax::{fail, split};
+use highwater_sql_syntax::{ErrorKind, fail, split};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::printer::{Format, Printer};
@@ -75,9 +75,12 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         (None, None) if std::io::stdin().is_terminal() => return editor::run(&mut shell),
         (None, None) => std::io::read_to_string(std::io::stdin().take(STDIN_BYTES_MAX)).map_err(Failure::usage)?,
     };
-    shell.script(&script, 0).map_err(|error| match error.message.as_str() {
-        printer::CLOSED => Failure { exit: Exit::Ok, message: error.message },
-        _ => (report(&error), Failure::failed("a statement has failed")).1,
+    shell.script(&script, 0).map_err(|error| match error.kind {
+        ErrorKind::OutputClosed => Failure { exit: Exit::Ok, message: error.message },
+        ErrorKind::Failed => {
+            report(&error);
+            Failure::failed("a statement has failed")
+        }
     })
 }
 

@@ -18,7 +18,6 @@ use highwater_sql_expr::{Compiled, Context, Value};
 use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::Stats;
 
-pub(crate) use self::scan::partition_count;
 use crate::plan::{Operation, Step};
 use crate::planner::{BatchPlan, Wanted};
 use crate::topology::explode;
@@ -59,7 +58,8 @@ struct Memory {
 pub(crate) fn run(
     plan: &BatchPlan,
     catalog: &Catalog,
-    (platform, settings): (&dyn Platform, &Settings),
+    platform: &dyn Platform,
+    settings: &Settings,
     output: &mut dyn Output,
 ) -> Result<Counts> {
     output.begin(&plan.columns, false)?;
@@ -79,10 +79,13 @@ pub(crate) fn run(
         execution.context.subqueries.push(result);
     }
     _ = execution.run(&plan.root, &mut |row| execution.output.borrow_mut().row(&row, false).and(MORE))?;
-    let (counts, entries) = (execution.observer.counts(&Stats::default()), execution.observer.take_entries());
+
+    execution.observer.summarize(&Stats::default());
+    let counts = execution.observer.counts(&Stats::default());
+    let entries = execution.observer.take_entries();
     if let Some(first) = entries.first() {
         let message =
-            format!("{} records could not be read, and were skipped. The first: {}", counts.totals()[1], first.message);
+            format!("{} records could not be read, and were skipped. The first: {}", counts.errors(), first.message);
         execution.output.borrow_mut().warn(&message);
     }
     platform.log(entries);

@@ -1,5 +1,7 @@
 //! What the servers of a cluster agree on: sources, persistent queries and types.
 
+mod advice;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,7 +16,7 @@ use crate::{Plan, Source};
 /// The version of the plans that this program writes, and the only one that it reads.
 pub(crate) const PLAN_VERSION: u32 = 1;
 /// The most parts of a type. Named types could otherwise double in size with each statement.
-const TYPE_PARTS_MAX: usize = 4000;
+pub(crate) const TYPE_PARTS_MAX: usize = 4000;
 
 /// The result of a sequence of [`Change`]s.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -105,12 +107,22 @@ impl Catalog {
                 }
                 Change::DropQuery(id) => _ = self.queries.remove(&id),
                 Change::Pause(id, is_paused) => {
-                    _ = self.queries.get_mut(&id).map(|it| Arc::make_mut(it).is_paused = is_paused)
+                    if let Some(query) = self.queries.get_mut(&id) {
+                        Arc::make_mut(query).is_paused = is_paused;
+                    }
                 }
                 Change::PutType(name, ty) => _ = self.types.insert(name, ty),
                 Change::DropType(name) => _ = self.types.remove(&name),
             }
         }
+        if cfg!(debug_assertions) {
+            self.check();
+        }
+    }
+
+    fn check(&self) {
+        assert!(self.sources.iter().all(|(name, source)| *name == source.name), "a source is filed under its name");
+        assert!(self.queries.iter().all(|(id, query)| *id == query.id), "a query is filed under its id");
     }
 
     pub(crate) fn source(&self, name: &Name) -> Result<&Arc<Source>> {
@@ -137,40 +149,32 @@ impl Catalog {
         if depth > DEPTH_MAX / 2 || *parts > TYPE_PARTS_MAX {
             fail!("a type has at most {} levels and {TYPE_PARTS_MAX} parts", DEPTH_MAX / 2);
         }
+
         let Type::Named(name) = ty else { return ty.map_parts(|part| self.expand(part, depth + 1, parts)) };
-        let known = ["BOOLEAN", "INTEGER", "BIGINT", "DOUBLE", "STRING", "VARCHAR", "BYTES", "TIMESTAMP"];
-        match self.types.get(name) {
-            Some(defined) => self.expand(defined, depth, parts),
-            None => {
-                fail!(
-                    "there is no type {name}{}",
-                    did_you_mean(name, self.types.keys().map(String::as_str).chain(known))
-                )
-            }
-        }
+        let Some(defined) = self.types.get(name) else {
+            let built_in = ["BOOLEAN", "INTEGER", "BIGINT", "DOUBLE", "STRING", "VARCHAR", "BYTES", "TIMESTAMP"];
+            let hint = did_you_mean(name, self.types.keys().map(String::as_str).chain(built_in));
+            fail!("there is no type {name}{hint}")
+        };
+        self.expand(defined, depth, parts)
     }
 }
 
 /// The entry of this name, or else the only one that has it in another case.
 pub(crate) fn find<'a, T>(entries: &'a BTreeMap<String, T>, name: &Name, what: &str) -> Result<&'a T> {
-    let mut alike = entries.iter().filter(|(other, _)| other.eq_ignore_ascii_case(&name.text)).map(|(_, it)| it);
-    entries.get(&name.text).or_else(|| alike.next().filter(|_| alike.next().is_none())).ok_or_else(|| {
+    if let Some(entry) = entries.get(&name.text) {
+        return Ok(entry);
+    }
+
+    let alike: Vec<_> = entries.iter().filter(|(other, _)| other.eq_ignore_ascii_case(&name.text)).collect();
+    let [(_, entry)] = alike[..] else {
         let hint = did_you_mean(&name.text, entries.keys().map(String::as_str));
-        Error::new(format_args!("there is no {what} {}{hint}", name.text)).at(name.span)
-    })
+        fail!(name.span => "there is no {what} {}{hint}", name.text)
+    };
+    Ok(entry)
 }
 
 impl PersistentQuery {
-    /// The message for an error that has ended this query, with what a user of SQL can do about it.
-    pub fn explain_failure(&self, error: &highwater_streams_engine::Error) -> String {
-        use highwater_streams_engine::ErrorKind;
-
-        if !matches!(error.kind(), ErrorKind::Topic | ErrorKind::Topology) {
-            return error.to_string();
-        }
-        format!("{error}. To start over, run TERMINATE {} and create the query again", self.id)
-    }
-
     /// Its plan.
     ///
     /// # Errors
@@ -182,6 +186,10 @@ impl PersistentQuery {
                 self.plan_version
             );
         }
-        Plan::deserialize(&self.plan).map_err(|error| Error::new(format_args!("its plan cannot be read: {error}")))
+
+        let plan = Plan::deserialize(&self.plan)
+            .map_err(|error| Error::new(format_args!("its plan cannot be read: {error}")))?;
+        plan.check()?;
+        Ok(plan)
     }
 }

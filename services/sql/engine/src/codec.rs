@@ -1,155 +1,124 @@
 //! The formats: between the bytes of a key or a value and its columns.
 
+mod envelope;
 mod model;
+mod schemas;
+#[cfg(test)]
+mod tests;
+mod values;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::Arc;
 
-use highwater_formats::connect::{self, Decoding, Options};
 use highwater_formats::delimited::DelimitedCodec;
-use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
-use highwater_formats::model::{Codec as _, Schema};
-use highwater_formats::{ParsedSchema, SchemaType};
+use highwater_formats::model::Codec as _;
 use highwater_serdes::{Data, SerdeError};
 use highwater_sql_expr::Value;
-use highwater_sql_expr::json::{self, Times};
+use highwater_sql_expr::json::{self, Times, Typed};
 use highwater_sql_expr::value::is_null;
-use highwater_sql_syntax::{Type, fail};
+use highwater_sql_syntax::{Error, Type, fail};
 
+use self::envelope::Envelopes;
+pub(crate) use self::envelope::schema_of_envelope;
 pub(crate) use self::model::columns_of;
-use crate::Columns;
-use crate::source::{Encoding, Format};
+pub use self::schemas::Registry;
+use self::schemas::Schemas;
+use self::values::Conversion;
+use crate::source::{Encoding, Format, Part};
+use crate::{Columns, Source};
 
 type Result<T> = std::result::Result<T, SerdeError>;
 
-/// The most writers' schemas that one codec keeps.
-const SCHEMAS_MAX: usize = 256;
-const DEFAULT_SCHEMA_NAME: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
+/// The magic byte and the id before a payload with a registered schema.
+const FRAME_BYTES: usize = 5;
 
-/// A schema registry. An error is transient unless the schema does not exist, so no record is skipped for an outage.
-#[expect(clippy::missing_errors_doc, reason = "see above")]
-pub trait Registry: Send + Sync {
-    /// The schema that a record names.
-    fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema>;
-    /// The id of a subject's latest version.
-    fn latest(&self, subject: &str) -> Result<Option<i32>>;
-    /// Registers a schema, and returns its id.
-    fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32>;
-}
-
+/// Reads and writes the keys or the values of a source.
 pub(crate) struct Codec {
-    format: Format,
+    encoding: Encoding,
     /// A struct of all columns, or the type of a single one that is not wrapped.
     written: Type,
-    /// The same with only the columns in use.
+    /// The same with the columns in use, followed by those that differ from one of them only in case.
     read: Type,
+    /// The number of columns in use.
+    width: usize,
     is_wrapped: bool,
-    /// The positions of the columns in use.
-    used: Vec<usize>,
-    subject: String,
-    registry: Arc<dyn Registry>,
+    is_inferred: bool,
     delimited: Option<DelimitedCodec>,
-    writer: OnceLock<Writer>,
-    readers: Mutex<BTreeMap<WrittenWith, Arc<Decoding>>>,
-}
-
-/// The schema that a record names, and its Protobuf message.
-type WrittenWith = (Option<SchemaRef>, Vec<usize>);
-
-struct Writer {
-    prefix: Vec<u8>,
-    view: Schema,
-    encoding: connect::Encoding,
+    schemas: Schemas,
+    envelopes: Envelopes,
 }
 
 impl Codec {
+    /// `used` has the positions of the columns to read. Without it, all are read.
     pub fn new(
-        format: &Format,
-        columns: &Columns,
-        used: Vec<usize>,
-        subject: String,
+        source: &Source,
+        part: Part,
+        used: Option<&[usize]>,
         registry: &Arc<dyn Registry>,
-    ) -> highwater_sql_syntax::Result<Self> {
+    ) -> crate::Result<Self> {
+        let format = source.format(part);
+        let columns = format.inferred.clone().unwrap_or_else(|| source.columns_in(&part.role()));
+
         let is_message = matches!(format.encoding, Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::Delimited);
         let is_wrapped = columns.len() != 1 || is_message || format.wraps && format.encoding != Encoding::Kafka;
-        let ty = |columns: Columns| {
-            if is_wrapped { Type::Struct(columns) } else { columns.into_iter().next().map_or(Type::Null, |it| it.1) }
+        let written = if is_wrapped { Type::Struct(columns.clone()) } else { columns[0].1.clone() };
+        let read = match used {
+            Some(used) if is_wrapped => Type::Struct(columns_to_read(&columns, used)),
+            Some(_) | None => written.clone(),
         };
-        let written = ty(columns.clone());
-        let mut delimited = None;
-        match format.encoding {
-            _ if columns.is_empty() => {}
-            Encoding::None => fail!("the format NONE has no columns"),
-            Encoding::Kafka if !is_native(&written) => {
-                fail!(
-                    "the format KAFKA takes one column of INT, BIGINT, DOUBLE, STRING or BYTES; use another, such as JSON"
-                )
-            }
-            Encoding::Delimited => {
-                let codec = DelimitedCodec::new(model::schema_of(&written, ""), format.delimiter);
-                delimited = Some(codec.map_err(highwater_sql_syntax::Error::new)?);
-            }
-            Encoding::Kafka
-            | Encoding::Json
-            | Encoding::Avro
-            | Encoding::Protobuf
-            | Encoding::ProtobufNosr
-            | Encoding::JsonSr => {}
-        }
-        let (read, registry) = (ty(used.iter().map(|at| columns[*at].clone()).collect()), Arc::clone(registry));
-        let (writer, readers) = Default::default();
+
+        let delimited = if columns.is_empty() { Ok(None) } else { check_format(format, &written) };
+        let about = |error| Error::new(format_args!("the {} of {}: {error}", part.name(), source.name));
         Ok(Self {
-            format: format.clone(),
+            encoding: format.encoding,
+            width: used.map_or(columns.len(), <[usize]>::len),
+            is_wrapped,
+            is_inferred: format.inferred.is_some(),
+            delimited: delimited.map_err(about)?,
+            schemas: Schemas::new(format, &written, &read, source.subject(part), registry),
+            envelopes: Envelopes::default(),
             written,
             read,
-            is_wrapped,
-            used,
-            subject,
-            registry,
-            delimited,
-            writer,
-            readers,
         })
     }
 
     /// The columns in use. A source that uses none takes any bytes.
     pub fn decode(&self, bytes: &[u8]) -> Result<Vec<Value>> {
-        let value = match self.format.encoding {
-            _ if self.used.is_empty() => return Ok(Vec::new()),
-            Encoding::None => Value::Null,
-            Encoding::Kafka => read_native(bytes, &self.read)?,
-            Encoding::Json | Encoding::JsonSr => {
-                let unframed = bytes.get(5..).filter(|_| bytes[0] == 0).unwrap_or(bytes);
-                json::read(unframed, &self.read).map_err(SerdeError::new)?
+        if self.width == 0 {
+            return Ok(Vec::new());
+        }
+        Ok(match self.decode_value(bytes)? {
+            Value::Struct(mut columns) if self.is_wrapped => {
+                columns.truncate(self.width);
+                columns
             }
-            Encoding::Delimited => {
-                let codec = self.delimited.as_ref().expect("it has columns");
-                model::read(codec.decode(bytes).map_err(SerdeError::new)?, codec.schema(), &self.read)?
-            }
-            Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr => {
-                let (decoding, payload) = self.reader(bytes)?;
-                model::read(decoding.decode(payload).map_err(SerdeError::new)?, decoding.schema(), &self.read)?
-            }
-        };
-        Ok(match value {
-            Value::Struct(columns) if self.is_wrapped => columns,
-            value => vec![value; self.used.len()],
+            value => vec![value; self.width],
         })
+    }
+
+    /// Whether bytes that [`decode`](Self::decode) rejects are well-formed, and only do not fit inferred columns.
+    pub fn is_refuted_by(&self, bytes: &[u8]) -> bool {
+        self.is_inferred
+            && match self.encoding {
+                Encoding::Json | Encoding::JsonSr => json::read(unframed(bytes), &Type::Struct(Vec::new())).is_ok(),
+                Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr => self.schemas.is_well_formed(bytes),
+                Encoding::Kafka | Encoding::Delimited | Encoding::None => true,
+            }
     }
 
     /// The bytes of all columns, or null for a single NULL that is not wrapped.
     pub fn encode(&self, mut columns: Vec<Value>) -> Result<Option<Vec<u8>>> {
-        let (value, mut out) =
-            (if self.is_wrapped { Value::Struct(columns) } else { columns.swap_remove(0) }, Vec::with_capacity(64));
-        match (self.format.encoding, &self.delimited) {
-            _ if is_null(&value) => return Ok(None),
+        let value = if self.is_wrapped { Value::Struct(columns) } else { columns.swap_remove(0) };
+        if is_null(&value) {
+            return Ok(None);
+        }
+
+        let mut out = Vec::with_capacity(64);
+        match (self.encoding, &self.delimited) {
             (_, Some(codec)) => codec.encode(&value, &mut out).map_err(SerdeError::new)?,
-            (Encoding::Kafka | Encoding::None | Encoding::Delimited, _) => write_native(&value, &mut out),
-            (Encoding::Json, _) => json::write(&value, &self.written, Times::Numbers, &mut out),
-            (Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::JsonSr, _) => {
-                let Writer { prefix, view, encoding } = self.writer()?;
-                out.extend(prefix);
-                encoding.encode(&model::write(value, &self.written, view)?, &mut out).map_err(SerdeError::new)?;
+            (Encoding::Kafka | Encoding::None | Encoding::Delimited, None) => write_native(&value, &mut out),
+            (Encoding::Json, None) => json::write(&value, &self.written, Times::Numbers, &mut out),
+            (Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::JsonSr, None) => {
+                self.schemas.encode(value, &mut out)?;
             }
         }
         Ok(Some(out))
@@ -157,68 +126,68 @@ impl Codec {
 
     /// Registers the schema that it writes, if it has one.
     pub fn register(&self) -> Result<()> {
-        if self.format.encoding.language().is_some() && !self.used.is_empty() {
-            self.writer().map(drop)
-        } else {
-            Ok(())
-        }
+        if self.encoding.language().is_some() && self.width > 0 { self.schemas.register() } else { Ok(()) }
     }
 
-    fn writer(&self) -> Result<&Writer> {
-        if let Some(writer) = self.writer.get() {
-            return Ok(writer);
-        }
-        let (language, options) = (self.format.encoding.language(), Options::default());
-        let (view, encoding, id) = match self.format.schema_id {
-            Some(id) => {
-                let target = self.registry.schema(SchemaRef::Id(id))?;
-                let view = Schema::clone(Decoding::new(&target, &[0], options).map_err(SerdeError::new)?.schema());
-                let encoding = connect::Encoding::with_target(&view, target, options).map_err(SerdeError::new)?;
-                (view, encoding, Some(id))
+    fn decode_value(&self, bytes: &[u8]) -> Result<Value> {
+        let typed = Typed { ty: &self.read, schema: None, is_exact: self.is_inferred };
+        match self.encoding {
+            Encoding::None => Ok(Value::Null),
+            Encoding::Kafka if self.is_inferred && self.read == Type::String => {
+                str::from_utf8(bytes).map(|text| Value::String(text.to_owned())).map_err(SerdeError::new)
             }
-            None => {
-                let view =
-                    model::schema_of(&self.written, self.format.schema_name.as_deref().unwrap_or(DEFAULT_SCHEMA_NAME));
-                let encoding = connect::Encoding::derive(language.unwrap_or(SchemaType::Protobuf), &view, options)
-                    .map_err(SerdeError::new)?;
-                let id = language.map(|_| self.registry.register(&self.subject, encoding.target())).transpose()?;
-                (view, encoding, id)
+            Encoding::Kafka => read_native(bytes, &self.read),
+            Encoding::Json => self.envelopes.read(unframed(bytes), typed, &self.written).map_err(SerdeError::new),
+            Encoding::JsonSr => {
+                let schema = self.schemas.logical_types(bytes)?;
+                Typed { schema: schema.as_deref(), ..typed }.read(unframed(bytes)).map_err(SerdeError::new)
             }
-        };
-        let mut prefix = Vec::new();
-        id.into_iter().for_each(|id| SchemaRef::Id(id).write(&mut prefix));
-        if language == Some(SchemaType::Protobuf) {
-            write_message_indexes(&[0], &mut prefix);
+            Encoding::Delimited => {
+                let codec = self.delimited.as_ref().expect("it has columns");
+                let value = codec.decode(bytes).map_err(SerdeError::new)?;
+                Conversion { writer: codec.schema(), reader: None, is_exact: false }.read(value, &self.read)
+            }
+            Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr => self.schemas.decode(bytes),
         }
-        Ok(self.writer.get_or_init(|| Writer { prefix, view, encoding }))
     }
+}
 
-    fn reader<'a>(&self, bytes: &'a [u8]) -> Result<(Arc<Decoding>, &'a [u8])> {
-        let (key, payload) = match self.format.encoding.language() {
-            Some(language) => {
-                let framed = Framed::with_header(None, bytes).map_err(SerdeError::new)?;
-                framed
-                    .payload(language)
-                    .map(|(indexes, payload)| ((Some(framed.schema), indexes), payload))
-                    .map_err(SerdeError::new)?
-            }
-            None => ((None, vec![0]), bytes),
-        };
-        let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = readers.get(&key) {
-            return Ok((Arc::clone(known), payload));
+/// Fails if a format cannot have a type. Returns the codec of DELIMITED, which makes that check itself.
+fn check_format(format: &Format, ty: &Type) -> crate::Result<Option<DelimitedCodec>> {
+    match format.encoding {
+        Encoding::None => fail!("the format NONE has no columns"),
+        Encoding::Kafka if !is_native(ty) => {
+            fail!(
+                "the format KAFKA takes one column of INT, BIGINT, DOUBLE, STRING or BYTES; use another, such as JSON"
+            )
         }
-        let schema = match key.0 {
-            Some(schema) => self.registry.schema(schema)?,
-            None => self.writer()?.encoding.target().clone(),
-        };
-        if readers.len() == SCHEMAS_MAX {
-            readers.clear();
+        Encoding::Delimited => {
+            DelimitedCodec::new(model::schema_of(ty, ""), format.delimiter).map(Some).map_err(Error::new)
         }
-        let decoding = Arc::new(Decoding::new(&schema, &key.1, Options::default()).map_err(SerdeError::new)?);
-        readers.insert(key, Arc::clone(&decoding));
-        Ok((decoding, payload))
+        Encoding::Kafka
+        | Encoding::Json
+        | Encoding::Avro
+        | Encoding::Protobuf
+        | Encoding::ProtobufNosr
+        | Encoding::JsonSr => Ok(None),
     }
+}
+
+/// Fields match in any case. So a column is read with those that differ only in case, or it would get their values.
+fn columns_to_read(columns: &Columns, used: &[usize]) -> Columns {
+    let mut read: Columns = used.iter().map(|at| columns[*at].clone()).collect();
+    let names: Vec<_> = read.iter().map(|(name, _)| name.to_uppercase()).collect();
+    for (at, column) in columns.iter().enumerate() {
+        if !used.contains(&at) && names.contains(&column.0.to_uppercase()) {
+            read.push(column.clone());
+        }
+    }
+    read
+}
+
+/// JSON without the id of a schema before it.
+fn unframed(bytes: &[u8]) -> &[u8] {
+    bytes.get(FRAME_BYTES..).filter(|_| bytes[0] == 0).unwrap_or(bytes)
 }
 
 /// Whether Java has a serializer for it.
@@ -240,7 +209,7 @@ pub(crate) fn write_native(value: &Value, out: &mut Vec<u8>) {
     match value {
         Value::Int32(number) => out.extend(number.to_be_bytes()),
         Value::Int64(number) => out.extend(number.to_be_bytes()),
-        Value::Float64(number) => out.extend((number + 0.0).to_be_bytes()),
+        Value::Float64(number) => out.extend(number.to_be_bytes()),
         Value::String(text) => out.extend(text.as_bytes()),
         Value::Bytes(bytes) => out.extend(bytes),
         _ => {}

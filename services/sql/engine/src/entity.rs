@@ -48,7 +48,8 @@ const SOURCES: &[(&str, &str)] = &[
 
 impl Entity {
     pub(crate) fn new(kind: &str, mut fields: Value) -> Self {
-        (fields["@type"], fields["warnings"]) = (kind.into(), json!([]));
+        fields["@type"] = kind.into();
+        fields["warnings"] = json!([]);
         Self(fields)
     }
 
@@ -63,6 +64,16 @@ impl Entity {
     pub(crate) fn of_statement(mut self, text: &str) -> Self {
         self.0["statementText"] = text.into();
         self
+    }
+
+    pub(crate) fn with_warnings(mut self, warnings: Vec<String>) -> Self {
+        self.0["warnings"] = warnings.into_iter().map(|message| json!({"message": message})).collect();
+        self
+    }
+
+    /// What the user should know beyond its text and its table.
+    pub fn warnings(&self) -> impl Iterator<Item = &str> {
+        self.0["warnings"].as_array().into_iter().flatten().filter_map(|warning| warning["message"].as_str())
     }
 
     /// Whether it says nothing, as for `SET` and `INSERT`. ksqlDB's response has no element then.
@@ -80,7 +91,7 @@ impl Entity {
             }
             "sourceDescription" => {
                 let [kind, name, topic, key, value] = ["type", "name", "topic", "keyFormat", "valueFormat"]
-                    .map(|it| at(&format!("/sourceDescription/{it}")));
+                    .map(|field| at(&format!("/sourceDescription/{field}")));
                 format!("{kind} {name} over the topic {topic}, with keys in {key} and values in {value}")
             }
             "describe_function" => at("/description"),

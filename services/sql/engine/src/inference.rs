@@ -1,58 +1,47 @@
-//! What can be queried without a declaration: a topic, whose columns are inferred, and the information schema.
+//! The columns of a topic that is queried without a declaration.
+//!
+//! Invariant: an inferred column has the values of its field, unchanged. The columns come from a sample, so they are
+//! read exactly, and a record that does not fit ends the query.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 
-use highwater_client_machine::Position;
 use highwater_formats::SchemaType;
 use highwater_formats::connect::{Decoding, Options};
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::json::Json;
-use highwater_sql_expr::{Expr, Value, common_type};
-use highwater_sql_syntax::ast::{Name, Role};
-use highwater_sql_syntax::{Error, Result, Type, fail};
-use highwater_streams_engine::RawRecord;
+use highwater_sql_expr::common_type;
+use highwater_sql_expr::logical::ConnectSchema;
+use highwater_sql_syntax::ast::Name;
+use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Error, Result, Type};
 
-use crate::source::{COLUMNS_MAX, Column, Encoding, Format, ROWOFFSET, ROWPARTITION, ROWTIME};
-use crate::{Catalog, Columns, Platform, Polled, Registry, Source, catalog, codec};
+use crate::source::{COLUMNS_MAX, Column, Encoding, Format, Part, ROWOFFSET, ROWPARTITION, ROWTIME};
+use crate::topics::{self, Edge};
+use crate::{Columns, Platform, Registry, Source, catalog, codec};
 
-/// The records that columns are inferred from, the partitions that they are taken from, and the fetches that this may
-/// wait for.
-const SAMPLE_RECORDS: i64 = 1000;
-const SAMPLE_PARTITIONS: usize = 8;
-const SAMPLE_POLLS_MAX: usize = 100;
 /// What is deeper stays JSON text.
 const DEPTH_MAX: usize = 8;
-const KEY: &str = "ROWKEY";
-const VALUE: &str = "ROWVAL";
 
 /// A stream over the topic of this name, if there is one. Its columns come from the registry, or from its last records.
 pub(crate) fn of_topic(platform: &dyn Platform, name: &Name) -> Result<Option<Source>> {
-    let topics: BTreeMap<_, _> =
-        platform.topics(None)?.into_iter().map(|(name, info)| (name.clone(), (name, info))).collect();
-    let Ok((topic, info)) = catalog::find(&topics, name, "topic") else { return Ok(None) };
-    let (sample, mut source) =
-        (sample(platform, topic, info.partitions)?, Source::new(&name.text, topic, info.partitions));
-    let values: Vec<_> = sample.iter().filter_map(|it| it.value.as_deref()).collect();
-    let schema = values.last().and_then(|it| SchemaRef::split(it).ok()).map(|(schema, _)| schema);
-    let documents: Vec<_> = values
-        .iter()
-        .filter_map(|it| Json::parse(str::from_utf8(it).ok()?.trim_start_matches('\u{feff}')).ok())
-        .collect();
-    let objects = documents.iter().filter(|it| it.as_object().is_some());
-    let columns = match (
-        schema.map(|it| of_schema(&*platform.services().registry, it, VALUE, false)),
-        objects.map(|it| of_json(it, 0)).reduce(widen),
-    ) {
-        (Some(Ok((format, columns))), _) => (source.value = format, columns).1,
-        (_, Some(Type::Struct(fields))) if !fields.is_empty() => {
-            fields.into_iter().map(|(name, ty)| (name, settled(&ty))).collect()
-        }
-        _ => (source.value.encoding = Encoding::Kafka, vec![(VALUE.to_owned(), text_or_bytes(values))]).1,
-    };
-    let keys: Vec<_> = sample.iter().filter_map(|it| it.key.as_deref()).collect();
-    let key = (!keys.is_empty()).then(|| Column { name: KEY.to_owned(), ty: text_or_bytes(keys), role: Role::Key });
-    let columns = columns.into_iter().filter(|(name, _)| ![KEY, ROWTIME, ROWPARTITION, ROWOFFSET].contains(&&**name));
-    source.columns = key.into_iter().chain(columns.map(|(name, ty)| Column { name, ty, role: Role::Value })).collect();
+    let topics = platform.topics(None)?;
+    let by_name: BTreeMap<_, _> = topics.iter().map(|topic| (topic.0.clone(), topic)).collect();
+    let Ok((topic, info)) = catalog::find(&by_name, name, "topic") else { return Ok(None) };
+
+    let sample = topics::sample(platform, topic, info.partitions, Edge::Newest)?;
+    let keys: Vec<_> = sample.iter().filter_map(|(_, record)| record.key.as_deref()).collect();
+    let values: Vec<_> = sample.iter().filter_map(|(_, record)| record.value.as_deref()).collect();
+
+    let mut source = Source::new(&name.text, topic, info.partitions);
+    if !keys.is_empty() {
+        add_columns(&mut source, Part::Key, of_bytes(&keys, Part::Key));
+    }
+
+    let structured = of_registered(&*platform.services().registry, &values).or_else(|| of_documents(&values));
+    let (format, mut fields) = structured.unwrap_or_else(|| of_bytes(&values, Part::Value));
+    let reserved = [Part::Key.column_name(), ROWTIME, ROWPARTITION, ROWOFFSET];
+    fields.retain(|(name, _)| !reserved.contains(&name.to_uppercase().as_str()));
+    add_columns(&mut source, Part::Value, (format, fields));
     Ok(Some(source))
 }
 
@@ -74,110 +63,200 @@ pub(crate) fn of_schema(
     Ok((Format::new(encoding, wraps), columns))
 }
 
-fn sample(platform: &dyn Platform, topic: &str, partitions: i32) -> Result<Vec<RawRecord>> {
-    let partitions: Vec<_> = (0..partitions).collect();
-    let (starts, ends) = (
-        platform.offsets(topic, &partitions, Position::Earliest)?,
-        platform.offsets(topic, &partitions, Position::Latest)?,
-    );
-    let filled =
-        partitions.into_iter().zip(starts).zip(ends).filter(|((_, start), end)| start < end).take(SAMPLE_PARTITIONS);
-    let (starts, mut ends): (Vec<_>, Vec<_>) =
-        filled.map(|((it, start), end)| ((topic, it, start.max(end - SAMPLE_RECORDS)), Some(end))).unzip();
-    let (mut feed, mut sample) = (platform.consume(&starts)?, Vec::new());
-    for _ in 0..SAMPLE_POLLS_MAX {
-        if ends.iter().all(Option::is_none) || sample.len() as i64 >= SAMPLE_RECORDS {
-            break;
-        }
-        if let Polled::Records(index, records, next) = feed.poll()? {
-            sample.extend(records);
-            feed.pause(index, ends[index].take_if(|end| next >= *end).is_some());
-        }
+fn add_columns(source: &mut Source, part: Part, (format, fields): (Format, Columns)) {
+    for (name, ty) in capitalize_fields(&fields) {
+        source.columns.push(Column { name, ty, role: part.role() });
     }
-    Ok(sample)
+
+    let format = Format { inferred: Some(fields), ..format };
+    match part {
+        Part::Key => source.key = format,
+        Part::Value => source.value = format,
+    }
 }
 
-fn text_or_bytes(all: Vec<&[u8]>) -> Type {
-    if all.iter().all(|it| str::from_utf8(it).is_ok_and(|it| !it.contains('\0'))) { Type::String } else { Type::Bytes }
+/// By the newest schema in the sample, since that can read the records of older ones.
+fn of_registered(registry: &dyn Registry, values: &[&[u8]]) -> Option<(Format, Columns)> {
+    let schema_of = |bytes: &&[u8]| SchemaRef::split(bytes).ok().map(|(schema, _)| schema);
+    let last = schema_of(values.last()?)?;
+    let newest = values.iter().filter_map(schema_of).max()?;
+
+    // A damaged record may seem to name a newer one.
+    [newest, last].into_iter().find_map(|schema| {
+        let (mut format, columns) = of_schema(registry, schema, Part::Value.column_name(), true).ok()?;
+        if let SchemaRef::Id(id) = schema {
+            format.schema_id = Some(id);
+        }
+        Some((format, columns))
+    })
 }
 
-fn of_json(json: &Json, depth: usize) -> Type {
+/// The fields of the values that are JSON objects.
+fn of_documents(values: &[&[u8]]) -> Option<(Format, Columns)> {
+    let type_of = |bytes: &&[u8]| {
+        let document = Json::parse(str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}')).ok()?;
+        document.as_object()?;
+        Some(of_json(&document, codec::schema_of_envelope(bytes).as_ref(), 0))
+    };
+    match nulls_as_strings(&values.iter().filter_map(type_of).reduce(widen)?) {
+        Type::Struct(fields) if !fields.is_empty() => Some((Format::new(Encoding::Json, true), fields)),
+        _ => None,
+    }
+}
+
+/// A single column of text or bytes.
+fn of_bytes(sample: &[&[u8]], part: Part) -> (Format, Columns) {
+    let is_text = sample.iter().all(|bytes| str::from_utf8(bytes).is_ok_and(|text| !text.contains('\0')));
+    let ty = if is_text { Type::String } else { Type::Bytes };
+    (Format::new(Encoding::Kafka, false), vec![(part.column_name().to_owned(), ty)])
+}
+
+fn of_json(json: &Json, schema: Option<&ConnectSchema>, depth: usize) -> Type {
+    let scale = schema.and_then(|schema| u8::try_from(schema.decimal_scale()?).ok());
+    if let Some(scale @ ..=DECIMAL_DIGITS_MAX) = scale {
+        return Type::Decimal(DECIMAL_DIGITS_MAX, scale);
+    }
+
     match json {
         Json::Null => Type::Null,
         Json::Bool(_) => Type::Boolean,
-        Json::Number(number) if number.as_str().parse::<i64>().is_ok() => Type::BigInt,
-        Json::Number(_) => Type::Double,
+        Json::Number(number) => of_number(number.as_str()),
         Json::Array(items) if depth < DEPTH_MAX => {
-            Type::Array(items.iter().map(|it| of_json(it, depth + 1)).fold(Type::Null, widen).into())
+            let schema = schema.and_then(|schema| schema.items.as_deref());
+            Type::Array(items.iter().map(|item| of_json(item, schema, depth + 1)).fold(Type::Null, widen).into())
         }
         Json::Object(object) if depth < DEPTH_MAX => {
-            let fields =
-                object.iter().take(COLUMNS_MAX).map(|(name, it)| (name.to_uppercase(), of_json(it, depth + 1)));
-            widen(Type::Struct(Vec::new()), Type::Struct(fields.collect()))
+            let fields = object.iter().take(COLUMNS_MAX).map(|(name, value)| {
+                let schema = schema.and_then(|schema| schema.field(name));
+                (name.to_owned(), of_json(value, schema, depth + 1))
+            });
+            Type::Struct(merge_fields(Vec::new(), fields.collect()))
         }
         Json::String(_) | Json::Array(_) | Json::Object(_) => Type::String,
     }
 }
 
-/// Anything can be read as a string.
+fn of_number(text: &str) -> Type {
+    let digits = text.trim_start_matches('-');
+    let is_integer = digits.bytes().all(|byte| byte.is_ascii_digit());
+
+    if text.parse::<i64>().is_ok() {
+        Type::BigInt
+    } else if is_integer && digits.len() <= DECIMAL_DIGITS_MAX.into() {
+        Type::Decimal(DECIMAL_DIGITS_MAX, 0)
+    } else if !is_integer && text.parse().is_ok_and(f64::is_finite) {
+        Type::Double
+    } else {
+        Type::String
+    }
+}
+
+/// A type for the values of both. Anything can be read as a string.
 fn widen(one: Type, other: Type) -> Type {
     match (one, other) {
-        (Type::Struct(mut fields), Type::Struct(more)) => {
-            let mut positions: BTreeMap<_, _> = fields.iter().map(|(name, _)| name.clone()).zip(0..).collect();
-            for (name, ty) in more {
-                match positions.get(&name) {
-                    Some(&at) => fields[at].1 = widen(std::mem::replace(&mut fields[at].1, Type::Null), ty),
-                    None if fields.len() < COLUMNS_MAX - 1 => {
-                        _ = (positions.insert(name.clone(), fields.len()), fields.push((name, ty)))
-                    }
-                    None => {}
-                }
-            }
-            Type::Struct(fields)
-        }
+        (Type::Struct(fields), Type::Struct(more)) => Type::Struct(merge_fields(fields, more)),
         (Type::Array(one), Type::Array(other)) => Type::Array(widen(*one, *other).into()),
         (one, other) => common_type(&one, &other).unwrap_or(Type::String),
     }
 }
 
-/// What has only been NULL is a string.
-fn settled(ty: &Type) -> Type {
-    let Ok(settled) = ty.map_parts(|part| Ok::<_, std::convert::Infallible>(settled(part)));
-    if settled == Type::Null { Type::String } else { settled }
+/// Names that differ only in case are one field, until an object has both.
+fn merge_fields(mut fields: Columns, more: Columns) -> Columns {
+    let mut known = spellings(&fields);
+    let added = spellings(&more);
+
+    for (name, ty) in more {
+        let capitals = name.to_uppercase();
+        let has_twin = added[&capitals].len() > 1;
+        let alike = known.entry(capitals).or_default();
+
+        if let Some(&at) = alike.iter().find(|at| fields[**at].0 == name || alike.len() == 1 && !has_twin) {
+            let narrow = std::mem::replace(&mut fields[at].1, Type::Null);
+            fields[at].1 = widen(narrow, ty);
+        } else if fields.len() < COLUMNS_MAX - 1 {
+            alike.push(fields.len());
+            fields.push((name, ty));
+        }
+    }
+    fields
 }
 
-/// The views `TABLES` and `COLUMNS` of the SQL standard.
-pub(crate) fn information_schema(catalog: &Catalog, schema: &Name, view: &Name) -> Result<(Columns, Vec<Vec<Expr>>)> {
-    let (text, mut rows) = (|text: &str| Expr::literal(&Value::String(text.to_owned()), Type::String), Vec::new());
-    let names: &[_] = match (&*schema.text.to_uppercase(), &*view.text.to_uppercase()) {
-        ("INFORMATION_SCHEMA", "TABLES") => {
-            let row = |it: &Source| [&it.name, &it.kind.noun().to_uppercase(), &it.topic].map(|it| text(it));
-            rows.extend(catalog.sources.values().map(|it| [text("public")].into_iter().chain(row(it)).collect()));
-            &["TABLE_SCHEMA", "TABLE_NAME", "TABLE_TYPE", "TOPIC"]
-        }
-        ("INFORMATION_SCHEMA", "COLUMNS") => {
-            for source in catalog.sources.values() {
-                rows.extend(source.visible_columns().into_iter().zip(1..).map(|((name, ty), number)| {
-                    vec![
-                        text("public"),
-                        text(&source.name),
-                        text(&name),
-                        text(&ty.to_string()),
-                        Expr::literal(&Value::Int32(number), Type::Int),
-                    ]
-                }));
-            }
-            &["TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME", "DATA_TYPE", "ORDINAL_POSITION"]
-        }
-        _ => {
-            fail!(schema.span.to(view.span) => "the only schemas are public, and information_schema with TABLES and COLUMNS")
-        }
+/// The positions of fields by their names in capitals.
+fn spellings(fields: &Columns) -> BTreeMap<String, Vec<usize>> {
+    let mut positions = BTreeMap::<_, Vec<_>>::new();
+    for (at, (name, _)) in fields.iter().enumerate() {
+        positions.entry(name.to_uppercase()).or_default().push(at);
+    }
+    positions
+}
+
+fn nulls_as_strings(ty: &Type) -> Type {
+    let Ok(replaced) = ty.map_parts(|part| Ok::<_, Infallible>(nulls_as_strings(part)));
+    if replaced == Type::Null { Type::String } else { replaced }
+}
+
+/// Turns names into capitals, at any depth, except those that would then be equal.
+fn capitalize_fields(fields: &Columns) -> Columns {
+    let spellings = spellings(fields);
+    let column = |(name, ty): &(String, Type)| {
+        let capitals = name.to_uppercase();
+        (if spellings[&capitals].len() == 1 { capitals } else { name.clone() }, capitalize(ty))
     };
-    Ok((
-        names
-            .iter()
-            .map(|it| ((*it).to_owned(), if *it == "ORDINAL_POSITION" { Type::Int } else { Type::String }))
-            .collect(),
-        rows,
-    ))
+    fields.iter().map(column).collect()
+}
+
+fn capitalize(ty: &Type) -> Type {
+    if let Type::Struct(fields) = ty {
+        return Type::Struct(capitalize_fields(fields));
+    }
+    let Ok(capitalized) = ty.map_parts(|part| Ok::<_, Infallible>(capitalize(part)));
+    capitalized
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::Fixture;
+
+    /// Queries a topic whose first record is beyond the sample.
+    fn select(items: &str, first: &str, others: &str) -> Result<String, String> {
+        let mut fixture = Fixture::default();
+        fixture.produce_values("t", std::iter::once(first).chain([others; 1000]));
+
+        let plain = fixture.try_rows(&format!("SELECT {items} FROM t LIMIT 1;"));
+        assert_eq!(fixture.try_rows(&format!("SELECT {items} FROM t EMIT CHANGES LIMIT 1;")), plain);
+        plain.map(|rows| rows.concat())
+    }
+
+    #[test]
+    fn a_value_that_an_inferred_column_would_change_ends_the_query() {
+        let cases = [
+            (r#"{"a":2.5}"#, r#"{"a":2}"#),
+            (r#"{"a":"007"}"#, r#"{"a":7}"#),
+            (r#"{"a":9007199254740993}"#, r#"{"a":0.5}"#),
+            (r#"{"a":1e999}"#, r#"{"a":0.5}"#),
+            (r#"{"a":[{"b":1e-2}]}"#, r#"{"a":[{"b":1}]}"#),
+            (r#"{"a":3}"#, r#"{"a":{"b":1}}"#),
+            (r#"{"A":1,"a":2}"#, r#"{"a":2}"#),
+            (r#"{"a":2,"A":1}"#, r#"{"a":2}"#),
+        ];
+        for (first, others) in cases {
+            let error = select("a", first, others).unwrap_err();
+            assert!(error.starts_with("offset 0 of t-0") && error.ends_with("CREATE STREAM"), "{first}: {error}");
+        }
+    }
+
+    #[test]
+    fn inferred_columns_have_the_values_of_their_fields() {
+        let cases = [
+            ("a", r#"{"a":4.0}"#, r#"{"a":2}"#, "4"),
+            ("a", r#"{"a":18446744073709551613}"#, r#"{"a":18446744073709551614}"#, "18446744073709551613"),
+            ("`e`", r#"{"E":1}"#, r#"{"e":"x","E":2}"#, "null"),
+            ("s->`e`, s->`E`", r#"{"s":{"E":1,"e":2}}"#, r#"{"s":{"e":0,"E":0}}"#, "2|1"),
+            ("a", r#"{"a":1,"unused":0.5}"#, r#"{"a":2,"unused":1}"#, "1"),
+            ("a", "not JSON", r#"{"a":2}"#, "2"),
+        ];
+        for (items, first, others, expected) in cases {
+            assert_eq!(select(items, first, others).as_deref(), Ok(expected), "{first}");
+        }
+    }
 }

@@ -14,8 +14,12 @@ mod chains;
 mod codec;
 mod entity;
 mod explain;
+#[cfg(test)]
+mod fixture;
 mod inference;
+mod information_schema;
 mod observer;
+mod partitioning;
 mod plan;
 mod planner;
 mod platform;
@@ -25,6 +29,7 @@ mod sandbox;
 mod session;
 mod source;
 pub mod testing;
+mod topics;
 mod topology;
 
 pub use highwater_sql_expr::{Environment, Value};

@@ -1,170 +1,234 @@
 //! What a running query counts, and its entries for the processing log. Neither is part of a transaction.
+//!
+//! Invariant: every error and every dropped record gets into an entry, by itself or in the sum of the next summary.
+
+mod counts;
+mod log;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use highwater_base::time::Instant;
 use highwater_streams_engine::{DropReason, Stats};
-use serde_json::json;
 
-/// The most entries that wait to be taken. Further errors are only counted.
+pub use self::counts::Counts;
+pub(crate) use self::counts::{reason_name, step_name};
+pub use self::log::LogEntry;
+pub(crate) use self::log::{LOG_COLUMNS, Stage};
+use crate::partitioning::misplaced_message;
+
+/// The most entries for single errors that wait to be taken. Further errors are summed up.
 const ENTRIES_MAX: usize = 100;
-/// How often dropped records are summed up.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(1);
 const MESSAGE_CHARS_MAX: usize = 500;
-pub(crate) const LOG_COLUMNS: [(&str, &str); 4] = [
-    ("LOGGER", "STRING"),
-    ("LEVEL", "STRING"),
-    ("TIME", "BIGINT"),
-    (
-        "MESSAGE",
-        "STRUCT<type INT,
-            deserializationError STRUCT<target STRING, errorMessage STRING, recordB64 STRING, cause ARRAY<STRING>, `topic` STRING>,
-            recordProcessingError STRUCT<errorMessage STRING, record STRING, cause ARRAY<STRING>>,
-            productionError STRUCT<errorMessage STRING>,
-            serializationError STRUCT<target STRING, errorMessage STRING, record STRING, cause ARRAY<STRING>, `topic` STRING>,
-            kafkaStreamsThreadError STRUCT<errorMessage STRING, threadName STRING, cause ARRAY<STRING>>>",
-    ),
-];
 
 /// Is shared by the operators of one query.
 pub struct Observer {
     query: String,
-    /// By step: the rows that have left it, and its errors.
-    steps: Vec<[AtomicU64; 2]>,
-    entries: Mutex<Vec<LogEntry>>,
-    summaries: Mutex<Summaries>,
+    /// The sink comes after the last step.
+    steps: Vec<StepCounters>,
+    incidents: Mutex<Incidents>,
 }
 
-/// The dropped records that the processing log has.
+/// Reports for one step.
+#[derive(Clone)]
+pub(crate) struct StepObserver {
+    observer: Arc<Observer>,
+    step: usize,
+}
+
 #[derive(Default)]
-struct Summaries {
-    logged: BTreeMap<(String, DropReason), u64>,
-    next_at: Option<Instant>,
+struct StepCounters {
+    rows: AtomicU64,
+    errors: AtomicU64,
 }
 
-/// The counts of a query's steps.
-#[derive(Clone, Debug, Default)]
-pub struct Counts {
-    pub(crate) steps: Vec<[u64; 2]>,
-    /// By operator of Streams.
-    pub(crate) dropped: BTreeMap<(String, DropReason), u64>,
-}
-
-/// A record of the processing log. It never has the content of a record, beyond the value that an error is about.
-#[derive(Clone, Debug)]
-pub struct LogEntry {
-    query: String,
-    stage: Stage,
-    /// What has happened.
-    pub message: String,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) enum Stage {
-    /// With the topic.
-    Reading(String),
-    Processing,
-    Writing(String),
-    /// The query as a whole has failed.
-    Running,
+#[derive(Default)]
+struct Incidents {
+    entries: Vec<LogEntry>,
+    /// The errors since the last summary that have no entry.
+    unlisted: u64,
+    /// The unreadable records that were reported as errors, and that Streams will count once more.
+    unreadable: u64,
+    dropped: BTreeMap<(usize, DropReason), u64>,
+    misplaced: BTreeMap<String, u64>,
+    /// The counts at the last summary.
+    summarized: Counts,
+    summary_at: Option<Instant>,
 }
 
 impl Observer {
     pub(crate) fn new(query: &str, steps: usize) -> Self {
-        // The sink comes after the last step.
-        Self {
-            query: query.to_owned(),
-            steps: (0..=steps).map(|_| Default::default()).collect(),
-            entries: Mutex::default(),
-            summaries: Mutex::default(),
-        }
+        let steps = (0..=steps).map(|_| StepCounters::default()).collect();
+        Self { query: query.to_owned(), steps, incidents: Mutex::default() }
     }
 
     /// The entries since the last call.
     pub fn take_entries(&self) -> Vec<LogEntry> {
-        std::mem::take(&mut self.entries.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.incidents().entries)
     }
 
-    /// Adds an entry for each operator and reason with newly dropped records, at most once a second.
+    /// Calls [`summarize`](Self::summarize) at most once a second.
     pub fn note_drops(&self, now: Instant, stats: impl FnOnce() -> Stats) {
-        let mut summaries = self.summaries.lock().unwrap_or_else(PoisonError::into_inner);
-        if summaries.next_at.is_some_and(|next_at| now < next_at) {
-            return;
+        if self.incidents().summary_at.is_none_or(|due| due <= now) {
+            self.incidents().summary_at = Some(now + SUMMARY_INTERVAL);
+            self.summarize(&stats());
         }
-        summaries.next_at = Some(now + SUMMARY_INTERVAL);
+    }
 
-        for ((operator, reason), total) in stats().dropped {
-            let logged = summaries.logged.insert((operator.clone(), reason), total).unwrap_or(0);
-            if total > logged && reason != DropReason::Unreadable {
-                let message = format!("{operator} has dropped {} records: {reason:?}", total - logged);
-                let entry = LogEntry { query: self.query.clone(), stage: Stage::Processing, message };
-                self.entries.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
+    /// Adds entries with the sums of all that has gone wrong since the last call, and has no entry yet.
+    pub fn summarize(&self, stats: &Stats) {
+        let counts = self.counts(stats);
+        let mut incidents = self.incidents();
+        let mut messages = Vec::new();
+
+        for (cause @ (operator, reason), total) in &counts.dropped {
+            let mut count = total.saturating_sub(incidents.summarized.dropped.get(cause).copied().unwrap_or(0));
+            if *reason == DropReason::Unreadable {
+                let reported = count.min(incidents.unreadable);
+                incidents.unreadable -= reported;
+                count -= reported;
             }
+            if count > 0 {
+                messages.push(format!("{operator} has dropped {count} records: {}", explain_reason(*reason)));
+            }
+        }
+        for (topic, total) in &counts.misplaced {
+            let count = total - incidents.summarized.misplaced.get(topic).unwrap_or(&0);
+            if count > 0 {
+                messages.push(misplaced_message(topic, count));
+            }
+        }
+        if incidents.unlisted > 0 {
+            messages.push(format!("{} further errors are not listed", std::mem::take(&mut incidents.unlisted)));
+        }
+
+        incidents.summarized = counts;
+        for message in messages {
+            incidents.entries.push(LogEntry { query: self.query.clone(), stage: Stage::Processing, message });
         }
     }
 
     /// Its own counts, and those of Streams.
     pub fn counts(&self, stats: &Stats) -> Counts {
-        Counts {
-            steps: self.steps.iter().map(|it| it.each_ref().map(|it| it.load(Relaxed))).collect(),
-            dropped: stats.dropped.clone(),
+        let incidents = self.incidents();
+        let mut dropped = stats.dropped.clone();
+        for ((step, reason), count) in &incidents.dropped {
+            dropped.insert((step_name(*step), *reason), *count);
         }
+
+        let steps = self.steps.iter().map(|step| [step.rows.load(Relaxed), step.errors.load(Relaxed)]).collect();
+        Counts { steps, dropped, misplaced: incidents.misplaced.clone() }
     }
 
+    pub(crate) fn of_step(self: &Arc<Self>, step: usize) -> StepObserver {
+        assert!(step < self.steps.len(), "the steps of a plan are numbered from 0");
+        StepObserver { observer: Arc::clone(self), step }
+    }
+
+    /// Counts a row that leaves a step.
     #[inline]
     pub(crate) fn count(&self, step: usize) {
-        self.steps[step][0].fetch_add(1, Relaxed);
+        self.steps[step].rows.fetch_add(1, Relaxed);
     }
 
-    pub(crate) fn report(&self, step: usize, stage: Stage, error: &dyn std::fmt::Display) {
-        self.steps[step][1].fetch_add(1, Relaxed);
-        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        if entries.len() < ENTRIES_MAX {
-            entries.push(LogEntry {
-                query: self.query.clone(),
-                stage,
-                message: format!("{:.MESSAGE_CHARS_MAX$}", error.to_string()),
-            });
+    pub(crate) fn report(&self, step: usize, stage: Stage, error: &dyn Display) {
+        self.steps[step].errors.fetch_add(1, Relaxed);
+
+        let mut incidents = self.incidents();
+        incidents.unreadable += u64::from(matches!(stage, Stage::Reading(..)));
+        if incidents.entries.len() < ENTRIES_MAX {
+            let message = format!("{:.MESSAGE_CHARS_MAX$}", error.to_string());
+            incidents.entries.push(LogEntry { query: self.query.clone(), stage, message });
+        } else {
+            incidents.unlisted += 1;
         }
     }
-}
 
-impl Counts {
-    /// Adds those of another thread.
-    pub fn add(&mut self, other: &Self) {
-        self.steps.resize(self.steps.len().max(other.steps.len()), [0; 2]);
-        self.steps.iter_mut().flatten().zip(other.steps.iter().flatten()).for_each(|(own, more)| *own += more);
-        other.dropped.iter().for_each(|(key, count)| *self.dropped.entry(key.clone()).or_default() += count);
-    }
-
-    /// The rows that have reached the sink, and the errors of all steps.
-    pub fn totals(&self) -> [u64; 2] {
-        [self.steps.last().map_or(0, |[rows, _]| *rows), self.steps.iter().map(|[_, errors]| errors).sum()]
+    fn incidents(&self) -> MutexGuard<'_, Incidents> {
+        self.incidents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl LogEntry {
-    /// For a query that has failed as a whole.
-    pub fn failure(query: &str, message: &str) -> Self {
-        Self { query: query.to_owned(), stage: Stage::Running, message: message.to_owned() }
+impl StepObserver {
+    #[inline]
+    pub fn count(&self) {
+        self.observer.count(self.step);
     }
 
-    /// The value of its record.
-    pub fn to_json(&self, time_ms: i64) -> Vec<u8> {
-        let (number, name, topic) = match &self.stage {
-            Stage::Reading(topic) => (0, "deserializationError", Some(topic)),
-            Stage::Processing => (1, "recordProcessingError", None),
-            Stage::Writing(topic) => (3, "serializationError", Some(topic)),
-            Stage::Running => (4, "kafkaStreamsThreadError", None),
-        };
-        let target = ["key", "value"].into_iter().find(|it| self.message.contains(&format!("the {it}:")));
-        let details = json!({"errorMessage": self.message, "cause": [self.message], "target": target, "topic": topic});
-        let logger = format!("processing.{}", self.query);
-        json!({"logger": logger, "level": "ERROR", "time": time_ms, "message": {"type": number, name: details}})
-            .to_string()
-            .into_bytes()
+    pub fn report(&self, stage: Stage, error: &dyn Display) {
+        self.observer.report(self.step, stage, error);
+    }
+
+    /// The result of a computation. An error is reported.
+    #[inline]
+    pub fn ok<T>(&self, outcome: crate::Result<T>) -> Option<T> {
+        outcome.inspect_err(|error| self.report(Stage::Processing, error)).ok()
+    }
+
+    /// Passes a record's value on. A record without one counts as dropped.
+    pub fn require_value<T>(&self, value: Option<T>) -> Option<T> {
+        if value.is_none() {
+            self.count_dropped(DropReason::NullValue);
+        }
+        value
+    }
+
+    pub fn count_dropped(&self, reason: DropReason) {
+        *self.observer.incidents().dropped.entry((self.step, reason)).or_default() += 1;
+    }
+
+    pub fn count_misplaced(&self, topic: &str) {
+        *self.observer.incidents().misplaced.entry(topic.to_owned()).or_default() += 1;
+    }
+}
+
+fn explain_reason(reason: DropReason) -> String {
+    let explanation = match reason {
+        DropReason::Late => "a window had closed; check their timestamps and the GRACE PERIOD",
+        DropReason::NullKey => "the key, or a column of GROUP BY or ON, is NULL",
+        DropReason::NullValue => "they have no value",
+        _ => "the server's log has the error",
+    };
+    format!("{} ({explanation})", reason_name(reason).replace('_', " "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn dropped(reason: DropReason, count: u64) -> Stats {
+        let mut stats = Stats::default();
+        stats.dropped.insert(("source".to_owned(), reason), count);
+        stats
+    }
+
+    fn messages(observer: &Observer) -> Vec<String> {
+        let without_explanation = |entry: &LogEntry| entry.message.split(" (").next().unwrap().to_owned();
+        observer.take_entries().iter().map(without_explanation).collect()
+    }
+
+    #[test]
+    fn dropped_records_are_summed_up_once_a_second_and_never_twice() {
+        let observer = Observer::new("Q", 1);
+        for (ms, total) in [(0, 2), (500, 5), (1000, 9), (2000, 9)] {
+            observer.note_drops(Instant(0) + Duration::from_millis(ms), || dropped(DropReason::Late, total));
+        }
+        assert_eq!(messages(&observer), ["source has dropped 2 records: late", "source has dropped 7 records: late"]);
+    }
+
+    #[test]
+    fn every_unreadable_record_is_listed_or_in_exactly_one_sum() {
+        let observer = Observer::new("Q", 1);
+        for _ in 0..130 {
+            observer.report(0, Stage::Reading("t".to_owned(), None), &"bad");
+        }
+        observer.summarize(&dropped(DropReason::Unreadable, 133));
+
+        let sums = ["source has dropped 3 records: unreadable", "30 further errors are not listed"];
+        assert_eq!(messages(&observer)[ENTRIES_MAX..], sums);
     }
 }

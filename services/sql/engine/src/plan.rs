@@ -1,10 +1,17 @@
 //! A query as a tree of steps. A persistent query is stored in this form, so a new planner does not change what runs.
 
+mod check;
+mod prune;
+
+use std::collections::BTreeMap;
+
 use highwater_sql_expr::Expr;
 use highwater_sql_syntax::Type;
 use highwater_sql_syntax::ast::{JoinKind, Window, Within};
 use serde::{Deserialize, Serialize};
 
+use crate::partitioning::Partitioning;
+use crate::topology::KeyEncoding;
 use crate::{Columns, Source};
 
 /// A streaming query.
@@ -16,6 +23,16 @@ pub struct Plan {
     pub(crate) key: Vec<Option<usize>>,
     /// Where a persistent query writes.
     pub(crate) sink: Option<Sink>,
+    #[serde(default)]
+    pub(crate) layout: Layout,
+}
+
+/// The planner's decisions that a query's state depends on. `CREATE OR REPLACE` takes them from the old plan.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Layout {
+    pub key_encoding: KeyEncoding,
+    /// By topic, for the sources that a join or an aggregation could read without a repartition.
+    pub partitionings: BTreeMap<String, Partitioning>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -104,6 +121,12 @@ pub(crate) struct Join {
     pub is_foreign: bool,
 }
 
+impl Aggregation {
+    fn width(&self) -> usize {
+        self.group.len() + self.window.map_or(0, |_| 2) + self.calls.len()
+    }
+}
+
 impl Step {
     pub fn leaf(operation: Operation, width: usize) -> Self {
         Self { operation, inputs: Vec::new(), width, id: 0 }
@@ -114,7 +137,7 @@ impl Step {
         let width = match &operation {
             Operation::Project(columns) => columns.len(),
             Operation::Explode { arrays, kept } => kept.len() + arrays.len(),
-            Operation::Aggregate(it) => it.group.len() + it.window.map_or(0, |_| 2) + it.calls.len(),
+            Operation::Aggregate(aggregation) => aggregation.width(),
             _ => self.width,
         };
         Self { operation, inputs: vec![self], width, id: 0 }
@@ -135,7 +158,7 @@ impl Step {
     pub fn sources(&self) -> Vec<&Source> {
         self.steps()
             .into_iter()
-            .filter_map(|it| if let Operation::Scan(source, _) = &it.operation { Some(&**source) } else { None })
+            .filter_map(|step| if let Operation::Scan(source, _) = &step.operation { Some(&**source) } else { None })
             .collect()
     }
 
@@ -147,76 +170,10 @@ impl Step {
     }
 
     fn number(&mut self, next_id: &mut usize) {
-        self.inputs.iter_mut().for_each(|input| input.number(next_id));
-        self.id = std::mem::replace(next_id, *next_id + 1);
-    }
-
-    /// Returns the new position of each column that is `needed`.
-    fn prune(&mut self, mut needed: Vec<bool>) -> Vec<usize> {
-        let kept = needed.iter().scan(0, |count, it| Some(std::mem::replace(count, *count + usize::from(*it))));
-        let (compacted, unchanged): (Vec<_>, Vec<_>) = (kept.collect(), (0..self.width).collect());
-        let (mut flags, Self { operation, inputs, width, .. }) = (needed.clone().into_iter(), self);
-        match operation {
-            Operation::Scan(_, columns) => {
-                columns.retain(|_| flags.next() == Some(true));
-                *width = columns.len();
-                compacted
-            }
-            Operation::Project(columns) => {
-                columns.retain(|_| flags.next() == Some(true));
-                *width = columns.len();
-                inputs[0].prune_for(Vec::new(), columns.iter_mut().collect());
-                compacted
-            }
-            Operation::Aggregate(Aggregation { group, calls, time, .. }) => {
-                let args = calls.iter_mut().flat_map(|call| &mut call.args);
-                inputs[0].prune_for(Vec::new(), group.iter_mut().chain(args).chain(time).collect());
-                unchanged
-            }
-            Operation::Filter(_) | Operation::Rekey { .. } | Operation::Repartition => {
-                let exprs = match operation {
-                    Operation::Filter(test) => vec![test],
-                    Operation::Rekey { key, .. } => key.iter_mut().collect(),
-                    _ => Vec::new(),
-                };
-                let positions = inputs[0].prune_for(needed, exprs);
-                *width = inputs[0].width;
-                positions
-            }
-            // Copying the arrays into each row would take quadratic time.
-            Operation::Explode { arrays, kept } => {
-                let (own, positions) = (kept.len(), inputs[0].prune_for(needed, arrays.iter_mut().collect()));
-                *kept = kept.iter().filter(|_| flags.next() == Some(true)).map(|at| positions[*at]).collect();
-                *width = kept.len() + arrays.len();
-                compacted.into_iter().take(own).chain(kept.len()..*width).collect()
-            }
-            Operation::Join(Join { keys: [left_keys, right_keys], tests, .. }) => {
-                tests.iter_mut().for_each(|test| test.columns(&mut |at| needed[*at] = true));
-                let right_needed = needed.split_off(inputs[0].width);
-                let mut positions = inputs[0].prune_for(needed, left_keys.iter_mut().collect());
-                let right = inputs[1].prune_for(right_needed, right_keys.iter_mut().collect());
-                positions.extend(right.into_iter().map(|at| inputs[0].width + at));
-                tests.iter_mut().for_each(|test| test.columns(&mut |at| *at = positions[*at]));
-                *width = inputs[0].width + inputs[1].width;
-                positions
-            }
-            Operation::Values(_)
-            | Operation::Sort { .. }
-            | Operation::Limit { .. }
-            | Operation::Distinct
-            | Operation::Union => {
-                inputs.iter_mut().for_each(|input| _ = input.prune(vec![true; input.width]));
-                unchanged
-            }
+        for input in &mut self.inputs {
+            input.number(next_id);
         }
-    }
-
-    /// Also keeps the columns of `exprs`, and moves them to their new positions.
-    fn prune_for(&mut self, mut needed: Vec<bool>, mut exprs: Vec<&mut Expr>) -> Vec<usize> {
-        needed.resize(self.width, false);
-        exprs.iter_mut().for_each(|expr| expr.columns(&mut |at| needed[*at] = true));
-        let positions = self.prune(needed);
-        exprs.iter_mut().for_each(|expr| expr.columns(&mut |at| *at = positions[*at]));
-        positions
+        self.id = *next_id;
+        *next_id += 1;
     }
 }

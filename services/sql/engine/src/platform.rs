@@ -156,6 +156,19 @@ pub enum QueryState {
     Failed(String),
 }
 
+impl QueryStatus {
+    /// Adds the status on another thread.
+    pub fn add(&mut self, other: Self) {
+        if matches!(other.state, QueryState::Failed(_)) {
+            self.state = other.state;
+        }
+        self.counts.add(&other.counts);
+        self.tasks.extend(other.tasks);
+        self.lag += other.lag;
+        self.stalled = self.stalled.take().or(other.stalled);
+    }
+}
+
 impl Services {
     pub(crate) fn context(&self) -> Context {
         Context { environment: Arc::clone(&self.environment), subqueries: Vec::new() }

@@ -1,19 +1,31 @@
 //! A push query. It runs its topology in memory, on the caller's own connection, and creates no topic.
+//!
+//! The query scans records itself, merges them by event time, and passes each row to the task of its key. So neither
+//! the producers' partitioner nor a new partition matters to the topology.
 
-use std::collections::{BTreeMap, VecDeque};
+mod merge;
+#[cfg(test)]
+mod tests;
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_base::time::Instant;
 use highwater_client_machine::Position;
 use highwater_serdes::Data;
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result, fail};
-use highwater_streams_engine::{RawRecord, Settings as StreamsSettings, TestDriver};
+use highwater_streams_engine::{RawRecord, Settings as StreamsSettings, TestDriver, Topology};
 
-use crate::plan::Operation;
+use self::merge::{Merge, Taken};
+use crate::plan::{Operation, Step};
 use crate::planner::StreamingPlan;
 use crate::source::KeyWindow;
-use crate::topology::{RESULT_TOPIC, Row, parts_of};
-use crate::{Counts, Feed, Output, Platform, Polled, Settings};
+use crate::topics::{self, Subscription};
+use crate::topology::{RESULT_TOPIC, Row, Scanner, parts_of};
+use crate::{Counts, Observer, Output, Plan, Platform, Polled, Settings};
 
 /// The records that are processed between two looks at the client and the memory.
 const SLICE_RECORDS: usize = 256;
@@ -26,77 +38,215 @@ pub(crate) enum Extent {
     UpToNow,
 }
 
-struct Input {
-    topic: String,
-    partition: i32,
-    queue: VecDeque<RawRecord>,
-    /// The offset of what is fetched next.
-    next: i64,
-    /// The end when the query has started.
-    end: i64,
-    /// The records before it only fill a table, and show no rows.
-    shown_from: i64,
-}
-
-struct Run<'a> {
-    plan: &'a StreamingPlan,
+struct PushQuery<'a> {
+    planned: &'a StreamingPlan,
+    platform: &'a dyn Platform,
+    subscription: Subscription<'a>,
+    /// By topic.
+    scanners: BTreeMap<&'a str, Scanner>,
+    merge: Merge,
     driver: TestDriver,
-    inputs: Vec<Input>,
+    observer: Arc<Observer>,
     /// The rows that the limit still allows.
-    wanted: u64,
+    rows_left: u64,
 }
 
-/// Returns its counts, and whether it has reached its limit.
+/// Returns the query's counts, and whether it has reached its limit.
 pub(crate) fn run(
-    plan: &StreamingPlan,
+    planned: &StreamingPlan,
     extent: Extent,
-    (platform, settings): (&dyn Platform, &Settings),
+    platform: &dyn Platform,
+    settings: &Settings,
     output: &mut dyn Output,
 ) -> Result<(Counts, bool)> {
-    let (topology, observer) = plan.plan.topology("transient", platform.services(), None)?;
-    let inputs = inputs(plan, extent, platform)?;
-    let partitions = |topic: &str| inputs.iter().filter(|it| it.topic == topic).count().max(1) as i32;
-    let driver =
-        StreamsSettings::parse(&driver_keys()).and_then(|it| TestDriver::with_partitions(&topology, it, partitions));
-    let mut feed =
-        platform.consume(&inputs.iter().map(|it| (&*it.topic, it.partition, it.next)).collect::<Vec<_>>())?;
-    let mut run = Run { plan, driver: driver.map_err(Error::new)?, inputs, wanted: plan.limit.unwrap_or(u64::MAX) };
-    output.begin(&plan.plan.columns, true)?;
-    while run.wanted > 0 {
-        let is_over = extent == Extent::UpToNow && run.inputs.iter().all(|it| it.next >= it.end);
-        if run.process(&mut *feed, output)? == 0 && (is_over || !run.fetch(&mut *feed)?) {
-            break;
+    let mut query = PushQuery::start(planned, extent, platform)?;
+    output.begin(&planned.plan.columns, true)?;
+    let outcome = query.run(extent, settings.memory_bytes, output);
+
+    // Most push queries end with an error, when their client leaves.
+    let stats = query.driver.stats();
+    query.observer.summarize(&stats);
+    platform.log(query.observer.take_entries());
+    outcome.map(|()| (query.observer.counts(&stats), query.rows_left == 0))
+}
+
+/// A driver that runs a topology in memory, and skips the records that fail.
+pub(crate) fn driver(topology: &Topology, partitions: impl Fn(&str) -> i32) -> Result<TestDriver> {
+    let keys = [
+        ("application.id", "in-memory"),
+        ("timestamp.after.max.ms", "9223372036854775807"),
+        ("deserialization.exception.handler", "skip"),
+        ("processing.exception.handler", "skip"),
+    ];
+    let keys = keys.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let settings = StreamsSettings::parse(&keys.into()).map_err(Error::new)?;
+    TestDriver::with_partitions(topology, settings, partitions).map_err(Error::new)
+}
+
+impl<'a> PushQuery<'a> {
+    fn start(planned: &'a StreamingPlan, extent: Extent, platform: &'a dyn Platform) -> Result<Self> {
+        let plan = &planned.plan;
+        let (topology, observer) = plan.topology("transient", platform.services(), None)?;
+
+        let mut scanners = BTreeMap::new();
+        for step in plan.root.steps() {
+            if let Operation::Scan(source, columns) = &step.operation {
+                let observer = observer.of_step(step.id);
+                let scanner = Scanner::new(source, columns, plan.layout.key_encoding, platform.services(), observer)?;
+                scanners.insert(source.topic.as_str(), scanner);
+            }
         }
-        platform.log(observer.take_entries());
-        output.progress(0, 0)?;
-        if run.driver.stats().state_bytes > settings.memory_bytes {
-            fail!(
-                "the push query's state exceeds {} MiB; a persistent query keeps its state on disk",
-                settings.memory_bytes >> 20
-            );
+
+        // Each task has its own stream time. Behind a repartition, only a single one keeps the merged order.
+        let (subscription, merge) = subscribe(plan, extent, platform)?;
+        let has_repartition = plan.root.origins().contains(&None);
+        let partitions = subscription.partitions.iter().map(|cursor| cursor.partition + 1).max();
+        let tasks = partitions.filter(|_| depends_on_time(plan) && !has_repartition).unwrap_or(1);
+
+        let driver = driver(&topology, |_| tasks)?;
+        let rows_left = planned.limit.unwrap_or(u64::MAX);
+        Ok(Self { planned, platform, subscription, scanners, merge, driver, observer, rows_left })
+    }
+
+    fn run(&mut self, extent: Extent, memory_bytes: usize, output: &mut dyn Output) -> Result<()> {
+        while self.rows_left > 0 {
+            let has_processed = self.process_slice(output)?;
+            let is_complete = extent == Extent::UpToNow && self.merge.is_at_end();
+            if !has_processed && (is_complete || !self.fetch()?) {
+                break;
+            }
+
+            let stats = self.driver.stats();
+            if stats.state_bytes > memory_bytes {
+                let limit = memory_bytes >> 20;
+                fail!("the push query's state exceeds {limit} MiB; a persistent query keeps its state on disk");
+            }
+
+            let now = Instant(0) + Duration::from_millis(self.now_ms().unsigned_abs());
+            self.observer.note_drops(now, || stats);
+            self.platform.log(self.observer.take_entries());
+            output.progress(0, 0)?;
+        }
+        Ok(())
+    }
+
+    /// Returns false if nothing more will come.
+    fn fetch(&mut self) -> Result<bool> {
+        if self.merge.needs_ends(self.now_ms()) {
+            let ends = self.subscription.ends()?;
+            self.add_new_inputs();
+            self.merge.handle_ends(&ends, self.now_ms());
+            return Ok(true);
+        }
+
+        let polled = self.subscription.poll()?;
+        self.add_new_inputs();
+        match polled {
+            Polled::Records(index, records, next) => {
+                let rows = self.scan(index, &records)?;
+                self.merge.handle_records(index, rows, next);
+                self.subscription.pause(index, self.merge.has_queued(index));
+                Ok(true)
+            }
+            Polled::Idle => Ok(true),
+            Polled::End => Ok(false),
         }
     }
-    Ok((observer.counts(&run.driver.stats()), run.wanted == 0))
+
+    fn add_new_inputs(&mut self) {
+        for cursor in &self.subscription.partitions[self.merge.input_count()..] {
+            self.merge.add_input(cursor.next, 0, 0);
+        }
+    }
+
+    /// The readable records of a partition, with internal keys, rows as values, and event times.
+    fn scan(&self, index: usize, records: &[RawRecord]) -> Result<Vec<RawRecord>> {
+        let cursor = &self.subscription.partitions[index];
+        let scanner = &self.scanners[cursor.topic];
+
+        let mut rows = Vec::with_capacity(records.len());
+        for record in records {
+            match scanner.read(cursor.partition, record) {
+                Ok(row) => rows.push(RawRecord {
+                    offset: record.offset,
+                    timestamp: row.timestamp,
+                    key: row.key.map(Into::into),
+                    value: row.value.map(|row| row.to_bytes().into()),
+                    headers: Vec::new(),
+                }),
+                Err(error) if error.is_skippable() => {}
+                Err(error) => fail!("offset {} of {}-{}: {error}", record.offset, cursor.topic, cursor.partition),
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Returns whether there was a record to process.
+    fn process_slice(&mut self, output: &mut dyn Output) -> Result<bool> {
+        for count in 0..SLICE_RECORDS {
+            let Some(Taken { index, record, is_shown }) = self.merge.take() else { return Ok(count > 0) };
+            self.subscription.pause(index, self.merge.has_queued(index));
+
+            self.driver.append(self.subscription.partitions[index].topic, None, record).map_err(Error::new)?;
+            self.driver.run().map_err(Error::new)?;
+
+            let results = self.driver.read_all().remove(RESULT_TOPIC).filter(|_| is_shown);
+            for result in results.unwrap_or_default() {
+                self.show(&result, output)?;
+                if self.rows_left == 0 {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    fn show(&mut self, result: &RawRecord, output: &mut dyn Output) -> Result<()> {
+        let row = match &result.value {
+            Some(bytes) => Row::decode(bytes).map_err(Error::new)?.0,
+            None if self.planned.kind == SourceKind::Table => self.deleted_row(result),
+            None => return Ok(()),
+        };
+        self.rows_left -= 1;
+        output.row(&row, result.value.is_none())
+    }
+
+    /// A row that has only the columns of a result's key.
+    fn deleted_row(&self, result: &RawRecord) -> Vec<Value> {
+        let StreamingPlan { plan, key_types, window, .. } = self.planned;
+        let mut key = parts_of(&result.key.as_deref().map(<[u8]>::to_vec), key_types);
+        if let Some(KeyWindow::Tumbling { size } | KeyWindow::Hopping { size }) = window
+            && let [.., Value::Int64(start), end] = &mut key[..]
+        {
+            *end = Value::Int64(start.saturating_add(*size));
+        }
+
+        let mut row = vec![Value::Null; plan.columns.len()];
+        for (column, part) in plan.key.iter().zip(key) {
+            if let Some(column) = column {
+                row[*column] = part;
+            }
+        }
+        row
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.platform.services().environment.now_ms()
+    }
 }
 
-/// Of Streams, for a topology in memory.
-pub(crate) fn driver_keys() -> BTreeMap<String, String> {
-    let skipping = ["deserialization.exception.handler", "processing.exception.handler"].map(|key| (key, "skip"));
-    let keys = [("application.id", "in-memory"), ("timestamp.after.max.ms", "9223372036854775807")]
-        .into_iter()
-        .chain(skipping);
-    keys.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
-}
+fn subscribe<'a>(plan: &'a Plan, extent: Extent, platform: &'a dyn Platform) -> Result<(Subscription<'a>, Merge)> {
+    let is_stateless = |step: &&Step| matches!(step.operation, Operation::Scan(..) | Operation::Project(_));
+    let keeps_tables = !plan.root.steps().iter().all(is_stateless);
 
-fn inputs(plan: &StreamingPlan, extent: Extent, platform: &dyn Platform) -> Result<Vec<Input>> {
-    let (root, mut inputs) = (&plan.plan.root, Vec::new());
-    let keeps_tables =
-        root.steps().iter().any(|it| !matches!(it.operation, Operation::Scan(..) | Operation::Project(_)));
-    let mut sources = root.sources();
     // A table wins a tie of timestamps.
+    let mut sources = plan.root.sources();
     sources.sort_by_key(|source| source.kind != SourceKind::Table);
+
+    let mut merge = Merge::new(depends_on_time(plan) && extent != Extent::UpToNow);
+    let mut topics = Vec::new();
     for source in sources {
-        let partitions: Vec<_> = (0..crate::batch::partition_count(platform, &source.topic)?).collect();
+        let partitions: Vec<_> = (0..topics::partition_count(platform, &source.topic)?).collect();
         let ends = platform.offsets(&source.topic, &partitions, Position::Latest)?;
         let is_read_whole = extent != Extent::FromNow || keeps_tables && source.kind == SourceKind::Table;
         let starts = if is_read_whole {
@@ -104,79 +254,19 @@ fn inputs(plan: &StreamingPlan, extent: Extent, platform: &dyn Platform) -> Resu
         } else {
             ends.clone()
         };
-        inputs.extend(partitions.into_iter().zip(starts).zip(ends).map(|((partition, next), end)| {
-            let shown_from = if extent == Extent::FromNow { end } else { 0 };
-            Input { topic: source.topic.clone(), partition, queue: VecDeque::new(), next, end, shown_from }
-        }));
+
+        for (start, end) in starts.iter().zip(ends) {
+            merge.add_input(*start, end, if extent == Extent::FromNow { end } else { 0 });
+        }
+        topics.push((source.topic.as_str(), starts));
     }
-    Ok(inputs)
+    Ok((Subscription::new(platform, topics)?, merge))
 }
 
-impl Run<'_> {
-    /// Returns false if nothing more will come.
-    fn fetch(&mut self, feed: &mut dyn Feed) -> Result<bool> {
-        let polled = feed.poll()?;
-        if let Polled::Records(index, records, next) = polled {
-            let input = &mut self.inputs[index];
-            input.queue.extend(records);
-            input.next = next;
-            feed.pause(index, !input.queue.is_empty());
-            return Ok(true);
-        }
-        Ok(matches!(polled, Polled::Idle))
-    }
-
-    /// Takes records by their timestamps, while no partition has older ones on the way. Returns their number.
-    fn process(&mut self, feed: &mut dyn Feed, output: &mut dyn Output) -> Result<usize> {
-        for count in 0..SLICE_RECORDS {
-            let is_waiting = self.wanted == 0 || self.inputs.iter().any(|it| it.queue.is_empty() && it.next < it.end);
-            let heads = self.inputs.iter().enumerate().filter_map(|(index, input)| {
-                input.queue.front().map(|record| (record.offset >= input.shown_from, record.timestamp, index))
-            });
-            let Some((is_shown, _, index)) = heads.min().filter(|_| !is_waiting) else { return Ok(count) };
-            let input = &mut self.inputs[index];
-            let record = input.queue.pop_front().expect("it has a head");
-            if input.queue.is_empty() {
-                feed.pause(index, false);
-            }
-            self.driver
-                .append(&input.topic, Some(input.partition), record)
-                .and_then(|_| self.driver.run())
-                .map_err(Error::new)?;
-            let results = self.driver.read_all().remove(RESULT_TOPIC).filter(|_| is_shown);
-            results.into_iter().flatten().try_for_each(|record| self.show(&record, output))?;
-        }
-        Ok(SLICE_RECORDS)
-    }
-
-    fn show(&mut self, record: &RawRecord, output: &mut dyn Output) -> Result<()> {
-        let row = match &record.value {
-            _ if self.wanted == 0 => return Ok(()),
-            Some(bytes) => Row::decode(bytes).map_err(Error::new)?.0,
-            None if self.plan.kind == SourceKind::Table => self.deletion(record),
-            None => return Ok(()),
-        };
-        self.wanted -= 1;
-        output.row(&row, record.value.is_none())
-    }
-
-    fn deletion(&self, record: &RawRecord) -> Vec<Value> {
-        let (mut row, mut key) = (
-            vec![Value::Null; self.plan.plan.columns.len()],
-            parts_of(&record.key.as_deref().map(<[u8]>::to_vec), &self.plan.key_types),
-        );
-        if let (Some(KeyWindow::Tumbling { size } | KeyWindow::Hopping { size }), [.., Value::Int64(start), end]) =
-            (self.plan.window, &mut key[..])
-        {
-            *end = Value::Int64(start.saturating_add(size));
-        }
-        self.plan
-            .plan
-            .key
-            .iter()
-            .zip(key)
-            .filter_map(|(at, part)| Some(((*at)?, part)))
-            .for_each(|(at, part)| row[at] = part);
-        row
-    }
+/// Whether a plan has a window or a join.
+fn depends_on_time(plan: &Plan) -> bool {
+    plan.root.steps().iter().any(|step| match &step.operation {
+        Operation::Aggregate(aggregation) => aggregation.window.is_some(),
+        operation => matches!(operation, Operation::Join(_)),
+    })
 }

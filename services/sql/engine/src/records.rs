@@ -1,5 +1,6 @@
 //! Between the records of a source's topic and rows.
 
+use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,13 +13,23 @@ use highwater_sql_syntax::{Error, fail};
 use highwater_streams_engine::RawRecord;
 
 use crate::codec::Codec;
-use crate::source::{KeyWindow, Slot};
+use crate::source::{KeyWindow, Part, Slot};
 use crate::{Registry, Source};
 
 /// A record's key, value and timestamp.
 pub(crate) type Encoded = (Option<Vec<u8>>, Option<Vec<u8>>, i64);
 
-type Result<T> = std::result::Result<T, SerdeError>;
+type Result<T, E = RecordError> = std::result::Result<T, E>;
+
+/// Why a record cannot be read or written.
+#[derive(Debug)]
+pub(crate) struct RecordError {
+    /// `None` if the error is about the record's time.
+    pub part: Option<Part>,
+    cause: SerdeError,
+    /// Whether the record is well-formed, and the columns that were inferred from others are wrong.
+    refutes_inference: bool,
+}
 
 /// Reads the columns that a query uses.
 pub(crate) struct Reader {
@@ -26,12 +37,12 @@ pub(crate) struct Reader {
     key_width: usize,
     window: Option<KeyWindow>,
     value: Codec,
-    parts: Vec<Part>,
-    time: Option<(Part, Option<TimePattern>)>,
+    fields: Vec<Field>,
+    time: Option<(Field, Option<TimePattern>)>,
 }
 
 /// A [`Slot`], with a position among the values in use.
-enum Part {
+enum Field {
     Key(usize),
     Value(usize),
     Headers,
@@ -73,99 +84,116 @@ impl Reader {
             fail!("the plan reads a column that {} does not have", source.name)
         };
         let time = source.time_column()?.filter(|_| needs_time || slots.contains(&Slot::Time));
-        let wanted = slots.iter().chain(time.iter().map(|(at, _)| &layout[*at].2));
-        let mut used: Vec<_> =
-            wanted.filter_map(|slot| if let Slot::Value(at) = slot { Some(*at) } else { None }).collect();
+
+        let mut used = Vec::new();
+        for slot in slots.iter().chain(time.iter().map(|(at, _)| &layout[*at].2)) {
+            if let Slot::Value(at) = slot {
+                used.push(*at);
+            }
+        }
         used.sort_unstable();
         used.dedup();
-        let part = |slot: Slot<'_>| match slot {
-            Slot::Key(at) => Part::Key(at),
-            Slot::Value(at) => Part::Value(used.partition_point(|it| *it < at)),
-            Slot::Headers => Part::Headers,
-            Slot::Header(name) => Part::Header(name.to_owned()),
-            Slot::Time => Part::Time,
-            Slot::Partition => Part::Partition,
-            Slot::Offset => Part::Offset,
-        };
-        let (parts, time) =
-            (slots.into_iter().map(part).collect(), time.map(|(at, pattern)| (part(layout[at].2), pattern)));
-        let (key, value) =
-            (codec(source, &Role::Key, None, registry)?, codec(source, &Role::Value, Some(used), registry)?);
-        Ok(Self { key, key_width: source.columns_in(&Role::Key).len(), window: source.window, value, parts, time })
+
+        Ok(Self {
+            key: Codec::new(source, Part::Key, None, registry)?,
+            key_width: source.columns_in(&Role::Key).len(),
+            window: source.window,
+            value: Codec::new(source, Part::Value, Some(&used), registry)?,
+            fields: slots.into_iter().map(|slot| Field::of(slot, &used)).collect(),
+            time: time.map(|(at, pattern)| (Field::of(layout[at].2, &used), pattern)),
+        })
     }
 
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Decoded> {
-        let key = self.key(record.key.as_deref()).map_err(|error| about("key", &error))?;
+        let key = self.key(record.key.as_deref())?;
         let Some(bytes) = &record.value else { return Ok(Decoded { key, row: None, timestamp: record.timestamp }) };
-        let mut values = self.value.decode(bytes).map_err(|error| about("value", &error))?;
+        let mut values = decode(&self.value, Part::Value, bytes)?;
+
         let timestamp = match &self.time {
-            Some((Part::Key(at), pattern)) => time_of(&key[*at], pattern.as_ref())?,
-            Some((Part::Value(at), pattern)) => time_of(&values[*at], pattern.as_ref())?,
+            Some((Field::Key(at), pattern)) => time_of(&key[*at], pattern.as_ref())?,
+            Some((Field::Value(at), pattern)) => time_of(&values[*at], pattern.as_ref())?,
             _ => record.timestamp,
         };
-        let bytes =
-            |it: &Option<Bytes>| it.as_deref().map_or(Value::Null, |it| Value::Bytes(Bytes::copy_from_slice(it)));
-        let header = |(name, it): &(String, _)| Value::Struct(vec![Value::String(name.clone()), bytes(it)]);
-        let row = self.parts.iter().map(|part| match part {
-            Part::Key(at) => key[*at].clone(),
-            Part::Value(at) => std::mem::replace(&mut values[*at], Value::Null),
-            Part::Headers => Value::Array(record.headers.iter().map(header).collect()),
-            Part::Header(wanted) => {
-                record.headers.iter().rfind(|(name, _)| name == wanted).map_or(Value::Null, |(_, it)| bytes(it))
-            }
-            Part::Time => Value::Int64(timestamp),
-            Part::Partition => Value::Int32(partition),
-            Part::Offset => Value::Int64(record.offset),
+
+        let row = self.fields.iter().map(|field| match field {
+            Field::Key(at) => key[*at].clone(),
+            Field::Value(at) => std::mem::replace(&mut values[*at], Value::Null),
+            Field::Headers => all_headers(record),
+            Field::Header(name) => last_header(record, name),
+            Field::Time => Value::Int64(timestamp),
+            Field::Partition => Value::Int32(partition),
+            Field::Offset => Value::Int64(record.offset),
         });
         Ok(Decoded { row: Some(row.collect()), key, timestamp })
     }
 
+    /// The key's columns, and the bounds of its window.
     pub fn key(&self, bytes: Option<&[u8]>) -> Result<Vec<Value>> {
         let Some(mut bytes) = bytes else {
             return Ok(vec![Value::Null; self.key_width + self.window.map_or(0, |_| 2)]);
         };
-        let mut take_time = || {
-            let (rest, time) = bytes.split_last_chunk().ok_or_else(|| SerdeError::new("it has no window"))?;
-            bytes = rest;
-            Ok::<_, SerdeError>(i64::from_be_bytes(*time))
-        };
+
         let bounds = match self.window {
             Some(KeyWindow::Tumbling { size } | KeyWindow::Hopping { size }) => {
-                Some(take_time().map(|it| [it, it.saturating_add(size)])?)
+                let start = split_off_time(&mut bytes)?;
+                Some([start, start.saturating_add(size)])
             }
-            Some(KeyWindow::Session) => Some([take_time()?, take_time()?]),
+            Some(KeyWindow::Session) => Some([split_off_time(&mut bytes)?, split_off_time(&mut bytes)?]),
             None => None,
         };
-        let mut key = self.key.decode(bytes)?;
+
+        let mut key = decode(&self.key, Part::Key, bytes)?;
         key.extend(bounds.into_iter().flatten().map(Value::Int64));
         Ok(key)
     }
 }
 
+impl Field {
+    /// `used` has the positions of the value's columns in use, in order.
+    fn of(slot: Slot<'_>, used: &[usize]) -> Self {
+        match slot {
+            Slot::Key(at) => Self::Key(at),
+            Slot::Value(at) => Self::Value(used.partition_point(|position| *position < at)),
+            Slot::Headers => Self::Headers,
+            Slot::Header(name) => Self::Header(name.to_owned()),
+            Slot::Time => Self::Time,
+            Slot::Partition => Self::Partition,
+            Slot::Offset => Self::Offset,
+        }
+    }
+}
+
 impl Writer {
     pub fn new(source: &Source, registry: &Arc<dyn Registry>) -> crate::Result<Self> {
-        let (layout, key_parts) = (source.layout(), source.key_types().len());
-        let time = source.time_column()?.and_then(|(at, pattern)| match layout[at].2 {
+        let time = source.time_column()?.and_then(|(at, pattern)| match source.layout()[at].2 {
             Slot::Key(at) => Some((at, pattern)),
-            Slot::Value(at) => Some((key_parts + at, pattern)),
+            Slot::Value(at) => Some((source.key_types().len() + at, pattern)),
             Slot::Headers | Slot::Header(_) | Slot::Time | Slot::Partition | Slot::Offset => None,
         });
-        let (key, value) = (codec(source, &Role::Key, None, registry)?, codec(source, &Role::Value, None, registry)?);
+
+        let key = Codec::new(source, Part::Key, None, registry)?;
+        let value = Codec::new(source, Part::Value, None, registry)?;
         Ok(Self { key, key_width: source.columns_in(&Role::Key).len(), window: source.window, value, time })
     }
 
     pub fn register(&self) -> crate::Result<()> {
-        self.key.register().and_then(|()| self.value.register()).map_err(Error::new)
+        self.key.register().map_err(Error::new)?;
+        self.value.register().map_err(Error::new)
     }
 
     /// `key` ends in the bounds of its window. Without `values` it is a tombstone.
-    pub fn write(&self, key: Vec<Value>, values: Option<Vec<Value>>, timestamp: i64) -> Result<Encoded> {
-        let time = self.time.as_ref().zip(values.as_ref()).and_then(|((at, pattern), values)| {
-            key.iter().chain(values).nth(*at).map(|it| time_of(it, pattern.as_ref()))
-        });
-        let timestamp = time.transpose()?.unwrap_or(timestamp);
-        let value = values.map(|it| self.value.encode(it)).transpose().map_err(|error| about("value", &error))?;
-        Ok((self.key(key).map_err(|error| about("key", &error))?, value.flatten(), timestamp))
+    pub fn write(&self, key: Vec<Value>, values: Option<Vec<Value>>, mut timestamp: i64) -> Result<Encoded> {
+        if let Some((at, pattern)) = &self.time
+            && let Some(values) = &values
+            && let Some(column) = key.iter().chain(values).nth(*at)
+        {
+            timestamp = time_of(column, pattern.as_ref())?;
+        }
+
+        let value = values.map_or(Ok(None), |values| self.value.encode(values));
+        let value = value.map_err(|cause| RecordError::new(Some(Part::Value), cause))?;
+        let key = self.key(key).map_err(|cause| RecordError::new(Some(Part::Key), cause))?;
+        Ok((key, value, timestamp))
     }
 
     /// A record for a producer, and its partition among `partitions`.
@@ -177,13 +205,12 @@ impl Writer {
         partitions: i32,
     ) -> Result<(i32, RawRecord)> {
         let (key, value, timestamp) = self.write(key, values, timestamp)?;
-        let partition = key
-            .as_ref()
-            .map_or(0, |key| partition_of_key(&key[..key.len() - self.window_bytes()], partitions as usize));
-        Ok((
-            partition as i32,
-            RawRecord { timestamp, key: key.map(Bytes::from), value: value.map(Bytes::from), ..RawRecord::default() },
-        ))
+        let hashed = key.as_ref().map(|key| &key[..key.len() - self.window_bytes()]);
+        let partition = hashed.map_or(0, |key| partition_of_key(key, partitions as usize));
+
+        let record =
+            RawRecord { timestamp, key: key.map(Bytes::from), value: value.map(Bytes::from), ..RawRecord::default() };
+        Ok((partition as i32, record))
     }
 
     /// The bytes at the end of a key that do not count for its partition.
@@ -191,37 +218,90 @@ impl Writer {
         self.window.map_or(0, |window| if window == KeyWindow::Session { 16 } else { 8 })
     }
 
-    fn key(&self, mut key: Vec<Value>) -> Result<Option<Vec<u8>>> {
+    fn key(&self, mut key: Vec<Value>) -> Result<Option<Vec<u8>>, SerdeError> {
         let bounds = key.split_off(self.key_width.min(key.len()));
         if key.iter().all(is_null) {
             return Ok(None);
         }
-        let times = bounds
-            .iter()
-            .take(self.window_bytes() / 8)
-            .rev()
-            .flat_map(|it| value::integer(it).unwrap_or(0).to_be_bytes());
-        Ok(self.key.encode(key)?.map(|bytes| bytes.into_iter().chain(times).collect()))
+        // Both zeros are one key, so they belong in one partition.
+        if let [Value::Float64(number)] = &mut key[..] {
+            *number += 0.0;
+        }
+
+        let Some(mut bytes) = self.key.encode(key)? else { return Ok(None) };
+        for bound in bounds.iter().take(self.window_bytes() / 8).rev() {
+            bytes.extend(value::integer(bound).unwrap_or(0).to_be_bytes());
+        }
+        Ok(Some(bytes))
     }
 }
 
-fn codec(source: &Source, role: &Role, used: Option<Vec<usize>>, registry: &Arc<dyn Registry>) -> crate::Result<Codec> {
-    let (columns, (format, part)) =
-        (source.columns_in(role), if *role == Role::Key { (&source.key, "key") } else { (&source.value, "value") });
-    let used = used.unwrap_or_else(|| (0..columns.len()).collect());
-    Codec::new(format, &columns, used, format!("{}-{part}", source.topic), registry)
-        .map_err(|error| Error::new(format_args!("the {part} of {}: {error}", source.name)))
+impl RecordError {
+    fn new(part: Option<Part>, cause: SerdeError) -> Self {
+        Self { part, cause, refutes_inference: false }
+    }
+
+    /// Whether the record itself is at fault, so that a query may go on without it.
+    pub fn is_skippable(&self) -> bool {
+        !self.cause.is_transient() && !self.refutes_inference
+    }
+}
+
+impl fmt::Display for RecordError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(part) = self.part {
+            write!(f, "the {}: ", part.name())?;
+        }
+        write!(f, "{}", self.cause)?;
+        if self.refutes_inference {
+            f.write_str(". The columns were inferred from the topic's last records: declare them with CREATE STREAM")?;
+        }
+        Ok(())
+    }
+}
+
+impl From<RecordError> for SerdeError {
+    fn from(error: RecordError) -> Self {
+        if error.cause.is_transient() { Self::transient(error) } else { Self::new(error) }
+    }
+}
+
+fn decode(codec: &Codec, part: Part, bytes: &[u8]) -> Result<Vec<Value>> {
+    codec.decode(bytes).map_err(|cause| RecordError {
+        part: Some(part),
+        cause,
+        refutes_inference: codec.is_refuted_by(bytes),
+    })
+}
+
+/// Takes a bound of a window from the end of a key.
+fn split_off_time(key: &mut &[u8]) -> Result<i64> {
+    let Some((rest, time)) = key.split_last_chunk() else {
+        return Err(RecordError::new(Some(Part::Key), SerdeError::new("it has no window")));
+    };
+    *key = rest;
+    Ok(i64::from_be_bytes(*time))
 }
 
 fn time_of(value: &Value, pattern: Option<&TimePattern>) -> Result<i64> {
+    let invalid = |why: &str| RecordError::new(None, SerdeError::new(why));
     let time = match (value, pattern) {
-        (Value::String(text), Some(pattern)) => Some(pattern.parse(text).map_err(SerdeError::new)?),
+        (Value::String(text), Some(pattern)) => Some(pattern.parse(text).map_err(|error| invalid(&error.message))?),
         (other, _) => value::integer(other),
     };
-    time.filter(|it| *it >= 0).ok_or_else(|| SerdeError::new("its TIMESTAMP column is NULL or negative"))
+    time.filter(|time| *time >= 0).ok_or_else(|| invalid("its TIMESTAMP column is NULL or negative"))
 }
 
-fn about(part: &str, error: &SerdeError) -> SerdeError {
-    let message = format!("the {part}: {error}");
-    if error.is_transient() { SerdeError::transient(message) } else { SerdeError::new(message) }
+fn all_headers(record: &RawRecord) -> Value {
+    let headers = record.headers.iter().map(|(name, value)| vec![Value::String(name.clone()), copy(value.as_deref())]);
+    Value::Array(headers.map(Value::Struct).collect())
+}
+
+fn last_header(record: &RawRecord, wanted: &str) -> Value {
+    copy(record.headers.iter().rfind(|(name, _)| name == wanted).and_then(|(_, value)| value.as_deref()))
+}
+
+/// A value that does not keep its whole fetch in memory.
+fn copy(bytes: Option<&[u8]>) -> Value {
+    bytes.map_or(Value::Null, |bytes| Value::Bytes(Bytes::copy_from_slice(bytes)))
 }

@@ -10,7 +10,7 @@ use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_serdes::SerdeError;
 use highwater_sql_syntax::{Error, Result, fail};
-use highwater_streams_engine::{Query, RawRecord, Rows, Settings, TestDriver};
+use highwater_streams_engine::{Query, RawRecord, Rows, TestDriver};
 
 use crate::{
     Access, Catalog, Change, Environment, Feed, LogEntry, NewTopic, Observer, PersistentQuery, Platform, Polled,
@@ -112,11 +112,10 @@ impl Sandbox {
     /// its stores.
     fn start(&self, state: &State, query: &Arc<PersistentQuery>) -> Result<Running> {
         let (topology, observer) = query.plan()?.topology(&query.id, &self.services, None)?;
-        let settings = Settings::parse(&crate::push::driver_keys()).map_err(Error::new)?;
-        let driver =
-            TestDriver::with_partitions(&topology, settings, |it| state.topics.get(it).map_or(1, |it| it.len() as i32));
-        let mut running =
-            Running { query: Arc::clone(query), driver: driver.map_err(Error::new)?, observer, position: 0 };
+        let partitions = |topic: &str| state.topics.get(topic).map_or(1, |partitions| partitions.len() as i32);
+        let driver = crate::push::driver(&topology, partitions)?;
+
+        let mut running = Running { query: Arc::clone(query), driver, observer, position: 0 };
         while running.position < state.queries.get(&query.id).map_or(0, |old| old.position) {
             running.step(&state.topics, &state.written)?;
         }
@@ -149,6 +148,7 @@ impl State {
         {
             let (topic, mut written) =
                 (self.catalog.sources[&running.query.sink].topic.clone(), running.step(&self.topics, &self.written)?);
+            running.observer.summarize(&running.driver.stats());
             let entries = running.observer.take_entries();
             written.remove(&*topic).into_iter().flatten().try_for_each(|record| self.append(&topic, None, record))?;
             self.log(entries)?;
@@ -305,6 +305,13 @@ impl Registry for Memory {
 
     fn latest(&self, subject: &str) -> Result<Option<i32>, SerdeError> {
         Ok(self.schemas().iter().rposition(|(other, _)| other == subject).map(|at| at as i32 + 1))
+    }
+
+    fn delete(&self, subject: &str) -> Result<(), SerdeError> {
+        for (name, _) in self.schemas().iter_mut().filter(|(name, _)| name == subject) {
+            name.clear();
+        }
+        Ok(())
     }
 
     fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32, SerdeError> {

@@ -2,33 +2,39 @@
 
 mod assert;
 mod connectors;
+mod declare;
 mod define;
 mod describe;
+mod explain;
 mod insert;
 mod persistent;
 mod print;
+mod replace;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::ast::{Explained, Query, Statement};
 use highwater_sql_syntax::{Error, Piece, Result, Type, fail, parse, substitute};
-use serde_json::json;
 
 pub use self::insert::Inserter;
 use crate::batch;
+use crate::partitioning::REPARTITION_PROPERTY;
 use crate::planner::{Mode, Planner};
 use crate::push::{self, Extent};
 use crate::{Catalog, Columns, Entity, Output, Platform};
 
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
-pub const PROPERTIES: [&str; 6] = [
+pub const PROPERTIES: [&str; 7] = [
     "auto.offset.reset",
     "commit.interval.ms",
     "max.task.idle.ms",
     "num.standby.replicas",
     "partition.idle.ms",
     IDLE_PROPERTY,
+    REPARTITION_PROPERTY,
 ];
 /// After how long without a record the windows of a persistent query close by the wall clock.
 pub const IDLE_PROPERTY: &str = "highwater.idle.advance.ms";
@@ -114,18 +120,15 @@ impl Session {
     /// # Errors
     /// The value is invalid.
     pub fn set(&mut self, key: &str, value: Option<&str>) -> Result<bool> {
-        let Some(key) = PROPERTIES.into_iter().find(|it| *it == key.trim_start_matches("ksql.streams.")) else {
+        let Some(key) = PROPERTIES.into_iter().find(|known| *known == key.trim_start_matches("ksql.streams.")) else {
             return Ok(false);
         };
-        let Some(value) = value.map(|it| it.trim().to_lowercase()) else {
+        let Some(value) = value.map(|value| value.trim().to_lowercase()) else {
             self.properties.remove(key);
             return Ok(true);
         };
-        if key == IDLE_PROPERTY && value.parse::<u32>().is_err() {
-            fail!("{key} must be a number of milliseconds");
-        }
-        let keys = [("application.id", "check"), (key, &value)].map(|(key, it)| (key.to_owned(), it.to_owned()));
-        highwater_streams_engine::Settings::parse(&keys.into()).map_err(Error::new)?;
+
+        check_property(key, &value)?;
         self.properties.insert(key.to_owned(), value);
         Ok(true)
     }
@@ -151,7 +154,7 @@ impl Session {
     /// It is malformed. The message shows the place.
     pub fn parse(&self, piece: Piece<'_>) -> Result<(String, Statement)> {
         let text = substitute(piece.text, &self.variables)?;
-        let statement = parse(&text).map_err(|error| Error::new(error.render(&text, piece.line)))?;
+        let statement = parse(&text).map_err(|error| error.rendered(&text, piece.line))?;
         Ok((text, statement))
     }
 
@@ -169,11 +172,8 @@ impl Session {
         let (text, statement) = self.parse(piece)?;
         let outcome = match &statement {
             Statement::Set(key, value) => self.set(key, value.as_deref()).map(|has_effect| {
-                Outcome::Entity(Entity::notice(if has_effect {
-                    String::new()
-                } else {
-                    format!("{key} has no effect in Highwater")
-                }))
+                let message = if has_effect { String::new() } else { format!("{key} has no effect in Highwater") };
+                Outcome::Entity(Entity::notice(message))
             }),
             Statement::Define(name, value) => {
                 self.define(&name.text, value.clone()).map(|()| Outcome::Entity(Entity::notice("")))
@@ -181,9 +181,10 @@ impl Session {
             _ => Execution { session: self, platform, catalog: &platform.catalog(), text: &text, parameters }
                 .run(&statement, output),
         };
+
         match outcome {
             Ok(Outcome::Entity(entity)) => Ok(Outcome::Entity(entity.of_statement(&text))),
-            other => other.map_err(|error| Error::new(error.render(&text, piece.line))),
+            other => other.map_err(|error| error.rendered(&text, piece.line)),
         }
     }
 
@@ -197,17 +198,19 @@ impl Session {
         piece: Piece<'_>,
         parameters: &[Parameter],
     ) -> Result<Option<Columns>> {
-        let ((text, statement), catalog) = (self.parse(piece)?, platform.catalog());
+        let (text, statement) = self.parse(piece)?;
+        let catalog = platform.catalog();
         let planner = |mode| Planner::new(platform, &catalog, parameters, mode);
+
         let columns = match &statement {
             Statement::Query(query) if query.emit.is_some() => {
-                planner(Mode::Push).streaming(query).map(|it| it.plan.columns)
+                planner(Mode::Push).streaming(query).map(|planned| planned.plan.columns)
             }
-            Statement::Query(query) => planner(Mode::Batch).batch(query).map(|it| it.columns),
+            Statement::Query(query) => planner(Mode::Batch).batch(query).map(|plan| plan.columns),
             Statement::Print { .. } => Ok(print::columns()),
             _ => return Ok(None),
         };
-        columns.map(Some).map_err(|error| Error::new(error.render(&text, piece.line)))
+        columns.map(Some).map_err(|error| error.rendered(&text, piece.line))
     }
 
     fn property(&self, key: &str) -> Option<&String> {
@@ -220,7 +223,7 @@ impl<'a> Execution<'a> {
         let entity = match statement {
             Statement::Query(query) => return self.query(query, output),
             Statement::Print { topic, from_beginning, interval, limit } => {
-                return self.print(topic, *from_beginning, (*interval, *limit), output);
+                return self.print(topic, *from_beginning, *interval, *limit, output);
             }
             Statement::Show(listing) => self.show(*listing),
             Statement::Describe(name) => self.describe(name),
@@ -245,43 +248,18 @@ impl<'a> Execution<'a> {
     }
 
     fn query(&self, query: &'a Query, output: &mut dyn Output) -> Result<Outcome> {
-        let world = (self.platform, &self.session.settings);
+        let settings = &self.session.settings;
         if query.emit.is_none() {
-            return batch::run(&self.planner(Mode::Batch).batch(query)?, self.catalog, world, output)
-                .map(|_| Outcome::Rows(false));
-        }
-        let is_earliest = self.session.property("auto.offset.reset").is_some_and(|it| it == "earliest");
-        let extent = if is_earliest { Extent::FromBeginning } else { Extent::FromNow };
-        push::run(&self.planner(Mode::Push).streaming(query)?, extent, world, output)
-            .map(|(_, is_at_limit)| Outcome::Rows(is_at_limit))
-    }
-
-    /// `ANALYZE` runs the query over what its topics have now, and writes nothing.
-    fn explain(&self, statement: &'a Statement, analyzes: bool, output: &mut dyn Output) -> Result<Entity> {
-        let (query, is_streaming) = match statement {
-            Statement::Query(query) => (&**query, query.emit.is_some()),
-            Statement::InsertSelect { query, .. } => (&**query, true),
-            Statement::Create(create) if let Some(query) = &create.query => (query, true),
-            _ => fail!("EXPLAIN takes a query, or the id of one that runs"),
-        };
-        let (world, output) = ((self.platform, &self.session.settings), &mut Discard(Some(output)));
-        let (text, columns) = if is_streaming {
-            let plan = self.planner(Mode::Push).streaming(query)?;
-            let counts = analyzes.then(|| push::run(&plan, Extent::UpToNow, world, output)).transpose()?;
-            (plan.plan.root.explain(counts.as_ref().map(|it| &it.0)), plan.plan.columns)
-        } else {
             let plan = self.planner(Mode::Batch).batch(query)?;
-            let counts = analyzes.then(|| batch::run(&plan, self.catalog, world, output)).transpose()?;
-            let subqueries = plan
-                .subqueries
-                .iter()
-                .zip(1..)
-                .map(|((step, _), number)| format!("subquery {number}:\n{}", step.explain(counts.as_ref())));
-            (plan.root.explain(counts.as_ref()) + &subqueries.collect::<String>(), plan.columns)
-        };
-        let description =
-            json!({"id": "", "statementText": self.text, "fields": describe::fields(&columns), "executionPlan": text});
-        Ok(Entity::new("queryDescription", json!({"queryDescription": description})))
+            batch::run(&plan, self.catalog, self.platform, settings, output)?;
+            return Ok(Outcome::Rows(false));
+        }
+
+        let is_earliest = self.session.property("auto.offset.reset").is_some_and(|reset| reset == "earliest");
+        let extent = if is_earliest { Extent::FromBeginning } else { Extent::FromNow };
+        let planned = self.planner(Mode::Push).streaming(query)?;
+        let (_, is_at_limit) = push::run(&planned, extent, self.platform, settings, output)?;
+        Ok(Outcome::Rows(is_at_limit))
     }
 }
 
@@ -295,10 +273,24 @@ impl Output for Discard<'_> {
     }
 
     fn progress(&mut self, done: u64, total: u64) -> Result<()> {
-        self.0.as_mut().map_or(Ok(()), |it| it.progress(done, total))
+        self.0.as_mut().map_or(Ok(()), |output| output.progress(done, total))
     }
 
     fn warn(&mut self, message: &str) {
-        self.0.iter_mut().for_each(|it| it.warn(message));
+        if let Some(output) = &mut self.0 {
+            output.warn(message);
+        }
     }
+}
+
+fn check_property(key: &str, value: &str) -> Result<()> {
+    if key == IDLE_PROPERTY && value.parse::<u32>().is_err() {
+        fail!("{key} must be a number of milliseconds");
+    }
+    if key == REPARTITION_PROPERTY && value.parse::<bool>().is_err() {
+        fail!("{key} must be true or false");
+    }
+
+    let keys = [("application.id", "check"), (key, value)].map(|(key, value)| (key.to_owned(), value.to_owned()));
+    highwater_streams_engine::Settings::parse(&keys.into()).map(drop).map_err(Error::new)
 }

@@ -1,13 +1,16 @@
 //! A stream or a table: how the records of a topic become rows.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod with;
+
+use std::collections::BTreeSet;
 
 use highwater_formats::SchemaType;
 use highwater_sql_expr::TimePattern;
-use highwater_sql_syntax::ast::{Name, Properties, Role, SourceKind, unit_ms};
-use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
+use highwater_sql_syntax::ast::{Role, SourceKind};
+use highwater_sql_syntax::{Result, Type, did_you_mean, fail};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::with::With;
 use crate::Columns;
 
 /// The most columns of a source or a result.
@@ -16,26 +19,6 @@ pub(crate) const ROWTIME: &str = "ROWTIME";
 pub(crate) const ROWPARTITION: &str = "ROWPARTITION";
 pub(crate) const ROWOFFSET: &str = "ROWOFFSET";
 pub(crate) const WINDOW_BOUNDS: [&str; 2] = ["WINDOWSTART", "WINDOWEND"];
-const PROPERTIES: [&str; 18] = [
-    "KAFKA_TOPIC",
-    "PARTITIONS",
-    "REPLICAS",
-    "RETENTION_MS",
-    "FORMAT",
-    "KEY_FORMAT",
-    "VALUE_FORMAT",
-    "TIMESTAMP",
-    "TIMESTAMP_FORMAT",
-    "WINDOW_TYPE",
-    "WINDOW_SIZE",
-    "WRAP_SINGLE_VALUE",
-    "KEY_DELIMITER",
-    "VALUE_DELIMITER",
-    "KEY_SCHEMA_ID",
-    "VALUE_SCHEMA_ID",
-    "KEY_SCHEMA_FULL_NAME",
-    "VALUE_SCHEMA_FULL_NAME",
-];
 const ENCODINGS: [(&str, Encoding); 8] = [
     ("KAFKA", Encoding::Kafka),
     ("JSON", Encoding::Json),
@@ -99,6 +82,16 @@ pub(crate) struct Format {
     /// The schema to write with. Without it, one is derived from the columns and registered.
     pub schema_id: Option<i32>,
     pub schema_name: Option<String>,
+    /// For a topic that is not declared: its columns, with the names that the records have. They are read exactly.
+    #[serde(skip)]
+    pub inferred: Option<Columns>,
+}
+
+/// The key or the value of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Part {
+    Key,
+    Value,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,9 +119,6 @@ pub(crate) enum Slot<'a> {
     Offset,
 }
 
-/// A `WITH` clause of a source, by its keys in capitals.
-pub(crate) struct With<'a>(BTreeMap<String, &'a (Name, String)>);
-
 impl Source {
     /// A stream of JSON without columns.
     pub(crate) fn new(name: &str, topic: &str, partitions: i32) -> Self {
@@ -154,7 +144,20 @@ impl Source {
     }
 
     pub(crate) fn columns_in(&self, role: &Role) -> Columns {
-        self.columns.iter().filter(|it| it.role == *role).map(|it| (it.name.clone(), it.ty.clone())).collect()
+        let columns = self.columns.iter().filter(|column| column.role == *role);
+        columns.map(|column| (column.name.clone(), column.ty.clone())).collect()
+    }
+
+    pub(crate) fn format(&self, part: Part) -> &Format {
+        match part {
+            Part::Key => &self.key,
+            Part::Value => &self.value,
+        }
+    }
+
+    /// The registry's subject for its keys or values.
+    pub(crate) fn subject(&self, part: Part) -> String {
+        format!("{}-{}", self.topic, part.name())
     }
 
     /// Those of its key columns, and of the bounds of its window.
@@ -169,17 +172,28 @@ impl Source {
     /// All that a query can select: the key, its window, the other columns, and the pseudocolumns. Plans store
     /// positions in it.
     pub(crate) fn layout(&self) -> Vec<(&str, &Type, Slot<'_>)> {
-        let keys = self.columns.iter().filter(|it| it.role == Role::Key).map(|it| (&*it.name, &it.ty));
-        let bounds = self.window.iter().flat_map(|_| WINDOW_BOUNDS.map(|name| (name, &Type::BigInt)));
-        let mut layout: Vec<_> =
-            keys.chain(bounds).zip(0..).map(|((name, ty), at)| (name, ty, Slot::Key(at))).collect();
-        let mut values = (0..).map(Slot::Value);
-        layout.extend(self.columns.iter().filter_map(|Column { name, ty, role }| match role {
-            Role::Key => None,
-            Role::Value => Some((&**name, ty, values.next()?)),
-            Role::Headers => Some((name, ty, Slot::Headers)),
-            Role::Header(header) => Some((name, ty, Slot::Header(header))),
-        }));
+        let mut layout = Vec::new();
+        for column in self.columns.iter().filter(|column| column.role == Role::Key) {
+            layout.push((column.name.as_str(), &column.ty, Slot::Key(layout.len())));
+        }
+        if self.window.is_some() {
+            for name in WINDOW_BOUNDS {
+                layout.push((name, &Type::BigInt, Slot::Key(layout.len())));
+            }
+        }
+
+        let mut values = 0;
+        for Column { name, ty, role } in &self.columns {
+            let slot = match role {
+                Role::Key => continue,
+                Role::Value => Slot::Value(values),
+                Role::Headers => Slot::Headers,
+                Role::Header(header) => Slot::Header(header),
+            };
+            values += usize::from(*role == Role::Value);
+            layout.push((name, ty, slot));
+        }
+
         layout.extend([
             (ROWTIME, &Type::BigInt, Slot::Time),
             (ROWPARTITION, &Type::Int, Slot::Partition),
@@ -190,29 +204,21 @@ impl Source {
 
     /// Checks all but its formats.
     pub(crate) fn check(&self) -> Result<()> {
-        let (layout, mut names) = (self.layout(), BTreeSet::new());
         if self.columns.len() > COLUMNS_MAX {
             fail!("{} has more than {COLUMNS_MAX} columns", self.name);
         }
-        if let Some((name, ..)) = layout.iter().find(|(name, ..)| !names.insert(*name)) {
+
+        let mut names = BTreeSet::new();
+        if let Some((name, ..)) = self.layout().iter().find(|(name, ..)| !names.insert(*name)) {
             fail!("{} has two columns named {name}, or it is a pseudocolumn: give it another name", self.name);
         }
-        let headers =
-            Type::Array(Type::Struct(vec![("KEY".into(), Type::String), ("VALUE".into(), Type::Bytes)]).into());
-        for Column { name, ty, role } in &self.columns {
-            match role {
-                Role::Headers if *ty != headers => fail!("the type of {name} must be {headers}"),
-                Role::Header(_) if *ty != Type::Bytes => fail!("the type of {name} must be BYTES"),
-                _ if has_null_type(ty) => fail!("the type of {name} is unknown: use CAST(NULL AS type)"),
-                Role::Key | Role::Value | Role::Headers | Role::Header(_) => {}
-            }
+        for column in &self.columns {
+            column.check()?;
         }
-        if self.columns_in(&Role::Key).is_empty() && (self.kind == SourceKind::Table || self.window.is_some()) {
-            fail!(
-                "{} needs a {} column",
-                self.name,
-                if self.kind == SourceKind::Table { "PRIMARY KEY" } else { "KEY" }
-            );
+
+        let is_table = self.kind == SourceKind::Table;
+        if self.columns_in(&Role::Key).is_empty() && (is_table || self.window.is_some()) {
+            fail!("{} needs a {} column", self.name, if is_table { "PRIMARY KEY" } else { "KEY" });
         }
         self.time_column().map(drop)
     }
@@ -220,11 +226,12 @@ impl Source {
     /// The position in the layout of the column that has a record's time, and its pattern.
     pub(crate) fn time_column(&self) -> Result<Option<(usize, Option<TimePattern>)>> {
         let Some((name, pattern)) = &self.timestamp else { return Ok(None) };
-        let (layout, wanted) = (self.layout(), name.trim_matches('`'));
-        let exact = layout.iter().position(|(it, ..)| *it == wanted);
-        let Some(at) = exact.or_else(|| layout.iter().position(|(it, ..)| it.eq_ignore_ascii_case(wanted))) else {
-            fail!("TIMESTAMP names no column: {name}{}", did_you_mean(name, layout.iter().map(|it| it.0)))
+        let layout = self.layout();
+        let names = layout.iter().map(|(name, ..)| *name);
+        let Some(at) = position_of_name(names.clone(), name.trim_matches('`')) else {
+            fail!("TIMESTAMP names no column: {name}{}", did_you_mean(name, names))
         };
+
         match (layout[at].1, pattern) {
             (Type::String, Some(pattern)) => Ok(Some((at, Some(TimePattern::new(pattern, None)?)))),
             (Type::BigInt | Type::Timestamp, None) => Ok(Some((at, None))),
@@ -233,8 +240,43 @@ impl Source {
     }
 }
 
-fn has_null_type(ty: &Type) -> bool {
-    *ty == Type::Null || ty.parts().into_iter().any(has_null_type)
+impl Column {
+    fn check(&self) -> Result<()> {
+        let Self { name, ty, role } = self;
+        let header = Type::Struct(vec![("KEY".into(), Type::String), ("VALUE".into(), Type::Bytes)]);
+        let headers = Type::Array(header.into());
+
+        match role {
+            Role::Headers if *ty != headers => fail!("the type of {name} must be {headers}"),
+            Role::Header(_) if *ty != Type::Bytes => fail!("the type of {name} must be BYTES"),
+            _ if has_null_type(ty) => fail!("the type of {name} is unknown: use CAST(NULL AS type)"),
+            Role::Key | Role::Value | Role::Headers | Role::Header(_) => Ok(()),
+        }
+    }
+}
+
+impl Part {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Key => "key",
+            Self::Value => "value",
+        }
+    }
+
+    pub fn role(self) -> Role {
+        match self {
+            Self::Key => Role::Key,
+            Self::Value => Role::Value,
+        }
+    }
+
+    /// The name of its column, if it is a single value that nobody has declared.
+    pub fn column_name(self) -> &'static str {
+        match self {
+            Self::Key => "ROWKEY",
+            Self::Value => "ROWVAL",
+        }
+    }
 }
 
 impl Slot<'_> {
@@ -245,13 +287,13 @@ impl Slot<'_> {
 
 impl Format {
     pub fn new(encoding: Encoding, wraps: bool) -> Self {
-        Self { encoding, wraps, delimiter: ',', schema_id: None, schema_name: None }
+        Self { encoding, wraps, delimiter: ',', schema_id: None, schema_name: None, inferred: None }
     }
 }
 
 impl Encoding {
     pub fn name(self) -> &'static str {
-        ENCODINGS.iter().find(|(_, it)| *it == self).map_or("", |(name, _)| name)
+        ENCODINGS.iter().find(|(_, encoding)| *encoding == self).map_or("", |(name, _)| name)
     }
 
     /// The language of its schemas in the registry.
@@ -265,77 +307,28 @@ impl Encoding {
     }
 }
 
-impl<'a> With<'a> {
-    pub fn new(properties: &'a Properties) -> Result<Self> {
-        let mut known = BTreeMap::new();
-        for property @ (name, _) in properties {
-            let key = name.text.to_uppercase().replace("VALUE_AVRO_SCHEMA", "VALUE_SCHEMA");
-            if !PROPERTIES.contains(&&*key) {
-                fail!(name.span => "there is no property {key}{}", did_you_mean(&key, PROPERTIES));
-            }
-            if known.insert(key, property).is_some() {
-                fail!(name.span => "the property is set twice");
-            }
-        }
-        Ok(Self(known))
-    }
+/// The position of a name, or else of the first that differs only in case.
+pub(crate) fn position_of_name<'a>(mut names: impl Iterator<Item = &'a str> + Clone, wanted: &str) -> Option<usize> {
+    names.clone().position(|name| name == wanted).or_else(|| names.position(|name| name.eq_ignore_ascii_case(wanted)))
+}
 
-    pub fn text(&self, key: &str) -> Option<&'a str> {
-        self.0.get(key).map(|(_, value)| value.as_str())
-    }
+fn has_null_type(ty: &Type) -> bool {
+    *ty == Type::Null || ty.parts().into_iter().any(has_null_type)
+}
 
-    pub fn parsed<T>(&self, key: &str, expected: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<Option<T>> {
-        let Some((name, value)) = self.0.get(key) else { return Ok(None) };
-        parse(value).map(Some).ok_or_else(|| Error::new(format_args!("{key} must be {expected}")).at(name.span))
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    pub fn positive(&self, key: &str) -> Result<Option<i32>> {
-        self.parsed(key, "a positive number", |it| it.trim().parse().ok().filter(|it| *it > 0))
-    }
+    #[test]
+    fn the_layout_that_stored_plans_refer_to_is_fixed() {
+        let roles = [("A", Role::Value), ("H", Role::Headers), ("K", Role::Key), ("B", Role::Value)];
+        let columns = roles.map(|(name, role)| Column { name: name.to_owned(), ty: Type::Int, role }).into();
+        let source = Source { columns, window: Some(KeyWindow::Session), ..Source::new("S", "s", 1) };
 
-    /// The encoding that it names for `part`, which is `KEY` or `VALUE`.
-    pub fn encoding(&self, part: &str) -> Result<Option<Encoding>> {
-        let names = ENCODINGS.map(|(name, _)| name).join(", ");
-        let find = |text: &str| ENCODINGS.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(text)).map(|it| it.1);
-        let named = |key: &str| self.parsed(key, &format!("one of {names}"), find);
-        Ok(named(&format!("{part}_FORMAT"))?.or(named("FORMAT")?))
-    }
-
-    /// Applies all that it says about formats and time.
-    pub fn apply(&self, source: &mut Source) -> Result<()> {
-        for (part, format) in [("KEY", &mut source.key), ("VALUE", &mut source.value)] {
-            let delimiter =
-                self.parsed(&format!("{part}_DELIMITER"), "one character, SPACE or TAB", |text| match text {
-                    "SPACE" => Some(' '),
-                    "TAB" => Some('\t'),
-                    _ => text.parse().ok(),
-                })?;
-            format.encoding = self.encoding(part)?.unwrap_or(format.encoding);
-            format.delimiter = delimiter.unwrap_or(format.delimiter);
-            format.schema_id = self.positive(&format!("{part}_SCHEMA_ID"))?;
-            format.schema_name = self.text(&format!("{part}_SCHEMA_FULL_NAME")).map(str::to_owned);
-        }
-        source.key.wraps = false;
-        source.value.wraps =
-            self.parsed("WRAP_SINGLE_VALUE", "true or false", |it| it.to_lowercase().parse().ok())?.unwrap_or(true);
-        source.timestamp =
-            self.text("TIMESTAMP").map(|name| (name.to_owned(), self.text("TIMESTAMP_FORMAT").map(str::to_owned)));
-        source.window = self.window()?.or(source.window);
-        Ok(())
-    }
-
-    fn window(&self) -> Result<Option<KeyWindow>> {
-        let size = self.parsed("WINDOW_SIZE", "a duration such as '10 MINUTES'", |text| {
-            let (count, unit) = text.trim().split_once(' ')?;
-            i64::from(count.parse::<u32>().ok()?).checked_mul(unit_ms(&unit.trim().to_uppercase())?)
-        })?;
-        self.parsed("WINDOW_TYPE", "SESSION, or TUMBLING or HOPPING with a WINDOW_SIZE", |text| {
-            match &*text.to_uppercase() {
-                "SESSION" => Some(KeyWindow::Session),
-                "TUMBLING" => Some(KeyWindow::Tumbling { size: size? }),
-                "HOPPING" => Some(KeyWindow::Hopping { size: size? }),
-                _ => None,
-            }
-        })
+        let layout = source.layout();
+        let names: Vec<_> = layout.iter().map(|(name, ..)| *name).collect();
+        assert_eq!(names, ["K", "WINDOWSTART", "WINDOWEND", "A", "H", "B", ROWTIME, ROWPARTITION, ROWOFFSET]);
+        assert!(layout[2].2 == Slot::Key(2) && layout[5].2 == Slot::Value(1));
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
 use highwater_base::time::{Instant, Now};
 use highwater_environment::failure::{Failure, invalid, one_line};
@@ -18,10 +19,15 @@ use super::Workers;
 use crate::brokers::Context;
 use crate::config::Config;
 
+/// How often a thread publishes whether one of its queries is stalled.
+const STALL_INTERVAL: Duration = Duration::from_secs(1);
+
 /// A node, and the statements that wait for its decisions.
 pub(crate) struct Worker {
     pub node: Node,
     waiting: BTreeMap<u64, mpsc::Sender<Decision>>,
+    stall: watch::Sender<Option<String>>,
+    stall_due: Instant,
 }
 
 /// What the threads of a server are started with.
@@ -51,7 +57,10 @@ impl Launch<'_> {
         let instance = context.services.environment.random();
         let state = StateDir::open(&settings, instance).map_err(Failure::failed)?;
         let ((publish, catalog), mut threads, mut ends) = (watch::channel(None), Vec::new(), JoinSet::new());
+        let mut stalls = Vec::new();
         for number in 0..settings.threads {
+            let stall = watch::Sender::new(None);
+            stalls.push(stall.subscribe());
             let ((client, connector), (sender, requests)) =
                 (context.own.client().map_err(invalid)?, tokio::sync::mpsc::channel(REQUESTS_MAX));
             let (thread, folder) =
@@ -77,7 +86,7 @@ impl Launch<'_> {
                     slice: None,
                     bug: None,
                 };
-                let worker = Worker { node: Node::new(config), waiting: BTreeMap::new() };
+                let worker = Worker { node: Node::new(config), waiting: BTreeMap::new(), stall, stall_due: Instant(0) };
                 let run = thread.run(worker, |worker, lines| worker.observe(publish.as_ref(), lines, &log));
                 runtime()
                     .and_then(|runtime| runtime.block_on(run))
@@ -100,6 +109,7 @@ impl Launch<'_> {
                 instance,
                 threads,
                 catalog,
+                stalls,
                 peers,
                 log,
             }),
@@ -112,6 +122,11 @@ impl Launch<'_> {
 impl Worker {
     pub(super) fn submit(&mut self, sequence: u64, changes: &[Change], reply: mpsc::Sender<Decision>) {
         self.waiting.insert(self.node.submit(sequence, changes), reply);
+    }
+
+    fn first_stall(&self) -> Option<String> {
+        let mut queries = self.node.catalog()?.queries.keys();
+        queries.find_map(|id| Some(format!("the query {id} is stalled: {}", self.node.status(id).stalled?)))
     }
 
     /// A statement finds the new catalog when it gets its decision.
@@ -140,6 +155,11 @@ impl Worker {
 impl Machine for Worker {
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         self.node.handle(now, input, out);
+
+        if self.stall_due <= now.mono {
+            self.stall_due = now.mono + STALL_INTERVAL;
+            self.stall.send_replace(self.first_stall());
+        }
     }
 
     fn poll_timeout(&self) -> Instant {

@@ -276,6 +276,9 @@ impl Connection {
                 Outcome::Entity(entity)
                     if let Some(table) = table_of(&entity).filter(|_| describes || !is_about_connectors(&entity)) =>
                 {
+                    for warning in entity.warnings() {
+                        output.warn(warning);
+                    }
                     table
                 }
                 Outcome::Entity(entity) => {
@@ -283,7 +286,12 @@ impl Connection {
                     self.transaction
                         .iter_mut()
                         .for_each(|has_changed| *has_changed |= inserted.is_some() || !entity.is_silent());
-                    Some(entity.text()).filter(|it| !it.is_empty()).iter().for_each(|it| output.warn(it));
+                    let text = entity.text();
+                    for notice in
+                        std::iter::once(text.as_str()).chain(entity.warnings()).filter(|text| !text.is_empty())
+                    {
+                        output.warn(notice);
+                    }
                     let verb =
                         piece.text.split(|it: char| !it.is_alphabetic()).next().unwrap_or_default().to_uppercase();
                     return Ok(if verb == "INSERT" { format!("INSERT 0 {}", inserted.unwrap_or(0)) } else { verb });

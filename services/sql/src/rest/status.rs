@@ -15,19 +15,51 @@ use crate::server::Server;
 const API_VERSION: &str = "0.29.0";
 
 /// A name after `highwater_sql_query_`, its meaning, and its value.
-type Metric = (&'static str, &'static str, fn(&QueryStatus) -> u64);
+type Metric = (&'static str, &'static str, Samples);
 
-pub(crate) const METRICS: [Metric; 5] = [
-    ("failed", "1 if the query has failed on this server, and has not recovered.", |it| {
-        matches!(it.state, QueryState::Failed(_)).into()
-    }),
-    ("tasks", "The tasks that this server runs.", |it| it.tasks.len() as u64),
-    ("lag_records", "The offsets that these have yet to process.", |it| it.lag),
-    ("written_records_total", "The records that they have written, also in aborted transactions.", |it| {
-        it.counts.totals()[0]
-    }),
-    ("errors_total", "Unreadable records, and expressions that have failed.", |it| it.counts.totals()[1]),
+/// The values of a metric for one query.
+#[derive(Clone, Copy)]
+pub(crate) enum Samples {
+    One(fn(&QueryStatus) -> u64),
+    ByDropReason,
+}
+
+pub(crate) const METRICS: [Metric; 7] = [
+    (
+        "failed",
+        "1 if the query has failed on this server, and has not recovered.",
+        Samples::One(|status| matches!(status.state, QueryState::Failed(_)).into()),
+    ),
+    (
+        "stalled",
+        "1 if a task on this server makes no progress.",
+        Samples::One(|status| status.stalled.is_some().into()),
+    ),
+    ("tasks", "The tasks that this server runs.", Samples::One(|status| status.tasks.len() as u64)),
+    ("lag_records", "The offsets that these have yet to process.", Samples::One(|status| status.lag)),
+    (
+        "written_records_total",
+        "The records that they have written, also in aborted transactions.",
+        Samples::One(|status| status.counts.written()),
+    ),
+    ("dropped_records_total", "The records that they have dropped, by the label `reason`.", Samples::ByDropReason),
+    (
+        "errors_total",
+        "Unreadable records, expressions that have failed, and misplaced keys.",
+        Samples::One(|status| status.counts.errors()),
+    ),
 ];
+
+/// The route needs no credentials, so it names a query only on a server that `is_open` to everybody.
+pub(super) fn ready(server: &Server, is_open: bool) -> Response {
+    let problem = match server.workers.stalled() {
+        _ if !server.is_ready() => "it has not read the command topic yet".to_owned(),
+        Some(stall) if is_open => stall,
+        Some(_) => "a query is stalled: see SHOW QUERIES".to_owned(),
+        None => return Response::new(200, "text/plain", "ready\n"),
+    };
+    Response::new(503, "text/plain", problem + "\n")
+}
 
 pub(super) fn info(server: &Server, brokers: &Brokers) -> Response {
     let info = json!({
@@ -82,12 +114,24 @@ pub(super) fn cluster(server: &Server) -> Response {
 }
 
 pub(super) fn metrics(server: &Server) -> Response {
-    let (statuses, mut text) = (statuses(server), String::new());
-    for (name, help, value) in METRICS {
-        let (name, kind) =
-            (format!("highwater_sql_query_{name}"), if name.ends_with("_total") { "counter" } else { "gauge" });
+    let statuses = statuses(server);
+    let mut text = String::new();
+    for (name, help, samples) in METRICS {
+        let name = format!("highwater_sql_query_{name}");
+        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
         _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-        statuses.iter().for_each(|(id, status)| _ = writeln!(text, "{name}{{query={}}} {}", json!(id), value(status)));
+
+        for (id, status) in &statuses {
+            let query = json!(id);
+            match samples {
+                Samples::One(value) => _ = writeln!(text, "{name}{{query={query}}} {}", value(status)),
+                Samples::ByDropReason => {
+                    for (reason, count) in status.counts.dropped_by_reason() {
+                        _ = writeln!(text, "{name}{{query={query},reason=\"{reason}\"}} {count}");
+                    }
+                }
+            }
+        }
     }
     Response::new(200, "text/plain; version=0.0.4", text)
 }

@@ -12,8 +12,6 @@ use highwater_sql_expr::value::Text;
 use highwater_sql_syntax::fail;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
-/// The error when the reader has closed the pipe, as `head` does.
-pub(super) const CLOSED: &str = "standard output is closed";
 /// The rows that the widths of a table are taken from, unless they take longer than the delay.
 const SAMPLE_ROWS: usize = 1000;
 const DELAY: Duration = Duration::from_millis(500);
@@ -76,6 +74,12 @@ impl Printer {
             writeln!(self.out, "({} row{})", self.rows, if self.rows == 1 { "" } else { "s" }).map_err(failed)?;
         }
         self.out.flush().map_err(failed)?;
+
+        if let Ok(Outcome::Entity(entity)) = &outcome {
+            for warning in entity.warnings() {
+                self.warn(warning);
+            }
+        }
         if self.is_interrupted.load(Ordering::Relaxed) { Ok(()) } else { outcome.map(drop) }
     }
 
@@ -214,7 +218,7 @@ fn csv_text(text: &str) -> String {
 
 fn failed(error: io::Error) -> Error {
     if error.kind() == io::ErrorKind::BrokenPipe {
-        Error::new(CLOSED)
+        Error { kind: highwater_sql_syntax::ErrorKind::OutputClosed, ..Error::new("standard output is closed") }
     } else {
         Error::new(format_args!("cannot write the result: {error}"))
     }

@@ -24,6 +24,17 @@ pub struct Error {
     pub message: String,
     /// Where, if it is about a part of the statement.
     pub span: Option<Span>,
+    /// What callers decide by.
+    pub kind: ErrorKind,
+}
+
+/// What an [`Error`] means for the caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// The statement or the expression has failed.
+    Failed,
+    /// Nobody reads the result any more.
+    OutputClosed,
 }
 
 impl Span {
@@ -37,13 +48,19 @@ impl Span {
 impl Error {
     /// An error without a place.
     pub fn new(message: impl fmt::Display) -> Self {
-        Self { message: message.to_string(), span: None }
+        Self { message: message.to_string(), span: None, kind: ErrorKind::Failed }
     }
 
     /// Gives it a place, unless it has one.
     #[must_use]
     pub fn at(self, span: Span) -> Self {
         Self { span: self.span.or(Some(span)), ..self }
+    }
+
+    /// The same error with its place in the message, as by [`render`](Self::render).
+    #[must_use]
+    pub fn rendered(self, statement: &str, first_line: usize) -> Self {
+        Self { message: self.render(statement, first_line), span: None, ..self }
     }
 
     /// The message, and the line of `statement` with a mark under the place. The statement starts in line `first_line`.

@@ -14,7 +14,7 @@ mod script;
 mod tokens;
 mod types;
 
-pub use self::error::{Error, Result, Span, did_you_mean};
+pub use self::error::{Error, ErrorKind, Result, Span, did_you_mean};
 pub use self::parser::{parse, parse_type};
 pub use self::script::{Piece, is_complete, parameter_count, split, substitute};
 pub use self::types::{DECIMAL_DIGITS_MAX, Quoted, Type};

@@ -82,7 +82,7 @@ impl Groups<'_> {
         });
         let group = &mut self.groups[position];
         self.calls.update(&mut group.states, row, 1, |call, args| {
-            let args = identity(args.iter().copied());
+            let args = identity(args.iter().map(AsRef::as_ref));
             let bytes = ROW_BYTES + args.len();
             let is_new = self.seen.insert((position, call, args));
             grown += usize::from(is_new) * bytes;

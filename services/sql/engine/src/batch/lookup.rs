@@ -3,31 +3,55 @@
 use std::borrow::Cow;
 
 use highwater_sql_expr::value::compare;
-use highwater_sql_expr::{Compiled, Value};
+use highwater_sql_expr::{Compiled, Context, Value};
 use highwater_sql_syntax::ast::{Role, Shape};
 use highwater_sql_syntax::{Error, Result};
-use highwater_streams_engine::Query;
+use highwater_streams_engine::{self as streams, Query, Rows};
 
 use super::scan::Conditions;
 use super::{Execution, Row};
 use crate::plan::{Aggregation, Operation, Step};
 use crate::source::Slot;
-use crate::topology::{self, Accumulators, Key, RESULT_STORE, key_of};
-use crate::{Plan, Source};
+use crate::topology::{self, Accumulators, Key, RESULT_STORE};
+use crate::{Plan, Platform, Source};
 
 /// With more keys, the topic is read instead.
 const KEYS_MAX: usize = 1000;
+/// How often a group and its elements are read, if commits come in between.
+const ATTEMPTS_MAX: usize = 3;
+
+/// A key with the bounds of its window, and its row of the plan's columns.
+type Found = (Row, Row);
+
+/// What a store has for a key, or for one of its windows.
+struct Entry {
+    bounds: Option<[i64; 2]>,
+    row: topology::Row,
+}
+
+/// Reads the stores of one persistent query.
+struct Lookup<'a> {
+    platform: &'a dyn Platform,
+    context: &'a Context,
+    query: &'a str,
+    plan: &'a Plan,
+    /// The first and the last start of the windows that are wanted.
+    starts: [i64; 2],
+}
 
 impl Plan {
     /// The aggregation whose store has its result, and the steps after it. Sessions and final results are not kept.
     pub(crate) fn last_aggregation(&self) -> Option<(&Step, &Aggregation, Vec<&Step>)> {
-        let (mut step, mut after) = (&self.root, Vec::new());
+        let mut step = &self.root;
+        let mut after = Vec::new();
         while let (Operation::Filter(_) | Operation::Project(_), [input]) = (&step.operation, &step.inputs[..]) {
-            after.insert(0, std::mem::replace(&mut step, input));
+            after.insert(0, step);
+            step = input;
         }
+
         let Operation::Aggregate(aggregation) = &step.operation else { return None };
-        let is_kept =
-            !aggregation.is_final && aggregation.window.is_none_or(|it| matches!(it.shape, Shape::Hopping { .. }));
+        let is_kept = !aggregation.is_final
+            && aggregation.window.is_none_or(|window| matches!(window.shape, Shape::Hopping { .. }));
         is_kept.then_some((step, aggregation, after))
     }
 }
@@ -40,88 +64,149 @@ impl Execution<'_> {
         columns: &[usize],
         conditions: &Conditions<'_>,
     ) -> Result<Option<Vec<Row>>> {
-        let (layout, key_width) = (source.layout(), source.columns_in(&Role::Key).len());
-        let Some((query, keys)) =
-            self.catalog.owner(&source.name).filter(|it| !it.is_paused).zip(keys(key_width, conditions))
-        else {
+        let layout = source.layout();
+        let slots: Vec<_> = columns.iter().map(|at| layout[*at].2).collect();
+        let key_width = source.columns_in(&Role::Key).len();
+        let Some(keys) = keys(key_width, conditions) else { return Ok(None) };
+
+        let Some(query) = self.catalog.owner(&source.name).filter(|query| !query.is_paused) else { return Ok(None) };
+        let Ok(plan) = query.plan() else { return Ok(None) };
+        let Some(sink) = &plan.sink else { return Ok(None) };
+        let has_store = sink.is_materialized || plan.last_aggregation().is_some();
+        if !has_store || !slots.iter().all(|slot| matches!(slot, Slot::Key(_) | Slot::Value(_))) {
             return Ok(None);
-        };
-        let is_stored = |at: &usize| matches!(layout[*at].2, Slot::Key(_) | Slot::Value(_));
-        let Some(plan) = query.plan().ok().filter(|_| columns.iter().all(is_stored)) else { return Ok(None) };
-        let Some(sink) = plan.sink.as_ref().filter(|it| it.is_materialized || plan.last_aggregation().is_some()) else {
-            return Ok(None);
-        };
+        }
+
+        let starts = conditions.bounds(Slot::Key(key_width));
+        let lookup = Lookup { platform: self.platform, context: &self.context, query: &query.id, plan: &plan, starts };
         let mut rows = Vec::new();
         for parts in keys {
-            let Some(key) = key_of(&parts, sink.is_materialized).map(Some) else { continue };
-            for (key, row) in
-                self.stored_rows(&query.id, &plan, (parts, &key), conditions.bounds(Slot::Key(key_width)))?
-            {
-                let value = |at: &usize| match layout[*at].2 {
-                    Slot::Key(at) => key.get(at),
-                    Slot::Value(at) => sink.values.get(at).and_then(|at| row.get(*at)),
-                    _ => None,
-                };
-                rows.push(columns.iter().map(|at| value(at).cloned().unwrap_or(Value::Null)).collect());
+            let key = plan.layout.key_encoding.key_of(&parts, sink.is_materialized);
+            if key.is_none() {
+                continue;
             }
+
+            let Some(found) = lookup.find(&parts, &key)? else { return Ok(None) };
+            rows.extend(found.iter().map(|found| select(found, &slots, &sink.values)));
         }
         Ok(Some(rows))
     }
+}
 
-    /// The keys with the bounds of their windows, and the rows of the plan.
-    fn stored_rows(
-        &self,
-        id: &str,
-        plan: &Plan,
-        (parts, key): (Row, &Key),
-        [first, last]: [i64; 2],
-    ) -> Result<Vec<(Row, Row)>> {
-        let fetch =
-            |query: highwater_streams_engine::Result<Query>| self.platform.look_up(id, &query.map_err(Error::new)?);
-        let by_key = |store: &str| fetch(Query::key(store, key))?.pairs::<Key, topology::Row>().map_err(Error::new);
-        let Some((step, aggregation, after)) = plan.last_aggregation() else {
-            return Ok(by_key(RESULT_STORE)?.into_iter().map(|(_, row)| (parts.clone(), row.0)).collect());
+impl Lookup<'_> {
+    /// `None` if the elements of an aggregate cannot be read: they are too many for a lookup, or keep changing.
+    fn find(&self, parts: &Row, key: &Key) -> Result<Option<Vec<Found>>> {
+        let Some((step, aggregation, after)) = self.plan.last_aggregation() else {
+            let stored = self.read(RESULT_STORE, key, None)?;
+            return Ok(Some(stored.into_iter().map(|entry| (parts.clone(), entry.row.0)).collect()));
         };
-        let (store, calls) = (step.store_name(&plan.root), Accumulators::new(&aggregation.calls, &self.context)?);
-        let states: Vec<_> = match aggregation.window.map(|it| it.shape) {
-            Some(Shape::Hopping { size, .. }) => {
-                let windows = fetch(Query::times(&store, key, first, last))?
-                    .windows::<Key, topology::Row>()
-                    .map_err(Error::new)?;
-                windows.into_iter().map(|(it, states)| (Some([it.start, it.start + size]), states)).collect()
-            }
-            Some(Shape::Session { .. }) | None => {
-                by_key(&store)?.into_iter().map(|(_, states)| (None, states)).collect()
-            }
+
+        let calls = Accumulators::new(&aggregation.calls, self.context)?;
+        let shape = aggregation.window.map(|window| window.shape);
+        let Some(groups) = self.read_with_elements(&step.store_name(&self.plan.root), key, shape, &calls)? else {
+            return Ok(None);
         };
-        let finish = |(bounds, states): (_, topology::Row)| {
-            (calls.finish(parts.clone(), bounds, &[]), calls.finish(parts.clone(), bounds, &states.0))
-        };
-        let mut rows: Vec<_> = states.into_iter().map(finish).collect();
+
+        let mut found = Vec::new();
+        for Entry { bounds, row: states } in groups {
+            let key = calls.finish(parts.clone(), bounds, &[]);
+            found.push((key, calls.finish(parts.clone(), bounds, &states.0)));
+        }
         for step in after {
-            if let Operation::Filter(test) = &step.operation {
-                let test = Compiled::new(test, &self.context)?;
-                rows.retain(|(_, row)| test.holds(row).unwrap_or(false));
-            } else if let Operation::Project(columns) = &step.operation {
-                // As in the persistent query, which has logged the error.
-                let columns = Compiled::all(columns, &self.context)?;
-                for (_, row) in &mut rows {
-                    *row = columns.iter().map(|it| it.eval(row).map_or(Value::Null, Cow::into_owned)).collect();
+            self.apply(&step.operation, &mut found)?;
+        }
+        Ok(Some(found))
+    }
+
+    /// Elements are in another store. They belong to the states if these are the same before and after.
+    fn read_with_elements(
+        &self,
+        store: &str,
+        key: &Key,
+        shape: Option<Shape>,
+        calls: &Accumulators,
+    ) -> Result<Option<Vec<Entry>>> {
+        let bytes = |entries: &[Entry]| entries.iter().map(|entry| entry.row.to_bytes()).collect::<Vec<_>>();
+
+        for _ in 0..ATTEMPTS_MAX {
+            let mut entries = self.read(store, key, shape)?;
+            let before = bytes(&entries);
+
+            let mut has_elements = false;
+            for entry in &mut entries {
+                let loaded = calls.load(&mut entry.row.0, |collection| {
+                    has_elements = true;
+                    collection.entries(&self.fetch(collection.query(store, key)).map_err(streams::Error::record)?)
+                });
+                if loaded.is_err() {
+                    return Ok(None);
                 }
             }
+
+            if !has_elements || bytes(&self.read(store, key, shape)?) == before {
+                return Ok(Some(entries));
+            }
         }
-        Ok(rows)
+        Ok(None)
     }
+
+    fn read(&self, store: &str, key: &Key, shape: Option<Shape>) -> Result<Vec<Entry>> {
+        let Some(Shape::Hopping { size, .. }) = shape else {
+            let pairs = self.fetch(Query::key(store, key))?.pairs::<Key, _>().map_err(Error::new)?;
+            return Ok(pairs.into_iter().map(|(_, row)| Entry { bounds: None, row }).collect());
+        };
+
+        let [first, last] = self.starts;
+        let windows = self.fetch(Query::times(store, key, first, last))?.windows::<Key, _>().map_err(Error::new)?;
+        Ok(windows
+            .into_iter()
+            .map(|(window, row)| Entry { bounds: Some([window.start, window.start + size]), row })
+            .collect())
+    }
+
+    fn fetch(&self, query: streams::Result<Query>) -> Result<Rows> {
+        self.platform.look_up(self.query, &query.map_err(Error::new)?)
+    }
+
+    /// Repeats a filter or a projection. What fails is NULL, as in the persistent query, which has logged the error.
+    fn apply(&self, operation: &Operation, found: &mut Vec<Found>) -> Result<()> {
+        if let Operation::Filter(test) = operation {
+            let test = Compiled::new(test, self.context)?;
+            found.retain(|(_, row)| test.holds(row).unwrap_or(false));
+        } else if let Operation::Project(columns) = operation {
+            let columns = Compiled::all(columns, self.context)?;
+            for (_, row) in found {
+                *row = columns.iter().map(|column| column.eval(row).map_or(Value::Null, Cow::into_owned)).collect();
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The columns of a scan. `values` has the position in the plan's row of each value column.
+fn select((key, row): &Found, slots: &[Slot<'_>], values: &[usize]) -> Row {
+    let column = |slot: &Slot<'_>| match slot {
+        Slot::Key(at) => key.get(*at),
+        Slot::Value(at) => row.get(*values.get(*at)?),
+        Slot::Headers | Slot::Header(_) | Slot::Time | Slot::Partition | Slot::Offset => None,
+    };
+    slots.iter().map(|slot| column(slot).cloned().unwrap_or(Value::Null)).collect()
 }
 
 /// Every combination of the values that the key's parts may have.
 fn keys(width: usize, conditions: &Conditions<'_>) -> Option<Vec<Row>> {
-    (0..width).try_fold(vec![Vec::new()], |keys: Vec<Row>, at| {
-        let mut values = conditions.values(Slot::Key(at)).filter(|it| it.len() * keys.len() <= KEYS_MAX)?.to_vec();
+    let mut keys = vec![Row::new()];
+    for at in 0..width {
+        let mut values = conditions.values(Slot::Key(at))?.to_vec();
+        if values.len() * keys.len() > KEYS_MAX {
+            return None;
+        }
         values.sort_by(compare);
-        values.dedup_by(|a, b| compare(a, b).is_eq());
-        Some(
-            keys.iter().flat_map(|key| values.iter().map(|it| [&key[..], std::slice::from_ref(it)].concat())).collect(),
-        )
-    })
+        values.dedup_by(|one, other| compare(one, other).is_eq());
+
+        for prefix in std::mem::take(&mut keys) {
+            keys.extend(values.iter().map(|value| [&prefix[..], std::slice::from_ref(value)].concat()));
+        }
+    }
+    Some(keys)
 }

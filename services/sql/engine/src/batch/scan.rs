@@ -14,9 +14,10 @@ use highwater_streams_engine::RawRecord;
 
 use super::{Execution, Flow, MORE, ROW_BYTES, Sink, each, identity};
 use crate::observer::Stage;
-use crate::records::Reader;
+use crate::records::{Reader, RecordError};
 use crate::source::Slot;
-use crate::{Platform, Polled, Source};
+use crate::topics::partition_count;
+use crate::{Polled, Source};
 
 /// The comparisons of a filter between a column and constants. The filter is still applied, so they may say less than
 /// it does.
@@ -42,12 +43,12 @@ impl Execution<'_> {
             Reader::new(source, columns, false, &self.platform.services().registry)?,
             self.ranges(source, &conditions)?,
         );
-        let skip = |partition, record: &RawRecord, error: highwater_serdes::SerdeError| {
-            if error.is_transient() {
-                return Err(Error::new(error));
-            }
+        let skip = |partition, record: &RawRecord, error: RecordError| {
             let place = format_args!("offset {} of {}-{partition}: {error}", record.offset, source.topic);
-            self.observer.report(id, Stage::Reading(source.topic.clone()), &place);
+            if !error.is_skippable() {
+                return Err(Error::new(place));
+            }
+            self.observer.report(id, Stage::Reading(source.topic.clone(), error.part), &place);
             MORE
         };
         let mut emit = |partition, record: RawRecord| match reader.read(partition, &record) {
@@ -200,11 +201,6 @@ impl Conditions<'_> {
         let is_among = |part, all: &[Value]| all.iter().any(|it| highwater_sql_expr::value::compare(it, part).is_eq());
         key.iter().enumerate().all(|(at, part)| self.values(Slot::Key(at)).is_none_or(|all| is_among(part, all)))
     }
-}
-
-pub(crate) fn partition_count(platform: &dyn Platform, topic: &str) -> Result<i32> {
-    let found = platform.topics(Some(topic))?.remove(topic);
-    found.map(|it| it.partitions).ok_or_else(|| Error::new(format_args!("the topic {topic} does not exist")))
 }
 
 fn size_of_record(record: &RawRecord) -> usize {

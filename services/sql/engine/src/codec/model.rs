@@ -1,13 +1,11 @@
 //! Between SQL's types and Connect's view of a schema. Fields are matched by name, in any case.
 
 use highwater_formats::model::{Field, Kind, Schema, SchemaBuilder, Type as Model};
-use highwater_serdes::SerdeError;
-use highwater_sql_expr::value::{self, is_null};
-use highwater_sql_expr::{Value, cast};
+use highwater_sql_expr::logical::{self, ConnectSchema};
 use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Type};
 
-use super::Result;
 use crate::Columns;
+use crate::source::position_of_name;
 
 /// The levels and the parts of a schema that become columns. A struct may contain itself.
 const DEPTH_MAX: usize = 16;
@@ -68,24 +66,27 @@ fn type_of(schema: &Schema, model: &Model, keeps_case: bool, depth: usize, parts
         Kind::Array(element) => Type::Array(part(element)?.into()),
         Kind::Map(key, value) => Type::Map(part(key)?.into(), part(value)?.into()),
         Kind::Struct(id) => {
-            let name = |field: &Field| if keeps_case { field.name.clone() } else { field.name.to_uppercase() };
-            Type::Struct(
-                schema[*id].fields().iter().filter_map(|field| Some((name(field), part(&field.ty)?))).collect(),
-            )
+            let fields = schema[*id].fields();
+            let name = |field: &Field| {
+                let has_twin = fields.iter().filter(|other| other.name.eq_ignore_ascii_case(&field.name)).count() > 1;
+                if keeps_case || has_twin { field.name.clone() } else { field.name.to_uppercase() }
+            };
+            Type::Struct(fields.iter().filter_map(|field| Some((name(field), part(&field.ty)?))).collect())
         }
         Kind::Any | Kind::Enum(_) | Kind::Union(_) => return None,
         scalar => scalar_type(scalar),
     })
 }
 
-fn scalar_type(kind: &Kind) -> Type {
+pub(super) fn scalar_type(kind: &Kind) -> Type {
     match kind {
         Kind::Boolean => Type::Boolean,
         Kind::Int8 | Kind::Int16 | Kind::Int32 => Type::Int,
         Kind::Int64 => Type::BigInt,
         Kind::Float32 | Kind::Float64 => Type::Double,
         Kind::Decimal { precision, scale } => {
-            let (most, scale) = (DECIMAL_DIGITS_MAX.into(), (*scale).clamp(0, DECIMAL_DIGITS_MAX.into()) as u8);
+            let most = DECIMAL_DIGITS_MAX.into();
+            let scale = (*scale).clamp(0, DECIMAL_DIGITS_MAX.into()) as u8;
             Type::Decimal((precision.unwrap_or(most).clamp(1, most) as u8).max(scale), scale)
         }
         Kind::Bytes => Type::Bytes,
@@ -96,81 +97,55 @@ fn scalar_type(kind: &Kind) -> Type {
     }
 }
 
-fn position<'a>(names: impl Iterator<Item = &'a String> + Clone, wanted: &str) -> Option<usize> {
-    names.clone().position(|it| it == wanted).or_else(|| names.clone().position(|it| it.eq_ignore_ascii_case(wanted)))
+/// The position and the definition of a struct's field.
+pub(super) fn field_of<'a>(schema: &'a Schema, model: &Model, name: &str) -> Option<(usize, &'a Field)> {
+    let Kind::Struct(id) = model.kind else { return None };
+    let fields = schema[id].fields();
+    let at = position_of_name(fields.iter().map(|field| field.name.as_str()), name)?;
+    Some((at, &fields[at]))
 }
 
-/// A value of a schema as one of `ty`.
-pub(super) fn read(value: Value, schema: &Schema, ty: &Type) -> Result<Value> {
-    read_part(value, schema, schema.root(), ty)
-}
-
-fn read_part(value: Value, schema: &Schema, model: &Model, ty: &Type) -> Result<Value> {
-    let widened = match (value, &model.kind, ty) {
-        (Value::Null, ..) => return Ok(Value::Null),
-        (Value::Struct(mut parts), Kind::Struct(id), Type::Struct(fields)) => {
-            let own = schema[*id].fields();
-            let field = |(name, ty): &(String, Type)| match position(own.iter().map(|it| &it.name), name) {
-                Some(at) => read_part(std::mem::replace(&mut parts[at], Value::Null), schema, &own[at].ty, ty),
-                None => Ok(Value::Null),
-            };
-            return fields.iter().map(field).collect::<Result<_>>().map(Value::Struct);
-        }
-        (Value::Array(parts), Kind::Array(model), Type::Array(ty)) => {
-            return parts
-                .into_iter()
-                .map(|it| read_part(it, schema, model, ty))
-                .collect::<Result<_>>()
-                .map(Value::Array);
-        }
-        (Value::Map(entries), Kind::Map(key_model, model), Type::Map(key_type, ty)) => {
-            let entry =
-                |(key, it)| Ok((read_part(key, schema, key_model, key_type)?, read_part(it, schema, model, ty)?));
-            return entries.into_iter().map(entry).collect::<Result<_>>().map(value::map);
-        }
-        (value @ (Value::Struct(_) | Value::Array(_) | Value::Map(_)), ..) => {
-            return Err(SerdeError::new(format_args!("expected {ty}, and found {}", value.kind_name())));
-        }
-        (Value::Int8(number), ..) => Value::Int32(number.into()),
-        (Value::Int16(number), ..) => Value::Int32(number.into()),
-        (Value::Float32(number), ..) => Value::Float64(number.to_string().parse().unwrap_or(f64::NAN)),
-        // Its own scale and digits may be others than those of the schema's type.
-        (Value::Decimal(number), ..) => {
-            return cast(Value::String(number.to_string()), &Type::String, ty).map_err(SerdeError::new);
-        }
-        (value, ..) => value,
-    };
-    cast(widened, &scalar_type(&model.kind), ty).map_err(SerdeError::new)
-}
-
-/// A value of `ty` as one of a schema.
-pub(super) fn write(value: Value, ty: &Type, schema: &Schema) -> Result<Value> {
-    write_part(value, ty, schema, schema.root())
-}
-
-fn write_part(value: Value, ty: &Type, schema: &Schema, model: &Model) -> Result<Value> {
-    match (value, ty, &model.kind) {
-        (value, ..) if is_null(&value) => Ok(model.default.clone().filter(|_| !model.optional).unwrap_or(Value::Null)),
-        (Value::Struct(mut parts), Type::Struct(own), Kind::Struct(id)) => {
-            let field = |field: &Field| match position(own.iter().map(|it| &it.0), &field.name) {
-                Some(at) => write_part(std::mem::replace(&mut parts[at], Value::Null), &own[at].1, schema, &field.ty),
-                None => write_part(Value::Null, ty, schema, &field.ty),
-            };
-            schema[*id].fields().iter().map(field).collect::<Result<_>>().map(Value::Struct)
-        }
-        (Value::Array(parts), Type::Array(ty), Kind::Array(model)) => {
-            parts.into_iter().map(|it| write_part(it, ty, schema, model)).collect::<Result<_>>().map(Value::Array)
-        }
-        (Value::Map(entries), Type::Map(key_type, ty), Kind::Map(key_model, model)) => {
-            let entry =
-                |(key, it)| Ok((write_part(key, key_type, schema, key_model)?, write_part(it, ty, schema, model)?));
-            entries.into_iter().map(entry).collect::<Result<_>>().map(Value::Map)
-        }
-        (value, _, kind) => Ok(match (cast(value, ty, &scalar_type(kind)).map_err(SerdeError::new)?, kind) {
-            (Value::Int32(number), Kind::Int8) => Value::Int8(number.try_into().map_err(SerdeError::new)?),
-            (Value::Int32(number), Kind::Int16) => Value::Int16(number.try_into().map_err(SerdeError::new)?),
-            (Value::Float64(number), Kind::Float32) => Value::Float32(number as f32),
-            (value, _) => value,
-        }),
+/// The type of an array's elements or a map's values.
+pub(super) fn items_of(model: &Model) -> Option<&Model> {
+    match &model.kind {
+        Kind::Array(items) | Kind::Map(_, items) => Some(items),
+        _ => None,
     }
+}
+
+/// Whether `ty` has a field, at any depth, that a schema does not have.
+pub(super) fn lacks_field(schema: &Schema, model: &Model, ty: &Type) -> bool {
+    match ty {
+        Type::Struct(fields) => fields.iter().any(|(name, ty)| {
+            field_of(schema, model, name).is_none_or(|(_, field)| lacks_field(schema, &field.ty, ty))
+        }),
+        Type::Array(ty) | Type::Map(_, ty) => items_of(model).is_some_and(|items| lacks_field(schema, items, ty)),
+        _ => false,
+    }
+}
+
+/// The logical types of those parts of a schema that `ty` has.
+pub(super) fn logical_types(schema: &Schema, model: &Model, ty: &Type) -> ConnectSchema {
+    let mut found = ConnectSchema { name: model.name.clone(), ..ConnectSchema::default() };
+    match (ty, &model.kind) {
+        (Type::Struct(fields), _) => {
+            for (name, ty) in fields {
+                if let Some((_, field)) = field_of(schema, model, name) {
+                    found
+                        .fields
+                        .push(ConnectSchema { field: field.name.clone(), ..logical_types(schema, &field.ty, ty) });
+                }
+            }
+        }
+        (Type::Array(ty) | Type::Map(_, ty), _) => {
+            found.items = items_of(model).map(|items| logical_types(schema, items, ty).into());
+        }
+        (_, Kind::Decimal { scale, .. }) => {
+            found.name = Some(logical::DECIMAL.to_owned());
+            found.parameters.insert("scale".to_owned(), scale.to_string());
+        }
+        (_, Kind::Struct(id)) => found.name = Some(schema[*id].name().to_owned()),
+        _ => {}
+    }
+    found
 }

@@ -2,11 +2,14 @@
 
 use highwater_sql_expr::{Aggregate, Expr, Op, Value, common_type};
 use highwater_sql_syntax::ast::{self, ExprKind, Name, Query, unit_ms};
-use highwater_sql_syntax::{Result, Type, did_you_mean, fail};
+use highwater_sql_syntax::{DEPTH_MAX, Result, Type, did_you_mean, fail};
 
-use super::{Column, Planner, Wanted};
+use super::{Column, Planner, Wanted, operators, reads_from};
+use crate::catalog::TYPE_PARTS_MAX;
 use crate::plan::{Call, Operation};
 
+/// The most levels of expressions with those of the `WITH` queries that they use, which the parser counts apart.
+const EXPANDED_DEPTH_MAX: usize = 2 * DEPTH_MAX;
 /// The functions whose first argument is a unit of time, as a keyword.
 const WITH_UNIT: [&str; 6] = ["TIMESTAMPADD", "TIMESTAMPSUB", "DATEADD", "DATESUB", "TIMEADD", "TIMESUB"];
 
@@ -30,7 +33,14 @@ impl<'p, 'a> Binder<'p, 'a> {
     }
 
     pub fn bind(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
-        self.bind_kind(&expr.kind).map_err(|error| error.at(expr.span))
+        if self.planner.depth == EXPANDED_DEPTH_MAX {
+            fail!(expr.span => "with its subqueries, the expression has more than {EXPANDED_DEPTH_MAX} levels");
+        }
+
+        self.planner.depth += 1;
+        let bound = self.bind_kind(&expr.kind);
+        self.planner.depth -= 1;
+        bound.map_err(|error| error.at(expr.span))
     }
 
     pub(super) fn condition(&mut self, test: &'a ast::Expr) -> Result<Expr> {
@@ -52,15 +62,11 @@ impl<'p, 'a> Binder<'p, 'a> {
                 None => fail!("the parameter has no value"),
             },
             ExprKind::Column(qualifier, name) => self.column(qualifier.as_ref(), name),
-            ExprKind::Operator(name, operands) => operator(name, self.all(operands)?),
+            ExprKind::Operator(name, operands) => self.operator(name, operands),
             ExprKind::Call { name, args, is_distinct } => self.call(&name.text.to_uppercase(), args, *is_distinct),
             ExprKind::Cast(value, ty) => self.bind(value)?.cast(&self.planner.catalog.resolve(ty)?),
             ExprKind::Field(value, name) => self.bind(value)?.field(&name.text).map_err(|error| error.at(name.span)),
-            ExprKind::Struct(fields) => {
-                let values = fields.iter().map(|(_, value)| self.bind(value)).collect::<Result<Vec<_>>>()?;
-                let types = fields.iter().zip(&values).map(|((name, _), value)| (name.text.clone(), value.ty.clone()));
-                Ok(Expr::apply("STRUCT", self.planner.catalog.resolve(&Type::Struct(types.collect()))?, values))
-            }
+            ExprKind::Struct(fields) => self.structure(fields),
             ExprKind::Lambda(..) => fail!("only TRANSFORM, FILTER and REDUCE take a lambda"),
             ExprKind::Subquery(query) => self.subquery(query, Wanted::One, None),
             ExprKind::Exists(query) => self.subquery(query, Wanted::Exists, None),
@@ -72,15 +78,32 @@ impl<'p, 'a> Binder<'p, 'a> {
         }
     }
 
+    fn operator(&mut self, name: &str, operands: &'a [ast::Expr]) -> Result<Expr> {
+        let applied = operators::apply(name, self.all(operands)?, operands)?;
+        // Each subquery could otherwise deepen or double the type of the one before.
+        if matches!(name, "ARRAY" | "MAP") {
+            check_size(&applied.ty, 0, &mut 0)?;
+        }
+        Ok(applied)
+    }
+
+    fn structure(&mut self, fields: &'a [(Name, ast::Expr)]) -> Result<Expr> {
+        let values = fields.iter().map(|(_, value)| self.bind(value)).collect::<Result<Vec<_>>>()?;
+        let types = fields.iter().zip(&values).map(|((name, _), value)| (name.text.clone(), value.ty.clone()));
+        Ok(Expr::apply("STRUCT", self.planner.catalog.resolve(&Type::Struct(types.collect()))?, values))
+    }
+
     fn column(&self, qualifier: Option<&Name>, name: &Name) -> Result<Expr> {
         if let Some(at) = self.variables.iter().rposition(|(other, _)| *other == name.text && qualifier.is_none()) {
             return Ok(Expr::leaf(Op::Variable(at), self.variables[at].1.clone()));
         }
-        let candidates = || self.scope.iter().enumerate().filter(|(_, it)| it.is_of(qualifier));
-        let mut found: Vec<_> = candidates().filter(|(_, it)| it.name == name.text).collect();
+
+        let candidates = || self.scope.iter().enumerate().filter(|(_, column)| column.is_of(qualifier));
+        let mut found: Vec<_> = candidates().filter(|(_, column)| column.name == name.text).collect();
         if found.is_empty() {
-            found.extend(candidates().filter(|(_, it)| it.name.eq_ignore_ascii_case(&name.text)));
+            found.extend(candidates().filter(|(_, column)| column.name.eq_ignore_ascii_case(&name.text)));
         }
+
         let alias = self.aliases.iter().find(|(alias, _)| *alias == name.text && qualifier.is_none());
         match (&found[..], alias, qualifier) {
             ([(at, column)], ..) => Ok(column.at(*at)),
@@ -89,15 +112,13 @@ impl<'p, 'a> Binder<'p, 'a> {
             ([_, ..], ..) => fail!("several columns are named {}: put the name of its source before it", name.text),
             ([], Some((_, expr)), _) => Ok(expr.clone()),
             ([], None, Some(qualifier)) if candidates().next().is_none() => {
-                let hint = did_you_mean(&qualifier.text, self.scope.iter().filter_map(|it| it.qualifier.as_deref()));
-                fail!(qualifier.span => "FROM has no {}, and a subquery cannot refer to an outer query{hint}", qualifier.text)
+                let Name { text, span } = qualifier;
+                let hint = did_you_mean(text, self.scope.iter().filter_map(|column| column.qualifier.as_deref()));
+                fail!(*span => "FROM has no {text}, and a subquery cannot refer to an outer query{hint}")
             }
             ([], None, _) => {
-                fail!(
-                    "there is no column {}{}",
-                    name.text,
-                    did_you_mean(&name.text, candidates().map(|(_, it)| &*it.name))
-                )
+                let hint = did_you_mean(&name.text, candidates().map(|(_, column)| column.name.as_str()));
+                fail!("there is no column {}{hint}", name.text)
             }
         }
     }
@@ -109,6 +130,7 @@ impl<'p, 'a> Binder<'p, 'a> {
         if is_distinct {
             fail!("only an aggregate takes DISTINCT");
         }
+
         let mut values = Vec::new();
         for arg in args {
             values.push(match &arg.kind {
@@ -121,18 +143,23 @@ impl<'p, 'a> Binder<'p, 'a> {
                 _ => Some(self.bind(arg)?),
             });
         }
+
         let mut call = Expr::call_with_lambdas(name, values, &mut |index, types| self.lambda(&args[index], types))?;
         // A type that is built of itself again and again doubles each time.
         self.planner.catalog.resolve(&call.ty)?;
+
         let ty = call.ty.clone();
-        let array = match name {
-            "EXPLODE" => call.args.remove(0),
-            "CUBE_EXPLODE" => Expr { ty: Type::Array(ty.clone().into()), ..call },
-            _ => return Ok(call),
-        };
-        let mut is_nested = |it: &Expr| matches!(it.op, Op::Column(at, _) if at >= self.scope.len());
-        let Some(arrays) = self.arrays.as_mut().filter(|_| self.variables.is_empty() && !array.any(&mut is_nested))
-        else {
+        match name {
+            "EXPLODE" => self.explode(name, call.args.remove(0), ty),
+            "CUBE_EXPLODE" => self.explode(name, Expr { ty: Type::Array(ty.clone().into()), ..call }, ty),
+            _ => Ok(call),
+        }
+    }
+
+    /// The column that has an element of type `ty` of an array.
+    fn explode(&mut self, name: &str, array: Expr, ty: Type) -> Result<Expr> {
+        let is_nested = !self.variables.is_empty() || reads_from(&array, self.scope.len());
+        let Some(arrays) = self.arrays.as_mut().filter(|_| !is_nested) else {
             fail!("{name} can only be in the columns of a SELECT without GROUP BY, and not in another {name}")
         };
         let text = format!("{name}({array})");
@@ -140,24 +167,19 @@ impl<'p, 'a> Binder<'p, 'a> {
     }
 
     fn lambda(&mut self, lambda: &'a ast::Expr, types: Vec<Type>) -> Result<Expr> {
-        let (ExprKind::Lambda(names, body), outer) = (&lambda.kind, self.variables.len()) else {
-            unreachable!("it had no value")
-        };
+        let ExprKind::Lambda(names, body) = &lambda.kind else { unreachable!("every other argument has a value") };
         if names.len() != types.len() {
             fail!(lambda.span => "this lambda needs {} parameters", types.len());
         }
+
+        let outer = self.variables.len();
         self.variables.extend(names.iter().map(|name| name.text.clone()).zip(types));
         let body = self.bind(body);
         self.variables.truncate(outer);
         body
     }
 
-    fn aggregate(
-        &mut self,
-        mut aggregate: &'static Aggregate,
-        args: &'a [ast::Expr],
-        mut is_distinct: bool,
-    ) -> Result<Expr> {
+    fn aggregate(&mut self, aggregate: &'static Aggregate, args: &'a [ast::Expr], is_distinct: bool) -> Result<Expr> {
         let Some(mut calls) = self.calls.take().filter(|_| self.variables.is_empty()) else {
             fail!(
                 "{} is an aggregate, which can only be in the columns, HAVING and ORDER BY, and not in another",
@@ -165,50 +187,53 @@ impl<'p, 'a> Binder<'p, 'a> {
             )
         };
         let aliases = std::mem::take(&mut self.aliases);
-        let mut args = self.all(args)?;
-        // A store holds the distinct values in the aggregate's state, and a plain SELECT in a set of its own.
-        let renamed = match (aggregate.name, is_distinct, self.planner.is_streaming()) {
-            ("COUNT", true, true) => Some(("COUNT_DISTINCT", false)),
-            ("COUNT_DISTINCT", _, false) => Some(("COUNT", true)),
-            (name, true, true) => fail!("only a plain SELECT without EMIT can have {name}(DISTINCT ...)"),
-            _ => None,
+        let args = self.all(args)?;
+        self.aliases = aliases;
+
+        let call = self.resolve_aggregate(aggregate.name, args, is_distinct)?;
+        let position = self.scope.len() + position_or_push(&mut calls, call.clone());
+        self.calls = Some(calls);
+        Ok(Expr::leaf(Op::Column(position, call.to_string()), call.ty))
+    }
+
+    fn resolve_aggregate(&self, name: &str, mut args: Vec<Expr>, is_distinct: bool) -> Result<Call> {
+        // A store holds the distinct values with the aggregate's state, and a plain SELECT in a set of its own.
+        let is_streaming = self.planner.is_streaming();
+        let (name, is_distinct) = match (name, is_distinct, is_streaming) {
+            ("COUNT", true, true) => ("COUNT_DISTINCT", false),
+            ("COUNT_DISTINCT", _, false) => ("COUNT", true),
+            (_, true, true) => fail!("only a plain SELECT without EMIT can have {name}(DISTINCT ...)"),
+            _ => (name, is_distinct),
         };
-        if let Some((name, distinct)) = renamed {
-            (aggregate, is_distinct) = (Aggregate::named(name).expect("it is in the table"), distinct);
+
+        match (name, &mut args[..]) {
+            ("SUM", [arg]) if arg.ty == Type::Int && !is_streaming => *arg = arg.clone().cast(&Type::BigInt)?,
+            ("TOPK", _) => args = operators::pack_topk_columns(args)?,
+            _ => {}
         }
-        if let ("SUM", [arg @ Expr { ty: Type::Int, .. }], false) =
-            (aggregate.name, &mut args[..], self.planner.is_streaming())
-        {
-            *arg = arg.clone().cast(&Type::BigInt)?;
-        }
-        let (args, ty) = aggregate.resolve(args)?;
-        let call = Call { name: aggregate.name.to_owned(), args, ty: ty.clone(), is_distinct };
-        let column = Op::Column(self.scope.len() + position_or_push(&mut calls, call.clone()), call.to_string());
-        (self.calls, self.aliases) = (Some(calls), aliases);
-        Ok(Expr::leaf(column, ty))
+
+        let (args, ty) = Aggregate::named(name).expect("it is in the table").resolve(args)?;
+        check_size(&ty, 0, &mut 0)?;
+        Ok(Call { name: name.to_owned(), args, ty, is_distinct })
     }
 
     /// `compared` is the type of what its values are compared with.
     fn subquery(&mut self, query: &'a Query, wanted: Wanted, compared: Option<&Type>) -> Result<Expr> {
         self.planner.require_batch("a subquery in an expression", query.first.span)?;
         let relation = self.planner.query(query, false)?;
+
         let (columns, ty) = match (wanted, &relation.all_columns()[..]) {
             (Wanted::Exists, _) => (Vec::new(), Type::Boolean),
             (Wanted::One, [column]) => (vec![column.clone()], column.ty.clone()),
             (Wanted::All, [column]) => {
-                let ty = compared.and_then(|it| common_type(it, &column.ty)).unwrap_or(column.ty.clone());
+                let ty = compared.and_then(|compared| common_type(compared, &column.ty)).unwrap_or(column.ty.clone());
                 (vec![column.clone().cast(&ty)?], Type::Array(ty.into()))
             }
             (Wanted::One | Wanted::All, _) => fail!("this subquery must have one column"),
         };
+
         self.planner.subqueries.push((relation.step.then(Operation::Project(columns)), wanted));
         Ok(Expr::leaf(Op::Subquery(self.planner.subqueries.len() - 1), ty))
-    }
-}
-
-impl Column {
-    pub(super) fn is_of(&self, qualifier: Option<&Name>) -> bool {
-        qualifier.is_none_or(|wanted| self.qualifier.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(&wanted.text)))
     }
 }
 
@@ -217,34 +242,19 @@ fn text_literal(text: &str) -> Expr {
 }
 
 fn position_or_push<T: PartialEq>(all: &mut Vec<T>, one: T) -> usize {
-    all.iter().position(|it| *it == one).unwrap_or_else(|| {
+    all.iter().position(|known| *known == one).unwrap_or_else(|| {
         all.push(one);
         all.len() - 1
     })
 }
 
-/// The operators whose operands alternate between two roles have no signature to match.
-fn operator(name: &str, mut operands: Vec<Expr>) -> Result<Expr> {
-    let (subject, roles) = match name {
-        "CASE" => (None, ["the conditions", "the results of CASE"]),
-        "CASE OF" => (Some(operands.remove(0)), ["the values of CASE", "the results of CASE"]),
-        "MAP" => (None, ["the keys", "the values"]),
-        _ => return Expr::call(name, operands),
-    };
-    let default = operands.pop_if(|_| name != "MAP");
-    let (firsts, seconds): (Vec<_>, Vec<_>) = operands.into_iter().enumerate().partition(|(at, _)| at % 2 == 0);
-    let unify = |what, all: Vec<Expr>| if all.is_empty() { Ok((all, Type::Null)) } else { Expr::unify(what, all) };
-    let (firsts, first_type) = unify(roles[0], subject.into_iter().chain(firsts.into_iter().map(|it| it.1)).collect())?;
-    let (seconds, second_type) = unify(roles[1], seconds.into_iter().map(|it| it.1).chain(default).collect())?;
-    if name == "CASE" && !matches!(first_type, Type::Boolean | Type::Null) {
-        fail!("WHEN needs a BOOLEAN, and this is {first_type}");
+fn check_size(ty: &Type, depth: usize, parts: &mut usize) -> Result<()> {
+    *parts += 1;
+    if depth > DEPTH_MAX || *parts > TYPE_PARTS_MAX {
+        fail!("a value has at most {DEPTH_MAX} levels, and its type {TYPE_PARTS_MAX} parts");
     }
-    let mut firsts = firsts.into_iter();
-    let mut args: Vec<_> = firsts.by_ref().take((name == "CASE OF").into()).collect();
-    args.extend(seconds.into_iter().flat_map(|second| firsts.next().into_iter().chain([second])));
-    Ok(Expr::apply(
-        name,
-        if name == "MAP" { Type::Map(first_type.into(), second_type.into()) } else { second_type },
-        args,
-    ))
+    for part in ty.parts() {
+        check_size(part, depth + 1, parts)?;
+    }
+    Ok(())
 }

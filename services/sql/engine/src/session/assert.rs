@@ -1,7 +1,7 @@
 //! `ASSERT`: waits until a topic or a schema exists, or does not.
 
 use highwater_formats::framing::SchemaRef;
-use highwater_sql_syntax::ast::{Assert, Asserted};
+use highwater_sql_syntax::ast::{Assert, Asserted, Properties};
 use highwater_sql_syntax::{Error, Result, fail};
 use serde_json::json;
 
@@ -24,6 +24,7 @@ impl Execution<'_> {
                 ("the schema".to_owned(), "assert_schema", json!({"subject": subject, "id": id}))
             }
         };
+
         for waited in (0..=timeout.unwrap_or(1000).min(ASSERT_TIMEOUT_MS_MAX)).step_by(ASSERT_INTERVAL_MS as usize) {
             self.platform.sleep(waited.min(ASSERT_INTERVAL_MS).cast_unsigned());
             if self.exists(object)? == *exists {
@@ -36,22 +37,34 @@ impl Execution<'_> {
     }
 
     fn exists(&self, object: &Asserted) -> Result<bool> {
+        match object {
+            Asserted::Topic(name, properties) => self.has_topic(name, properties),
+            Asserted::Schema { subject, id } => self.has_schema(subject.as_deref(), *id),
+        }
+    }
+
+    fn has_topic(&self, name: &str, properties: &Properties) -> Result<bool> {
+        let with = With::new(properties)?;
+        let partitions = with.positive("PARTITIONS")?;
+        let replicas = with.positive("REPLICAS")?;
+
+        let Some(found) = self.platform.topics(Some(name))?.remove(name) else { return Ok(false) };
+        Ok(partitions.is_none_or(|count| count == found.partitions)
+            && replicas.is_none_or(|count| count == found.replicas))
+    }
+
+    fn has_schema(&self, subject: Option<&str>, id: Option<u64>) -> Result<bool> {
         let registry = &self.platform.services().registry;
-        let (subject, id) = match object {
-            Asserted::Topic(name, properties) => {
-                let (with, found) = (With::new(properties)?, self.platform.topics(Some(name))?.remove(name));
-                let (partitions, replicas) = (with.positive("PARTITIONS")?, with.positive("REPLICAS")?);
-                return Ok(found.is_some_and(|it| {
-                    partitions.is_none_or(|n| n == it.partitions) && replicas.is_none_or(|n| n == it.replicas)
-                }));
-            }
-            Asserted::Schema { subject, id } => (subject, id.map(|it| i32::try_from(it).unwrap_or(-1))),
-        };
-        let has_subject =
-            subject.as_ref().map_or(Ok(true), |it| registry.latest(it).map(|it| it.is_some())).map_err(Error::new)?;
-        match id.map(|id| registry.schema(SchemaRef::Id(id))) {
-            Some(Err(error)) if error.is_transient() => Err(Error::new(error)),
-            found => Ok(has_subject && found.is_none_or(|it| it.is_ok())),
+        if let Some(subject) = subject
+            && registry.latest(subject).map_err(Error::new)?.is_none()
+        {
+            return Ok(false);
+        }
+
+        let Some(id) = id else { return Ok(true) };
+        match registry.schema(SchemaRef::Id(id.try_into().unwrap_or(-1))) {
+            Err(error) if error.is_transient() => Err(Error::new(error)),
+            found => Ok(found.is_ok()),
         }
     }
 }

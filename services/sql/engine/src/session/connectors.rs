@@ -1,7 +1,7 @@
 //! The statements about connectors, which go to Connect's REST API.
 
 use highwater_http::percent;
-use highwater_sql_syntax::ast::{Connector, Name};
+use highwater_sql_syntax::ast::{Connector, Name, Properties};
 use highwater_sql_syntax::{Result, fail};
 use serde_json::{Map, Value, json};
 
@@ -10,49 +10,59 @@ use crate::Entity;
 
 impl Execution<'_> {
     pub(super) fn connector(&self, statement: &Connector) -> Result<Entity> {
-        let path = |name: &Name| format!("/connectors/{}", percent::encode(&name.text));
-        Ok(match statement {
-            Connector::Create { name, config, if_not_exists } => {
-                let key = |key: &Name| {
-                    if key.text.contains(char::is_lowercase) { key.text.clone() } else { key.text.to_lowercase() }
-                };
-                let config: Map<_, _> = config.iter().map(|(name, value)| (key(name), value.clone().into())).collect();
-                match self.call(
-                    "POST",
-                    "/connectors",
-                    Some(json!({"name": name.text, "config": config})),
-                    if_not_exists.then_some(409),
-                )? {
-                    Some(info) => Entity::new("connector_info", json!({"info": info})),
-                    None => Entity::notice(format!("The connector {} exists", name.text)),
-                }
-            }
-            Connector::Drop { name, if_exists } => {
-                match self.call("DELETE", &path(name), None, if_exists.then_some(404))? {
-                    Some(_) => Entity::new("drop_connector", json!({"connectorName": name.text})),
-                    None => Entity::notice(format!("There is no connector {}", name.text)),
-                }
-            }
-            Connector::Describe(name) => {
-                let [info, status] = ["", "/status"]
-                    .map(|part| self.call("GET", &(path(name) + part), None, None).map(Option::unwrap_or_default));
-                let fields = json!({"connectorClass": info?["config"]["connector.class"], "status": status?, "sources": [], "topics": []});
-                Entity::new("connector_description", fields)
-            }
-            Connector::List(only) => {
-                let all = self.call("GET", "/connectors?expand=info&expand=status", None, None)?.unwrap_or_default();
-                let wanted = all
-                    .as_object()
-                    .into_iter()
-                    .flatten()
-                    .filter(|(_, it)| only.is_none_or(|kind| it["status"]["type"] == kind));
-                let row = |(name, it): (&String, &Value)| {
-                    let (class, status) = (&it["info"]["config"]["connector.class"], &it["status"]);
-                    json!({"name": name, "type": status["type"], "className": class, "state": status["connector"]["state"]})
-                };
-                Entity::new("connector_list", json!({"connectors": wanted.map(row).collect::<Vec<_>>()}))
-            }
+        match statement {
+            Connector::Create { name, config, if_not_exists } => self.create_connector(name, config, *if_not_exists),
+            Connector::Drop { name, if_exists } => self.drop_connector(name, *if_exists),
+            Connector::Describe(name) => self.describe_connector(name),
+            Connector::List(only) => self.list_connectors(*only),
+        }
+    }
+
+    fn create_connector(&self, name: &Name, properties: &Properties, if_not_exists: bool) -> Result<Entity> {
+        let mut config = Map::new();
+        for (Name { text: key, .. }, value) in properties {
+            // The parser has turned a key without quotes into capitals.
+            let key = if key.contains(char::is_lowercase) { key.clone() } else { key.to_lowercase() };
+            config.insert(key, json!(value));
+        }
+
+        let body = json!({"name": name.text, "config": config});
+        Ok(match self.call("POST", "/connectors", Some(body), if_not_exists.then_some(409))? {
+            Some(info) => Entity::new("connector_info", json!({"info": info})),
+            None => Entity::notice(format!("The connector {} exists", name.text)),
         })
+    }
+
+    fn drop_connector(&self, name: &Name, if_exists: bool) -> Result<Entity> {
+        Ok(match self.call("DELETE", &path_of(name), None, if_exists.then_some(404))? {
+            Some(_) => Entity::new("drop_connector", json!({"connectorName": name.text})),
+            None => Entity::notice(format!("There is no connector {}", name.text)),
+        })
+    }
+
+    fn describe_connector(&self, name: &Name) -> Result<Entity> {
+        let info = self.call("GET", &path_of(name), None, None)?.unwrap_or_default();
+        let status = self.call("GET", &(path_of(name) + "/status"), None, None)?;
+
+        let class = &info["config"]["connector.class"];
+        let fields = json!({"connectorClass": class, "status": status, "sources": [], "topics": []});
+        Ok(Entity::new("connector_description", fields))
+    }
+
+    /// `only` is `source` or `sink`.
+    fn list_connectors(&self, only: Option<&str>) -> Result<Entity> {
+        let all = self.call("GET", "/connectors?expand=info&expand=status", None, None)?.unwrap_or_default();
+
+        let mut rows = Vec::new();
+        for (name, connector) in all.as_object().into_iter().flatten() {
+            let kind = &connector["status"]["type"];
+            let class = &connector["info"]["config"]["connector.class"];
+            let state = &connector["status"]["connector"]["state"];
+            if only.is_none_or(|only| kind == only) {
+                rows.push(json!({"name": name, "type": kind, "className": class, "state": state}));
+            }
+        }
+        Ok(Entity::new("connector_list", json!({"connectors": rows})))
     }
 
     /// `None` for the status that is `tolerated`.
@@ -65,4 +75,8 @@ impl Execution<'_> {
             }
         }
     }
+}
+
+fn path_of(connector: &Name) -> String {
+    format!("/connectors/{}", percent::encode(&connector.text))
 }

@@ -1,4 +1,4 @@
-//! `SHOW`, `DESCRIBE`, and `EXPLAIN` of a query that runs, in the shapes of ksqlDB's REST API.
+//! `SHOW` and `DESCRIBE`, in the shapes of ksqlDB's REST API.
 
 use highwater_sql_expr::{AGGREGATES, FUNCTIONS};
 use highwater_sql_syntax::ast::{Listing, Name, Role, SourceKind};
@@ -6,157 +6,215 @@ use highwater_sql_syntax::{Result, Type, did_you_mean, fail};
 use serde_json::{Map, Value, json};
 
 use super::Execution;
-use crate::source::KeyWindow;
-use crate::{Entity, PersistentQuery, QueryState, Source};
+use crate::source::{Column, KeyWindow};
+use crate::{Entity, PersistentQuery, QueryState, QueryStatus, Source};
+
+/// A scalar function, a table function or an aggregate.
+struct FunctionInfo {
+    name: &'static str,
+    kind: &'static str,
+    signature: &'static str,
+    description: &'static str,
+}
 
 impl Execution<'_> {
     pub(super) fn show(&self, listing: Listing) -> Result<Entity> {
-        let (kind, field, rows): (_, _, Vec<_>) = match listing {
+        Ok(match listing {
             Listing::Sources(kind) => {
                 let name = if kind == SourceKind::Table { "tables" } else { "streams" };
-                (name, name, self.catalog.sources.values().filter(|it| it.kind == kind).map(|it| summary(it)).collect())
+                list(name, name, self.sources_of(kind).map(source_summary))
             }
-            Listing::Topics { all } => {
-                let topics = self.platform.topics(None)?.into_iter().filter(|(name, _)| all || !name.starts_with('_'));
-                let row = |(name, it): (String, crate::TopicInfo)| json!({"name": name, "replicaInfo": vec![it.replicas; it.partitions as usize]});
-                ("kafka_topics", "topics", topics.map(row).collect())
+            Listing::Topics { all } => self.show_topics(all)?,
+            Listing::Queries => self.show_queries(),
+            Listing::Functions => {
+                let rows = functions().map(|function| json!({"name": function.name, "type": function.kind}));
+                list("function_names", "functions", rows)
             }
-            Listing::Queries => {
-                ("queries", "queries", self.catalog.queries.values().map(|it| self.running(it)).collect())
+            Listing::Properties => self.show_properties(),
+            Listing::Variables => {
+                let rows = self.session.variables.iter().map(|(name, value)| json!({"name": name, "value": value}));
+                list("variables", "variables", rows)
             }
-            Listing::Functions => (
-                "function_names",
-                "functions",
-                functions().map(|(name, kind, ..)| json!({"name": name, "type": kind})).collect(),
-            ),
-            Listing::Properties => {
-                let own = self.session.properties.iter().map(|it| (it, "SESSION"));
-                let all = self.session.settings.properties.iter().map(|it| (it, "KSQL")).chain(own);
-                (
-                    "properties",
-                    "properties",
-                    all.map(|((name, value), scope)| json!({"name": name, "scope": scope, "value": value})).collect(),
-                )
-            }
-            Listing::Variables => (
-                "variables",
-                "variables",
-                self.session.variables.iter().map(|(name, value)| json!({"name": name, "value": value})).collect(),
-            ),
             Listing::Types => {
                 let types: Map<_, _> = self.catalog.types.iter().map(|(name, ty)| (name.clone(), schema(ty))).collect();
-                return Ok(Entity::new("type_list", json!({"types": types})));
+                Entity::new("type_list", json!({"types": types}))
             }
-        };
-        Ok(Entity::new(kind, json!({field: rows})))
+        })
     }
 
     pub(super) fn describe(&self, name: &Name) -> Result<Entity> {
-        Ok(Entity::new("sourceDescription", json!({"sourceDescription": self.description(self.catalog.source(name)?)})))
+        let description = self.description(self.catalog.source(name)?);
+        Ok(Entity::new("sourceDescription", json!({"sourceDescription": description})))
     }
 
     pub(super) fn describe_all(&self, kind: SourceKind) -> Entity {
-        let all: Vec<_> =
-            self.catalog.sources.values().filter(|it| it.kind == kind).map(|it| self.description(it)).collect();
-        Entity::new("source_descriptions", json!({"sourceDescriptions": all}))
+        list("source_descriptions", "sourceDescriptions", self.sources_of(kind).map(|source| self.description(source)))
     }
 
-    pub(super) fn explain_running(&self, id: &Name, analyzes: bool) -> Result<Entity> {
-        let query = self.catalog.query(id)?;
-        let (status, mut description) = (self.platform.status(&query.id), self.running(query));
-        let (mut text, columns) = query
-            .plan()
-            .map(|it| (it.root.explain(analyzes.then_some(&status.counts)), it.columns))
-            .unwrap_or_default();
-        if analyzes {
-            text += &format!(
-                "These are the counts of this server, which runs {} tasks with a lag of {}.\n",
-                status.tasks.len(),
-                status.lag
-            );
-        }
-        let errors: Vec<_> =
-            if let QueryState::Failed(why) = &status.state { vec![json!({"errorMessage": why})] } else { Vec::new() };
-        let more = json!({
-            "statementText": query.statement, "fields": fields(&columns), "sources": query.sources, "executionPlan": text,
-            "overriddenProperties": query.properties, "queryErrors": errors, "tasks": status.tasks,
-        });
-        description.as_object_mut().into_iter().for_each(|it| it.extend(more.as_object().cloned().unwrap_or_default()));
-        Ok(Entity::new("queryDescription", json!({"queryDescription": description})))
-    }
-
-    fn running(&self, query: &PersistentQuery) -> Value {
-        let state = match self.platform.status(&query.id).state {
+    /// The fields from `droppedRecords` on are not in ksqlDB's shape.
+    pub(super) fn query_summary(&self, query: &PersistentQuery, status: &QueryStatus) -> Value {
+        let state = match status.state {
             _ if query.is_paused => "PAUSED",
             QueryState::Running | QueryState::Stopped => "RUNNING",
             QueryState::Failed(_) => "ERROR",
         };
-        let topics: Vec<_> = self.catalog.sources.get(&query.sink).map(|it| &it.topic).into_iter().collect();
+        let topic = self.catalog.sources.get(&query.sink).map(|sink| &sink.topic);
+
         json!({
-            "id": query.id, "queryString": query.statement, "sinks": [query.sink], "sinkKafkaTopics": topics,
-            "queryType": "PERSISTENT", "state": state, "statusCount": {state: 1},
+            "id": query.id,
+            "queryString": query.statement,
+            "sinks": [query.sink],
+            "sinkKafkaTopics": topic.as_slice(),
+            "queryType": "PERSISTENT",
+            "state": state,
+            "statusCount": {state: 1},
+            "droppedRecords": status.counts.dropped_by_reason(),
+            "stalled": status.stalled,
+            "problems": query_problems(status),
         })
     }
 
-    fn description(&self, source: &Source) -> Value {
-        let queries = |is_wanted: &dyn Fn(&PersistentQuery) -> bool| {
-            self.catalog.queries.values().filter(|it| is_wanted(it)).map(|it| self.running(it)).collect::<Vec<_>>()
-        };
-        let field = |column: &crate::source::Column| {
-            let mut field = json!({"name": column.name, "schema": schema(&column.ty)});
-            match &column.role {
-                Role::Key => field["type"] = "KEY".into(),
-                Role::Headers => field["type"] = "HEADER".into(),
-                Role::Header(key) => (field["type"], field["headerKey"]) = ("HEADER".into(), key.clone().into()),
-                Role::Value => {}
+    fn show_topics(&self, shows_internal: bool) -> Result<Entity> {
+        let mut rows = Vec::new();
+        for (name, info) in self.platform.topics(None)? {
+            if shows_internal || !name.starts_with('_') {
+                rows.push(json!({"name": name, "replicaInfo": vec![info.replicas; info.partitions as usize]}));
             }
-            field
-        };
+        }
+        Ok(list("kafka_topics", "topics", rows))
+    }
+
+    fn show_queries(&self) -> Entity {
+        let mut rows = Vec::new();
+        let mut warnings = Vec::new();
+        for (id, query) in &self.catalog.queries {
+            let status = self.platform.status(id);
+            rows.push(self.query_summary(query, &status));
+            for warning in query_problems(&status).into_iter().chain(status.counts.dropped_warning()) {
+                warnings.push(format!("{id}: {warning}"));
+            }
+        }
+        list("queries", "queries", rows).with_warnings(warnings)
+    }
+
+    fn show_properties(&self) -> Entity {
+        let mut rows = Vec::new();
+        for (scope, properties) in [("KSQL", &self.session.settings.properties), ("SESSION", &self.session.properties)]
+        {
+            rows.extend(properties.iter().map(|(name, value)| json!({"name": name, "scope": scope, "value": value})));
+        }
+        list("properties", "properties", rows)
+    }
+
+    fn sources_of(&self, kind: SourceKind) -> impl Iterator<Item = &Source> {
+        self.catalog.sources.values().map(AsRef::as_ref).filter(move |source| source.kind == kind)
+    }
+
+    fn query_summaries(&self, is_wanted: impl Fn(&PersistentQuery) -> bool) -> Vec<Value> {
+        let wanted = self.catalog.queries.values().filter(|query| is_wanted(query));
+        wanted.map(|query| self.query_summary(query, &self.platform.status(&query.id))).collect()
+    }
+
+    fn description(&self, source: &Source) -> Value {
         let window = source.window.map(|window| match window {
             KeyWindow::Tumbling { .. } => "TUMBLING",
             KeyWindow::Hopping { .. } => "HOPPING",
             KeyWindow::Session => "SESSION",
         });
+
         json!({
-            "name": source.name, "type": source.kind.noun().to_uppercase(), "topic": source.topic, "partitions": source.partitions,
-            "keyFormat": source.key.encoding.name(), "valueFormat": source.value.encoding.name(), "windowType": window,
-            "timestamp": source.timestamp.as_ref().map_or("", |it| &it.0), "statement": source.statement,
-            "fields": source.columns.iter().map(field).collect::<Vec<_>>(),
-            "readQueries": queries(&|it| it.sources.contains(&source.name)), "writeQueries": queries(&|it| it.sink == source.name),
+            "name": source.name,
+            "type": source.kind.noun().to_uppercase(),
+            "topic": source.topic,
+            "partitions": source.partitions,
+            "keyFormat": source.key.encoding.name(),
+            "valueFormat": source.value.encoding.name(),
+            "windowType": window,
+            "timestamp": source.timestamp.as_ref().map_or("", |(column, _)| column),
+            "statement": source.statement,
+            "fields": source.columns.iter().map(column_field).collect::<Vec<_>>(),
+            "readQueries": self.query_summaries(|query| query.sources.contains(&source.name)),
+            "writeQueries": self.query_summaries(|query| query.sink == source.name),
         })
     }
 }
 
-fn summary(source: &Source) -> Value {
+/// What is wrong with a query although it runs.
+pub(super) fn query_warnings(status: &QueryStatus) -> Vec<String> {
+    let stalled = status.stalled.iter().map(|why| format!("stalled: {why}"));
+    stalled.chain(status.counts.misplaced_warnings()).collect()
+}
+
+/// A query's failure and its warnings.
+fn query_problems(status: &QueryStatus) -> Vec<String> {
+    let mut problems = query_warnings(status);
+    if let QueryState::Failed(why) = &status.state {
+        problems.insert(0, why.clone());
+    }
+    problems
+}
+
+fn list(kind: &str, field: &str, rows: impl IntoIterator<Item = Value>) -> Entity {
+    Entity::new(kind, json!({field: Value::from_iter(rows)}))
+}
+
+fn source_summary(source: &Source) -> Value {
     json!({
-        "type": source.kind.noun().to_uppercase(), "name": source.name, "topic": source.topic, "isWindowed": source.window.is_some(),
-        "keyFormat": source.key.encoding.name(), "valueFormat": source.value.encoding.name(),
+        "type": source.kind.noun().to_uppercase(),
+        "name": source.name,
+        "topic": source.topic,
+        "isWindowed": source.window.is_some(),
+        "keyFormat": source.key.encoding.name(),
+        "valueFormat": source.value.encoding.name(),
     })
 }
 
-/// Names, kinds, signatures and descriptions.
-fn functions() -> impl Iterator<Item = (&'static str, &'static str, &'static str, &'static str)> {
-    let kind = |name: &str| if name.ends_with("EXPLODE") { "TABLE" } else { "SCALAR" };
-    let named = FUNCTIONS
-        .into_iter()
-        .flat_map(|(_, all)| all)
-        .filter(|it| it.name.starts_with(char::is_alphabetic) && !it.name.contains(' '));
-    let scalars = named.map(move |it| (it.name, kind(it.name), it.signature, it.description));
-    scalars.chain(AGGREGATES.iter().map(|it| (it.name, "AGGREGATE", it.signature, it.description)))
+fn column_field(column: &Column) -> Value {
+    let mut field = json!({"name": column.name, "schema": schema(&column.ty)});
+    match &column.role {
+        Role::Key => field["type"] = json!("KEY"),
+        Role::Headers => field["type"] = json!("HEADER"),
+        Role::Header(key) => {
+            field["type"] = json!("HEADER");
+            field["headerKey"] = json!(key);
+        }
+        Role::Value => {}
+    }
+    field
+}
+
+/// All but the operators.
+fn functions() -> impl Iterator<Item = FunctionInfo> {
+    let all = FUNCTIONS.into_iter().flat_map(|(_, group)| group);
+    let named = all.filter(|function| function.name.starts_with(char::is_alphabetic) && !function.name.contains(' '));
+    let scalars = named.map(|function| FunctionInfo {
+        name: function.name,
+        kind: if function.name.ends_with("EXPLODE") { "TABLE" } else { "SCALAR" },
+        signature: function.signature,
+        description: function.description,
+    });
+
+    scalars.chain(AGGREGATES.iter().map(|aggregate| FunctionInfo {
+        name: aggregate.name,
+        kind: "AGGREGATE",
+        signature: aggregate.signature,
+        description: aggregate.description,
+    }))
 }
 
 pub(super) fn function(name: &Name) -> Result<Entity> {
-    let Some((name, kind, signature, description)) = functions().find(|it| it.0.eq_ignore_ascii_case(&name.text))
-    else {
-        fail!(name.span => "there is no function {}{}", name.text, did_you_mean(&name.text, functions().map(|it| it.0)))
+    let found = functions().find(|function| function.name.eq_ignore_ascii_case(&name.text));
+    let Some(FunctionInfo { name, kind, signature, description }) = found else {
+        let hint = did_you_mean(&name.text, functions().map(|function| function.name));
+        fail!(name.span => "there is no function {}{hint}", name.text)
     };
-    let overload =
-        |(parameters, result): (&str, &str)| json!({"arguments": [{"type": parameters.trim()}], "returnType": result});
-    let overloads: Vec<_> = signature.split(" | ").filter_map(|it| it.rsplit_once("-> ")).map(overload).collect();
-    Ok(Entity::new(
-        "describe_function",
-        json!({"name": name, "type": kind, "description": description, "functions": overloads}),
-    ))
+
+    let mut overloads = Vec::new();
+    for (parameters, result) in signature.split(" | ").filter_map(|overload| overload.rsplit_once("-> ")) {
+        overloads.push(json!({"arguments": [{"type": parameters.trim()}], "returnType": result}));
+    }
+    let fields = json!({"name": name, "type": kind, "description": description, "functions": overloads});
+    Ok(Entity::new("describe_function", fields))
 }
 
 pub(super) fn fields(columns: &[(String, Type)]) -> Vec<Value> {
@@ -165,13 +223,15 @@ pub(super) fn fields(columns: &[(String, Type)]) -> Vec<Value> {
 
 /// `text` is not in ksqlDB's shape, which lacks the keys of maps.
 fn schema(ty: &Type) -> Value {
-    let (text, member) =
-        (ty.to_string(), if let Type::Array(it) | Type::Map(_, it) = ty { Some(schema(it)) } else { None });
-    let own = if let Type::Struct(own) = ty { Some(fields(own)) } else { None };
-    let mut schema =
-        json!({"type": text.split(['<', '(']).next(), "fields": own, "memberSchema": member, "text": text});
-    if let Type::Decimal(precision, scale) = ty {
-        schema["parameters"] = json!({"precision": precision, "scale": scale});
+    let text = ty.to_string();
+    let name = text.split(['<', '(']).next();
+
+    let mut described = json!({"type": name, "fields": null, "memberSchema": null, "text": text});
+    match ty {
+        Type::Array(member) | Type::Map(_, member) => described["memberSchema"] = schema(member),
+        Type::Struct(own) => described["fields"] = json!(fields(own)),
+        Type::Decimal(precision, scale) => described["parameters"] = json!({"precision": precision, "scale": scale}),
+        _ => {}
     }
-    schema
+    described
 }

@@ -7,10 +7,10 @@ use highwater_sql_syntax::{Error, Result, Span, Type, did_you_mean, fail};
 use highwater_streams_engine::RawRecord;
 
 use super::{Execution, HEADLESS, Venue};
-use crate::batch::partition_count;
 use crate::planner::{Binder, Mode};
 use crate::records::Writer;
-use crate::source::ROWTIME;
+use crate::source::{ROWTIME, position_of_name};
+use crate::topics::partition_count;
 use crate::{Catalog, Columns, Entity, Platform, Session, Source};
 
 /// Writes rows to a stream or a table.
@@ -33,21 +33,21 @@ impl Session {
         if self.settings.venue == Venue::Headless {
             fail!("{HEADLESS}");
         }
-        let text = target
-            .strip_prefix('`')
-            .and_then(|it| it.strip_suffix('`'))
-            .map_or_else(|| target.to_uppercase(), str::to_owned);
+
+        let quoted = target.strip_prefix('`').and_then(|rest| rest.strip_suffix('`'));
+        let text = quoted.map_or_else(|| target.to_uppercase(), str::to_owned);
         Inserter::new(platform, writable(&platform.catalog(), &Name { text, span: Span::default() })?)
     }
 }
 
 impl<'a> Inserter<'a> {
     fn new(platform: &'a dyn Platform, source: &Source) -> Result<Self> {
-        let columns =
-            [source.columns_in(&Role::Key), source.columns_in(&Role::Value), vec![(ROWTIME.to_owned(), Type::BigInt)]]
-                .concat();
-        let (writer, partitions) =
-            (Writer::new(source, &platform.services().registry)?, partition_count(platform, &source.topic)?);
+        let mut columns = source.columns_in(&Role::Key);
+        columns.extend(source.columns_in(&Role::Value));
+        columns.push((ROWTIME.to_owned(), Type::BigInt));
+
+        let writer = Writer::new(source, &platform.services().registry)?;
+        let partitions = partition_count(platform, &source.topic)?;
         Ok(Self { platform, source: source.clone(), writer, partitions, columns, pending: Vec::new() })
     }
 
@@ -82,14 +82,20 @@ impl<'a> Inserter<'a> {
     }
 
     fn position(&self, name: &Name) -> Result<usize> {
-        let names = || self.columns.iter().map(|(name, _)| name.as_str());
-        let found = names()
-            .position(|it| it == name.text)
-            .or_else(|| names().position(|it| it.eq_ignore_ascii_case(&name.text)));
-        found.ok_or_else(|| {
-            Error::new(format_args!("there is no column {}{}", name.text, did_you_mean(&name.text, names())))
-                .at(name.span)
-        })
+        let names = self.columns.iter().map(|(name, _)| name.as_str());
+        match position_of_name(names.clone(), &name.text) {
+            Some(position) => Ok(position),
+            None => fail!(name.span => "there is no column {}{}", name.text, did_you_mean(&name.text, names)),
+        }
+    }
+
+    /// The positions of the named columns. Without names, those of all in the order of their declaration.
+    fn positions(&self, names: &[Name]) -> Result<Vec<usize>> {
+        if !names.is_empty() {
+            return names.iter().map(|name| self.position(name)).collect();
+        }
+        let declared = self.source.columns.iter().filter(|column| matches!(column.role, Role::Key | Role::Value));
+        declared.map(|column| self.position(&Name { text: column.name.clone(), span: Span::default() })).collect()
     }
 }
 
@@ -100,24 +106,23 @@ impl<'a> Execution<'a> {
 
     pub(super) fn insert_values(&self, target: &Name, names: &[Name], rows: &'a [Vec<ast::Expr>]) -> Result<Entity> {
         let mut inserter = Inserter::new(self.platform, self.writable(target)?)?;
-        let declared = inserter.source.columns.iter().filter(|it| matches!(it.role, Role::Key | Role::Value));
-        let all: Vec<_> = declared.map(|it| Name { text: it.name.clone(), span: target.span }).collect();
-        let positions = if names.is_empty() { &all } else { names }
-            .iter()
-            .map(|it| inserter.position(it))
-            .collect::<Result<Vec<_>>>()?;
+        let positions = inserter.positions(names)?;
+
         for exprs in rows {
-            let (mut row, span) =
-                (vec![Value::Null; inserter.columns.len()], exprs.first().map_or(target.span, |it| it.span));
+            let span = exprs.first().map_or(target.span, |first| first.span);
             if exprs.len() != positions.len() {
                 fail!(span => "expected {} values, and found {}", positions.len(), exprs.len());
             }
+
+            let mut row = vec![Value::Null; inserter.columns.len()];
             for (expr, at) in exprs.iter().zip(&positions) {
                 row[*at] = self.constant(expr, &inserter.columns[*at].1).map_err(|error| error.at(expr.span))?;
             }
             inserter.add(row).map_err(|error| error.at(span))?;
         }
-        inserter.flush().map(|()| Entity::inserted(rows.len()))
+
+        inserter.flush()?;
+        Ok(Entity::inserted(rows.len()))
     }
 
     /// A number may be rounded to a decimal, and a struct may lack fields.

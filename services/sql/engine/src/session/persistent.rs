@@ -1,17 +1,18 @@
 //! `CREATE ... AS SELECT` and `INSERT INTO ... SELECT`.
 
 use highwater_sql_syntax::ast::{Create, Name, Properties, Query, Role, SourceKind};
-use highwater_sql_syntax::{Error, Result, fail};
+use highwater_sql_syntax::{Error, Quoted, Result, fail};
 
-use super::define::{Definition, check_replacement};
-use super::{Execution, PROPERTIES, Venue};
+use super::define::Definition;
+use super::{Execution, PROPERTIES, Venue, replace};
 use crate::catalog::PLAN_VERSION;
 use crate::codec::is_native;
 use crate::explain::list;
-use crate::plan::{Sink, Step};
-use crate::planner::{Mode, StreamingPlan};
-use crate::source::{Column, Encoding, WINDOW_BOUNDS, With};
-use crate::{Access, Change, PersistentQuery, Plan, Source};
+use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
+use crate::plan::{Layout, Sink};
+use crate::planner::{Evidence, Mode, Planner, StreamingPlan};
+use crate::source::{Column, Encoding, Part, WINDOW_BOUNDS, With};
+use crate::{Access, Change, PersistentQuery, Plan, Source, topics};
 
 /// The most persistent queries of a cluster.
 const QUERIES_MAX: usize = 1000;
@@ -20,143 +21,176 @@ const NAME_CHARS_MAX: usize = 44;
 
 impl<'a> Execution<'a> {
     pub(super) fn create_as(&self, create: &Create, with: &With<'_>, query: &'a Query) -> Result<Definition> {
-        let (planned, name) = (self.persistent_plan(query)?, &create.name);
+        let name = &create.name;
+        let old_query = self.catalog.owner(&name.text);
+        let old_plan = old_query.map(|old| old.plan()).transpose()?;
+        let planned = self.persistent_plan(query, old_plan.as_ref())?;
         if planned.kind != create.kind {
-            fail!(name.span => "the query's result is a {0}: use CREATE {1}", planned.kind.noun(), planned.kind.noun().to_uppercase());
+            let noun = planned.kind.noun();
+            fail!(name.span => "the query's result is a {noun}: use CREATE {}", noun.to_uppercase());
         }
-        let (mut source, values) = self.sink_of(create, with, &planned)?;
-        let (writer, old) = (self.check(&source)?, self.catalog.owner(&name.text));
-        self.catalog.sources.get(&name.text).map_or(Ok(()), |old| check_replacement(old, &source))?;
-        let is_materialized = planned.kind == SourceKind::Table
-            && planned.window.is_none()
-            && planned.is_placed
-            && planned.plan.last_aggregation().is_none();
-        let mut plan = Plan { sink: Some(Sink { source: source.clone(), values, is_materialized }), ..planned.plan };
-        old.map_or(Ok(()), |old| check_state(&old.plan()?, &plan).map_err(|it| it.at(name.span)))?;
-        let prefix = if create.kind == SourceKind::Table { "CTAS" } else { "CSAS" };
-        let id = old.map_or_else(|| self.new_id(&format!("{prefix}_{}", name.text)), |old| Ok(old.id.clone()))?;
+
+        let mut sink = self.sink_of(create, with, &planned)?;
+        let writer = self.check_source(&sink.source)?;
+        let mut plan = Plan { sink: Some(sink.clone()), ..planned.plan };
+        if let Some(old) = self.catalog.sources.get(&name.text) {
+            replace::check_source(old, &sink.source)?;
+        }
+        if let Some(old) = &old_plan {
+            replace::check_state(old, &plan).map_err(|error| error.at(name.span))?;
+        }
+
+        // No topic is created for a query that cannot start.
+        let id = match (old_query, create.kind) {
+            (Some(old), _) => old.id.clone(),
+            (None, SourceKind::Table) => self.new_id(&format!("CTAS_{}", name.text))?,
+            (None, SourceKind::Stream) => self.new_id(&format!("CSAS_{}", name.text))?,
+        };
         plan.topology(&id, self.platform.services(), None)?;
-        source.partitions = self.ensure_topic(&source, with, plan.root.sources().first().map(|it| it.partitions))?;
-        plan.sink.iter_mut().for_each(|sink| sink.source.partitions = source.partitions);
+
+        let had_topic = !self.platform.topics(Some(&sink.source.topic))?.is_empty();
+        sink.source.partitions = self.ensure_topic(&sink.source, with, Some(plan.root.sources()[0].partitions))?;
+        plan.sink = Some(sink.clone());
         let query = self.persistent(id, &plan, true)?;
+        let warning = if had_topic { self.reuse_warning(&sink.source, &plan, old_plan.as_ref())? } else { None };
         writer.register()?;
+
         let message = format!("Created query with ID {}", query.id);
-        Ok(Definition::new(
-            (create.kind.noun(), &name.text, "create"),
-            message,
-            vec![Change::PutSource(source), Change::PutQuery(query)],
-        ))
+        let changes = vec![Change::PutSource(sink.source), Change::PutQuery(query)];
+        let mut definition = Definition::new((create.kind.noun(), &name.text, "create"), message, changes);
+        definition.warnings.extend(warning);
+        Ok(definition)
     }
 
     pub(super) fn insert_select(&self, target: &Name, properties: &Properties, query: &'a Query) -> Result<Definition> {
-        let (source, planned) = (self.writable(target)?, self.persistent_plan(query)?);
-        if source.kind != SourceKind::Stream || planned.kind != SourceKind::Stream {
-            fail!(target.span => "INSERT INTO ... SELECT copies a stream into a stream");
-        }
-        let (key, columns) = (source.key_types(), &planned.plan.columns);
-        if !key.is_empty() && key != planned.key_types {
-            fail!(target.span => "the key of {} is ({}), and that of the query ({}): add PARTITION BY", source.name, list(key), list(&planned.key_types));
-        }
-        let values: Vec<_> =
-            (0..columns.len()).filter(|at| key.is_empty() || !planned.plan.key.contains(&Some(*at))).collect();
-        let (given, wanted) = (
-            list(values.iter().map(|at| &columns[*at].1)),
-            list(source.columns_in(&Role::Value).iter().map(|it| &it.1)),
-        );
-        if given != wanted {
-            fail!(target.span => "the values of {} are ({wanted}), and those of the query ({given})", source.name);
-        }
+        let source = self.writable(target)?;
+        let planned = self.persistent_plan(query, None)?;
+        let values = inserted_values(source, &planned).map_err(|error| error.at(target.span))?;
+
         let id = match &properties[..] {
-            [] if self.session.settings.venue == Venue::QueriesFile => {
-                self.new_id(&format!("INSERT_{}_{}", source.name, planned.plan.root.sources()[0].name))
+            [] if self.is_queries_file() => {
+                self.new_id(&format!("INSERT_{}_{}", source.name, planned.plan.root.sources()[0].name))?
             }
-            [] => self.new_id("INSERTQUERY"),
-            [(key, id)] if key.text == "QUERY_ID" => self.new_id(id),
+            [] => self.new_id("INSERTQUERY")?,
+            [(key, id)] if key.text == "QUERY_ID" => self.new_id(id)?,
             [(key, _), ..] => fail!(key.span => "the only property is QUERY_ID"),
-        }?;
+        };
         let plan = Plan { sink: Some(Sink { source: source.clone(), values, is_materialized: false }), ..planned.plan };
         plan.topology(&id, self.platform.services(), None)?;
+
         let query = self.persistent(id, &plan, false)?;
-        self.check(source)?.register()?;
-        Ok(Definition::new(
-            ("stream", &source.name, "create"),
-            format!("Created query with ID {}", query.id),
-            vec![Change::PutQuery(query)],
-        ))
+        self.check_source(source)?.register()?;
+
+        let message = format!("Created query with ID {}", query.id);
+        Ok(Definition::new(("stream", &source.name, "create"), message, vec![Change::PutQuery(query)]))
     }
 
-    fn new_id(&self, name: &str) -> Result<String> {
-        let word: String = name
-            .chars()
-            .take(NAME_CHARS_MAX)
-            .map(|it| if it.is_ascii_alphanumeric() { it.to_ascii_uppercase() } else { '_' })
-            .collect();
-        let id = if self.session.settings.venue == Venue::QueriesFile {
-            word
-        } else {
-            format!("{word}_{}", self.catalog.sequence + 1)
+    /// The planner for a persistent query, which may replace an `old` one.
+    pub(super) fn persistent_planner(&self, mode: Mode, old: Option<&Plan>) -> Planner<'a> {
+        // A queries file is planned at every start and on every server, and must always find the same state.
+        let layout = old.map(|old| old.layout.clone()).or_else(|| self.is_queries_file().then(Layout::default));
+
+        let evidence = match self.session.property(REPARTITION_PROPERTY).and_then(|value| value.parse().ok()) {
+            Some(true) => Evidence::Given(Partitioning::Scattered),
+            Some(false) => Evidence::Given(Partitioning::Trusted),
+            None if layout.is_some() => Evidence::Layout,
+            None => Evidence::Sample,
         };
-        if self.catalog.queries.contains_key(&id) {
-            fail!("two queries would have the id {id}: use another name, or WITH (QUERY_ID = '...') for an INSERT");
-        }
-        Ok(id)
+        self.planner(mode).with_layout(layout, evidence)
     }
 
-    fn persistent_plan(&self, query: &'a Query) -> Result<StreamingPlan> {
+    fn persistent_plan(&self, query: &'a Query, old: Option<&Plan>) -> Result<StreamingPlan> {
         if self.session.settings.venue == Venue::Shell {
             fail!("a persistent query needs a server: start one with `highwater sql serve`");
         }
         if self.catalog.queries.len() >= QUERIES_MAX {
             fail!("a cluster has at most {QUERIES_MAX} persistent queries");
         }
-        let planned = self.planner(Mode::Persistent).streaming(query)?;
-        planned
-            .plan
-            .root
-            .sources()
-            .iter()
-            .try_for_each(|source| self.platform.authorize(&source.topic, Access::Read))?;
+
+        let planned = self.persistent_planner(Mode::Persistent, old).streaming(query)?;
+        for source in planned.plan.root.sources() {
+            self.platform.authorize(&source.topic, Access::Read)?;
+        }
         Ok(planned)
     }
 
-    /// The source that a query creates, and the columns that are its values. Formats are those of the query's first
-    /// source.
-    fn sink_of(&self, create: &Create, with: &With<'_>, planned: &StreamingPlan) -> Result<(Source, Vec<usize>)> {
-        let (Plan { root, columns, key, .. }, mut source) = (&planned.plan, self.new_source(create, with));
-        let (first, mut positions) = (root.sources()[0], Vec::new());
-        (source.key, source.value, source.window) = (first.key.clone(), first.value.clone(), planned.window);
-        with.apply(&mut source)?;
-        for (at, text) in key.iter().zip(&planned.key_texts).take(key.len() - planned.window.map_or(0, |_| 2)) {
-            let Some(at) = at else { fail!(create.name.span => "the query must select its key, {text}") };
-            positions.push(*at);
+    fn is_queries_file(&self) -> bool {
+        self.session.settings.venue == Venue::QueriesFile
+    }
+
+    fn new_id(&self, name: &str) -> Result<String> {
+        let sanitize = |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_uppercase() } else { '_' };
+        let word: String = name.chars().take(NAME_CHARS_MAX).map(sanitize).collect();
+        let id = if self.is_queries_file() { word } else { format!("{word}_{}", self.catalog.sequence + 1) };
+
+        if self.catalog.queries.contains_key(&id) {
+            fail!("two queries would have the id {id}: use another name, or WITH (QUERY_ID = '...') for an INSERT");
         }
-        let is_bound =
-            |at: usize| planned.window.is_some() && WINDOW_BOUNDS.contains(&&*columns[at].0) && key.contains(&Some(at));
-        let values: Vec<_> = (0..columns.len()).filter(|at| !positions.contains(at) && !is_bound(*at)).collect();
-        let column = |role: Role| {
-            move |at: &usize| Column { name: columns[*at].0.clone(), ty: columns[*at].1.clone(), role: role.clone() }
+        Ok(id)
+    }
+
+    /// The sink that a query creates. Its formats are by default those of the query's first source.
+    fn sink_of(&self, create: &Create, with: &With<'_>, planned: &StreamingPlan) -> Result<Sink> {
+        let Plan { root, columns, .. } = &planned.plan;
+        let first = root.sources()[0];
+        let mut source = Source {
+            key: first.key.clone(),
+            value: first.value.clone(),
+            window: planned.window,
+            ..self.new_source(create, with)
         };
-        source.columns =
-            positions.iter().map(column(Role::Key)).chain(values.iter().map(column(Role::Value))).collect();
-        if with.encoding("KEY")?.is_none() && matches!(source.key.encoding, Encoding::Kafka | Encoding::None) {
-            let fits_kafka = positions.len() <= 1 && positions.iter().all(|at| is_native(&columns[*at].1));
+        with.apply(&mut source)?;
+
+        let (keys, values) = split_columns(planned).map_err(|error| error.at(create.name.span))?;
+        for at in keys.iter().chain(&values) {
+            let (name, ty) = columns[*at].clone();
+            source.columns.push(Column { name, ty, role: if keys.contains(at) { Role::Key } else { Role::Value } });
+        }
+
+        if with.encoding(Part::Key)?.is_none() && matches!(source.key.encoding, Encoding::Kafka | Encoding::None) {
+            let fits_kafka = keys.len() <= 1 && keys.iter().all(|at| is_native(&columns[*at].1));
             source.key.encoding = if fits_kafka { Encoding::Kafka } else { Encoding::Json };
         }
-        Ok((source, values))
+
+        let is_materialized = planned.kind == SourceKind::Table
+            && planned.window.is_none()
+            && planned.is_placed
+            && planned.plan.last_aggregation().is_none();
+        Ok(Sink { source, values, is_materialized })
+    }
+
+    /// A warning if the sink's topic has records that the new query would not have written.
+    fn reuse_warning(&self, sink: &Source, plan: &Plan, old: Option<&Plan>) -> Result<Option<String>> {
+        let is_unchanged = old.is_some_and(|old| old.root == plan.root && old.columns == plan.columns);
+        let consequence = match (sink.kind, old) {
+            _ if self.is_queries_file() || is_unchanged => return Ok(None),
+            (SourceKind::Stream, Some(_)) => return Ok(None),
+            (SourceKind::Stream, None) => "They stay in the stream, which may then have rows twice",
+            (SourceKind::Table, _) => "Each stays until its key changes, so a scan may differ from a lookup by key",
+        };
+        if topics::filled_partitions(self.platform, &sink.topic, sink.partitions)?.is_empty() {
+            return Ok(None);
+        }
+
+        let drop = format!("DROP {} {} DELETE TOPIC", sink.kind.noun().to_uppercase(), Quoted(&sink.name));
+        let advice = format!("For only this query's results, run {drop}; and create it again");
+        Ok(Some(format!("The topic {} already has records. {consequence}. {advice}", sink.topic)))
     }
 
     fn persistent(&self, id: String, plan: &Plan, owns_sink: bool) -> Result<PersistentQuery> {
-        let (sink, sources) = (&plan.sink.as_ref().expect("it was given one").source, plan.root.sources());
-        if sources.iter().any(|it| it.topic == sink.topic) {
+        let sink = &plan.sink.as_ref().expect("a persistent query has a sink").source;
+        let sources = plan.root.sources();
+        if sources.iter().any(|source| source.topic == sink.topic) {
             fail!("the query would write to {}, which it reads", sink.topic);
         }
         self.platform.authorize(&sink.topic, Access::Write)?;
+
         let properties =
             PROPERTIES.into_iter().filter_map(|key| Some((key.to_owned(), self.session.property(key)?.clone())));
         Ok(PersistentQuery {
             id,
             statement: self.text.to_owned(),
-            sources: sources.iter().map(|it| it.name.clone()).collect(),
+            sources: sources.iter().map(|source| source.name.clone()).collect(),
             sink: sink.name.clone(),
             owns_sink,
             is_paused: false,
@@ -167,16 +201,41 @@ impl<'a> Execution<'a> {
     }
 }
 
-/// A new version of a query goes on from the state and the offsets of the old one.
-fn check_state(old: &Plan, new: &Plan) -> Result<()> {
-    let signatures = |plan: &Plan| {
-        let sink = plan.sink.as_ref().filter(|it| it.is_materialized);
-        let result = sink
-            .map(|_| format!("a result of ({})", list(plan.columns.iter().map(|(name, ty)| format!("{name} {ty}")))));
-        plan.root.steps().into_iter().filter_map(Step::state_signature).chain(result).collect::<Vec<_>>()
-    };
-    let (old, new) = (signatures(old), signatures(new));
-    let Some(at) = (0..old.len().max(new.len())).find(|at| old.get(*at) != new.get(*at)) else { return Ok(()) };
-    let [old, new] = [&old, &new].map(|it| it.get(at).map_or("nothing", String::as_str));
-    fail!("the query's state cannot be kept. It has {old}; the new query needs {new}. Drop it, or use another name")
+/// The positions of a query's columns that go into the key of a new sink, and of those that go into its value.
+fn split_columns(planned: &StreamingPlan) -> Result<(Vec<usize>, Vec<usize>)> {
+    let Plan { columns, key, .. } = &planned.plan;
+    let (group, bounds) = key.split_at(key.len() - planned.window.map_or(0, |_| 2));
+
+    let mut keys = Vec::new();
+    for (position, text) in group.iter().zip(&planned.key_texts) {
+        let Some(position) = position else { fail!("the query must select its key, {text}") };
+        keys.push(*position);
+    }
+
+    // Under another name, a bound of the window is a value.
+    let is_bound = |at: usize| bounds.contains(&Some(at)) && WINDOW_BOUNDS.contains(&columns[at].0.as_str());
+    let values = (0..columns.len()).filter(|at| !keys.contains(at) && !is_bound(*at)).collect();
+    Ok((keys, values))
+}
+
+/// The positions of a query's columns that go into the value of an existing stream.
+fn inserted_values(target: &Source, planned: &StreamingPlan) -> Result<Vec<usize>> {
+    if target.kind != SourceKind::Stream || planned.kind != SourceKind::Stream {
+        fail!("INSERT INTO ... SELECT copies a stream into a stream");
+    }
+
+    let key_types = target.key_types();
+    if !key_types.is_empty() && key_types != planned.key_types {
+        let given = list(&planned.key_types);
+        fail!("the key of {} is ({}), and that of the query ({given}): add PARTITION BY", target.name, list(key_types));
+    }
+
+    let Plan { columns, key, .. } = &planned.plan;
+    let values: Vec<_> = (0..columns.len()).filter(|at| key_types.is_empty() || !key.contains(&Some(*at))).collect();
+    let given: Vec<_> = values.iter().map(|at| columns[*at].1.clone()).collect();
+    let wanted: Vec<_> = target.columns_in(&Role::Value).into_iter().map(|(_, ty)| ty).collect();
+    if given != wanted {
+        fail!("the values of {} are ({}), and those of the query ({})", target.name, list(wanted), list(given));
+    }
+    Ok(values)
 }

@@ -7,80 +7,81 @@ use highwater_sql_expr::Value;
 use highwater_sql_syntax::{Result, Type};
 
 use super::{Execution, Outcome};
-use crate::batch::partition_count;
-use crate::{Columns, Output, Polled};
+use crate::topics::{self, Subscription};
+use crate::{Columns, Output, Polled, Registry};
+
+/// Turns the keys or the values of a topic into text.
+struct Printer<'a> {
+    registry: &'a dyn Registry,
+    /// The last schema, with its transcoder if the registry has it.
+    last: Option<(SchemaRef, Option<Transcoder>)>,
+}
 
 impl Execution<'_> {
     pub(super) fn print(
         &self,
         topic: &str,
         from_beginning: bool,
-        (interval, limit): (u64, Option<u64>),
+        interval: u64,
+        limit: Option<u64>,
         output: &mut dyn Output,
     ) -> Result<Outcome> {
-        let partitions: Vec<_> = (0..partition_count(self.platform, topic)?).collect();
-        let starts = self.platform.offsets(
-            topic,
-            &partitions,
-            if from_beginning { Position::Earliest } else { Position::Latest },
-        )?;
-        let mut feed = self
-            .platform
-            .consume(&partitions.iter().zip(starts).map(|(it, start)| (topic, *it, start)).collect::<Vec<_>>())?;
-        let (mut seen, mut wanted, mut transcoder) = (0, limit.unwrap_or(u64::MAX), None);
+        let from = if from_beginning { Position::Earliest } else { Position::Latest };
+        let starts = topics::offsets(self.platform, topic, from)?;
+        let mut subscription = Subscription::new(self.platform, vec![(topic, starts)])?;
         output.begin(&columns(), true)?;
-        while wanted > 0 {
+
+        let registry = &*self.platform.services().registry;
+        let mut keys = Printer { registry, last: None };
+        let mut values = Printer { registry, last: None };
+        let mut seen = 0;
+        let mut rows_left = limit.unwrap_or(u64::MAX);
+
+        while rows_left > 0 {
             output.progress(0, 0)?;
-            let (index, records) = match feed.poll()? {
-                Polled::Records(index, records, _) => (index, records),
+            let (partition, records) = match subscription.poll()? {
+                Polled::Records(index, records, _) => (subscription.partitions[index].partition, records),
                 Polled::Idle => continue,
                 Polled::End => break,
             };
-            for record in records
-                .into_iter()
-                .filter(|_| (seen % interval == 0, seen += 1).0)
-                .take(wanted.try_into().unwrap_or(usize::MAX))
-            {
-                let [key, value] = [record.key, record.value]
-                    .map(|it| it.map_or(Value::Null, |it| Value::String(self.text_of(&it, &mut transcoder))));
-                output.row(
-                    &[
+
+            for record in records {
+                if seen % interval == 0 && rows_left > 0 {
+                    let row = [
                         Value::Timestamp(record.timestamp),
-                        Value::Int32(partitions[index]),
+                        Value::Int32(partition),
                         Value::Int64(record.offset),
-                        key,
-                        value,
-                    ],
-                    false,
-                )?;
-                wanted -= 1;
+                        keys.print(record.key.as_deref()),
+                        values.print(record.value.as_deref()),
+                    ];
+                    output.row(&row, false)?;
+                    rows_left -= 1;
+                }
+                seen += 1;
             }
         }
-        Ok(Outcome::Rows(wanted == 0))
+        Ok(Outcome::Rows(rows_left == 0))
+    }
+}
+
+impl Printer<'_> {
+    /// As JSON if the bytes name a schema, else as text if they are that, and else in hexadecimal.
+    fn print(&mut self, bytes: Option<&[u8]>) -> Value {
+        let Some(bytes) = bytes else { return Value::Null };
+        let as_text = || str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).map(str::to_owned);
+        let in_hexadecimal = || bytes.iter().fold("0x".to_owned(), |text, byte| text + &format!("{byte:02X}"));
+        Value::String(self.transcode(bytes).or_else(as_text).unwrap_or_else(in_hexadecimal))
     }
 
-    /// As JSON if it names a schema, else as text if it is that, and else in hexadecimal.
-    fn text_of(&self, bytes: &[u8], last: &mut Option<(SchemaRef, Option<Transcoder>)>) -> String {
-        let framed = Framed::with_header(None, bytes).ok().filter(|it| it.schema != SchemaRef::Id(0));
-        let decoded = framed.and_then(|framed| {
-            last.take_if(|(schema, _)| *schema != framed.schema);
-            let fetch = || {
-                (
-                    framed.schema,
-                    self.platform
-                        .services()
-                        .registry
-                        .schema(framed.schema)
-                        .ok()
-                        .map(|it| Transcoder::new(it, JsonForm::Plain)),
-                )
-            };
-            last.get_or_insert_with(fetch).1.as_mut()?.decode(&framed).ok()
-        });
-        let plain = || str::from_utf8(bytes).ok().filter(|it| !it.contains('\0')).map(str::to_owned);
-        decoded.or_else(plain).unwrap_or_else(|| {
-            ["0x".to_owned()].into_iter().chain(bytes.iter().map(|it| format!("{it:02X}"))).collect()
-        })
+    fn transcode(&mut self, bytes: &[u8]) -> Option<String> {
+        let framed = Framed::with_header(None, bytes).ok().filter(|framed| framed.schema != SchemaRef::Id(0))?;
+        if self.last.as_ref().is_none_or(|(schema, _)| *schema != framed.schema) {
+            let parsed = self.registry.schema(framed.schema).ok();
+            self.last = Some((framed.schema, parsed.map(|parsed| Transcoder::new(parsed, JsonForm::Plain))));
+        }
+
+        let (_, transcoder) = self.last.as_mut()?;
+        transcoder.as_mut()?.decode(&framed).ok()
     }
 }
 

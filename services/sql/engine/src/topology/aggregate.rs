@@ -1,153 +1,138 @@
 //! `GROUP BY` on Streams. A store has the states of the calls, and their results are computed from it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use highwater_sql_expr::{Aggregate, Compiled, Context, Value};
 use highwater_sql_syntax::ast::{Shape, Window};
-use highwater_sql_syntax::{Error, Result, Type, fail};
-use highwater_streams_engine::{Sessions, Windows};
-use smallvec::SmallVec;
+use highwater_sql_syntax::{Result, Type};
+use highwater_streams_engine::{DropReason, Grouped, Sessions, Table, Windows};
 
-use super::{Assembly, Flow, Key, Row, parts_of, types_of};
-use crate::observer::Stage;
-use crate::plan::{Aggregation, Call, Step};
+use super::accumulators::{Accumulators, StoredAccumulators};
+use super::{Assembly, DEFAULT_GRACE_MS, Evaluator, Flow, Key, Row, duration, parts_of, types_of};
+use crate::plan::{Aggregation, Step};
 
-/// That of ksqlDB.
-pub(super) const DEFAULT_GRACE_MS: i64 = 86_400_000;
+/// Builds the operators of one aggregation. Only one with a call that can grow gets a store for elements.
+struct Aggregator {
+    store: String,
+    group_types: Vec<Type>,
+    stored: Arc<StoredAccumulators>,
+}
 
-/// The calls of an aggregation.
-pub(crate) struct Accumulators(Vec<(&'static Aggregate, Vec<Compiled>, Call)>);
-
-impl Accumulators {
-    pub fn new(calls: &[Call], context: &Context) -> Result<Self> {
-        let compile = |call: &Call| {
-            let Some(aggregate) = Aggregate::named(&call.name) else {
-                fail!("this version has no aggregate {}", call.name)
-            };
-            Ok((aggregate, Compiled::all(&call.args, context)?, call.clone()))
+impl Assembly<'_> {
+    pub(super) fn aggregate(&self, step: &Step, aggregation: &Aggregation, input: &Step) -> Result<Flow> {
+        let rows = self.stored(input)?;
+        let stored = StoredAccumulators {
+            calls: Accumulators::new(&aggregation.calls, &self.context)?,
+            observer: self.observer_of(step),
+            is_over_table: matches!(rows, Flow::Table(_)),
+            is_final: aggregation.is_final,
         };
-        calls.iter().map(compile).collect::<Result<_>>().map(Self)
+        let aggregator = Aggregator {
+            store: step.store_name(&self.plan.root),
+            group_types: types_of(&aggregation.group),
+            stored: Arc::new(stored),
+        };
+
+        Ok(match (rows, aggregation.window) {
+            (Flow::Table(table), None) => aggregator.over_table(&table, self.evaluator(step, &aggregation.group)?),
+            (rows, None) => aggregator.over_stream(&rows.into_stream()?.group_by_key()),
+            (rows, Some(window)) => {
+                let observer = self.observer_of(step);
+                let rows = rows.into_stream()?.filter(move |_, row| observer.require_value(row.as_ref()).is_some());
+                aggregator.windowed(&rows.group_by_key(), window)
+            }
+        })
+    }
+}
+
+impl Aggregator {
+    fn over_table(self, table: &Table<Key, Row>, group: Evaluator) -> Flow {
+        // The function of `group_by` also gets old rows, so the dropped ones are counted on a branch.
+        let parts = group.clone();
+        _ = table.to_stream().peek(move |_, row| {
+            if row.as_ref().is_some_and(|row| parts.is_any_null(row)) {
+                parts.observer.count_dropped(DropReason::NullKey);
+            }
+        });
+
+        let grouped = table.group_by(move |_, row| (group.key(&row, false), Some(row)));
+        let states = if self.stored.calls.can_grow() {
+            grouped.aggregate_elements(&self.store, self.stored.clone())
+        } else {
+            grouped.aggregate(&self.store, self.initial(), self.updater(1), self.updater(-1))
+        };
+        Flow::Table(states.map_values(move |key, states| self.finish(key, None, &states)))
     }
 
-    pub fn initial(&self) -> Vec<Value> {
-        vec![Value::Null; self.0.len()]
+    fn over_stream(self, grouped: &Grouped<Key, Option<Row>>) -> Flow {
+        let states = if self.stored.calls.can_grow() {
+            grouped.aggregate_elements(&self.store, self.stored.clone())
+        } else {
+            grouped.aggregate(&self.store, self.initial(), self.updater(1))
+        };
+        Flow::Table(states.map_values(move |key, states| self.finish(key, None, &states)))
     }
 
-    /// Adds a row, or with a `sign` of -1 takes it out. A call with DISTINCT asks `is_new` about its arguments. Returns
-    /// the last error of a call, which has then ignored the row.
-    pub fn update(
-        &self,
-        states: &mut [Value],
-        row: &[Value],
-        sign: i64,
-        mut is_new: impl FnMut(usize, &[&Value]) -> bool,
-    ) -> Result<()> {
-        let mut outcome = Ok(());
-        for (index, ((aggregate, args, call), state)) in self.0.iter().zip(states).enumerate() {
-            let updated = args.iter().map(|it| it.eval(row)).collect::<Result<SmallVec<[_; 2]>>>().and_then(|args| {
-                let counts =
-                    !call.is_distinct || is_new(index, &args.iter().map(|it| &**it).collect::<SmallVec<[_; 2]>>());
-                if counts { aggregate.update(state, &args, sign, &call.ty) } else { Ok(()) }
-            });
-            outcome = updated.map_err(|error| Error::new(format_args!("{call}: {error}"))).and(outcome);
+    fn windowed(self, grouped: &Grouped<Key, Option<Row>>, window: Window) -> Flow {
+        // A final result would otherwise come a day late.
+        let default_grace = if self.stored.is_final { 0 } else { DEFAULT_GRACE_MS };
+        let grace = duration(window.grace.unwrap_or(default_grace));
+
+        match window.shape {
+            Shape::Hopping { size, advance } => {
+                let retention = duration(window.retention.unwrap_or(0));
+                let windows = Windows::hopping(duration(size), duration(advance)).grace(grace).retention(retention);
+                self.in_windows(grouped, windows, size)
+            }
+            Shape::Session { gap } => self.in_sessions(grouped, Sessions::with_gap(duration(gap)).grace(grace)),
         }
-        outcome
     }
 
-    pub fn merge(&self, states: &mut [Value], later: Vec<Value>) -> Result<()> {
-        let merged = self
-            .0
-            .iter()
-            .zip(states)
-            .zip(later)
-            .map(|(((aggregate, _, call), state), later)| aggregate.merge(state, later, &call.ty));
-        merged.fold(Ok(()), Result::and)
-    }
+    fn in_windows(self, grouped: &Grouped<Key, Option<Row>>, windows: Windows, size: i64) -> Flow {
+        let mut grouped = grouped.windowed_by(windows);
+        if self.stored.is_final {
+            grouped = grouped.final_results();
+        }
 
-    /// The columns of the aggregation.
-    pub fn finish(&self, mut group: Vec<Value>, bounds: Option<[i64; 2]>, states: &[Value]) -> Vec<Value> {
-        group.reserve(2 + states.len());
-        group.extend(bounds.into_iter().flatten().map(Value::Int64));
-        group
-            .extend(self.0.iter().zip(states).map(|((aggregate, _, call), state)| aggregate.finish(state, &call.args)));
-        group
-    }
-}
-
-impl Assembly {
-    pub(super) fn aggregate(&self, step: &Step, aggregation: &Aggregation, input: &Step) -> Result<(Flow, Vec<Type>)> {
-        let (calls, name) =
-            (Arc::new(Accumulators::new(&aggregation.calls, &self.context)?), step.store_name(&self.root));
-        let (initial, types, (id, observer)) =
-            (Row(calls.initial()), types_of(&aggregation.group), (step.id, Arc::clone(&self.observer)));
-        let report =
-            move |outcome: Result<()>| outcome.unwrap_or_else(|error| observer.report(id, Stage::Processing, &error));
-        let update = |sign| {
-            let (calls, report) = (Arc::clone(&calls), report.clone());
-            move |_: &Key, row: Option<Row>, mut states: Row| {
-                row.into_iter().for_each(|row| report(calls.update(&mut states.0, &row.0, sign, |_, _| true)));
-                states
-            }
+        let states = if self.stored.calls.can_grow() {
+            grouped.aggregate_elements(&self.store, self.stored.clone())
+        } else {
+            grouped.aggregate(&self.store, self.initial(), self.updater(1))
         };
-        let (finishing, group) = (Arc::clone(&calls), types.clone());
-        let finish =
-            move |key: &Key, bounds, states: Row| Row(finishing.finish(parts_of(key, &group), bounds, &states.0));
-        let flow = match (self.stored(input, self.step(input)?.0), aggregation.window) {
-            (Flow::Table(table), None) => {
-                let group = self.evaluator(step, &aggregation.group)?;
-                let grouped = table.group_by(move |_, row| (group.key(&row, false), Some(row)));
-                Flow::Table(
-                    grouped
-                        .aggregate(&name, initial, update(1), update(-1))
-                        .map_values(move |key, it| finish(key, None, it)),
-                )
-            }
-            (flow, None) => {
-                let states = flow.stream()?.group_by_key().aggregate(&name, initial, update(1));
-                Flow::Table(states.map_values(move |key, it| finish(key, None, it)))
-            }
-            (flow, Some(Window { shape, retention, grace })) => {
-                let grouped = flow.stream()?.filter(|_, row| row.is_some()).group_by_key();
-                // A final result would otherwise come a day late.
-                let grace = duration(grace.unwrap_or(if aggregation.is_final { 0 } else { DEFAULT_GRACE_MS }));
-                match shape {
-                    Shape::Hopping { size, advance } => {
-                        let windows = Windows::hopping(duration(size), duration(advance)).grace(grace);
-                        let mut grouped = grouped.windowed_by(windows.retention(duration(retention.unwrap_or(0))));
-                        if aggregation.is_final {
-                            grouped = grouped.final_results();
-                        }
-                        let states = grouped.aggregate(&name, initial, update(1));
-                        Flow::Windows(
-                            states.map_values(move |it, states| {
-                                finish(&it.key, Some([it.start, it.start + size]), states)
-                            }),
-                        )
-                    }
-                    Shape::Session { gap } => {
-                        let (mut grouped, add) =
-                            (grouped.sessions(Sessions::with_gap(duration(gap)).grace(grace)), update(1));
-                        if aggregation.is_final {
-                            grouped = grouped.final_results();
-                        }
-                        let merge =
-                            move |mut states: Row, later: Row| (report(calls.merge(&mut states.0, later.0)), states).1;
-                        let states = grouped.aggregate(&name, initial, add, merge);
-                        Flow::Sessions(
-                            states.map_values(move |it, states| finish(&it.key, Some([it.start, it.end]), states)),
-                        )
-                    }
-                }
-            }
-        };
-        Ok((
-            flow,
-            types.into_iter().chain(aggregation.window.iter().flat_map(|_| [Type::BigInt, Type::BigInt])).collect(),
-        ))
+        Flow::Windows(states.map_values(move |window, states| {
+            let bounds = [window.start, window.start + size];
+            self.finish(&window.key, Some(bounds), &states)
+        }))
     }
-}
 
-pub(super) fn duration(ms: i64) -> Duration {
-    Duration::from_millis(ms.unsigned_abs())
+    fn in_sessions(self, grouped: &Grouped<Key, Option<Row>>, sessions: Sessions) -> Flow {
+        let mut grouped = grouped.sessions(sessions);
+        if self.stored.is_final {
+            grouped = grouped.final_results();
+        }
+
+        let stored = Arc::clone(&self.stored);
+        let states = if stored.calls.can_grow() {
+            grouped.aggregate_elements(&self.store, stored)
+        } else {
+            let merge = move |earlier, later| stored.merge_inline(earlier, later);
+            grouped.aggregate(&self.store, self.initial(), self.updater(1), merge)
+        };
+        Flow::Sessions(states.map_values(move |session, states| {
+            let bounds = [session.start, session.end];
+            self.finish(&session.key, Some(bounds), &states)
+        }))
+    }
+
+    fn initial(&self) -> Row {
+        Row(self.stored.calls.initial())
+    }
+
+    fn updater(&self, sign: i64) -> impl Fn(&Key, Option<Row>, Row) -> Row + use<> {
+        let stored = Arc::clone(&self.stored);
+        move |_, row, states| stored.update_inline(states, row, sign)
+    }
+
+    fn finish(&self, key: &Key, bounds: Option<[i64; 2]>, states: &Row) -> Row {
+        Row(self.stored.calls.finish(parts_of(key, &self.group_types), bounds, &states.0))
+    }
 }

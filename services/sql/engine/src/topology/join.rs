@@ -1,77 +1,105 @@
 //! Joins on Streams.
 
 use highwater_sql_expr::Value;
-use highwater_sql_syntax::ast::{JoinKind, SourceKind};
-use highwater_sql_syntax::{Result, Type, fail};
-use highwater_streams_engine::JoinWindow;
+use highwater_sql_syntax::ast::{JoinKind, Within};
+use highwater_sql_syntax::{Result, fail};
+use highwater_streams_engine::{JoinWindow, Table};
 
-use super::aggregate::{DEFAULT_GRACE_MS, duration};
-use super::{Assembly, Flow, Key, Row};
+use super::{Assembly, Changes, DEFAULT_GRACE_MS, Evaluator, Flow, Key, Row, duration};
 use crate::plan::{Join, Step};
 
-impl Assembly {
-    pub(super) fn join(&self, step: &Step, join: &Join, [left, right]: [&Step; 2]) -> Result<(Flow, Vec<Type>)> {
-        let ((left_flow, key), (right_flow, _), name) =
-            (self.step(left)?, self.step(right)?, step.store_name(&self.root));
-        let (tests, widths) = (self.evaluator(step, &join.tests)?, (left.width, step.width));
-        // Only a left join has tests here, and a row that fails them has no partner.
-        let pair = move |left: Option<Row>, right: Option<Row>| {
-            let mut row = left.map_or_else(|| vec![Value::Null; widths.0], |it| it.0);
-            let has_partner = right.map(|right| row.extend(right.0)).is_some();
-            if has_partner && !tests.holds(&row) {
-                row.truncate(widths.0);
-            }
-            row.resize(widths.1, Value::Null);
-            Row(row)
-        };
-        let flow = match (self.stored(left, left_flow), self.stored(right, right_flow), join.within) {
+type Rows = Table<Key, Row>;
+
+/// Builds the operators of one join.
+struct Joiner {
+    kind: JoinKind,
+    /// Only a left join has tests here. A row that fails them has no partner.
+    tests: Evaluator,
+    left_width: usize,
+    width: usize,
+}
+
+impl Assembly<'_> {
+    pub(super) fn join(&self, step: &Step, join: &Join, left: &Step, right: &Step) -> Result<Flow> {
+        let name = step.store_name(&self.plan.root);
+        let tests = self.evaluator(step, &join.tests)?;
+        let joiner = Joiner { kind: join.kind, tests, left_width: left.width, width: step.width };
+
+        let left_rows = self.step(left)?;
+        let right_rows = self.step(right)?;
+        Ok(match (self.with_store(left, left_rows), self.with_store(right, right_rows), join.within) {
             (Flow::Table(left), Flow::Table(right), None) if join.is_foreign => {
-                let parts = self.evaluator(step, &join.keys[0])?;
-                let foreign = move |_: &Key, row: &Row| parts.key(row, false).map(Some);
-                Flow::Table(match join.kind {
-                    JoinKind::Inner => left.join_on(&name, &right, foreign, move |a, b| pair(Some(a), Some(b))),
-                    JoinKind::Left | JoinKind::Right | JoinKind::Full => {
-                        left.left_join_on(&name, &right, foreign, move |a, b| pair(Some(a), b))
-                    }
-                })
+                Flow::Table(joiner.by_foreign_key(&name, &left, &right, self.evaluator(step, &join.keys[0])?))
             }
-            (Flow::Table(left), Flow::Table(right), None) => Flow::Table(match join.kind {
-                JoinKind::Inner => left.join(&right, move |a, b| pair(Some(a), Some(b))),
-                JoinKind::Left => left.left_join(&right, move |a, b| pair(Some(a), b)),
-                JoinKind::Right => right.left_join(&left, move |b, a| pair(a, Some(b))),
-                JoinKind::Full => left.outer_join(&right, pair),
-            }),
+            (Flow::Table(left), Flow::Table(right), None) => Flow::Table(joiner.tables(&left, &right)),
             (left, Flow::Table(right), None) => {
-                let joined = match join.kind {
-                    JoinKind::Inner => left.stream()?.join_table(&name, &right, move |a, b| Some(pair(a, Some(b)))),
-                    JoinKind::Left | JoinKind::Right | JoinKind::Full => {
-                        left.stream()?.left_join_table(&name, &right, move |a, b| Some(pair(a, b)))
-                    }
-                };
-                Flow::Changes(joined, SourceKind::Stream)
+                Flow::stream(joiner.stream_with_table(&name, &left.into_stream()?, &right))
             }
             (left, right, Some(within)) => {
-                // A row without a partner would otherwise come a day late.
-                let grace =
-                    duration(within.grace.unwrap_or(if join.kind == JoinKind::Inner { DEFAULT_GRACE_MS } else { 0 }));
-                let window = |before, after| JoinWindow::between(duration(before), duration(after)).grace(grace);
-                let (left, right, forward) = (left.stream()?, right.stream()?, window(within.before, within.after));
-                let joined = match join.kind {
-                    JoinKind::Inner => left.join(&name, &right, forward, move |a, b| Some(pair(a, b))),
-                    JoinKind::Left => left.left_join(&name, &right, forward, move |a, b| Some(pair(a, b.flatten()))),
-                    JoinKind::Right => {
-                        right.left_join(&name, &left, window(within.after, within.before), move |b, a| {
-                            Some(pair(a.flatten(), b))
-                        })
-                    }
-                    JoinKind::Full => {
-                        left.outer_join(&name, &right, forward, move |a, b| Some(pair(a.flatten(), b.flatten())))
-                    }
-                };
-                Flow::Changes(joined, SourceKind::Stream)
+                Flow::stream(joiner.streams(&name, &left.into_stream()?, &right.into_stream()?, within))
             }
             (_, _, None) => fail!("the plan has a join that a streaming query cannot have"),
-        };
-        Ok((flow, key))
+        })
+    }
+}
+
+impl Joiner {
+    fn by_foreign_key(self, name: &str, left: &Rows, right: &Rows, key: Evaluator) -> Rows {
+        let foreign_key = move |_: &Key, row: &Row| key.key(row, false).map(Some);
+        if self.kind == JoinKind::Inner {
+            left.join_on(name, right, foreign_key, move |left, right| self.pair(Some(left), Some(right)))
+        } else {
+            left.left_join_on(name, right, foreign_key, move |left, right| self.pair(Some(left), right))
+        }
+    }
+
+    fn tables(self, left: &Rows, right: &Rows) -> Rows {
+        match self.kind {
+            JoinKind::Inner => left.join(right, move |left, right| self.pair(Some(left), Some(right))),
+            JoinKind::Left => left.left_join(right, move |left, right| self.pair(Some(left), right)),
+            JoinKind::Right => right.left_join(left, move |right, left| self.pair(left, Some(right))),
+            JoinKind::Full => left.outer_join(right, move |left, right| self.pair(left, right)),
+        }
+    }
+
+    fn stream_with_table(self, name: &str, left: &Changes, right: &Rows) -> Changes {
+        if self.kind == JoinKind::Inner {
+            left.join_table(name, right, move |left, right| Some(self.pair(left, Some(right))))
+        } else {
+            left.left_join_table(name, right, move |left, right| Some(self.pair(left, right)))
+        }
+    }
+
+    fn streams(self, name: &str, left: &Changes, right: &Changes, within: Within) -> Changes {
+        // A row without a partner would otherwise come a day late.
+        let default_grace = if self.kind == JoinKind::Inner { DEFAULT_GRACE_MS } else { 0 };
+        let grace = duration(within.grace.unwrap_or(default_grace));
+        let window = JoinWindow::between(duration(within.before), duration(within.after)).grace(grace);
+        let mirrored = JoinWindow::between(duration(within.after), duration(within.before)).grace(grace);
+
+        let kind = self.kind;
+        let pair = move |left, right| Some(self.pair(left, right));
+        match kind {
+            JoinKind::Inner => left.join(name, right, window, pair),
+            JoinKind::Left => left.left_join(name, right, window, move |left, right| pair(left, right.flatten())),
+            JoinKind::Right => right.left_join(name, left, mirrored, move |right, left| pair(left.flatten(), right)),
+            JoinKind::Full => {
+                left.outer_join(name, right, window, move |left, right| pair(left.flatten(), right.flatten()))
+            }
+        }
+    }
+
+    /// The columns of both sides, with NULL for a side that is missing.
+    fn pair(&self, left: Option<Row>, right: Option<Row>) -> Row {
+        let mut row = left.unwrap_or_else(|| Row(vec![Value::Null; self.left_width]));
+        if let Some(right) = right {
+            row.0.extend(right.0);
+            if !self.tests.holds(&row) {
+                row.0.truncate(self.left_width);
+            }
+        }
+
+        row.0.resize(self.width, Value::Null);
+        row
     }
 }

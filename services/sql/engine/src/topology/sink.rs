@@ -1,17 +1,14 @@
 //! The end of a topology: the records of a persistent query's topic, or the rows of a push query.
 
-use std::sync::Arc;
-
 use highwater_serdes::{Data, SerdeError, Topic};
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::{Result, Type};
 use highwater_streams_engine::{Processor, ProcessorContext, Record};
 
 use super::{Assembly, Changes, Flow, Key, Row, parts_of};
-use crate::observer::Stage;
+use crate::observer::{Stage, StepObserver};
 use crate::plan::Sink;
 use crate::records::Writer;
-use crate::{Observer, Plan};
 
 /// Where a push query's rows go, with their internal keys. It never leaves the process.
 pub(crate) const RESULT_TOPIC: &str = "__push_query_result";
@@ -27,24 +24,30 @@ struct Encoder {
     key: Vec<Type>,
     values: Vec<usize>,
     topic: String,
-    step: usize,
-    observer: Arc<Observer>,
+    observer: StepObserver,
 }
 
-impl Assembly {
-    pub(super) fn sink(&self, plan: &Plan, flow: Flow, key: Vec<Type>) -> Result<()> {
-        let (step, observer) = (plan.root.id + 1, Arc::clone(&self.observer));
-        let Some(Sink { source, values, is_materialized }) = &plan.sink else {
-            flow.changes(&key).peek(move |_, _| observer.count(step)).to(Topic::new(RESULT_TOPIC));
+impl Assembly<'_> {
+    pub(super) fn sink(&self, flow: Flow) -> Result<()> {
+        let observer = self.observer.of_step(self.plan.root.id + 1);
+        let key = self.plan.root.key_types();
+        let key_encoding = self.plan.layout.key_encoding;
+        let Some(Sink { source, values, is_materialized }) = &self.plan.sink else {
+            flow.into_changes(&key, key_encoding).peek(move |_, _| observer.count()).to(Topic::new(RESULT_TOPIC));
             return Ok(());
         };
+
         let flow = match flow {
             Flow::Table(table) if *is_materialized => Flow::Table(table.materialize(RESULT_STORE)),
             Flow::Changes(changes, _) if *is_materialized => Flow::Table(changes.to_table(RESULT_STORE)),
             other => other,
         };
-        let (changes, writer) = (flow.changes(&key), Writer::new(source, &self.services.registry)?);
-        let encoder = Encoder { writer, key, values: values.clone(), topic: source.topic.clone(), step, observer };
+        let changes = flow.into_changes(&key, key_encoding);
+
+        // A sink that Streams created again would lack its configuration and its rows.
+        self.builder.require_outputs();
+        let writer = Writer::new(source, &self.services.registry)?;
+        let encoder = Encoder { writer, key, values: values.clone(), topic: source.topic.clone(), observer };
         match encoder.writer.window_bytes() {
             0 => write::<0>(&changes, encoder),
             8 => write::<8>(&changes, encoder),
@@ -59,6 +62,13 @@ fn write<const WINDOW: usize>(changes: &Changes, encoder: Encoder) {
     changes.process("sink", &[], encoder).map(|key, value| (key.map(Written::<WINDOW>), value)).to(topic);
 }
 
+impl Encoder {
+    /// The columns of a row that go into the record's value.
+    fn values_of(&self, mut row: Row) -> Vec<Value> {
+        self.values.iter().map(|at| std::mem::replace(&mut row.0[*at], Value::Null)).collect()
+    }
+}
+
 impl Processor<Key, Option<Row>> for Encoder {
     type Key = Option<Vec<u8>>;
     type Value = Option<Vec<u8>>;
@@ -68,15 +78,18 @@ impl Processor<Key, Option<Row>> for Encoder {
         context: &mut ProcessorContext<'_, '_, Self::Key, Self::Value>,
         record: Record<Key, Option<Row>>,
     ) -> highwater_streams_engine::Result<()> {
-        let take =
-            |mut row: Row| self.values.iter().map(|at| std::mem::replace(&mut row.0[*at], Value::Null)).collect();
-        let written = self.writer.write(parts_of(&record.key, &self.key), record.value.map(take), record.timestamp);
-        let sent = written
-            .map_err(Into::into)
-            .and_then(|(key, value, timestamp)| context.forward(Record::new(key, value, timestamp)));
+        let key = parts_of(&record.key, &self.key);
+        let values = record.value.map(|row| self.values_of(row));
+
+        let (key, value, timestamp) = self.writer.write(key, values, record.timestamp).map_err(|error| {
+            self.observer.report(Stage::Writing(self.topic.clone(), error.part), &error);
+            SerdeError::from(error)
+        })?;
+
+        let sent = context.forward(Record::new(key, value, timestamp));
         match &sent {
-            Ok(()) => self.observer.count(self.step),
-            Err(error) => self.observer.report(self.step, Stage::Writing(self.topic.clone()), error),
+            Ok(()) => self.observer.count(),
+            Err(error) => self.observer.report(Stage::Writing(self.topic.clone(), None), error),
         }
         sent
     }

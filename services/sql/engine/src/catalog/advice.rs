@@ -1,0 +1,79 @@
+//! The remedies of Streams, as statements that a user of SQL can run.
+
+use highwater_sql_syntax::Quoted;
+use highwater_streams_engine::{Error, Fault, Remedy};
+
+use super::PersistentQuery;
+
+impl PersistentQuery {
+    /// The message for an error that has ended this query, with what a user of SQL can do about it.
+    pub fn explain_failure(&self, error: &Error) -> String {
+        match error.fault().zip(error.remedy()) {
+            Some((fault, remedy)) => format!("{}: {}", error.problem(), self.advice(fault, remedy)),
+            None => error.to_string(),
+        }
+    }
+
+    fn advice(&self, fault: Fault, remedy: &Remedy) -> String {
+        match remedy {
+            Remedy::Restart => "the query starts again by itself".to_owned(),
+            // An empty topic would lack the rows that the query has written.
+            Remedy::CreateTopic { .. } if fault == Fault::OutputMissing && self.owns_sink => self.how_to_start_over(),
+            Remedy::CreateTopic { topic } => {
+                format!("create it with `highwater topic create {topic} --partitions {}`", self.partitions_of(topic))
+            }
+            Remedy::Configure { topic, key, value } => {
+                format!("run `highwater topic alter {topic} --config {key}={value}`")
+            }
+            _ => self.how_to_start_over(),
+        }
+    }
+
+    /// A new query has a new id, and so new offsets and internal topics.
+    fn how_to_start_over(&self) -> String {
+        let sink = self.plan().ok().and_then(|plan| plan.sink).filter(|_| self.owns_sink);
+        let statement = match sink {
+            Some(sink) => {
+                format!("DROP {} {} DELETE TOPIC", sink.source.kind.noun().to_uppercase(), Quoted(&self.sink))
+            }
+            None => format!("TERMINATE {}", Quoted(&self.id)),
+        };
+        format!(
+            "to write all its results again, run {statement}; and then the query's statement. In a queries file, \
+             give the query another name"
+        )
+    }
+
+    /// The partitions that a source or the sink had when it was declared.
+    fn partitions_of(&self, topic: &str) -> i32 {
+        let Ok(plan) = self.plan() else { return 1 };
+        let mut sources = plan.root.sources();
+        sources.extend(plan.sink.as_ref().map(|sink| &sink.source));
+        sources.iter().find(|source| source.topic == topic).map_or(1, |source| source.partitions)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::Fixture;
+
+    #[test]
+    fn the_advice_for_lost_state_can_be_run_and_counts_each_record_once() {
+        let mut fixture = Fixture::default();
+        fixture.run(
+            "CREATE STREAM a (k STRING KEY, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=3);
+             CREATE TABLE `the sums` WITH (KAFKA_TOPIC='sums') AS SELECT k, SUM(n) n FROM a GROUP BY k;
+             INSERT INTO a VALUES ('x', 2);",
+        );
+        let query = fixture.query_of("the sums");
+
+        let advice = query.advice(Fault::ChangelogLost, &Remedy::Reset);
+        fixture.run(&advice[advice.find("DROP").unwrap()..=advice.find(';').unwrap()]);
+        assert_eq!(fixture.run(&query.statement)["warnings"], serde_json::json!([]));
+        assert_eq!(fixture.rows("SELECT * FROM `the sums`;"), ["x|2"]);
+
+        let advice = query.advice(Fault::InputMissing, &Remedy::CreateTopic { topic: "A".to_owned() });
+        assert_eq!(advice, "create it with `highwater topic create A --partitions 3`");
+    }
+}

@@ -1,0 +1,219 @@
+//! The formats with a schema: Avro, Protobuf and JSON Schema.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use highwater_formats::connect::{self, Decoding, Options};
+use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
+use highwater_formats::model::Schema;
+use highwater_formats::{ParsedSchema, SchemaType};
+use highwater_serdes::SerdeError;
+use highwater_sql_expr::Value;
+use highwater_sql_expr::logical::ConnectSchema;
+use highwater_sql_syntax::Type;
+
+use super::values::{self, Conversion};
+use super::{Result, model};
+use crate::source::{Encoding, Format};
+
+/// The most writers' schemas that one codec keeps.
+const SCHEMAS_MAX: usize = 256;
+const DEFAULT_SCHEMA_NAME: &str = "io.confluent.ksql.avro_schemas.KsqlDataSourceSchema";
+
+/// A schema registry. An error is transient unless the schema does not exist, so no record is skipped for an outage.
+#[expect(clippy::missing_errors_doc, reason = "see above")]
+pub trait Registry: Send + Sync {
+    /// The schema that a record names.
+    fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema>;
+    /// The id of a subject's latest version.
+    fn latest(&self, subject: &str) -> Result<Option<i32>>;
+    /// Registers a schema, and returns its id.
+    fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32>;
+    /// Deletes a subject, if it exists. Its schemas keep their ids.
+    fn delete(&self, subject: &str) -> Result<()>;
+}
+
+/// The schemas of one codec. Each is fetched or registered at its first use.
+pub(super) struct Schemas {
+    format: Format,
+    written: Type,
+    read: Type,
+    /// Whether `read` has a type whose JSON depends on the schema.
+    has_logical_types: bool,
+    subject: String,
+    registry: Arc<dyn Registry>,
+    writer: OnceLock<Writer>,
+    readers: Cache<WrittenWith, Reader>,
+    logical_types: Cache<SchemaRef, ConnectSchema>,
+}
+
+/// The schema that a record names, and its Protobuf message.
+type WrittenWith = (Option<SchemaRef>, Vec<usize>);
+type Cache<K, V> = Mutex<BTreeMap<K, Arc<V>>>;
+
+struct Writer {
+    prefix: Vec<u8>,
+    view: Arc<Schema>,
+    encoding: connect::Encoding,
+}
+
+struct Reader {
+    decoding: Decoding,
+    /// Avro's reader schema, if the writer's lacks a column.
+    defaults: Option<Arc<Schema>>,
+}
+
+impl Schemas {
+    pub fn new(format: &Format, written: &Type, read: &Type, subject: String, registry: &Arc<dyn Registry>) -> Self {
+        Self {
+            format: format.clone(),
+            written: written.clone(),
+            read: read.clone(),
+            has_logical_types: has_logical_types(read),
+            subject,
+            registry: Arc::clone(registry),
+            writer: OnceLock::new(),
+            readers: Cache::default(),
+            logical_types: Cache::default(),
+        }
+    }
+
+    pub fn decode(&self, bytes: &[u8]) -> Result<Value> {
+        let (reader, payload) = self.reader(bytes)?;
+        let value = reader.decoding.decode(payload).map_err(SerdeError::new)?;
+
+        let is_exact = self.format.inferred.is_some();
+        let conversion = Conversion { writer: reader.decoding.schema(), reader: reader.defaults.as_deref(), is_exact };
+        conversion.read(value, &self.read)
+    }
+
+    pub fn is_well_formed(&self, bytes: &[u8]) -> bool {
+        self.reader(bytes).is_ok_and(|(reader, payload)| reader.decoding.decode(payload).is_ok())
+    }
+
+    /// What a record's JSON Schema says about its decimals and times. JSON is readable without a usable schema too.
+    pub fn logical_types(&self, bytes: &[u8]) -> Result<Option<Arc<ConnectSchema>>> {
+        if !self.has_logical_types {
+            return Ok(None);
+        }
+        let Ok((schema, _)) = SchemaRef::split(bytes) else { return Ok(None) };
+
+        let fetch = |schema: &SchemaRef| match self.registry.schema(*schema).and_then(|parsed| view_of(&parsed)) {
+            Ok(view) => Ok(model::logical_types(&view, view.root(), &self.read)),
+            Err(error) if error.is_transient() => Err(error),
+            Err(_) => Ok(ConnectSchema::default()),
+        };
+        cached(&self.logical_types, schema, fetch).map(Some)
+    }
+
+    pub fn encode(&self, value: Value, out: &mut Vec<u8>) -> Result<()> {
+        let Writer { prefix, view, encoding } = self.writer()?;
+        out.extend(prefix);
+        encoding.encode(&values::write(value, &self.written, view, view.root())?, out).map_err(SerdeError::new)
+    }
+
+    pub fn register(&self) -> Result<()> {
+        self.writer().map(drop)
+    }
+
+    fn writer(&self) -> Result<&Writer> {
+        if let Some(writer) = self.writer.get() {
+            return Ok(writer);
+        }
+        let writer = match self.format.schema_id {
+            Some(id) => self.writer_of_id(id)?,
+            None => self.writer_of_columns()?,
+        };
+        Ok(self.writer.get_or_init(|| writer))
+    }
+
+    fn writer_of_id(&self, id: i32) -> Result<Writer> {
+        let target = self.registry.schema(SchemaRef::Id(id))?;
+        let view = view_of(&target)?;
+        let encoding = connect::Encoding::with_target(&view, target, Options::default()).map_err(SerdeError::new)?;
+        Ok(Writer { prefix: self.prefix(id), view, encoding })
+    }
+
+    fn writer_of_columns(&self) -> Result<Writer> {
+        let name = self.format.schema_name.as_deref().unwrap_or(DEFAULT_SCHEMA_NAME);
+        let view = Arc::new(model::schema_of(&self.written, name));
+        let language = self.format.encoding.language();
+        let encoding = connect::Encoding::derive(language.unwrap_or(SchemaType::Protobuf), &view, Options::default())
+            .map_err(SerdeError::new)?;
+
+        let prefix = match language {
+            Some(_) => self.prefix(self.registry.register(&self.subject, encoding.target())?),
+            None => Vec::new(),
+        };
+        Ok(Writer { prefix, view, encoding })
+    }
+
+    fn prefix(&self, id: i32) -> Vec<u8> {
+        let mut prefix = Vec::new();
+        SchemaRef::Id(id).write(&mut prefix);
+        if self.format.encoding == Encoding::Protobuf {
+            write_message_indexes(&[0], &mut prefix);
+        }
+        prefix
+    }
+
+    /// Also returns the record's payload.
+    fn reader<'a>(&self, bytes: &'a [u8]) -> Result<(Arc<Reader>, &'a [u8])> {
+        let (written_with, payload) = match self.format.encoding.language() {
+            Some(language) => {
+                let framed = Framed::with_header(None, bytes).map_err(SerdeError::new)?;
+                let (indexes, payload) = framed.payload(language).map_err(SerdeError::new)?;
+                ((Some(framed.schema), indexes), payload)
+            }
+            None => ((None, vec![0]), bytes),
+        };
+        Ok((cached(&self.readers, written_with, |written_with| self.new_reader(written_with))?, payload))
+    }
+
+    fn new_reader(&self, (schema, indexes): &WrittenWith) -> Result<Reader> {
+        let schema = match schema {
+            Some(schema) => self.registry.schema(*schema)?,
+            None => self.writer()?.encoding.target().clone(),
+        };
+        let decoding = Decoding::new(&schema, indexes, Options::default()).map_err(SerdeError::new)?;
+
+        let view = decoding.schema();
+        let needs_defaults =
+            self.format.encoding == Encoding::Avro && model::lacks_field(view, view.root(), &self.read);
+        let defaults = if needs_defaults { self.reader_schema()? } else { None };
+        Ok(Reader { decoding, defaults })
+    }
+
+    /// The schema that the columns come from, or for declared columns the subject's latest.
+    fn reader_schema(&self) -> Result<Option<Arc<Schema>>> {
+        let id = match self.format.schema_id {
+            Some(id) => Some(id),
+            None => self.registry.latest(&self.subject)?,
+        };
+        id.map(|id| view_of(&self.registry.schema(SchemaRef::Id(id))?)).transpose()
+    }
+}
+
+fn cached<K: Ord, V>(cache: &Cache<K, V>, key: K, make: impl FnOnce(&K) -> Result<V>) -> Result<Arc<V>> {
+    let mut entries = cache.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = entries.get(&key) {
+        return Ok(Arc::clone(known));
+    }
+
+    let value = Arc::new(make(&key)?);
+    if entries.len() == SCHEMAS_MAX {
+        entries.clear();
+    }
+    entries.insert(key, Arc::clone(&value));
+    Ok(value)
+}
+
+/// Connect's view of a schema.
+fn view_of(schema: &ParsedSchema) -> Result<Arc<Schema>> {
+    let decoding = Decoding::new(schema, &[0], Options::default()).map_err(SerdeError::new)?;
+    Ok(Arc::clone(decoding.schema()))
+}
+
+fn has_logical_types(ty: &Type) -> bool {
+    matches!(ty, Type::Decimal(..) | Type::Time | Type::Timestamp) || ty.parts().into_iter().any(has_logical_types)
+}

@@ -1,0 +1,113 @@
+use highwater_formats::{ParsedSchema, SchemaType};
+use serde_json::json;
+
+use crate::Platform as _;
+use crate::fixture::Fixture;
+
+/// Registers a schema for the topic `t`, and returns a payload with its id.
+fn framed(fixture: &Fixture, language: SchemaType, schema: &serde_json::Value, payload: &[u8]) -> Vec<u8> {
+    let parsed = ParsedSchema::parse(language, &schema.to_string(), &[]).unwrap();
+    let id = fixture.sandbox.services().registry.register("t-value", &parsed).unwrap();
+    [&[0], &id.to_be_bytes()[..], payload].concat()
+}
+
+fn read(fixture: &mut Fixture, columns: &str, format: &str) -> Vec<String> {
+    fixture
+        .run(&format!("DROP STREAM IF EXISTS s; CREATE STREAM s {columns} WITH (KAFKA_TOPIC='t', FORMAT='{format}');"));
+    fixture.rows("SELECT * FROM s;")
+}
+
+#[test]
+fn the_envelope_of_connect_is_read_with_its_logical_types() {
+    let decimal = json!({"type": "bytes", "name": highwater_sql_expr::logical::DECIMAL, "parameters": {"scale": "1"}});
+    let fields = json!([
+        {"field": "costs", "type": "array", "items": decimal},
+        {"field": "any", "type": "struct", "name": "io.debezium.data.VariableScaleDecimal"},
+        {"field": "at", "type": "int64", "name": "io.debezium.time.NanoTimestamp"},
+        {"field": "clock", "type": "int64", "name": "io.debezium.time.MicroTime"},
+        {"field": "payload", "type": "string"},
+    ]);
+    let payload = json!({
+        "costs": ["8Q==", 2.5, null], "any": {"scale": 2, "value": "GQ=="}, "at": -1, "clock": 2_000_000, "payload": "p",
+    });
+    let mut fixture = Fixture::default();
+    fixture
+        .produce_values("t", [json!({"schema": {"type": "struct", "fields": fields}, "payload": payload}).to_string()]);
+
+    let cases = [
+        ("(costs ARRAY<DECIMAL(4, 2)>, any DOUBLE)", "[-1.50, 2.50, null]|0.25"),
+        ("(at TIMESTAMP, clock TIME)", "1969-12-31T23:59:59.999|00:00:02"),
+        ("(clock BIGINT, payload STRING)", "2000000|p"),
+        ("(payload STRUCT<clock TIME>)", "Struct{CLOCK=00:00:02}"),
+    ];
+    for (columns, expected) in cases {
+        assert_eq!(read(&mut fixture, columns, "JSON"), [expected]);
+    }
+    assert_eq!(fixture.rows("SELECT payload->costs[1] FROM t;"), ["-1.5"]);
+}
+
+#[test]
+fn a_key_of_connect_is_its_only_column() {
+    let key = r#"{"schema":{"type":"struct","fields":[{"field":"id","type":"int32"}]},"payload":{"id":4}}"#;
+    let mut fixture = Fixture::default();
+    fixture.run("CREATE TABLE t (id INT PRIMARY KEY, n INT) WITH (FORMAT='JSON', PARTITIONS=1);");
+    fixture.produce("T", 0, Some(key), Some(br#"{"n":1}"#));
+    assert_eq!(fixture.rows("SELECT * FROM t;"), ["4|1"]);
+}
+
+#[test]
+fn a_field_in_the_case_of_its_column_takes_precedence() {
+    let mut fixture = Fixture::default();
+    fixture.produce_values("t", [r#"{"N":1,"n":2}"#, r#"{"n":2,"N":1}"#, r#"{"n":3}"#]);
+    assert_eq!(read(&mut fixture, "(n INT)", "JSON"), ["1", "1", "3"]);
+}
+
+#[test]
+fn an_avro_field_that_the_writer_lacks_has_its_default() {
+    let record = |name: &str, fields| json!({"type": "record", "name": name, "fields": fields});
+    let id = json!({"name": "id", "type": "int"});
+    let unit = json!({"name": "unit", "type": ["string", "null"], "default": "kg"});
+    let old = record("R", json!([{"name": "part", "type": record("P", json!([id]))}]));
+    let new = record("R", json!([{"name": "part", "type": record("P", json!([id, unit]))}, unit]));
+
+    let mut fixture = Fixture::default();
+    let old = framed(&fixture, SchemaType::Avro, &old, &[2]);
+    fixture.produce_values("t", [framed(&fixture, SchemaType::Avro, &new, &[4, 2, 2]), old]);
+
+    let expected = ["Struct{ID=2}|null", "Struct{ID=1,UNIT=kg}|kg"];
+    assert_eq!(read(&mut fixture, "", "AVRO"), expected);
+    assert_eq!(read(&mut fixture, "(part STRUCT<id INT, unit STRING>, unit STRING)", "AVRO"), expected);
+    assert_eq!(fixture.rows("SELECT * FROM t;"), expected);
+}
+
+#[test]
+fn avro_microseconds_are_read_and_written_as_such() {
+    let field = json!({"name": "at", "type": {"type": "long", "logicalType": "timestamp-micros"}});
+    let schema = json!({"type": "record", "name": "R", "fields": [field]});
+    let mut fixture = Fixture::default();
+    fixture.produce_values("t", [framed(&fixture, SchemaType::Avro, &schema, &[0xd0, 0x0f])]);
+
+    fixture.run("CREATE STREAM w (at TIMESTAMP) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='AVRO', VALUE_SCHEMA_ID=1);");
+    assert_eq!(fixture.rows("SELECT * FROM w;"), ["1970-01-01T00:00:00.001"]);
+    fixture.run("INSERT INTO w VALUES ('1970-01-01T00:00:02');");
+    assert_eq!(read(&mut fixture, "(at BIGINT)", "AVRO"), ["1000", "2000000"]);
+}
+
+#[test]
+fn a_json_schema_says_what_an_integer_counts() {
+    let field = json!({"type": "integer", "connect.type": "int64", "title": "io.debezium.time.MicroTimestamp"});
+    let schema = json!({"type": "object", "properties": {"at": field}});
+    let mut fixture = Fixture::default();
+    fixture.produce_values("t", [framed(&fixture, SchemaType::Json, &schema, br#"{"at":3000}"#)]);
+    assert_eq!(read(&mut fixture, "(at TIMESTAMP)", "JSON_SR"), ["1970-01-01T00:00:00.003"]);
+}
+
+#[test]
+fn special_doubles_survive_a_topic() {
+    for format in ["KAFKA", "JSON", "AVRO"] {
+        let mut fixture = Fixture::default();
+        fixture.run(&format!("CREATE STREAM s (d DOUBLE) WITH (VALUE_FORMAT='{format}', PARTITIONS=1);"));
+        fixture.run("INSERT INTO s VALUES ('-0.0'), ('NaN'), ('-Infinity');");
+        assert_eq!(fixture.rows("SELECT * FROM s;"), ["-0.0", "NaN", "-Infinity"], "{format}");
+    }
+}

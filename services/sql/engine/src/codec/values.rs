@@ -1,0 +1,153 @@
+//! Between SQL's values and those of Connect's view of a schema.
+
+use highwater_formats::model::{Kind, Schema, Type as Model};
+use highwater_serdes::SerdeError;
+use highwater_sql_expr::logical::{self, TimeUnit};
+use highwater_sql_expr::{Value, cast, common_type, value};
+use highwater_sql_syntax::Type;
+
+use super::Result;
+use super::model::{field_of, items_of, scalar_type};
+use crate::source::position_of_name;
+
+/// Reads the values of a writer's schema.
+#[derive(Clone, Copy)]
+pub(super) struct Conversion<'a> {
+    pub writer: &'a Schema,
+    /// Has the defaults of the fields that `writer` lacks.
+    pub reader: Option<&'a Schema>,
+    /// Whether a conversion to a narrower type is an error.
+    pub is_exact: bool,
+}
+
+impl Conversion<'_> {
+    pub fn read(self, value: Value, ty: &Type) -> Result<Value> {
+        self.read_part(value, self.writer.root(), self.reader.map(Schema::root), ty)
+    }
+
+    /// `written` and `wanted` are the value's types in the writer's and the reader's schema.
+    fn read_part(self, value: Value, written: &Model, wanted: Option<&Model>, ty: &Type) -> Result<Value> {
+        let wanted_items = wanted.and_then(items_of);
+        match (value, &written.kind, ty) {
+            (Value::Null, ..) => Ok(Value::Null),
+            (Value::Struct(parts), _, Type::Struct(fields)) => self.read_struct(parts, written, wanted, fields),
+            (Value::Array(items), Kind::Array(written), Type::Array(ty)) => {
+                let items = items.into_iter().map(|item| self.read_part(item, written, wanted_items, ty));
+                items.collect::<Result<_>>().map(Value::Array)
+            }
+            (Value::Map(entries), Kind::Map(written_key, written), Type::Map(key_type, ty)) => {
+                let mut read = Vec::new();
+                for (key, value) in entries {
+                    let key = self.read_part(key, written_key, None, key_type)?;
+                    read.push((key, self.read_part(value, written, wanted_items, ty)?));
+                }
+                Ok(value::map(read))
+            }
+            (Value::Struct(ref parts), Kind::Struct(id), _)
+                if self.writer[*id].name() == logical::VARIABLE_DECIMAL
+                    && let [Value::Int32(scale), Value::Bytes(unscaled)] = &parts[..] =>
+            {
+                logical::read_decimal(unscaled, *scale, ty).map_err(SerdeError::new)
+            }
+            (value @ (Value::Struct(_) | Value::Array(_) | Value::Map(_)), ..) => {
+                Err(SerdeError::new(format_args!("expected {ty}, and found {}", value.kind_name())))
+            }
+            (value, ..) => self.read_scalar(value, written, ty).map_err(SerdeError::new),
+        }
+    }
+
+    fn read_struct(
+        self,
+        mut parts: Vec<Value>,
+        written: &Model,
+        wanted: Option<&Model>,
+        fields: &[(String, Type)],
+    ) -> Result<Value> {
+        let mut values = Vec::with_capacity(fields.len());
+        for (name, ty) in fields {
+            let wanted = self.reader.zip(wanted).and_then(|(reader, wanted)| field_of(reader, wanted, name));
+            let wanted = wanted.map(|(_, field)| &field.ty);
+
+            values.push(match field_of(self.writer, written, name) {
+                Some((at, field)) => {
+                    self.read_part(std::mem::replace(&mut parts[at], Value::Null), &field.ty, wanted, ty)?
+                }
+                None => self.default_of(wanted, ty)?,
+            });
+        }
+        Ok(Value::Struct(values))
+    }
+
+    fn default_of(self, wanted: Option<&Model>, ty: &Type) -> Result<Value> {
+        let Some((reader, wanted)) = self.reader.zip(wanted) else { return Ok(Value::Null) };
+        let default = wanted.default.clone().unwrap_or(Value::Null);
+        Self { writer: reader, reader: None, ..self }.read_part(default, wanted, None, ty)
+    }
+
+    fn read_scalar(self, value: Value, written: &Model, ty: &Type) -> crate::Result<Value> {
+        if let Some((unit, count)) = time_unit(written, ty).zip(value::integer(&value)) {
+            return unit.read(count, ty);
+        }
+
+        let from = scalar_type(&written.kind);
+        if self.is_exact && *ty != Type::String && common_type(&from, ty).as_ref() != Some(ty) {
+            highwater_sql_syntax::fail!("expected {ty}, and found {from}");
+        }
+        match value {
+            Value::Int8(number) => cast(Value::Int32(number.into()), &from, ty),
+            Value::Int16(number) => cast(Value::Int32(number.into()), &from, ty),
+            Value::Float32(number) => cast(Value::Float64(number.to_string().parse().unwrap_or(f64::NAN)), &from, ty),
+            // Its own scale and digits may be others than those of the schema's type.
+            Value::Decimal(number) => cast(Value::String(number.to_string()), &Type::String, ty),
+            other => cast(other, &from, ty),
+        }
+    }
+}
+
+/// A value of `ty` as one of the part `model` of a schema.
+pub(super) fn write(value: Value, ty: &Type, schema: &Schema, model: &Model) -> Result<Value> {
+    match (value, ty, &model.kind) {
+        (Value::Null, ..) => Ok(model.default.clone().filter(|_| !model.optional).unwrap_or(Value::Null)),
+        (Value::Struct(mut parts), Type::Struct(columns), Kind::Struct(id)) => {
+            let mut written = Vec::with_capacity(parts.len());
+            for field in schema[*id].fields() {
+                let (part, ty) = match position_of_name(columns.iter().map(|(name, _)| name.as_str()), &field.name) {
+                    Some(at) => (std::mem::replace(&mut parts[at], Value::Null), &columns[at].1),
+                    None => (Value::Null, &Type::Null),
+                };
+                written.push(write(part, ty, schema, &field.ty)?);
+            }
+            Ok(Value::Struct(written))
+        }
+        (Value::Array(items), Type::Array(ty), Kind::Array(model)) => {
+            items.into_iter().map(|item| write(item, ty, schema, model)).collect::<Result<_>>().map(Value::Array)
+        }
+        (Value::Map(entries), Type::Map(key_type, ty), Kind::Map(key_model, model)) => {
+            let entry = |(key, value)| Ok((write(key, key_type, schema, key_model)?, write(value, ty, schema, model)?));
+            entries.into_iter().map(entry).collect::<Result<_>>().map(Value::Map)
+        }
+        (value, ..) => write_scalar(value, ty, model),
+    }
+}
+
+fn write_scalar(value: Value, ty: &Type, model: &Model) -> Result<Value> {
+    let to = scalar_type(&model.kind);
+    let converted = match time_unit(model, ty) {
+        Some(unit) => {
+            let count = unit.count(&value).ok_or_else(|| SerdeError::new("the time is out of range"))?;
+            cast(Value::Int64(count), &Type::BigInt, &to)
+        }
+        None => cast(value, ty, &to),
+    };
+
+    Ok(match (converted.map_err(SerdeError::new)?, &model.kind) {
+        (Value::Int32(number), Kind::Int8) => Value::Int8(number.try_into().map_err(SerdeError::new)?),
+        (Value::Int32(number), Kind::Int16) => Value::Int16(number.try_into().map_err(SerdeError::new)?),
+        (Value::Float64(number), Kind::Float32) => Value::Float32(number as f32),
+        (value, _) => value,
+    })
+}
+
+fn time_unit(model: &Model, ty: &Type) -> Option<TimeUnit> {
+    TimeUnit::of(model.name.as_deref()?, ty)
+}

@@ -1,0 +1,79 @@
+//! What a query has counted since its start.
+
+use std::collections::BTreeMap;
+
+use highwater_streams_engine::DropReason;
+
+use crate::explain::list;
+use crate::partitioning::misplaced_message;
+
+/// The counts of a query's steps.
+#[derive(Clone, Debug, Default)]
+pub struct Counts {
+    /// By step: the rows that have left it, and its errors. The sink comes last.
+    pub(crate) steps: Vec<[u64; 2]>,
+    /// By operator of Streams, or by [`step_name`] for what SQL drops itself.
+    pub(crate) dropped: BTreeMap<(String, DropReason), u64>,
+    /// By topic, the records whose partition does not fit their key.
+    pub(crate) misplaced: BTreeMap<String, u64>,
+}
+
+impl Counts {
+    /// Adds those of another thread.
+    pub fn add(&mut self, other: &Self) {
+        self.steps.resize(self.steps.len().max(other.steps.len()), [0; 2]);
+        for (own, more) in self.steps.iter_mut().flatten().zip(other.steps.iter().flatten()) {
+            *own += more;
+        }
+        for (cause, count) in &other.dropped {
+            *self.dropped.entry(cause.clone()).or_default() += count;
+        }
+        for (topic, count) in &other.misplaced {
+            *self.misplaced.entry(topic.clone()).or_default() += count;
+        }
+    }
+
+    /// The rows that have reached the sink.
+    pub fn written(&self) -> u64 {
+        self.steps.last().map_or(0, |[rows, _]| *rows)
+    }
+
+    /// The errors of all steps, and the misplaced keys.
+    pub fn errors(&self) -> u64 {
+        self.steps.iter().map(|[_, errors]| errors).chain(self.misplaced.values()).sum()
+    }
+
+    /// The dropped records by the name of their reason, such as `null_key`. The usual reasons are there also with 0.
+    pub fn dropped_by_reason(&self) -> BTreeMap<String, u64> {
+        use DropReason::{Failed, Late, NullKey, NullValue, Unreadable};
+
+        let usual = [Late, NullKey, NullValue, Unreadable, Failed];
+        let mut totals = BTreeMap::from(usual.map(|reason| (reason_name(reason), 0)));
+        for ((_, reason), count) in &self.dropped {
+            *totals.entry(reason_name(*reason)).or_default() += count;
+        }
+        totals
+    }
+
+    /// A sentence for the dropped records, if there are any.
+    pub(crate) fn dropped_warning(&self) -> Option<String> {
+        let total: u64 = self.dropped.values().sum();
+        let reasons = self.dropped_by_reason().into_iter().filter(|(_, count)| *count > 0);
+        let reasons = list(reasons.map(|(reason, count)| format!("{} {count}", reason.replace('_', " "))));
+        (total > 0).then(|| format!("dropped records: {reasons}. See KSQL_PROCESSING_LOG"))
+    }
+
+    pub(crate) fn misplaced_warnings(&self) -> impl Iterator<Item = String> {
+        self.misplaced.iter().map(|(topic, count)| misplaced_message(topic, *count))
+    }
+}
+
+/// The name in metrics and JSON. Streams may gain reasons, so it comes from there.
+pub(crate) fn reason_name(reason: DropReason) -> String {
+    serde_json::json!(reason).as_str().expect("a reason has no fields").to_owned()
+}
+
+/// Stands for the operator where a step drops records itself.
+pub(crate) fn step_name(step: usize) -> String {
+    format!("step {step}")
+}

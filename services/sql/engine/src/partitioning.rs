@@ -1,0 +1,179 @@
+//! Where the producers of a topic have put its keys.
+//!
+//! A join or an aggregation without a repartition relies on equal keys being in equal partitions. Streams and Java's
+//! producer hash keys with murmur2, and librdkafka by default with CRC-32. The planner samples a topic and repartitions
+//! it unless that is safe to omit. A running query checks every key that it relies on.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+
+use highwater_client_machine::partition_of_key;
+use highwater_sql_syntax::Result;
+use highwater_sql_syntax::ast::SourceKind;
+use serde::{Deserialize, Serialize};
+
+use crate::plan::{Operation, Step};
+use crate::topics::{Edge, partition_count, sample};
+use crate::{Catalog, Plan, Platform, Source};
+
+/// The property that makes a new query repartition all its sources, or none that it need not.
+pub(crate) const REPARTITION_PROPERTY: &str = "highwater.repartition.sources";
+
+/// The bits of a set of partitioners.
+const MURMUR2: u8 = 1;
+const CRC32: u8 = 2;
+/// Each key is placed by one of the two, though not all by the same.
+const EITHER: u8 = 4;
+const ALL: u8 = MURMUR2 | CRC32 | EITHER;
+
+/// What the planner takes the partitions of a topic's keys to be, from the best case to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Partitioning {
+    /// The user vouches for them, and they are not checked.
+    Trusted,
+    /// Those of Java's partitioner, which is enough for a join.
+    Java,
+    /// One for each key, which is enough for an aggregation.
+    Consistent,
+    /// A key may be in several.
+    Scattered,
+}
+
+/// The checks of a running query, by topic.
+pub(crate) struct PlacementChecks(BTreeMap<String, Arc<PlacementCheck>>);
+
+/// Checks that the topics of one join or aggregation have one partitioner.
+pub(crate) struct PlacementCheck {
+    /// The partitioners that explain all keys so far.
+    candidates: AtomicU8,
+    is_join: bool,
+}
+
+impl Partitioning {
+    /// Judges a source by its oldest and newest records.
+    pub fn of(source: &Source, catalog: &Catalog, platform: &dyn Platform) -> Result<Self> {
+        let partitions = partition_count(platform, &source.topic)?;
+        if partitions != source.partitions {
+            return Ok(Self::Scattered);
+        }
+        if partitions == 1 {
+            return Ok(Self::Java);
+        }
+
+        let mut candidates = ALL;
+        for edge in [Edge::Oldest, Edge::Newest] {
+            for (partition, record) in sample(platform, &source.topic, partitions, edge)? {
+                candidates &= record.key.map_or(ALL, |key| partitioners_of(&key, partition, partitions));
+            }
+        }
+
+        // If both partitioners fit, as in an empty topic, nothing is known about the producers.
+        let is_written_by_query = catalog.owner(&source.name).is_some();
+        Ok(match (candidates & MURMUR2 != 0, candidates & CRC32 != 0) {
+            (true, false) => Self::Java,
+            (true, true) if is_written_by_query => Self::Java,
+            (_, true) => Self::Consistent,
+            (false, false) => Self::Scattered,
+        })
+    }
+}
+
+impl PlacementChecks {
+    pub fn of(plan: &Plan) -> Self {
+        let mut checks = BTreeMap::new();
+
+        // A later step covers all topics of the earlier ones in its partitions, so its check takes precedence.
+        for step in plan.root.steps() {
+            let origins = match &step.operation {
+                Operation::Join(join) if join.is_foreign => [step.inputs[1].origins(), step.origins()].concat(),
+                Operation::Join(_) | Operation::Aggregate(_) => step.origins(),
+                _ => continue,
+            };
+            let candidates = if origins.contains(&None) { MURMUR2 } else { ALL };
+            let check = Arc::new(PlacementCheck { candidates: candidates.into(), is_join: origins.len() > 1 });
+
+            for source in origins.into_iter().flatten() {
+                if plan.layout.partitionings.get(&source.topic) != Some(&Partitioning::Trusted) {
+                    checks.insert(source.topic.clone(), Arc::clone(&check));
+                }
+            }
+        }
+        Self(checks)
+    }
+
+    pub fn of_topic(&self, topic: &str) -> Option<Arc<PlacementCheck>> {
+        self.0.get(topic).cloned()
+    }
+}
+
+impl PlacementCheck {
+    /// Whether a record may be in another partition than others with its key.
+    pub fn is_misplaced(&self, key: &[u8], partition: i32, partitions: i32) -> bool {
+        if partitions == 1 {
+            return false;
+        }
+
+        // The usual case needs one hash.
+        let before = self.candidates.load(Relaxed);
+        if before & CRC32 == 0 && is_murmur2(key, partition, partitions) {
+            return false;
+        }
+        let after = before & partitioners_of(key, partition, partitions);
+        self.candidates.store(after, Relaxed);
+
+        // Any single partitioner suits an aggregation, also an unknown one.
+        after & (MURMUR2 | CRC32) == 0 && (self.is_join || after == EITHER)
+    }
+}
+
+impl Step {
+    /// What has decided the partitions of its rows: the producers of a source, or with `None` Streams.
+    pub fn origins(&self) -> Vec<Option<&Source>> {
+        match &self.operation {
+            Operation::Scan(source, _) => vec![Some(source)],
+            Operation::Rekey { .. } | Operation::Repartition => vec![None],
+            Operation::Aggregate(_) if self.inputs[0].kind() == SourceKind::Table => vec![None],
+            // The right table's responses come through an internal topic.
+            Operation::Join(join) if join.is_foreign => [self.inputs[0].origins(), vec![None]].concat(),
+            _ => self.inputs.iter().flat_map(Self::origins).collect(),
+        }
+    }
+
+    fn kind(&self) -> SourceKind {
+        match &self.operation {
+            Operation::Scan(source, _) => source.kind,
+            Operation::Aggregate(_) => SourceKind::Table,
+            _ => self.inputs.first().map_or(SourceKind::Stream, Self::kind),
+        }
+    }
+}
+
+/// The report about `count` misplaced keys.
+pub(crate) fn misplaced_message(topic: &str, count: u64) -> String {
+    format!(
+        "{count} records of {topic} were placed by another partitioner than the records that they are joined or grouped \
+         with, so results may be missing. Run SET '{REPARTITION_PROPERTY}' = 'true', and create the query again under \
+         another name"
+    )
+}
+
+fn is_murmur2(key: &[u8], partition: i32, partitions: i32) -> bool {
+    partition_of_key(key, partitions as usize) as i32 == partition
+}
+
+/// The partitioners that put a key into this partition.
+fn partitioners_of(key: &[u8], partition: i32, partitions: i32) -> u8 {
+    let mut partitioners = 0;
+    if is_murmur2(key, partition, partitions) {
+        partitioners |= MURMUR2 | EITHER;
+    }
+    if crc32fast::hash(key) % partitions.cast_unsigned() == partition.cast_unsigned() {
+        partitioners |= CRC32 | EITHER;
+    }
+    partitioners
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,79 @@
+use super::*;
+use crate::Venue;
+use crate::fixture::Fixture;
+
+type Partitioner = fn(&str) -> u32;
+
+const JAVA: Partitioner = |key| partition_of_key(key.as_bytes(), 4) as u32;
+const LIBRDKAFKA: Partitioner = |key| crc32fast::hash(key.as_bytes()) % 4;
+const JOIN: &str = "SELECT k, t.n FROM s JOIN t ON k = id";
+
+fn with_sources(venue: Venue) -> Fixture {
+    let mut fixture = Fixture::at(venue);
+    fixture.run("CREATE TABLE t (id STRING PRIMARY KEY, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=4);");
+    fixture.run("CREATE STREAM s (k STRING KEY, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=4);");
+    fixture
+}
+
+fn fill(fixture: &Fixture, topic: &str, partitioner: Partitioner) {
+    for key in (0..40).map(|number| format!("key {number}")) {
+        fixture.produce(topic, partitioner(&key) as i32, Some(&key), Some(br#"{"n":1}"#));
+    }
+}
+
+#[test]
+fn a_join_finds_every_key_and_repartitions_only_what_it_must() {
+    for (table, stream, repartitions) in [(JAVA, JAVA, 0), (LIBRDKAFKA, JAVA, 1), (JAVA, LIBRDKAFKA, 1)] {
+        let mut fixture = with_sources(Venue::Interactive);
+        fixture.run(&format!("CREATE STREAM early AS {JOIN};"));
+        fill(&fixture, "T", table);
+        fill(&fixture, "S", stream);
+        fixture.run(&format!("CREATE STREAM late AS {JOIN};"));
+
+        // The topics look different by now, but the layout stays.
+        fixture.run(&format!("CREATE OR REPLACE STREAM early AS {JOIN} WHERE t.n > 0;"));
+        for query in ["SELECT * FROM early;", "SELECT * FROM late;", &format!("{JOIN} EMIT CHANGES;")] {
+            assert_eq!(fixture.rows(query).len(), 40, "{query}");
+        }
+
+        let plan = fixture.query_of("LATE").plan().unwrap();
+        assert_eq!(plan.root.origins().iter().filter(|origin| origin.is_none()).count(), repartitions);
+        assert_eq!(fixture.status_of("LATE").counts.errors(), 0);
+    }
+}
+
+#[test]
+fn a_query_with_a_fixed_layout_reports_misplaced_keys_with_advice_that_works() {
+    let mut fixture = with_sources(Venue::QueriesFile);
+    fill(&fixture, "T", LIBRDKAFKA);
+    fill(&fixture, "S", JAVA);
+    fixture.run(&format!("CREATE STREAM first AS {JOIN};"));
+
+    let shown = fixture.run("SHOW QUERIES;");
+    let advice = shown["queries"][0]["problems"][0].as_str().unwrap();
+    fixture.run(&advice[advice.find("SET").unwrap()..advice.rfind(',').unwrap()]);
+    fixture.run(&format!("CREATE STREAM second AS {JOIN};"));
+    assert_eq!(fixture.rows("SELECT * FROM second;").len(), 40);
+}
+
+#[test]
+fn one_partitioner_for_all_records_is_not_reported_and_a_second_is() {
+    let mut fixture = with_sources(Venue::QueriesFile);
+    fixture.run(&format!("CREATE STREAM j AS {JOIN}; CREATE TABLE g AS SELECT k, COUNT(*) n FROM s GROUP BY k;"));
+    let are_reported = || ["J", "G"].map(|sink| fixture.status_of(sink).counts.errors() > 0);
+
+    fill(&fixture, "T", LIBRDKAFKA);
+    fill(&fixture, "S", LIBRDKAFKA);
+    assert_eq!(are_reported(), [false, false]);
+    fill(&fixture, "S", JAVA);
+    assert_eq!(are_reported(), [true, true]);
+}
+
+#[test]
+fn a_key_in_two_partitions_is_one_group() {
+    let mut fixture = with_sources(Venue::Interactive);
+    fill(&fixture, "S", LIBRDKAFKA);
+    fill(&fixture, "S", JAVA);
+    fixture.run("CREATE TABLE g AS SELECT k, COUNT(*) n FROM s GROUP BY k;");
+    assert_eq!(fixture.rows("SELECT n, COUNT(*) FROM g GROUP BY n;"), ["2|40"]);
+}

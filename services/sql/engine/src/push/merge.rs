@@ -1,0 +1,176 @@
+//! Merges the partitions of a push query by event time, each in its own order.
+//!
+//! Invariants:
+//! * No record is taken while a partition with an empty queue is known to have more.
+//! * If order matters, a record is taken only when every partition has one, or when the partitions' ends were read at
+//!   least [`HOLD_MS`] after it was written. An older record that is written later than that may be late.
+
+use std::collections::VecDeque;
+
+use highwater_streams_engine::RawRecord;
+
+/// The least time between two readings of the partitions' ends.
+const HOLD_MS: u64 = 500;
+
+pub(super) struct Merge {
+    inputs: Vec<Input>,
+    /// Whether the result depends on the order between partitions, as with windows and joins.
+    is_ordered: bool,
+    ends_read_at_ms: Option<i64>,
+}
+
+#[derive(Default)]
+struct Input {
+    /// With their event times as timestamps.
+    queue: VecDeque<RawRecord>,
+    /// The offset that is fetched next.
+    next: i64,
+    /// The partition's end at the last reading.
+    end: i64,
+    /// Its end at the reading before. The records from here on are held.
+    held_from: i64,
+    /// The records before this only fill a table. They come first, and show no rows.
+    shown_from: i64,
+}
+
+/// The next record.
+pub(super) struct Taken {
+    pub index: usize,
+    pub record: RawRecord,
+    pub is_shown: bool,
+}
+
+impl Merge {
+    pub fn new(is_ordered: bool) -> Self {
+        Self { inputs: Vec::new(), is_ordered, ends_read_at_ms: None }
+    }
+
+    /// Adds a partition. The earlier one wins a tie of times.
+    pub fn add_input(&mut self, next: i64, end: i64, shown_from: i64) {
+        self.inputs.push(Input { queue: VecDeque::new(), next, end, held_from: end, shown_from });
+    }
+
+    pub fn input_count(&self) -> usize {
+        self.inputs.len()
+    }
+
+    pub fn handle_records(&mut self, index: usize, records: Vec<RawRecord>, next: i64) {
+        let input = &mut self.inputs[index];
+        input.queue.extend(records);
+        input.next = next;
+        self.check();
+    }
+
+    pub fn handle_ends(&mut self, ends: &[i64], now_ms: i64) {
+        assert_eq!(ends.len(), self.inputs.len(), "the ends of all partitions are read together");
+        for (input, end) in self.inputs.iter_mut().zip(ends) {
+            input.held_from = input.end;
+            input.end = input.end.max(*end);
+        }
+        self.ends_read_at_ms = Some(now_ms);
+        self.check();
+    }
+
+    /// Whether [`handle_ends`](Self::handle_ends) is due, because records are held.
+    pub fn needs_ends(&self, now_ms: i64) -> bool {
+        let is_due = self.ends_read_at_ms.is_none_or(|read_at| now_ms.abs_diff(read_at) >= HOLD_MS);
+        is_due && self.inputs.iter().any(|input| self.is_held(input))
+    }
+
+    pub fn has_queued(&self, index: usize) -> bool {
+        !self.inputs[index].queue.is_empty()
+    }
+
+    /// Whether every partition is fetched up to the end that was last read.
+    pub fn is_at_end(&self) -> bool {
+        self.inputs.iter().all(|input| input.next >= input.end)
+    }
+
+    pub fn take(&mut self) -> Option<Taken> {
+        if self.inputs.iter().any(|input| input.queue.is_empty() && input.next < input.end) {
+            return None;
+        }
+
+        let heads = self.inputs.iter().enumerate().filter_map(|(index, input)| {
+            let head = input.queue.front()?;
+            Some((head.offset >= input.shown_from, head.timestamp, index))
+        });
+        let (is_shown, _, index) = heads.min()?;
+        if self.is_held(&self.inputs[index]) {
+            return None;
+        }
+
+        let record = self.inputs[index].queue.pop_front()?;
+        Some(Taken { index, record, is_shown })
+    }
+
+    fn is_held(&self, input: &Input) -> bool {
+        self.is_ordered
+            && input.queue.front().is_some_and(|head| head.offset >= input.held_from)
+            && self.inputs.iter().any(|other| other.queue.is_empty())
+    }
+
+    fn check(&self) {
+        for input in &self.inputs {
+            assert!(input.held_from <= input.end, "a record is released only after a reading of the ends has seen it");
+            assert!(input.shown_from <= input.held_from, "the records that fill a table are never held");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_ends(is_ordered: bool, ends: &[i64]) -> Merge {
+        let mut merge = Merge::new(is_ordered);
+        for end in ends {
+            merge.add_input(0, *end, 0);
+        }
+        merge
+    }
+
+    fn fetch(merge: &mut Merge, index: usize, times: &[i64]) {
+        let records =
+            (0..).zip(times).map(|(offset, time)| RawRecord { offset, timestamp: *time, ..Default::default() });
+        merge.handle_records(index, records.collect(), times.len() as i64);
+    }
+
+    fn times(merge: &mut Merge) -> Vec<i64> {
+        std::iter::from_fn(|| merge.take()).map(|taken| taken.record.timestamp).collect()
+    }
+
+    #[test]
+    fn a_backlog_waits_for_its_slowest_partition_but_not_for_an_empty_one() {
+        let mut merge = with_ends(true, &[2, 2, 0]);
+        fetch(&mut merge, 0, &[20, 40]);
+        assert!(merge.take().is_none());
+
+        fetch(&mut merge, 1, &[10, 30]);
+        assert_eq!(times(&mut merge), [10, 20, 30, 40]);
+    }
+
+    #[test]
+    fn a_new_record_waits_for_older_ones_that_are_written_just_after_it() {
+        let mut merge = with_ends(true, &[0, 0, 0]);
+        fetch(&mut merge, 0, &[20]);
+        assert!(merge.needs_ends(0));
+        merge.handle_ends(&[1, 0, 0], 0);
+        assert!(merge.take().is_none() && !merge.needs_ends(499));
+
+        merge.handle_ends(&[1, 1, 0], 500);
+        assert!(merge.take().is_none());
+        fetch(&mut merge, 1, &[10]);
+        merge.handle_ends(&[1, 1, 0], 1000);
+        assert_eq!(times(&mut merge), [10, 20]);
+        assert!(!merge.needs_ends(9000));
+    }
+
+    #[test]
+    fn nothing_is_held_with_one_partition_or_if_order_does_not_matter() {
+        for mut merge in [with_ends(true, &[0]), with_ends(false, &[0, 0])] {
+            fetch(&mut merge, 0, &[20, 10]);
+            assert_eq!(times(&mut merge), [20, 10]);
+        }
+    }
+}

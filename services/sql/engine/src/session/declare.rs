@@ -1,0 +1,172 @@
+//! `CREATE` and `ALTER` of a stream or a table, and its topic.
+
+use highwater_formats::framing::SchemaRef;
+use highwater_sql_syntax::ast::{self, Create, Name, Role, SourceKind};
+use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
+
+use super::define::Definition;
+use super::{Execution, replace};
+use crate::records::Writer;
+use crate::source::{Column, Encoding, Part, With};
+use crate::{Access, Change, NewTopic, Source, inference};
+
+impl Execution<'_> {
+    pub(super) fn create(&self, create: &Create) -> Result<Definition> {
+        let with = With::new(&create.properties)?;
+        if let Some(old) = self.catalog.sources.get(&create.name.text) {
+            if create.if_not_exists {
+                return Ok(Definition::nothing(format!("The {} {} exists", old.kind.noun(), old.name)));
+            }
+            if !create.replaces || old.kind != create.kind || old.is_read_only {
+                fail!(create.name.span => "the {} {} exists", old.kind.noun(), old.name);
+            }
+            self.platform.authorize(&old.topic, Access::Read)?;
+        }
+
+        match &create.query {
+            Some(query) => self.create_as(create, &with, query),
+            None => self.declare(create, &with),
+        }
+    }
+
+    pub(super) fn alter(&self, kind: SourceKind, name: &Name, columns: &[ast::Column]) -> Result<Definition> {
+        let mut source = self.source_of_kind(kind, name)?.clone();
+        let adds_key = columns.iter().any(|column| column.role == Role::Key);
+        if source.is_read_only || self.catalog.owner(&source.name).is_some() || adds_key {
+            let advice = "for a query, use CREATE OR REPLACE";
+            fail!(name.span => "ALTER adds value columns to a declared stream or table; {advice}");
+        }
+
+        source.columns.extend(self.resolve_columns(columns)?);
+        source.value.schema_id = None;
+        self.check_source(&source)?;
+        self.platform.authorize(&source.topic, Access::Read)?;
+
+        let message = format!("{} altered", source.name);
+        Ok(Definition::new((kind.noun(), &name.text, "alter"), message, vec![Change::PutSource(source)]))
+    }
+
+    /// A source with its name, kind and topic, and without columns.
+    pub(super) fn new_source(&self, create: &Create, with: &With<'_>) -> Source {
+        let name = &create.name.text;
+        let named = Source::new(name, with.text("KAFKA_TOPIC").unwrap_or(name), 1);
+        Source { kind: create.kind, is_read_only: create.is_read_only, statement: self.text.to_owned(), ..named }
+    }
+
+    /// Returns the writer that has checked its formats.
+    pub(super) fn check_source(&self, source: &Source) -> Result<Writer> {
+        source.check()?;
+        Writer::new(source, &self.platform.services().registry)
+    }
+
+    /// Returns the topic's partitions. It is created if `WITH` or `default` says how many it has.
+    pub(super) fn ensure_topic(&self, source: &Source, with: &With<'_>, default: Option<i32>) -> Result<i32> {
+        let name = &source.topic;
+        let wanted = with.positive("PARTITIONS")?;
+        let configs = topic_configs(source, with)?;
+
+        if let Some(found) = self.platform.topics(Some(name))?.remove(name) {
+            if wanted.is_some_and(|wanted| wanted != found.partitions) {
+                fail!("the topic {name} exists, and has {} partitions", found.partitions);
+            }
+            return Ok(found.partitions);
+        }
+
+        let Some(partitions) = wanted.or(default) else {
+            let hint = did_you_mean(name, self.platform.topics(None)?.keys().map(String::as_str));
+            fail!("the topic {name} does not exist, and WITH has no PARTITIONS to create it with{hint}")
+        };
+        let replicas = with.positive("REPLICAS")?;
+        self.platform.create_topic(&NewTopic { name: name.clone(), partitions, replicas, configs })?;
+        Ok(partitions)
+    }
+
+    fn declare(&self, create: &Create, with: &With<'_>) -> Result<Definition> {
+        let Create { kind, name, .. } = create;
+        if let Some(query) = self.catalog.owner(&name.text) {
+            fail!(name.span => "the query {} writes {}: terminate it first", query.id, name.text);
+        }
+
+        let mut source = self.declared_source(create, with)?;
+        if let Some(old) = self.catalog.sources.get(&name.text) {
+            replace::check_source(old, &source)?;
+        }
+        source.partitions = self.ensure_topic(&source, with, None)?;
+        self.platform.authorize(&source.topic, Access::Read)?;
+
+        let message = if *kind == SourceKind::Table { "Table created" } else { "Stream created" };
+        Ok(Definition::new((kind.noun(), &name.text, "create"), message, vec![Change::PutSource(source)]))
+    }
+
+    fn declared_source(&self, create: &Create, with: &With<'_>) -> Result<Source> {
+        if with.encoding(Part::Value)?.is_none() {
+            fail!(create.name.span => "WITH must have a VALUE_FORMAT, such as 'JSON' or 'AVRO'");
+        }
+        let mut source = self.new_source(create, with);
+        with.apply(&mut source)?;
+
+        source.columns = self.resolve_columns(&create.columns)?;
+        for part in [Part::Key, Part::Value] {
+            if source.columns_in(&part.role()).is_empty() && source.format(part).encoding.language().is_some() {
+                self.add_registered_columns(&mut source, part)?;
+            }
+        }
+        if source.columns.is_empty() {
+            fail!(create.name.span => "{} needs columns, or a format with a schema in the registry", source.name);
+        }
+
+        self.check_source(&source)?;
+        Ok(source)
+    }
+
+    fn resolve_columns(&self, columns: &[ast::Column]) -> Result<Vec<Column>> {
+        let mut resolved = Vec::new();
+        for ast::Column { name, ty, role } in columns {
+            let ty = self.catalog.resolve(ty).map_err(|error| error.at(name.span))?;
+            resolved.push(Column { name: name.text.clone(), ty, role: role.clone() });
+        }
+        Ok(resolved)
+    }
+
+    fn add_registered_columns(&self, source: &mut Source, part: Part) -> Result<()> {
+        let registry = &*self.platform.services().registry;
+        let subject = source.subject(part);
+        let format = if part == Part::Key { &mut source.key } else { &mut source.value };
+
+        let keeps_case = format.schema_id.is_some();
+        if format.schema_id.is_none() {
+            format.schema_id = registry.latest(&subject).map_err(Error::new)?;
+        }
+        let schema = match (format.schema_id, part) {
+            (Some(id), _) => SchemaRef::Id(id),
+            (None, Part::Key) => return Ok(()),
+            (None, Part::Value) => fail!("the registry has no subject {subject}, so the columns must be declared"),
+        };
+
+        let (found, mut columns) = inference::of_schema(registry, schema, part.column_name(), keeps_case)?;
+        if found.encoding != format.encoding {
+            fail!("the schema of {subject} is {}, and not {}", found.encoding.name(), format.encoding.name());
+        }
+
+        // A record as a key is one column of a struct, as in ksqlDB.
+        format.wraps = found.wraps;
+        if part == Part::Key && found.wraps && found.encoding != Encoding::Protobuf {
+            columns = vec![(part.column_name().to_owned(), Type::Struct(columns))];
+            format.wraps = false;
+        }
+        source.columns.extend(columns.into_iter().map(|(name, ty)| Column { name, ty, role: part.role() }));
+        Ok(())
+    }
+}
+
+fn topic_configs(source: &Source, with: &With<'_>) -> Result<Vec<(&'static str, String)>> {
+    let mut configs = Vec::new();
+    if source.kind == SourceKind::Table {
+        let policy = if source.window.is_some() { "compact,delete" } else { "compact" };
+        configs.push(("cleanup.policy", policy.to_owned()));
+    }
+    if let Some(ms) = with.parsed("RETENTION_MS", "a number", |text| text.trim().parse::<i64>().ok())? {
+        configs.push(("retention.ms", ms.to_string()));
+    }
+    Ok(configs)
+}

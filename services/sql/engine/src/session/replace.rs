@@ -1,0 +1,104 @@
+//! What `CREATE OR REPLACE` may change. A new version of a query continues from the state and offsets of the old one.
+
+use highwater_sql_expr::Expr;
+use highwater_sql_syntax::ast::{Role, SourceKind};
+use highwater_sql_syntax::{Result, fail};
+
+use crate::explain::list;
+use crate::plan::{Operation, Step};
+use crate::source::{Column, Encoding};
+use crate::{Plan, Source};
+
+/// The records that the topic has must stay readable.
+pub(super) fn check_source(old: &Source, new: &Source) -> Result<()> {
+    match obstacle(old, new) {
+        Some(obstacle) => fail!("{} cannot be replaced: {obstacle}. Drop it, or use another name", old.name),
+        None => Ok(()),
+    }
+}
+
+/// The state that the query has must keep its meaning.
+pub(super) fn check_state(old: &Plan, new: &Plan) -> Result<()> {
+    let old = state_signatures(old);
+    let new = state_signatures(new);
+    let Some(at) = (0..old.len().max(new.len())).find(|at| old.get(*at) != new.get(*at)) else { return Ok(()) };
+
+    let old = old.get(at).map_or("nothing", String::as_str);
+    let new = new.get(at).map_or("nothing", String::as_str);
+    fail!("the query's state cannot be kept. It has {old}; the new query needs {new}. Drop it, or use another name")
+}
+
+fn obstacle(old: &Source, new: &Source) -> Option<String> {
+    if old.topic != new.topic {
+        return Some(format!("its topic is {}", old.topic));
+    }
+    if old.columns_in(&Role::Key) != new.columns_in(&Role::Key) || old.window != new.window {
+        return Some("its key would change".to_owned());
+    }
+    if old.key.encoding != new.key.encoding || old.value.encoding != new.value.encoding {
+        return Some("its format would change".to_owned());
+    }
+
+    let encoding = old.value.encoding;
+    let is_positional =
+        matches!(encoding, Encoding::Delimited | Encoding::Kafka | Encoding::Protobuf | Encoding::ProtobufNosr);
+    if is_positional && !new.columns_in(&Role::Value).starts_with(&old.columns_in(&Role::Value)) {
+        return Some(format!("{} has its columns by position, so new ones must come last", encoding.name()));
+    }
+
+    let is_retyped = |old: &&Column| new.columns.iter().any(|new| new.name == old.name && new.ty != old.ty);
+    old.columns.iter().find(is_retyped).map(|column| format!("the column {} is {}", column.name, column.ty))
+}
+
+fn state_signatures(plan: &Plan) -> Vec<String> {
+    let mut signatures: Vec<_> = plan.root.steps().into_iter().filter_map(state_signature).collect();
+    if plan.sink.as_ref().is_some_and(|sink| sink.is_materialized) {
+        let columns = list(plan.columns.iter().map(|(name, ty)| format!("{name} {ty}")));
+        signatures.push(format!("a result of ({columns})"));
+    }
+    signatures
+}
+
+/// What the state of a step means, if it has any, and the rows that it stores or repartitions.
+fn state_signature(step: &Step) -> Option<String> {
+    let reads_table = step.sources().iter().any(|source| source.kind == SourceKind::Table);
+    let is_rekeyed = step.steps().iter().any(|step| matches!(step.operation, Operation::Rekey { .. }));
+    let rows = list(step.inputs.iter().flat_map(column_names));
+
+    match &step.operation {
+        Operation::Scan(source, _) => Some(format!("the position in {}", source.topic)),
+        Operation::Aggregate(_) if !reads_table && !is_rekeyed => Some(step.to_string()),
+        Operation::Aggregate(_) | Operation::Join(_) | Operation::Repartition => {
+            Some(format!("{step}, over rows of ({rows})"))
+        }
+        Operation::Filter(_) if is_unstored_table(&step.inputs[0]) => {
+            Some(format!("a filtered table with rows of ({rows})"))
+        }
+        _ => None,
+    }
+}
+
+fn is_unstored_table(step: &Step) -> bool {
+    match &step.operation {
+        Operation::Scan(source, _) => source.kind == SourceKind::Table,
+        Operation::Project(_) => is_unstored_table(&step.inputs[0]),
+        _ => false,
+    }
+}
+
+fn column_names(step: &Step) -> Vec<String> {
+    let inherited = step.inputs.iter().flat_map(column_names);
+    match &step.operation {
+        Operation::Scan(source, columns) => {
+            let layout = source.layout();
+            columns.iter().map(|at| layout[*at]).map(|(name, ty, _)| format!("{name} {ty}")).collect()
+        }
+        Operation::Project(columns) => columns.iter().map(Expr::to_string).collect(),
+        Operation::Explode { arrays, kept } => {
+            let kept = inherited.enumerate().filter(|(at, _)| kept.contains(at)).map(|(_, name)| name);
+            kept.chain(arrays.iter().map(Expr::to_string)).collect()
+        }
+        Operation::Aggregate(_) => vec![step.to_string()],
+        _ => inherited.collect(),
+    }
+}

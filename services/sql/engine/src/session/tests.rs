@@ -1,0 +1,72 @@
+use serde_json::json;
+
+use crate::fixture::Fixture;
+use crate::{Platform as _, QueryStatus};
+
+fn with_stream() -> Fixture {
+    let mut fixture = Fixture::default();
+    fixture.run("CREATE STREAM s (k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
+    fixture.run("INSERT INTO s (ROWTIME, k, n) VALUES (5000, 'a', 1);");
+    fixture
+}
+
+#[test]
+fn a_sink_with_the_records_of_another_query_gets_a_warning() {
+    let steps = [
+        ("CREATE TABLE t AS SELECT k, SUM(n) n FROM s GROUP BY k;", 0),
+        ("CREATE OR REPLACE TABLE t AS SELECT k, SUM(n) n FROM s GROUP BY k;", 0),
+        ("CREATE OR REPLACE TABLE t AS SELECT k, -SUM(n) n FROM s GROUP BY k;", 1),
+        ("DROP TABLE t; CREATE STREAM t AS SELECT * FROM s;", 1),
+        ("CREATE OR REPLACE STREAM t AS SELECT * FROM s WHERE n > 0;", 0),
+        ("TERMINATE ALL; CREATE OR REPLACE STREAM t AS SELECT * FROM s;", 1),
+        ("DROP STREAM t DELETE TOPIC; CREATE STREAM t AS SELECT * FROM s;", 0),
+    ];
+    let mut fixture = with_stream();
+    for (script, warnings) in steps {
+        assert_eq!(fixture.run(script)["warnings"].as_array().unwrap().len(), warnings, "{script}");
+    }
+}
+
+#[test]
+fn subjects_are_deleted_only_with_their_topic() {
+    for (statement, remains) in [("DROP STREAM t;", true), ("DROP STREAM t DELETE TOPIC;", false)] {
+        let mut fixture = with_stream();
+        fixture.run("CREATE STREAM t WITH (FORMAT='AVRO') AS SELECT * FROM s PARTITION BY k;");
+        fixture.run(statement);
+        for subject in ["T-key", "T-value"] {
+            assert_eq!(fixture.sandbox.services().registry.latest(subject).unwrap().is_some(), remains);
+        }
+    }
+}
+
+#[test]
+fn every_dropped_record_is_shown_and_logged() {
+    let mut fixture = with_stream();
+    fixture.run("CREATE TABLE t AS SELECT k, SUM(n) FROM s WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY k EMIT FINAL;");
+    fixture.run("INSERT INTO s (ROWTIME, k) VALUES (0, 'late'), (5000, NULL), (5000, LPAD('', 2000000, 'large'));");
+    fixture.produce("S", 0, None, None);
+    fixture.produce("S", 0, None, Some(b"{"));
+
+    let shown = fixture.run("SHOW QUERIES;");
+    for reason in ["late", "null_key", "null_value", "unreadable", "failed"] {
+        assert_eq!(shown["queries"][0]["droppedRecords"][reason], json!(1), "{reason}");
+    }
+    assert!(shown["warnings"][0]["message"].as_str().unwrap().contains("late 1, null key 1"));
+    assert_eq!(fixture.rows("SELECT * FROM KSQL_PROCESSING_LOG;").len(), 5);
+}
+
+#[test]
+fn a_row_of_a_table_without_a_group_is_dropped_once() {
+    let mut fixture = Fixture::default();
+    fixture.run("CREATE TABLE r (id INT PRIMARY KEY, g INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
+    fixture.run("CREATE TABLE t AS SELECT g, COUNT(*) FROM r GROUP BY g; INSERT INTO r VALUES (1, NULL), (1, 2);");
+    assert_eq!(fixture.status_of("T").counts.dropped_by_reason()["null_key"], 1);
+}
+
+#[test]
+fn a_stall_on_any_thread_is_a_warning() {
+    let mut status = QueryStatus::default();
+    status.add(QueryStatus { stalled: Some("no commit".to_owned()), ..QueryStatus::default() });
+    status.add(QueryStatus::default());
+    assert_eq!(super::describe::query_warnings(&status), ["stalled: no commit"]);
+}

@@ -1,0 +1,282 @@
+//! The calls of an aggregation, and how rows change their states.
+
+use std::borrow::Cow;
+
+use highwater_sql_expr::value::weight;
+use highwater_sql_expr::{Aggregate, Compiled, Context, Growth, Value};
+use highwater_sql_syntax::{Error, Result, fail};
+use highwater_streams_engine::{self as streams, CollectionId, ElementAggregate, Elements};
+use smallvec::SmallVec;
+
+use super::Row;
+use super::collection::{Collection, Entries};
+use crate::observer::StepObserver;
+use crate::plan::Call;
+
+/// The largest inline state of a call that need not read its elements for each row.
+const INLINE_BYTES_MAX: usize = 2 << 10;
+/// The largest inline states of all calls that emit their elements for each row, which costs as much as rewriting them.
+const EMITTED_INLINE_BYTES_MAX: usize = 128 << 10;
+
+/// The calls of an aggregation. A group has a state for each.
+pub(crate) struct Accumulators(Vec<Accumulator>);
+
+/// The same on Streams, where a failing call is logged and large states have an entry for each element.
+pub(super) struct StoredAccumulators {
+    pub calls: Accumulators,
+    pub observer: StepObserver,
+    /// Whether rows are also taken out.
+    pub is_over_table: bool,
+    /// Whether each window is emitted only once.
+    pub is_final: bool,
+}
+
+struct Accumulator {
+    aggregate: &'static Aggregate,
+    args: Vec<Compiled>,
+    call: Call,
+    growth: Option<(Growth, i64)>,
+}
+
+impl Accumulators {
+    pub fn new(calls: &[Call], context: &Context) -> Result<Self> {
+        calls.iter().map(|call| Accumulator::new(call, context)).collect::<Result<_>>().map(Self)
+    }
+
+    pub fn initial(&self) -> Vec<Value> {
+        vec![Value::Null; self.0.len()]
+    }
+
+    pub fn can_grow(&self) -> bool {
+        self.0.iter().any(|call| call.growth.is_some())
+    }
+
+    /// Adds a row to inline states, or with a `sign` of -1 takes it out. A call with DISTINCT asks `is_new` about its
+    /// index and arguments. Returns the last error of a call, which has then ignored the row.
+    pub fn update(
+        &self,
+        states: &mut [Value],
+        row: &[Value],
+        sign: i64,
+        mut is_new: impl FnMut(usize, &[Cow<'_, Value>]) -> bool,
+    ) -> Result<()> {
+        let mut outcome = Ok(());
+        for (index, (call, state)) in self.0.iter().zip(states).enumerate() {
+            let updated = match call.arguments(row) {
+                Ok(args) if call.call.is_distinct && !is_new(index, &args) => continue,
+                args => args.and_then(|args| call.update(state, &args, sign)),
+            };
+            outcome = updated.and(outcome);
+        }
+        outcome
+    }
+
+    /// Replaces each state that refers to a collection by one that [`finish`](Self::finish) takes.
+    pub fn load(
+        &self,
+        states: &mut [Value],
+        mut fetch: impl FnMut(CollectionId) -> streams::Result<Entries>,
+    ) -> streams::Result<()> {
+        for (call, state) in self.0.iter().zip(states) {
+            call.load(state, |collection| fetch(collection.id))?;
+        }
+        Ok(())
+    }
+
+    /// The columns of the aggregation: the group, the bounds of its window, and the results.
+    pub fn finish(&self, mut group: Vec<Value>, bounds: Option<[i64; 2]>, states: &[Value]) -> Vec<Value> {
+        group.reserve(2 + states.len());
+        group.extend(bounds.into_iter().flatten().map(Value::Int64));
+        for (call, state) in self.0.iter().zip(states) {
+            group.push(call.aggregate.finish(state, &call.call.args));
+        }
+        group
+    }
+}
+
+impl StoredAccumulators {
+    /// For calls that cannot grow.
+    pub fn update_inline(&self, mut states: Row, row: Option<Row>, sign: i64) -> Row {
+        if let Some(row) = row {
+            self.observer.ok(self.calls.update(&mut states.0, &row.0, sign, |_, _| true));
+        }
+        states
+    }
+
+    /// For calls that cannot grow.
+    pub fn merge_inline(&self, mut states: Row, later: Row) -> Row {
+        for ((call, state), later) in self.calls.0.iter().zip(&mut states.0).zip(later.0) {
+            self.observer.ok(call.aggregate.merge(state, later, &call.call.ty));
+        }
+        states
+    }
+
+    fn apply(&self, states: &mut Row, row: &Row, sign: i64, store: &mut dyn Elements) -> streams::Result<()> {
+        for (call, state) in self.calls.0.iter().zip(&mut states.0) {
+            let Some(args) = self.observer.ok(call.arguments(&row.0)) else { continue };
+            if call.aggregate.ignores(&args) {
+                continue;
+            }
+
+            if let Some(mut collection) = call.collection(state) {
+                collection.add(&args[0], sign, store)?;
+                *state = collection.into_state();
+            } else {
+                self.observer.ok(call.update(state, &args, sign));
+                self.maybe_move_out(call, state, store)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives each element of an inline state an entry, if the state is too large.
+    fn maybe_move_out(&self, call: &Accumulator, state: &mut Value, store: &mut dyn Elements) -> streams::Result<()> {
+        let bytes_max = match call.growth {
+            None => return Ok(()),
+            // The inline state has no counts, which taking a row out needs.
+            Some((Growth::Distinct, _)) if self.is_over_table => 0,
+            Some((Growth::Distinct, _)) => INLINE_BYTES_MAX,
+            Some(_) if self.is_final => INLINE_BYTES_MAX,
+            Some(_) => EMITTED_INLINE_BYTES_MAX / self.calls.0.len(),
+        };
+        if weight(state) > bytes_max {
+            *state = call.move_out(std::mem::replace(state, Value::Null), store)?.into_state();
+        }
+        Ok(())
+    }
+
+    fn merge_call(
+        &self,
+        call: &Accumulator,
+        mut earlier: Value,
+        mut later: Value,
+        store: &mut dyn Elements,
+    ) -> streams::Result<Value> {
+        let lengths = [&earlier, &later].map(|state| call.collection(state).map(|collection| collection.len));
+        if lengths == [None, None] {
+            self.observer.ok(call.aggregate.merge(&mut earlier, later, &call.call.ty));
+            self.maybe_move_out(call, &mut earlier, store)?;
+            return Ok(earlier);
+        }
+
+        // Distinct values have no order and no limit. If the fewer move, each moves a logarithmic number of times.
+        if matches!(call.growth, Some((Growth::Distinct, _))) && lengths[0] < lengths[1] {
+            std::mem::swap(&mut earlier, &mut later);
+        }
+        let mut merged = match call.collection(&earlier) {
+            Some(collection) => collection,
+            None => call.move_out(earlier, store)?,
+        };
+
+        if let Some(collection) = call.collection(&later) {
+            later = call.inline_state(&collection, &collection.entries(store)?)?;
+            store.release(collection.id)?;
+        }
+        for (element, count) in call.aggregate.elements_of(later) {
+            merged.add(&element, count, store)?;
+        }
+        Ok(merged.into_state())
+    }
+}
+
+impl ElementAggregate<Option<Row>, Row> for StoredAccumulators {
+    fn update(
+        &self,
+        states: Option<Row>,
+        old: Option<Option<Row>>,
+        new: Option<Option<Row>>,
+        store: &mut dyn Elements,
+    ) -> streams::Result<Row> {
+        let old = old.flatten().filter(|_| states.is_some());
+        let mut states = states.unwrap_or_else(|| Row(self.calls.initial()));
+
+        if let Some(row) = old {
+            self.apply(&mut states, &row, -1, store)?;
+        }
+        if let Some(row) = new.flatten() {
+            self.apply(&mut states, &row, 1, store)?;
+        }
+        Ok(states)
+    }
+
+    fn merge(&self, earlier: Row, later: Row, store: &mut dyn Elements) -> streams::Result<Row> {
+        let mut merged = Vec::new();
+        for ((call, earlier), later) in self.calls.0.iter().zip(earlier.0).zip(later.0) {
+            merged.push(self.merge_call(call, earlier, later, store)?);
+        }
+        Ok(Row(merged))
+    }
+
+    fn load(&self, mut states: Row, store: &dyn Elements) -> streams::Result<Row> {
+        for (call, state) in self.calls.0.iter().zip(&mut states.0) {
+            call.load(state, |collection| collection.entries(store))?;
+        }
+        Ok(states)
+    }
+
+    fn collections(&self, states: &Row) -> Vec<CollectionId> {
+        self.calls.0.iter().zip(&states.0).filter_map(|(call, state)| Some(call.collection(state)?.id)).collect()
+    }
+}
+
+impl Accumulator {
+    fn new(call: &Call, context: &Context) -> Result<Self> {
+        let Some(aggregate) = Aggregate::named(&call.name) else {
+            fail!("this version has no aggregate {}", call.name)
+        };
+        let args = Compiled::all(&call.args, context)?;
+        Ok(Self { aggregate, args, call: call.clone(), growth: aggregate.growth(&call.args) })
+    }
+
+    fn arguments<'a>(&'a self, row: &'a [Value]) -> Result<SmallVec<[Cow<'a, Value>; 2]>> {
+        self.args.iter().map(|arg| arg.eval(row)).collect::<Result<_>>().map_err(|error| self.about(&error))
+    }
+
+    fn update(&self, state: &mut Value, args: &[Cow<'_, Value>], sign: i64) -> Result<()> {
+        self.aggregate.update(state, args, sign, &self.call.ty).map_err(|error| self.about(&error))
+    }
+
+    fn about(&self, error: &Error) -> Error {
+        Error::new(format_args!("{}: {error}", self.call))
+    }
+
+    fn collection(&self, state: &Value) -> Option<Collection> {
+        Collection::of_state(state, self.growth?)
+    }
+
+    fn move_out(&self, inline: Value, store: &mut dyn Elements) -> streams::Result<Collection> {
+        let mut collection = Collection::create(self.growth.expect("only a call that grows has elements"), store)?;
+        for (element, count) in self.aggregate.elements_of(inline) {
+            collection.add(&element, count, store)?;
+        }
+        Ok(collection)
+    }
+
+    fn inline_state(&self, collection: &Collection, entries: &Entries) -> streams::Result<Value> {
+        let (growth, limit) = self.growth.expect("only a call that grows has elements");
+        let mut elements = collection.elements(entries)?;
+        if growth == Growth::Distinct {
+            for (_, count) in &mut elements {
+                *count = 1;
+            }
+        }
+        Ok(self.aggregate.state_of(elements, limit))
+    }
+
+    fn load(
+        &self,
+        state: &mut Value,
+        fetch: impl FnOnce(&Collection) -> streams::Result<Entries>,
+    ) -> streams::Result<()> {
+        let Some(collection) = self.collection(state) else { return Ok(()) };
+        *state = if matches!(self.growth, Some((Growth::Distinct, _))) {
+            Value::Int64(collection.len)
+        } else {
+            self.inline_state(&collection, &fetch(&collection)?)?
+        };
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,41 @@
+//! The expressions of one step of a streaming query. One that fails is NULL, and is logged.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use highwater_sql_expr::value::is_null;
+use highwater_sql_expr::{Compiled, Value};
+
+use super::{Key, KeyEncoding, Row};
+use crate::observer::StepObserver;
+
+#[derive(Clone)]
+pub(super) struct Evaluator {
+    pub exprs: Arc<[Compiled]>,
+    pub key_encoding: KeyEncoding,
+    pub observer: StepObserver,
+}
+
+impl Evaluator {
+    pub fn values(&self, row: &Row) -> Vec<Value> {
+        self.exprs.iter().map(|expr| self.evaluate(expr, row).into_owned()).collect()
+    }
+
+    /// Whether all expressions are true.
+    pub fn holds(&self, row: &Row) -> bool {
+        self.exprs.iter().all(|test| matches!(*self.evaluate(test, row), Value::Boolean(true)))
+    }
+
+    pub fn key(&self, row: &Row, keeps_nulls: bool) -> Key {
+        self.key_encoding.key_of(&self.values(row), keeps_nulls)
+    }
+
+    /// Whether an expression is NULL or fails. This logs nothing.
+    pub fn is_any_null(&self, row: &Row) -> bool {
+        self.exprs.iter().any(|expr| !expr.eval(&row.0).is_ok_and(|value| !is_null(&value)))
+    }
+
+    fn evaluate<'a>(&self, expr: &'a Compiled, row: &'a Row) -> Cow<'a, Value> {
+        self.observer.ok(expr.eval(&row.0)).unwrap_or(Cow::Owned(Value::Null))
+    }
+}
