@@ -15,6 +15,7 @@ use highwater_streams_engine::{Endpoint, Error as StreamsError, ErrorKind, Query
 use serde::{Deserialize, Serialize};
 use slog::{Logger, warn};
 
+use self::worker::Monitor;
 pub(crate) use self::worker::{Launch, Worker};
 use crate::brokers::{Brokers, Context};
 
@@ -26,6 +27,8 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The internal topics of a terminated query are deleted when its members have had the time to end.
 const CLEANUP_DELAY: Duration = Duration::from_secs(3);
+/// How long a thread may be blocked before its last published status is used.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 const PEERS_MAX: usize = 256;
 
 /// The part of the engine's platform that the brokers do not have.
@@ -58,7 +61,7 @@ pub(crate) struct Workers {
     /// `None` until it is up to date.
     pub catalog: tokio::sync::watch::Receiver<Option<Arc<Catalog>>>,
     /// What each thread has last published, so that a probe need not wait for it.
-    stalls: Vec<tokio::sync::watch::Receiver<Option<String>>>,
+    monitors: Vec<Monitor>,
     /// By URL.
     peers: Mutex<BTreeMap<String, Arc<http::Endpoint>>>,
     log: Logger,
@@ -87,7 +90,7 @@ impl Cluster for Local {
 impl Workers {
     /// A query that makes no progress on this server, and the reason.
     pub fn stalled(&self) -> Option<String> {
-        self.stalls.iter().find_map(|stall| stall.borrow().clone())
+        self.monitors.iter().find_map(Monitor::stall)
     }
 
     /// Reads a key that one of this server's threads has, if the caller may read its table.
@@ -152,6 +155,22 @@ impl Workers {
         Ok(Arc::clone(&peers[url]))
     }
 
+    fn status_on(&self, thread: usize, query: &str) -> QueryStatus {
+        let monitor = &self.monitors[thread];
+        let id = query.to_owned();
+        let (reply, status) = mpsc::channel();
+        _ = self.threads[thread].try_send(Box::new(move |worker| _ = reply.send(worker.node.status(&id))));
+
+        while monitor.activity.blocked_for() < STATUS_TIMEOUT {
+            match status.recv_timeout(RETRY_PAUSE) {
+                Ok(status) => return status,
+                Err(mpsc::RecvTimeoutError::Timeout) => {}
+                Err(mpsc::RecvTimeoutError::Disconnected) => break,
+            }
+        }
+        monitor.last_status(query)
+    }
+
     fn ask<T: Send + 'static>(
         &self,
         thread: usize,
@@ -209,14 +228,9 @@ impl Cluster for Workers {
     }
 
     fn status(&self, query: &str) -> QueryStatus {
-        let ask = |thread| {
-            let id = query.to_owned();
-            self.ask(thread, move |node| node.status(&id)).ok()
-        };
-
-        let mut status = ask(0).unwrap_or_default();
-        for other in (1..self.threads.len()).filter_map(ask) {
-            status.add(other);
+        let mut status = self.status_on(0, query);
+        for thread in 1..self.threads.len() {
+            status.add(self.status_on(thread, query));
         }
         status
     }

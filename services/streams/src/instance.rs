@@ -10,7 +10,9 @@ use tokio::sync::{mpsc, watch};
 
 use crate::files::StateDir;
 use crate::queries::Inner;
+use crate::status::{MemberHandle, Snapshots};
 use crate::thread::{REQUESTS_MAX, Thread};
+use crate::watchdog::Watchdog;
 use crate::{Config, Error, ErrorKind, Queries, Result, Topology, server};
 
 /// The client keys that differ from Kafka's defaults. Records are submitted in batches, so lingering would only add latency.
@@ -32,7 +34,8 @@ pub struct Streams {
     queries: Queries,
     stop: watch::Sender<bool>,
     threads: Vec<JoinHandle<Result<()>>>,
-    state: StateDir,
+    /// Holds the lock of the folder.
+    _state: StateDir,
 }
 
 /// Stops the other threads when one ends, also by a panic.
@@ -45,8 +48,9 @@ impl Streams {
     /// It cannot start, or has failed.
     pub fn run(topology: &Topology, config: &Config) -> Result<()> {
         runtime()?.block_on(async {
-            let [interrupt, terminate] = [SignalKind::interrupt(), SignalKind::terminate()].map(signal);
-            let (mut interrupt, mut terminate) = (interrupt.map_err(unavailable)?, terminate.map_err(unavailable)?);
+            let mut interrupt = signal(SignalKind::interrupt()).map_err(unavailable)?;
+            let mut terminate = signal(SignalKind::terminate()).map_err(unavailable)?;
+
             let streams = Self::start(topology, config)?;
             tokio::select! {
                 _ = interrupt.recv() => {}
@@ -67,25 +71,45 @@ impl Streams {
         let keys: Config =
             usual.chain(config.keys().iter().map(|(key, value)| (key.as_str(), value.as_str()))).collect();
         let resolve = || keys.resolve().map_err(|error| Error::new(ErrorKind::Config, error));
-        let (instance, listener) = (resolve()?.0.seed, server::listen(&settings)?);
-        let (state, address) = (StateDir::open(&settings, instance)?, advertised(&settings, listener.as_ref())?);
-        let (stop, (routes, known_routes)) = (watch::Sender::new(false), watch::channel(Arc::default()));
-        let (senders, receivers): (Vec<_>, Vec<_>) = (0..settings.threads).map(|_| mpsc::channel(REQUESTS_MAX)).unzip();
-        let inner = Inner::new(topology, instance, senders, known_routes, &settings.secret);
-        let mut streams = Self { queries: Queries(Arc::new(inner)), stop, threads: Vec::new(), state };
-        for (number, requests) in receivers.into_iter().enumerate() {
-            let ((client, connector), directory) = (resolve()?, Box::new(streams.state.of_thread(number)));
-            let thread = Thread { connector, requests, stop: streams.stop.subscribe() };
-            let routes = routes.clone();
+
+        let instance = resolve()?.0.seed;
+        let listener = server::listen(&settings)?;
+        let state = StateDir::open(&settings, instance)?;
+        let address = advertised(&settings, listener.as_ref())?;
+        let stop = watch::Sender::new(false);
+        let (routes, known_routes) = watch::channel(Arc::default());
+
+        let mut handles = Vec::new();
+        let mut threads = Vec::new();
+        for number in 0..settings.threads {
+            let (client, connector) = resolve()?;
+            let warn = move |line: &str| log::warn!("thread {number}: {line}");
+            let watchdog = Watchdog::start(&client, &connector, settings.stall_timeout, warn)?;
+            let (sender, requests) = mpsc::channel(REQUESTS_MAX);
+            let (handle, snapshots) = MemberHandle::new(sender, watchdog.activity());
+            handles.push(handle);
+
+            let thread = Thread { connector, requests, stop: stop.subscribe(), watchdog };
+            let observe = observer(number, routes.clone(), snapshots);
             let endpoint = Endpoint { instance, server: address.clone(), thread: number };
-            let (topology, settings, process) = (topology.clone(), settings.clone(), streams.state.process.clone());
-            streams.spawn(&format!("streams-{number}"), move || {
+            let directory = Box::new(state.of_thread(number));
+            let topology = topology.clone();
+            let settings = settings.clone();
+            let process = state.process.clone();
+            threads.push(move || {
                 let member = Member::new(&topology, settings, client, directory, &process, endpoint);
-                runtime()?.block_on(thread.run(member, observer(number, routes)))
-            })?;
+                runtime()?.block_on(thread.run(member, observe))
+            });
+        }
+
+        let inner = Inner::new(topology, instance, handles, known_routes, &settings.secret);
+        let mut streams = Self { queries: Queries(Arc::new(inner)), stop, threads: Vec::new(), _state: state };
+        for (number, work) in threads.into_iter().enumerate() {
+            streams.spawn(&format!("streams-{number}"), work)?;
         }
         if let Some(listener) = listener {
-            let (queries, stop) = (streams.queries(), streams.stop.subscribe());
+            let queries = streams.queries();
+            let stop = streams.stop.subscribe();
             streams.spawn("streams-server", move || {
                 tokio::task::LocalSet::new().block_on(&runtime()?, server::serve(listener, queries, stop))
             })?;
@@ -143,11 +167,16 @@ impl Drop for StopOthers {
     }
 }
 
-/// Logs a member's lines, and publishes its routes when they change.
-fn observer(thread: usize, routes: watch::Sender<Arc<Routes>>) -> impl FnMut(&mut Member, Vec<(Level, String)>) {
+/// Logs a member's lines, and publishes its state and its routes.
+fn observer(
+    thread: usize,
+    routes: watch::Sender<Arc<Routes>>,
+    mut snapshots: Snapshots,
+) -> impl FnMut(&mut Member, Vec<(Level, String)>) {
     let mut published = None;
     move |member, lines| {
-        if published.replace(Arc::clone(member.routes())).is_some_and(|it| !Arc::ptr_eq(&it, member.routes())) {
+        snapshots.maybe_take(member);
+        if published.replace(Arc::clone(member.routes())).is_some_and(|old| !Arc::ptr_eq(&old, member.routes())) {
             routes.send_replace(Arc::clone(member.routes()));
         }
         for (level, line) in lines {

@@ -21,12 +21,16 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod calls;
 mod files;
 mod instance;
+mod links;
 mod metrics;
 mod queries;
 mod server;
+mod status;
 mod thread;
+mod watchdog;
 
 pub use highwater_client::{AsJson, Config, Data, Json, Serde, SerdeError, Topic, Writable};
 pub use highwater_streams_engine::{
@@ -36,6 +40,7 @@ pub use highwater_streams_engine::{
     Windowed, Windows,
 };
 
+pub use self::calls::Calls;
 pub use self::instance::Streams;
 pub use self::queries::Queries;
 
@@ -45,4 +50,5 @@ pub mod internal {
     pub use crate::files::{Folder, StateDir};
     pub use crate::instance::{CLIENT_KEYS, STACK_BYTES, runtime};
     pub use crate::thread::{REQUESTS_MAX, Request, Thread};
+    pub use crate::watchdog::{Activity, Watchdog};
 }

@@ -7,45 +7,57 @@ use highwater_streams_engine::Stats;
 /// A name after `highwater_streams_`, its meaning, and its value for one thread.
 type Metric = (&'static str, &'static str, fn(&Stats) -> u64);
 
-const METRICS: [Metric; 14] = [
-    ("ready", "1 if the thread runs all tasks that it owns.", |it| it.is_ready.into()),
-    ("idle", "1 if it has also processed and committed all input.", |it| it.is_idle.into()),
-    ("running_tasks", "The tasks that it runs.", |it| it.running.len() as u64),
-    ("restoring_tasks", "The tasks that it owns and does not run yet.", |it| it.restoring as u64),
-    ("standby_tasks", "The tasks that it keeps a copy of.", |it| it.standbys as u64),
-    ("lag_records", "The offsets that its tasks have yet to process.", |it| it.lag),
-    ("held_records", "Of those, the records that wait for a slower partition.", |it| it.held),
-    ("state_memory_bytes", "The memory of the changes that are not on the local disk yet.", |it| it.state_bytes as u64),
-    ("processed_records_total", "Input records, also those of aborted transactions.", |it| it.processed),
-    ("commits_total", "Committed transactions.", |it| it.commits),
-    ("aborts_total", "Transactions that were aborted or abandoned.", |it| it.aborts),
-    ("restored_records_total", "Changelog records that were applied.", |it| it.restored),
-    ("rebuilds_total", "Local copies that were damaged or outdated, and were deleted.", |it| it.rebuilds),
-    ("rebalances_total", "Assignments that it has received.", |it| it.rebalances),
+const METRICS: [Metric; 17] = [
+    ("ready", "1 if the thread runs all tasks that it owns, and none is stalled.", |stats| stats.is_ready.into()),
+    ("idle", "1 if it has also processed and committed all input.", |stats| stats.is_idle.into()),
+    ("running_tasks", "The tasks that it runs.", |stats| stats.running.len() as u64),
+    ("restoring_tasks", "The tasks that it owns and does not run yet.", |stats| stats.restoring as u64),
+    ("standby_tasks", "The tasks that it keeps a copy of.", |stats| stats.standbys as u64),
+    ("stalled_tasks", "The tasks without progress, for a cause in this instance.", |stats| stalls(stats, false)),
+    ("waiting_tasks", "Those that wait as long for another task or producer.", |stats| stalls(stats, true)),
+    ("lag_records", "The offsets that its tasks have yet to process.", |stats| stats.lag),
+    ("held_records", "Of those, the records that wait for a slower partition.", |stats| stats.held),
+    ("async_records", "Of those, the records in asynchronous operators.", |stats| stats.in_calls),
+    ("state_memory_bytes", "The memory of the changes that are not on the local disk yet.", |stats| {
+        stats.state_bytes as u64
+    }),
+    ("processed_records_total", "Input records, also those of aborted transactions.", |stats| stats.processed),
+    ("commits_total", "Committed transactions.", |stats| stats.commits),
+    ("aborts_total", "Transactions that were aborted or abandoned.", |stats| stats.aborts),
+    ("restored_records_total", "Changelog records that were applied.", |stats| stats.restored),
+    ("rebuilds_total", "Local copies that were damaged or outdated, and were deleted.", |stats| stats.rebuilds),
+    ("rebalances_total", "Assignments that it has received.", |stats| stats.rebalances),
 ];
 const DROPPED: (&str, &str) = ("dropped_records_total", "Dropped and skipped records, by `operator` and `reason`.");
 
 pub(crate) fn print(threads: &[Stats]) -> String {
     let mut text = String::new();
-    let mut family = |(name, help): (&str, &str), samples: &mut dyn Iterator<Item = (String, u64)>| {
-        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-        _ = writeln!(text, "# HELP highwater_streams_{name} {help}\n# TYPE highwater_streams_{name} {kind}");
-        samples.for_each(|(labels, value)| _ = writeln!(text, "highwater_streams_{name}{{{labels}}} {value}"));
-    };
     for (name, help, value) in METRICS {
-        family(
-            (name, help),
-            &mut threads.iter().enumerate().map(|(thread, stats)| (format!("thread=\"{thread}\""), value(stats))),
-        );
+        print_head(&mut text, name, help);
+        for (thread, stats) in threads.iter().enumerate() {
+            _ = writeln!(text, "highwater_streams_{name}{{thread=\"{thread}\"}} {}", value(stats));
+        }
     }
-    let mut dropped = threads.iter().enumerate().flat_map(|(thread, stats)| {
-        stats.dropped.iter().map(move |((operator, reason), count)| {
+
+    let (name, help) = DROPPED;
+    print_head(&mut text, name, help);
+    for (thread, stats) in threads.iter().enumerate() {
+        for ((operator, reason), count) in &stats.dropped {
             let operator = operator.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
-            (format!("thread=\"{thread}\",operator=\"{operator}\",reason={}", serde_json::json!(reason)), *count)
-        })
-    });
-    family(DROPPED, &mut dropped);
+            let labels = format!("thread=\"{thread}\",operator=\"{operator}\",reason={}", serde_json::json!(reason));
+            _ = writeln!(text, "highwater_streams_{name}{{{labels}}} {count}");
+        }
+    }
     text
+}
+
+fn print_head(text: &mut String, name: &str, help: &str) {
+    let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+    _ = writeln!(text, "# HELP highwater_streams_{name} {help}\n# TYPE highwater_streams_{name} {kind}");
+}
+
+fn stalls(stats: &Stats, is_external: bool) -> u64 {
+    stats.stalled.iter().filter(|stall| stall.is_external == is_external).count() as u64
 }
 
 #[cfg(test)]

@@ -5,17 +5,17 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_streams_engine::{Endpoint, Member, Query, Routes, Rows, Stats};
+use highwater_streams_engine::{Endpoint, Query, Routes, Rows, Stats};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::instance::unavailable;
-use crate::thread::Request;
+use crate::status::MemberHandle;
 use crate::{Data, Error, ErrorKind, Result, Session, Topology, Windowed, metrics};
 
 pub(crate) const QUERY_PATH: &str = "/query";
@@ -38,7 +38,7 @@ pub struct Queries(pub(crate) Arc<Inner>);
 pub(crate) struct Inner {
     topology: Topology,
     instance: u64,
-    threads: Vec<mpsc::Sender<Request<Member>>>,
+    threads: Vec<MemberHandle>,
     routes: watch::Receiver<Arc<Routes>>,
     pub secret: String,
     /// By address.
@@ -93,7 +93,8 @@ impl Queries {
         metrics::print(&self.0.stats().await)
     }
 
-    /// Whether this instance runs all tasks that it owns. `application.server` serves the same at `/ready`.
+    /// Whether this instance runs all tasks that it owns, and none is stalled by a cause in this instance.
+    /// `application.server` serves the same at `/ready`.
     pub async fn is_ready(&self) -> bool {
         self.0.stats().await.iter().all(|stats| stats.is_ready)
     }
@@ -103,7 +104,7 @@ impl Inner {
     pub fn new(
         topology: &Topology,
         instance: u64,
-        threads: Vec<mpsc::Sender<Request<Member>>>,
+        threads: Vec<MemberHandle>,
         routes: watch::Receiver<Arc<Routes>>,
         secret: &str,
     ) -> Self {
@@ -120,19 +121,17 @@ impl Inner {
     /// Answers for one of this instance's threads.
     pub async fn answer(&self, Forwarded { query, partition, endpoint }: Forwarded) -> Result<Rows> {
         let thread = self.threads.get(endpoint.thread).filter(|_| endpoint.instance == self.instance);
-        let (thread, (reply, rows)) =
-            (thread.ok_or_else(|| unavailable("the store's owner has ended"))?, oneshot::channel());
-        _ = thread.send(Box::new(move |member| _ = reply.send(member.query(&query, partition)))).await;
+        let thread = thread.ok_or_else(|| unavailable("the store's owner has ended"))?;
+
+        let (reply, rows) = oneshot::channel();
+        _ = thread.requests.send(Box::new(move |member| _ = reply.send(member.query(&query, partition)))).await;
         rows.await.unwrap_or_else(|_| Err(unavailable("the instance has stopped")))
     }
 
-    /// A thread that has ended counts as empty.
-    async fn stats(&self) -> Vec<Stats> {
+    pub async fn stats(&self) -> Vec<Stats> {
         let mut all = Vec::new();
         for thread in &self.threads {
-            let (reply, stats) = oneshot::channel();
-            _ = thread.send(Box::new(|member| _ = reply.send(member.stats()))).await;
-            all.push(stats.await.unwrap_or_default());
+            all.push(thread.stats().await);
         }
         all
     }
@@ -144,7 +143,7 @@ impl Inner {
                 Err(error)
                     if error.kind() == ErrorKind::Unavailable
                         && Instant::now() < deadline
-                        && !self.threads[0].is_closed() => {}
+                        && !self.threads[0].requests.is_closed() => {}
                 outcome => return outcome,
             }
             sleep(RETRY_PAUSE).await;
@@ -152,7 +151,8 @@ impl Inner {
     }
 
     async fn attempt(&self, query: &Query) -> Result<Rows> {
-        let (routes, mut rows) = (Arc::clone(&self.routes.borrow()), Rows::default());
+        let routes = Arc::clone(&self.routes.borrow());
+        let mut rows = Rows::default();
         for (partition, owner) in routes.find(&self.topology, query)? {
             let endpoint = owner.cloned().unwrap_or(Endpoint { instance: self.instance, ..Endpoint::default() });
             let request = Forwarded { query: query.clone(), partition, endpoint };
@@ -185,6 +185,7 @@ impl Inner {
         let post = hyper::Request::post(QUERY_PATH).header("host", address).header("content-type", "application/json");
         let post =
             if self.secret.is_empty() { post } else { post.header("authorization", format!("Bearer {}", self.secret)) };
+
         let mut connection = self.connect(address).await.map_err(|error| failed(&error))?;
         let response = connection
             .send_request(post.body(body).map_err(|error| failed(&error))?)
@@ -195,8 +196,9 @@ impl Inner {
         }
         let body =
             Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await.map_err(|error| failed(&error))?;
+
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        idle.retain(|_, connections| connections.iter().any(|it| !it.is_closed()));
+        idle.retain(|_, connections| connections.iter().any(|connection| !connection.is_closed()));
         let connections = idle.entry(address.clone()).or_default();
         connections.extend((connections.len() < IDLE_CONNECTIONS_MAX).then_some(connection));
         serde_json::from_slice(&body.to_bytes()).map_err(|error| failed(&error))?

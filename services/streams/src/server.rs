@@ -41,10 +41,29 @@ pub(crate) async fn serve(listener: TcpListener, queries: Queries, mut stop: wat
     }
 }
 
+impl Server {
+    /// The first line has the verdict, and each further one a task without progress.
+    async fn readiness(&self) -> Response {
+        let threads = self.0.0.stats().await;
+        let stalls: Vec<_> = threads.iter().flat_map(|stats| &stats.stalled).collect();
+        let (status, verdict) = if threads.iter().all(|stats| stats.is_ready) {
+            (200, "ready")
+        } else if stalls.iter().all(|stall| stall.is_external) {
+            (503, "it is joining its group or restoring state")
+        } else {
+            (503, "it is stalled")
+        };
+
+        let details: String = stalls.iter().map(|stall| format!("{stall}\n")).collect();
+        Response::new(status, TEXT, format!("{verdict}\n{details}"))
+    }
+}
+
 impl Service for Server {
     async fn authenticate(&self, credentials: Credentials, _: IpAddr) -> Result<Principal, Rejection> {
         // The time of comparing hashes tells nothing about the secret.
-        let (secret, hash) = (&self.0.0.secret, |text: &str| digest(&SHA256, text.as_bytes()));
+        let hash = |text: &str| digest(&SHA256, text.as_bytes());
+        let secret = &self.0.0.secret;
         match credentials.authorization {
             _ if secret.is_empty() => Ok(Principal::anonymous()),
             Authorization::Bearer(token) if hash(token.expose()).as_ref() == hash(secret).as_ref() => {
@@ -61,8 +80,7 @@ impl Service for Server {
     async fn respond(&self, request: Request) -> Response {
         match (request.method, request.path.as_str()) {
             (Method::Get, "/metrics") => Response::new(200, TEXT, self.0.metrics().await),
-            (Method::Get, "/ready") if self.0.is_ready().await => Response::new(200, TEXT, "ready\n"),
-            (Method::Get, "/ready") => self.error(503, "it is joining its group or restoring state"),
+            (Method::Get, "/ready") => self.readiness().await,
             (Method::Post, QUERY_PATH) => match serde_json::from_slice(&request.body) {
                 Ok(forwarded) => Response::json(200, "application/json", &self.0.0.answer(forwarded).await),
                 Err(error) => self.error(400, &error.to_string()),

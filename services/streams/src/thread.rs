@@ -1,20 +1,19 @@
 //! Drives a [`Machine`] on a thread of its own, with Tokio's sockets and the system's clocks.
 
-use std::collections::BTreeMap;
-
-use highwater_base::ids::ConnectionId;
-use highwater_client::{Clock, Connector, Event, Link};
-use highwater_client_machine::{Effect, PeerInput};
+use highwater_base::time::Instant;
+use highwater_client::{Clock, Connector};
 use highwater_streams_engine::{Input, Level, Machine, Outbox};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, yield_now};
 
+use crate::links::Links;
+use crate::watchdog::Watchdog;
 use crate::{Error, ErrorKind, Result};
 
-/// The events of the connections that wait for the machine. When there are more, its sockets are not read.
-const EVENTS_MAX: usize = 16;
-/// The requests of other threads that wait for it.
+/// The requests of other threads that wait for the machine.
 pub const REQUESTS_MAX: usize = 256;
+/// The most inputs that go before a timeout, so that busy connections cannot starve the tasks.
+const OVERTAKING_INPUTS_MAX: usize = 256;
 
 /// What another thread wants done with the machine.
 pub type Request<M> = Box<dyn FnOnce(&mut M) + Send>;
@@ -27,6 +26,8 @@ pub struct Thread<M> {
     pub requests: mpsc::Receiver<Request<M>>,
     /// True stops it.
     pub stop: watch::Receiver<bool>,
+    /// Acts for it while it is blocked.
+    pub watchdog: Watchdog,
 }
 
 impl<M: Machine> Thread<M> {
@@ -35,71 +36,71 @@ impl<M: Machine> Thread<M> {
     /// # Errors
     /// That of the machine.
     pub async fn run(mut self, mut machine: M, mut observe: impl FnMut(&mut M, Vec<(Level, String)>)) -> Result<()> {
-        let (clock, mut out, mut links, mut flushes) =
-            (Clock::start(), Outbox::default(), BTreeMap::new(), JoinSet::new());
-        let (sender, mut events) = mpsc::channel(EVENTS_MAX);
-        let (mut input, mut is_stopping) = (Input::Timeout, false);
+        let activity = self.watchdog.activity();
+        let clock = activity.clock;
+        machine.attach(activity.clone());
+
+        let mut links = Links::new(self.connector);
+        let mut flushes = JoinSet::new();
+        let mut out = Outbox::default();
+        let mut input = Input::Timeout;
+        let mut is_stopping = false;
+        let mut needs_timeout = false;
+        let mut overtaking = 0;
+
         loop {
-            machine.handle(clock.now(), input, &mut out);
+            if matches!(input, Input::Timeout) {
+                activity.watch(machine.memberships(), |now| machine.handle(now, input, &mut out));
+                needs_timeout = false;
+                overtaking = 0;
+            } else {
+                machine.handle(clock.now(), input, &mut out);
+                overtaking += 1;
+            }
+
             observe(&mut machine, std::mem::take(&mut out.lines));
-            out.effects.drain(..).for_each(|effect| self.perform(effect, &mut links, &sender));
-            out.flushes.drain(..).for_each(|flush| _ = flushes.spawn_blocking(|| flush.run()));
+            links.perform(&mut out.effects);
+            for flush in out.flushes.drain(..) {
+                flushes.spawn_blocking(|| flush.run());
+            }
             if let Some(outcome) = machine.outcome() {
                 return outcome.clone();
             }
-            let due = machine.poll_timeout();
-            let timeout = async {
-                // The sockets' tasks share this thread, and a timer would round up to the next millisecond.
-                if due <= clock.mono() {
-                    tokio::task::yield_now().await
-                } else {
-                    tokio::time::sleep_until(clock.deadline(due)).await
-                }
-            };
-            input = tokio::select! {
-                Some((id, event)) = events.recv() => Input::Connection(id, peer_input(id, event, &mut links)),
-                Some(flushed) = flushes.join_next() => {
-                    Input::Flushed(flushed.map_err(|error| Error::new(ErrorKind::State, error))?)
-                }
-                Some(request) = self.requests.recv() => {
-                    let waiting = std::iter::from_fn(|| self.requests.try_recv().ok()).take(REQUESTS_MAX);
-                    [request].into_iter().chain(waiting).for_each(|request| request(&mut machine));
-                    Input::Timeout
-                }
-                _ = self.stop.wait_for(|stop| *stop), if !is_stopping => {
-                    is_stopping = true;
-                    Input::Stop
-                }
-                () = timeout => Input::Timeout,
-            };
-        }
-    }
 
-    fn perform(
-        &self,
-        effect: Effect,
-        links: &mut BTreeMap<ConnectionId, Link>,
-        events: &mpsc::Sender<(ConnectionId, Event)>,
-    ) {
-        match effect {
-            Effect::Connect { connection, address } => {
-                links.insert(connection, Link::open(connection, address, self.connector.clone(), events.clone()));
-            }
-            // A closed connection reports itself with an event, so its frames can be dropped.
-            Effect::Send { connection, frame } => _ = links.get(&connection).map(|link| link.send(frame)),
-            Effect::Close { connection } => _ = links.remove(&connection),
+            // Only a timeout runs the application's code, so all other inputs go first.
+            input = loop {
+                let is_overdue = overtaking >= OVERTAKING_INPUTS_MAX;
+                let due = if needs_timeout || is_overdue { Instant(0) } else { machine.poll_timeout() };
+                tokio::select! {
+                    biased;
+                    _ = self.stop.wait_for(|stop| *stop), if !is_stopping => {
+                        is_stopping = true;
+                        break Input::Stop;
+                    }
+                    Some(flushed) = flushes.join_next() => {
+                        break Input::Flushed(flushed.map_err(|error| Error::new(ErrorKind::State, error))?);
+                    }
+                    input = links.next(), if !is_overdue => break input,
+                    Some(request) = self.requests.recv(), if !is_overdue || !needs_timeout => {
+                        request(&mut machine);
+                        needs_timeout = true;
+                        overtaking += 1;
+                    }
+                    () = activity.woken(), if !needs_timeout => needs_timeout = true,
+                    () = wait_until(&clock, due) => break Input::Timeout,
+                }
+            };
         }
     }
 }
 
-fn peer_input(id: ConnectionId, event: Event, links: &mut BTreeMap<ConnectionId, Link>) -> PeerInput {
-    match event {
-        Event::Connected => PeerInput::Connected,
-        Event::Frame(frame) => PeerInput::Frame(frame),
-        Event::Progress => PeerInput::Progress,
-        Event::Closed(reason) | Event::Refused(reason) => {
-            links.remove(&id);
-            PeerInput::Disconnected(reason)
-        }
+async fn wait_until(clock: &Clock, due: Instant) {
+    if due > clock.mono() {
+        return tokio::time::sleep_until(clock.deadline(due)).await;
     }
+
+    // The sockets' tasks share this thread. They write during the first pause, at whose end the runtime polls the
+    // sockets, and read during the second. A timer would round up to the next millisecond.
+    yield_now().await;
+    yield_now().await;
 }

@@ -15,6 +15,7 @@ mod commands;
 mod planted;
 mod pool;
 mod runner;
+mod turns;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +25,8 @@ use highwater_base::time::{Instant, Now};
 use highwater_client_machine::ClientConfig;
 use highwater_sql_engine::{Catalog, Change, LogEntry, QueryStatus, Services};
 use highwater_streams_engine::{
-    Directory, Endpoint, Error, ErrorKind, Input, Machine, Outbox, Query, Result, Rows, Stats,
+    Directory, Driver, Endpoint, Error, ErrorKind, Input, Machine, Member, Membership, Outbox, Query, Result, Rows,
+    Stats, Untimed,
 };
 
 pub use self::chains::progress_topic;
@@ -86,6 +88,9 @@ pub struct Node {
     followed: Option<u64>,
     /// The owner of the last member's connections and flushes.
     last_owner: u64,
+    driver: Arc<dyn Driver>,
+    /// No slow query takes a step before.
+    rest_until: Instant,
     collect_at: Instant,
     is_stopping: bool,
 }
@@ -118,6 +123,8 @@ impl Node {
             runners: BTreeMap::new(),
             followed: None,
             last_owner: COMMAND_LOG,
+            driver: Arc::new(Untimed),
+            rest_until: Instant(0),
             collect_at: Instant(0),
             is_stopping: false,
         }
@@ -175,7 +182,9 @@ impl Node {
     /// For the simulator, as in the settings of Streams.
     pub fn set_slice(&mut self, slice: (usize, Duration)) {
         self.config.slice = Some(slice);
-        self.runners.values_mut().filter_map(Runner::member_mut).for_each(|member| member.set_slice(slice));
+        for member in self.runners.values_mut().filter_map(Runner::member_mut) {
+            member.set_slice(slice);
+        }
     }
 
     /// For the simulator: the errors with which queries have ended since the last call, by their ids.
@@ -183,23 +192,35 @@ impl Node {
         self.runners.iter_mut().filter_map(|(id, runner)| Some((id.clone(), runner.error.take()?))).collect()
     }
 
+    fn members(&self) -> impl Iterator<Item = &Member> {
+        self.runners.values().filter_map(Runner::member).map(|(_, member)| member)
+    }
+
     /// Passes an input to the command log or to a member.
     fn pass(&mut self, now: Now, owner: u64, input: Input, out: &mut Outbox) {
-        let (mut own, mut has_ended) = (Outbox::default(), false);
+        let mut own = Outbox::default();
+        let mut has_ended = false;
         if owner == COMMAND_LOG {
             self.log.handle(now, input, &mut own);
-        } else if let Some((id, runner)) = self.runners.iter_mut().find(|(_, it)| it.owner == owner) {
-            let failure = runner.handle(now, input, &mut own);
-            self.log.report(failure.map(|why| LogEntry::failure(id, &why)).into_iter().collect());
-            own.lines.iter_mut().for_each(|(_, line)| *line = format!("{id}: {line}"));
+        } else if let Some((id, runner)) = self.runners.iter_mut().find(|(_, runner)| runner.owner == owner) {
+            self.log.report(runner.handle(id, now, input, &mut own));
+            for (_, line) in &mut own.lines {
+                *line = format!("{id}: {line}");
+            }
             has_ended = runner.member().is_none();
         }
-        own.effects.into_iter().for_each(|effect| self.pool.handle_effect(now.mono, owner, effect));
+
+        for effect in own.effects {
+            self.pool.handle_effect(now.mono, owner, effect);
+        }
         if has_ended {
             self.followed = None;
             self.pool.remove_owner(owner);
         }
-        own.flushes.iter_mut().for_each(|flush| flush.owner = owner);
+
+        for flush in &mut own.flushes {
+            flush.owner = owner;
+        }
         out.flushes.append(&mut own.flushes);
         out.lines.append(&mut own.lines);
     }
@@ -212,6 +233,7 @@ impl Node {
             let runner = self.runners.entry(id.to_owned()).or_default();
             runner.link(chains::links(service_id, &chain), chains::neighbours(service_id, &chain));
         }
+
         let share = (self.config.memory_bytes / catalog.queries.len().max(4)).max(MEMORY_BYTES_MIN);
         for (id, runner) in &mut self.runners {
             let wanted = catalog.queries.get(id).filter(|query| !query.is_paused && !self.is_stopping);
@@ -219,6 +241,7 @@ impl Node {
                 runner.want(wanted, share);
             }
         }
+
         self.runners.retain(|id, runner| catalog.queries.contains_key(id) || runner.member().is_some());
         // The file of a headless server may lack a query by mistake, and its changelogs stay too.
         if self.config.fixed.is_none() {
@@ -227,25 +250,14 @@ impl Node {
     }
 
     fn run_due(&mut self, now: Now, out: &mut Outbox) {
-        let due: Vec<_> = self
-            .runners
-            .iter()
-            .filter(|(_, it)| it.due.is_some_and(|at| at <= now.mono))
-            .map(|(id, _)| id.clone())
-            .collect();
-        for id in due {
-            let runner = self.runners.get_mut(&id).expect("only `follow` removes runners");
-            if runner.member().is_none() {
-                self.last_owner += 1;
-                runner.start(self.last_owner, &self.config);
-            }
-            let owner = runner.owner;
-            self.pass(now, owner, Input::Timeout, out);
-        }
+        self.run_queries(now, out);
+
         if self.collect_at <= now.mono {
             self.collect_at = now.mono + COLLECT_INTERVAL;
             self.pool.expire(now.mono);
-            self.runners.values().for_each(|runner| self.log.report(runner.take_entries(now.mono)));
+            for runner in self.runners.values() {
+                self.log.report(runner.take_entries(now.mono));
+            }
         }
         if self.log.poll_timeout() <= now.mono {
             self.pass(now, COMMAND_LOG, Input::Timeout, out);
@@ -258,14 +270,18 @@ impl Machine for Node {
         match input {
             Input::Connection(id, input) => self.pool.handle_input(now.mono, id, input),
             Input::Flushed(flushed) => self.pass(now, flushed.owner, Input::Flushed(flushed), out),
-            Input::Stop => (self.is_stopping, self.followed) = (true, None),
+            Input::Stop => {
+                self.is_stopping = true;
+                self.followed = None;
+            }
             Input::Timeout => self.run_due(now, out),
         }
+
         while let Some(((owner, id), input)) = self.pool.inputs.pop_front() {
             self.pass(now, owner, Input::Connection(id, input), out);
         }
         out.effects.append(&mut self.pool.effects);
-        if let Some(catalog) = self.log.catalog().filter(|it| self.followed != Some(it.sequence)).cloned() {
+        if let Some(catalog) = self.log.catalog().filter(|catalog| self.followed != Some(catalog.sequence)).cloned() {
             self.followed = Some(catalog.sequence);
             self.follow(&catalog);
         }
@@ -280,6 +296,22 @@ impl Machine for Node {
 
     fn outcome(&self) -> Option<&Result<()>> {
         (self.is_stopping && self.runners.values().all(|runner| runner.member().is_none())).then_some(&Ok(()))
+    }
+
+    fn attach(&mut self, driver: Arc<dyn Driver>) {
+        self.driver = driver;
+    }
+
+    fn memberships(&self) -> Vec<Membership> {
+        self.members().flat_map(Member::memberships).collect()
+    }
+
+    fn check(&self) {
+        assert!(self.pool.inputs.is_empty(), "every response has reached its query");
+        assert!(self.runners.is_empty() || self.catalog().is_some(), "no query runs before the catalog is read");
+        for member in self.members() {
+            member.check();
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use highwater_base::time::{Instant, Now};
 use highwater_client_machine::ClientConfig;
 use highwater_sql_engine::{IDLE_PROPERTY, LogEntry, Observer, PersistentQuery, QueryState, QueryStatus};
 use highwater_streams_engine::{
-    Error, Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Settings, Topology,
+    Driver, Error, Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Settings, Stall, Topology,
 };
 
 use crate::Config;
@@ -27,14 +27,22 @@ pub(crate) struct Runner {
     pub due: Option<Instant>,
     /// The error with which its last member has ended.
     pub error: Option<Error>,
+    /// When its last slice of measurable length has ended.
+    pub served_at: Instant,
     wanted: Option<Arc<PersistentQuery>>,
     links: Links,
     neighbours: Neighbours,
     memory_bytes: usize,
     /// An error if the query could not start.
     running: Option<Result<Running, String>>,
-    /// The last failure, its time, and the pause after it. A member that has all its tasks hides it.
-    failure: Option<(String, Instant, Duration)>,
+    /// A member that has all its tasks hides it.
+    failure: Option<Failure>,
+}
+
+struct Failure {
+    why: String,
+    restart_at: Instant,
+    pause: Duration,
 }
 
 struct Running {
@@ -43,11 +51,13 @@ struct Running {
     topology: Topology,
     observer: Arc<Observer>,
     member: Box<Member>,
+    /// Whether another version of the query is wanted, or none.
+    is_outdated: bool,
     is_stopping: bool,
 }
 
 impl Runner {
-    /// Sets its place among the other queries. A member with other links is replaced.
+    /// Sets its place among the other queries, before [`want`](Self::want). A member with other links is replaced.
     pub fn link(&mut self, links: Links, neighbours: Neighbours) {
         if let Some(member) = self.member_mut() {
             member.set_neighbours(&neighbours);
@@ -58,50 +68,64 @@ impl Runner {
 
     pub fn want(&mut self, query: Option<&Arc<PersistentQuery>>, memory_bytes: usize) {
         self.memory_bytes = memory_bytes;
-        self.member_mut().into_iter().for_each(|member| member.set_memory_bytes(memory_bytes));
+        if let Some(Ok(running)) = &mut self.running {
+            running.member.set_memory_bytes(memory_bytes);
+            running.is_outdated = query != Some(&running.query) || self.links != running.links;
+        }
         if self.wanted.as_ref() != query {
-            (self.wanted, self.failure) = (query.cloned(), None);
+            self.wanted = query.cloned();
+            self.failure = None;
             self.due = Some(Instant(0)).filter(|_| query.is_some() || self.running.is_some());
         }
     }
 
     /// A timeout must follow.
-    pub fn start(&mut self, owner: u64, config: &Config) {
+    pub fn start(&mut self, owner: u64, config: &Config, driver: &Arc<dyn Driver>) {
         self.owner = owner;
         self.running = self.wanted.clone().map(|query| Running::new(query, self, config));
+        if let Some(member) = self.member_mut() {
+            member.attach(Arc::clone(driver));
+        }
     }
 
-    /// Returns the cause if the query has failed now.
-    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) -> Option<String> {
-        let outcome = match self.running.as_mut()? {
-            Err(why) => Err(why.clone()),
-            Ok(running) => {
-                running.member.handle(now, input, out);
-                let is_outdated = self.wanted.as_ref() != Some(&running.query) || self.links != running.links;
-                if is_outdated && !std::mem::replace(&mut running.is_stopping, true) {
-                    running.member.handle(now, Input::Stop, out);
-                }
-                self.due = Some(running.member.poll_timeout());
-                self.error = running.member.outcome()?.clone().err();
-                self.error.as_ref().map_or(Ok(()), |error| Err(running.query.explain_failure(error)))
+    /// Returns the last entries for the processing log if the member has ended now.
+    pub fn handle(&mut self, id: &str, now: Now, input: Input, out: &mut Outbox) -> Vec<LogEntry> {
+        if let Some(Ok(running)) = &mut self.running {
+            running.member.handle(now, input, out);
+            if running.is_outdated && !std::mem::replace(&mut running.is_stopping, true) {
+                running.member.handle(now, Input::Stop, out);
+            }
+            self.due = Some(running.member.poll_timeout());
+
+            let Some(outcome) = running.member.outcome() else { return Vec::new() };
+            self.error = outcome.clone().err();
+        }
+
+        let mut entries = Vec::new();
+        let failure = match self.running.take() {
+            None => return entries,
+            Some(Err(why)) => Some(why),
+            Some(Ok(ended)) => {
+                ended.observer.summarize(&ended.member.stats());
+                entries = ended.observer.take_entries();
+                self.error.as_ref().map(|error| ended.query.explain_failure(error))
             }
         };
-        (self.running, self.due) = (None, self.wanted.as_ref().map(|_| now.mono));
-        let why = outcome.err()?;
-        let recent = self.failure.take().filter(|(_, at, pause)| now.mono < *at + *pause + PAUSE_MAX);
-        let pause = recent.map_or(PAUSE_MIN, |(_, _, pause)| (2 * pause).min(PAUSE_MAX));
-        out.lines
-            .push((Level::Warn, format!("the query has failed, and starts again in {} s: {why}", pause.as_secs())));
-        (self.due, self.failure) = (self.due.map(|at| at + pause), Some((why.clone(), now.mono, pause)));
-        Some(why)
+
+        self.due = self.wanted.as_ref().map(|_| now.mono);
+        if let Some(why) = failure {
+            entries.push(LogEntry::failure(id, &why));
+            self.note_failure(now.mono, why, out);
+        }
+        entries
     }
 
     pub fn member(&self) -> Option<(&Topology, &Member)> {
-        self.running().map(|it| (&it.topology, &*it.member))
+        self.running().map(|running| (&running.topology, &*running.member))
     }
 
     pub fn member_mut(&mut self) -> Option<&mut Member> {
-        self.running.as_mut()?.as_mut().ok().map(|it| &mut *it.member)
+        self.running.as_mut()?.as_mut().ok().map(|running| &mut *running.member)
     }
 
     pub fn take_entries(&self, now: Instant) -> Vec<LogEntry> {
@@ -113,12 +137,26 @@ impl Runner {
     pub fn status(&self) -> QueryStatus {
         let stats = self.member().map(|(_, member)| member.stats()).unwrap_or_default();
         let state = match &self.failure {
-            Some((why, ..)) if !stats.is_ready => QueryState::Failed(why.clone()),
+            Some(failure) if !stats.is_ready => QueryState::Failed(failure.why.clone()),
             _ if self.wanted.is_some() => QueryState::Running,
             _ => QueryState::Stopped,
         };
-        let counts = self.running().map(|it| it.observer.counts(&stats)).unwrap_or_default();
-        QueryStatus { state, counts, tasks: stats.running, lag: stats.lag, stalled: None }
+        let counts = self.running().map(|running| running.observer.counts(&stats)).unwrap_or_default();
+
+        // A cause in this server comes first.
+        let stalled = stats.stalled.iter().min_by_key(|stall| stall.is_external).map(Stall::to_string);
+        QueryStatus { state, counts, tasks: stats.running, lag: stats.lag, stalled }
+    }
+
+    /// Schedules the next start, after a pause that doubles while the query keeps failing.
+    fn note_failure(&mut self, now: Instant, why: String, out: &mut Outbox) {
+        let recent = self.failure.take().filter(|last| now < last.restart_at + PAUSE_MAX);
+        let pause = recent.map_or(PAUSE_MIN, |last| (2 * last.pause).min(PAUSE_MAX));
+        let line = format!("the query has failed, and starts again in {} s: {why}", pause.as_secs());
+        out.lines.push((Level::Warn, line));
+
+        self.due = self.due.map(|at| at + pause);
+        self.failure = Some(Failure { why, restart_at: now + pause, pause });
     }
 
     fn running(&self) -> Option<&Running> {
@@ -132,7 +170,7 @@ impl Running {
         let own = FIXED_KEYS
             .into_iter()
             .chain([("application.id", &*application)])
-            .map(|(key, it)| (key.to_owned(), it.to_owned()));
+            .map(|(key, value)| (key.to_owned(), value.to_owned()));
         let keys = config.streams.clone().into_iter().chain(query.properties.clone()).chain(own).collect();
         let settings = Settings::parse(&keys).map_err(|error| error.to_string())?;
         let settings = Settings {
@@ -141,10 +179,12 @@ impl Running {
             slice: config.slice.unwrap_or(settings.slice),
             ..settings
         };
+
         let idle = keys.get(IDLE_PROPERTY).and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
         let assembled = query.plan().and_then(|plan| plan.topology(&query.id, &config.services, idle));
         let (topology, observer) = assembled.map_err(|error| error.message)?;
         let topology = topology.with_links(&runner.links);
+
         let client = ClientConfig { seed: config.client.seed.wrapping_add(runner.owner), ..config.client.clone() };
         let member = Member::new(
             &topology,
@@ -154,6 +194,14 @@ impl Running {
             &config.process,
             config.endpoint.clone(),
         );
-        Ok(Self { query, links: runner.links.clone(), topology, observer, member: member.into(), is_stopping: false })
+        Ok(Self {
+            query,
+            links: runner.links.clone(),
+            topology,
+            observer,
+            member: member.into(),
+            is_outdated: false,
+            is_stopping: false,
+        })
     }
 }

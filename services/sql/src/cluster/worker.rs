@@ -8,9 +8,11 @@ use std::time::Duration;
 use highwater_base::time::{Instant, Now};
 use highwater_environment::failure::{Failure, invalid, one_line};
 use highwater_sql_cluster::{self as cluster, Decision, Folders, Node};
-use highwater_sql_engine::{Catalog, Change};
-use highwater_streams::internal::{Folder, REQUESTS_MAX, STACK_BYTES, StateDir, Thread, runtime};
-use highwater_streams_engine::{Directory, Endpoint, Input, Level, Machine, Outbox, Result, Settings};
+use highwater_sql_engine::{Catalog, Change, QueryStatus};
+use highwater_streams::internal::{Activity, Folder, REQUESTS_MAX, STACK_BYTES, StateDir, Thread, Watchdog, runtime};
+use highwater_streams_engine::{
+    Directory, Driver, Endpoint, Input, Level, Machine, Membership, Outbox, Result, Settings,
+};
 use slog::{Logger, info, warn};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,15 +21,28 @@ use super::Workers;
 use crate::brokers::Context;
 use crate::config::Config;
 
-/// How often a thread publishes whether one of its queries is stalled.
-const STALL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a thread publishes the status of its queries.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node, and the statements that wait for its decisions.
 pub(crate) struct Worker {
     pub node: Node,
     waiting: BTreeMap<u64, mpsc::Sender<Decision>>,
-    stall: watch::Sender<Option<String>>,
-    stall_due: Instant,
+    snapshot: watch::Sender<Snapshot>,
+    snapshot_due: Instant,
+}
+
+/// What other threads know of a thread without waiting for it.
+pub(super) struct Monitor {
+    pub activity: Arc<Activity>,
+    snapshot: watch::Receiver<Snapshot>,
+}
+
+#[derive(Default)]
+struct Snapshot {
+    statuses: BTreeMap<String, QueryStatus>,
+    /// The first stall whose cause is in this server.
+    stall: Option<String>,
 }
 
 /// What the threads of a server are started with.
@@ -57,14 +72,19 @@ impl Launch<'_> {
         let instance = context.services.environment.random();
         let state = StateDir::open(&settings, instance).map_err(Failure::failed)?;
         let ((publish, catalog), mut threads, mut ends) = (watch::channel(None), Vec::new(), JoinSet::new());
-        let mut stalls = Vec::new();
+        let mut monitors = Vec::new();
         for number in 0..settings.threads {
-            let stall = watch::Sender::new(None);
-            stalls.push(stall.subscribe());
-            let ((client, connector), (sender, requests)) =
-                (context.own.client().map_err(invalid)?, tokio::sync::mpsc::channel(REQUESTS_MAX));
-            let (thread, folder) =
-                (Thread { connector, requests, stop: stop.clone() }, ThreadFolder(state.of_thread(number).0));
+            let (client, connector) = context.own.client().map_err(invalid)?;
+            let watchdog_log = log.clone();
+            let warn = move |line: &str| warn!(watchdog_log, "{}", one_line(line));
+            let watchdog =
+                Watchdog::start(&client, &connector, settings.stall_timeout, warn).map_err(Failure::failed)?;
+            let snapshot = watch::Sender::new(Snapshot::default());
+            monitors.push(Monitor { activity: watchdog.activity(), snapshot: snapshot.subscribe() });
+
+            let (sender, requests) = tokio::sync::mpsc::channel(REQUESTS_MAX);
+            let thread = Thread { connector, requests, stop: stop.clone(), watchdog };
+            let folder = ThreadFolder(state.of_thread(number).0);
             let (service_id, streams, fixed, process) =
                 (service_id.clone(), streams.clone(), fixed.clone(), state.process.clone());
             let (endpoint, services) =
@@ -86,7 +106,8 @@ impl Launch<'_> {
                     slice: None,
                     bug: None,
                 };
-                let worker = Worker { node: Node::new(config), waiting: BTreeMap::new(), stall, stall_due: Instant(0) };
+                let worker =
+                    Worker { node: Node::new(config), waiting: BTreeMap::new(), snapshot, snapshot_due: Instant(0) };
                 let run = thread.run(worker, |worker, lines| worker.observe(publish.as_ref(), lines, &log));
                 runtime()
                     .and_then(|runtime| runtime.block_on(run))
@@ -109,7 +130,7 @@ impl Launch<'_> {
                 instance,
                 threads,
                 catalog,
-                stalls,
+                monitors,
                 peers,
                 log,
             }),
@@ -119,14 +140,33 @@ impl Launch<'_> {
     }
 }
 
+impl Monitor {
+    /// Why the thread or one of its queries makes no progress, if the cause is in this server.
+    pub fn stall(&self) -> Option<String> {
+        self.activity.stall().map(|stall| stall.to_string()).or_else(|| self.snapshot.borrow().stall.clone())
+    }
+
+    /// The status of a query on a thread that is blocked.
+    pub fn last_status(&self, query: &str) -> QueryStatus {
+        let mut status = self.snapshot.borrow().statuses.get(query).cloned().unwrap_or_default();
+        status.stalled = self.activity.stall().map(|stall| stall.to_string()).or(status.stalled);
+        status
+    }
+}
+
 impl Worker {
     pub(super) fn submit(&mut self, sequence: u64, changes: &[Change], reply: mpsc::Sender<Decision>) {
         self.waiting.insert(self.node.submit(sequence, changes), reply);
     }
 
-    fn first_stall(&self) -> Option<String> {
-        let mut queries = self.node.catalog()?.queries.keys();
-        queries.find_map(|id| Some(format!("the query {id} is stalled: {}", self.node.status(id).stalled?)))
+    fn take_snapshot(&self) -> Snapshot {
+        let queries = self.node.catalog().into_iter().flat_map(|catalog| catalog.queries.keys());
+        let statuses = queries.map(|id| (id.clone(), self.node.status(id))).collect();
+        let stall = self.node.stats().find_map(|(id, stats)| {
+            let stall = stats.stalled.iter().find(|stall| !stall.is_external)?;
+            Some(format!("the query {id} is stalled: {stall}"))
+        });
+        Snapshot { statuses, stall }
     }
 
     /// A statement finds the new catalog when it gets its decision.
@@ -156,9 +196,9 @@ impl Machine for Worker {
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         self.node.handle(now, input, out);
 
-        if self.stall_due <= now.mono {
-            self.stall_due = now.mono + STALL_INTERVAL;
-            self.stall.send_replace(self.first_stall());
+        if self.snapshot_due <= now.mono {
+            self.snapshot_due = now.mono + SNAPSHOT_INTERVAL;
+            self.snapshot.send_replace(self.take_snapshot());
         }
     }
 
@@ -168,6 +208,18 @@ impl Machine for Worker {
 
     fn outcome(&self) -> Option<&Result<()>> {
         self.node.outcome()
+    }
+
+    fn attach(&mut self, driver: Arc<dyn Driver>) {
+        self.node.attach(driver);
+    }
+
+    fn memberships(&self) -> Vec<Membership> {
+        self.node.memberships()
+    }
+
+    fn check(&self) {
+        self.node.check();
     }
 }
 

@@ -1,20 +1,22 @@
 //! What an operator works with while it handles a record.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+mod failure;
+mod output;
+
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
 use highwater_base::time::WallMs;
 use highwater_client_machine::{OutgoingRecord, partition_of_key};
-use highwater_serdes::{Data, Json, Topic};
+use highwater_serdes::{Data, Form, Topic, Writable};
 use highwater_wire::records::Record as Fetched;
-use serde::{Deserialize, Serialize};
 
+pub(crate) use self::failure::catching;
+pub use self::failure::{DropReason, Dropped};
+pub(crate) use self::output::{Drops, Output, payload_bytes};
 use crate::error::fail;
 use crate::layout::Layout;
-use crate::progress::Authors;
 use crate::state::{Blob, State};
 use crate::topology::{Graph, Handler, NodeId, StoreId, TopicId};
 use crate::{Result, Settings};
@@ -23,10 +25,6 @@ use crate::{Result, Settings};
 pub(crate) const TIME_MAX: i64 = 253_402_300_799_999;
 /// The most entries that an operator closes in one step. The rest waits for later steps, with commits in between.
 pub(crate) const CLOSE_MAX: usize = 1000;
-/// Outgoing keys and values are cut from buffers of this size.
-const ARENA_BYTES: usize = 64 << 10;
-/// How much of a dropped record's key and value is reported.
-const DROPPED_BYTES_MAX: usize = 1024;
 
 pub(crate) type Headers = Vec<(String, Option<Bytes>)>;
 
@@ -41,45 +39,6 @@ pub struct Record<K, V> {
     pub timestamp: i64,
 }
 
-/// Why a record has no effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum DropReason {
-    /// One of its windows has closed, or it is older than a store's history.
-    Late,
-    /// The operator needs a key.
-    NullKey,
-    /// The operator needs a value.
-    NullValue,
-    /// It cannot be read, and was skipped.
-    Unreadable,
-    /// An operator has failed on it, and it was skipped.
-    Failed,
-}
-
-/// An input record that an operator has dropped. See [`Builder::dropped`](crate::Builder::dropped).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Dropped {
-    /// The operator, as the topology prints it.
-    pub operator: String,
-    /// The reason.
-    pub reason: DropReason,
-    /// The record's topic, which may be an internal one.
-    pub topic: String,
-    /// Its partition.
-    pub partition: i32,
-    /// Its offset.
-    pub offset: i64,
-    /// The first KiB of its key, as text.
-    pub key: Option<String>,
-    /// The first KiB of its value, as text.
-    pub value: Option<String>,
-}
-
-impl Json for Dropped {}
-
 /// What is the same for all tasks of a thread.
 #[derive(Clone, Copy)]
 pub(crate) struct Shared<'a> {
@@ -87,24 +46,6 @@ pub(crate) struct Shared<'a> {
     pub layout: &'a Layout,
     pub settings: &'a Settings,
     pub globals: Option<&'a State>,
-}
-
-/// What tasks have produced.
-#[derive(Default)]
-pub(crate) struct Output {
-    pub records: Vec<OutgoingRecord>,
-    /// Roughly the memory of `records`.
-    pub bytes: usize,
-    /// The lanes of those `records` that go to a channel.
-    pub authors: Authors,
-    /// The indexes of the current step's `records` that a join has emitted after later ones.
-    pub overtaken: Vec<Range<usize>>,
-    pub processed: u64,
-    pub dropped: BTreeMap<(NodeId, DropReason), u64>,
-    /// The error of the last record that was skipped.
-    pub skipped: Option<String>,
-    scratch: Vec<u8>,
-    arena: BytesMut,
 }
 
 pub(crate) struct Context<'a> {
@@ -118,44 +59,14 @@ pub(crate) struct Context<'a> {
     pub headers: Headers,
     /// Set by an operator that has more to close.
     pub has_backlog: bool,
+    /// The reason to count if the current error is skipped.
+    pub failure: DropReason,
 }
 
 impl<K, V> Record<K, V> {
     /// A record.
     pub fn new(key: K, value: V, timestamp: i64) -> Self {
         Self { key, value, timestamp }
-    }
-}
-
-impl Output {
-    pub fn push(&mut self, record: OutgoingRecord) {
-        self.bytes += size_of::<OutgoingRecord>() + payload_bytes(&record);
-        self.records.push(record);
-    }
-
-    pub fn take(&mut self) -> Vec<OutgoingRecord> {
-        self.bytes = 0;
-        self.authors = Authors::default();
-        self.overtaken.clear();
-        std::mem::take(&mut self.records)
-    }
-
-    pub fn copy(&mut self, parts: &[&[u8]]) -> Bytes {
-        let len = parts.iter().map(|part| part.len()).sum::<usize>();
-        if self.arena.capacity() < len {
-            self.arena = BytesMut::with_capacity(len.max(ARENA_BYTES));
-        }
-        parts.iter().for_each(|part| self.arena.extend_from_slice(part));
-        self.arena.split().freeze()
-    }
-
-    /// `write` returns false for null.
-    fn write(&mut self, write: impl FnOnce(&mut Vec<u8>) -> Result<bool>) -> Result<Option<Bytes>> {
-        let mut scratch = std::mem::take(&mut self.scratch);
-        scratch.clear();
-        let bytes = write(&mut scratch)?.then(|| self.copy(&[&scratch]));
-        self.scratch = scratch;
-        Ok(bytes)
     }
 }
 
@@ -168,7 +79,9 @@ impl Context<'_> {
     ) -> Result<()> {
         let graph = self.shared.graph;
         let Some((last, others)) = graph.nodes[from].children.split_last() else { return Ok(()) };
-        others.iter().try_for_each(|child| self.send(*child, record.clone()))?;
+        for child in others {
+            self.send(*child, record.clone())?;
+        }
         self.send(*last, record)
     }
 
@@ -179,11 +92,16 @@ impl Context<'_> {
     }
 
     /// Writes a record to a topic of the topology.
-    pub fn emit<K: Data, V: Data>(&mut self, id: TopicId, topic: &Topic<K, V>, record: &Record<K, V>) -> Result<()> {
+    pub fn emit<K: Writable, V: Writable>(
+        &mut self,
+        id: TopicId,
+        topic: &Topic<K, V>,
+        record: &Record<K, V>,
+    ) -> Result<()> {
         let mut outgoing = self.outgoing(&self.shared.layout.names[id], topic, record)?;
         let count = self.shared.layout.partitions[id];
         let partition = outgoing.key.as_ref().map_or(self.partition % count, |key| {
-            let ignored = if topic.has_key_serde() { 0 } else { K::UNPARTITIONED_BYTES };
+            let ignored = if topic.has_key_serde() { 0 } else { K::UNPARTITIONED_SUFFIX };
             partition_of_key(&key[..key.len().saturating_sub(ignored)], count as usize) as i32
         });
         outgoing.partition = Some(PartitionIndex(partition));
@@ -192,7 +110,7 @@ impl Context<'_> {
     }
 
     /// A record for a topic, without its partition.
-    pub fn outgoing<K: Data, V: Data>(
+    pub fn outgoing<K: Writable, V: Writable>(
         &mut self,
         name: &Arc<str>,
         topic: &Topic<K, V>,
@@ -206,29 +124,16 @@ impl Context<'_> {
             value: self.out.write(|out| Ok(topic.encode_value(&record.value, out)?))?,
             headers: self.headers.clone(),
         };
-        self.check_size(payload_bytes(&outgoing), name).map(|()| outgoing)
-    }
+        self.check_size(payload_bytes(&outgoing), name)?;
 
-    /// Counts the input record as dropped, and reports it if the topology asks for that.
-    pub fn drop_record(&mut self, node: NodeId, reason: DropReason) -> Result<()> {
-        *self.out.dropped.entry((node, reason)).or_default() += 1;
-        let Shared { graph, layout, .. } = self.shared;
-        // A report that is dropped is not reported again.
-        let Some((reports, (topic, record))) = graph.dropped.zip(self.origin).filter(|(to, (from, _))| to != from)
-        else {
-            return Ok(());
-        };
-        let text = |bytes: &Bytes| String::from_utf8_lossy(&bytes[..bytes.len().min(DROPPED_BYTES_MAX)]).into_owned();
-        let dropped = Dropped {
-            operator: graph.nodes[node].name.clone(),
-            reason,
-            topic: layout.names[topic].to_string(),
-            partition: self.partition,
-            offset: record.offset,
-            key: record.key.as_ref().map(text),
-            value: record.value.as_ref().map(text),
-        };
-        self.emit(reports, &Topic::new(""), &Record::new((), dropped, self.stream_time.max(0)))
+        if self.out.rejections.is_active() {
+            let origin = self.origin.map(|(topic, record)| (topic, self.partition, record.offset));
+            if let Some(why) = self.out.rejections.screen(&outgoing, origin) {
+                self.failure = DropReason::Rejected;
+                fail!(Record, "the brokers reject its result for topic {name}: {why}");
+            }
+        }
+        Ok(outgoing)
     }
 
     /// Drops a record whose key or value is null, and returns whether it has.
@@ -237,14 +142,14 @@ impl Context<'_> {
         if is_key_null || is_value_null { self.drop_record(node, reason).map(|()| true) } else { Ok(false) }
     }
 
-    /// The bytes of a key or a value that is not null.
+    /// The canonical bytes of a key that is not null, or of a row that is hashed.
     pub fn bytes<T: Data>(&mut self, data: &T) -> Result<Blob> {
-        self.prefixed(&[], data)
+        self.prefixed(&[], data, Form::Key)
     }
 
     /// A store's value: the timestamp, and then the bytes of `data`.
     pub fn stamped<T: Data>(&mut self, data: &T, timestamp: i64) -> Result<Blob> {
-        self.prefixed(&timestamp.to_be_bytes(), data)
+        self.prefixed(&timestamp.to_be_bytes(), data, Form::Internal)
     }
 
     /// Reads a store's value and its timestamp.
@@ -255,8 +160,9 @@ impl Context<'_> {
 
     /// Reads what was written to a store. Skipping the record would not help if that fails.
     pub fn stored<T: Data>(&self, store: StoreId, bytes: &[u8]) -> Result<T> {
-        T::decode(bytes).or_else(|error| {
-            let (name, ty) = (&self.shared.graph.stores[store].name, std::any::type_name::<T>());
+        T::decode_internal_form(bytes).or_else(|error| {
+            let name = &self.shared.graph.stores[store].name;
+            let ty = std::any::type_name::<T>();
             fail!(State, "store {name} has an entry that is no {ty}: {error}")
         })
     }
@@ -267,16 +173,29 @@ impl Context<'_> {
 
     /// Sets an entry. `None` and null delete it.
     pub fn put<T: Data>(&mut self, store: StoreId, key: Blob, value: Option<&T>, timestamp: i64) -> Result<()> {
-        let value = value.filter(|it| !it.is_null()).map(|value| self.stamped(value, timestamp)).transpose()?;
-        self.check_size(key.len() + value.as_ref().map_or(0, Blob::len), &self.shared.graph.stores[store].name)?;
+        let value = value.filter(|value| !value.is_null()).map(|value| self.stamped(value, timestamp)).transpose()?;
+        self.check_entry(store, key.len() + value.as_ref().map_or(0, Blob::len))?;
         self.state.put(store, key, value)
     }
 
-    fn prefixed<T: Data>(&mut self, prefix: &[u8], data: &T) -> Result<Blob> {
+    /// Fails for an entry that is too large for its changelog.
+    pub fn check_entry(&mut self, store: StoreId, bytes: usize) -> Result<()> {
+        let spec = &self.shared.graph.stores[store];
+        self.check_size(bytes, &spec.name)?;
+
+        let changelog = &self.shared.layout.names[spec.topic];
+        if self.out.rejections.is_active() && self.out.rejections.is_too_large(changelog, bytes) {
+            self.failure = DropReason::Rejected;
+            fail!(Record, "an entry of {bytes} bytes exceeds max.message.bytes of topic {changelog}");
+        }
+        Ok(())
+    }
+
+    fn prefixed<T: Data>(&mut self, prefix: &[u8], data: &T, form: Form) -> Result<Blob> {
         let scratch = &mut self.out.scratch;
         scratch.clear();
         scratch.extend_from_slice(prefix);
-        data.encode(scratch)?;
+        data.encode_in_form(form, scratch)?;
         Ok(Blob::from_slice(scratch))
     }
 
@@ -286,9 +205,4 @@ impl Context<'_> {
         }
         Ok(())
     }
-}
-
-fn payload_bytes(record: &OutgoingRecord) -> usize {
-    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    len(&record.key) + len(&record.value) + record.headers.iter().map(|(name, it)| name.len() + len(it)).sum::<usize>()
 }

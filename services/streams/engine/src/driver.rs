@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_base::time::Now;
 use highwater_client_machine::{OutgoingRecord, partition_of_key};
-use highwater_serdes::{Data, Topic};
+use highwater_serdes::{Data, Topic, Writable};
 pub use highwater_wire::records::Record as RawRecord;
 
 use crate::context::{Output, Shared};
@@ -57,11 +57,15 @@ impl TestDriver {
         mut settings: Settings,
         partitions: impl Fn(&str) -> i32,
     ) -> Result<Self> {
-        let (graph, now) = (&*topology.0, Now::default());
+        let graph = &*topology.0;
+        let now = Now::default();
         settings.task_idle = Some(Duration::ZERO);
-        let existing = graph.topics.iter().map(|it| (it.role == TopicRole::External).then(|| partitions(&it.name)));
+
+        let existing =
+            graph.topics.iter().map(|topic| (topic.role == TopicRole::External).then(|| partitions(&topic.name)));
         let layout = Layout::plan(graph, Layout::names(graph, &settings.application), &existing.collect::<Vec<_>>())?;
         let shared = Shared { graph, layout: &layout, settings: &settings, globals: None };
+
         let start = |id| {
             let mut task = Task::new(shared, id, &BTreeMap::new(), -1, now);
             for input in &mut task.inputs {
@@ -72,24 +76,36 @@ impl TestDriver {
         };
         let tasks = layout.tasks(graph).map(start).collect();
         let globals = State::new(graph, &graph.global_stores().collect::<Vec<_>>());
-        let (topology, out, written) = (topology.clone(), Output::default(), BTreeMap::new());
-        Ok(Self { topology, layout, settings, tasks, globals, out, written, now })
+
+        Ok(Self {
+            topology: topology.clone(),
+            layout,
+            settings,
+            tasks,
+            globals,
+            out: Output::default(),
+            written: BTreeMap::new(),
+            now,
+        })
     }
 
     /// Processes a record.
     ///
     /// # Errors
     /// The topology does not read this topic, or the record fails and the configuration does not skip it.
-    pub fn pipe<K: Data, V: Data>(
+    pub fn pipe<K: Writable, V: Writable>(
         &mut self,
         topic: impl Into<Topic<K, V>>,
         key: K,
         value: V,
         timestamp: i64,
     ) -> Result<()> {
-        let (topic, mut bytes) = (topic.into(), [Vec::new(), Vec::new()]);
-        let key = topic.encode_key(&key, &mut bytes[0])?.then(|| std::mem::take(&mut bytes[0]).into());
-        let value = topic.encode_value(&value, &mut bytes[1])?.then(|| std::mem::take(&mut bytes[1]).into());
+        let topic = topic.into();
+        let mut key_bytes = Vec::new();
+        let mut value_bytes = Vec::new();
+        let key = topic.encode_key(&key, &mut key_bytes)?.then(|| key_bytes.into());
+        let value = topic.encode_value(&value, &mut value_bytes)?.then(|| value_bytes.into());
+
         if !self.append(topic.name(), None, RawRecord { timestamp, key, value, ..RawRecord::default() })? {
             fail!(Topic, "the topology does not read topic {}", topic.name());
         }
@@ -102,12 +118,10 @@ impl TestDriver {
     /// A record is not of these types.
     pub fn read<K: Data, V: Data>(&mut self, topic: impl Into<Topic<K, V>>) -> Result<Vec<Record<K, V>>> {
         let topic = topic.into();
-        let decode = |it: RawRecord| {
-            Ok(Record::new(
-                topic.decode_key(it.key.as_deref())?,
-                topic.decode_value(it.value.as_deref())?,
-                it.timestamp,
-            ))
+        let decode = |record: RawRecord| {
+            let key = topic.decode_key(record.key.as_deref())?;
+            let value = topic.decode_value(record.value.as_deref())?;
+            Ok(Record::new(key, value, record.timestamp))
         };
         self.written.remove(topic.name()).into_iter().flatten().map(decode).collect()
     }
@@ -157,9 +171,8 @@ impl TestDriver {
     pub fn stats(&self) -> Stats {
         let mut stats = Stats::default();
         stats.state_bytes = self.tasks.iter().flat_map(|(_, state)| state.bytes()).sum();
-        for ((node, reason), count) in &self.out.dropped {
-            *stats.dropped.entry((self.topology.0.nodes[*node].name.clone(), *reason)).or_default() += count;
-        }
+        stats.add_drops(&self.topology.0, &self.out.dropped);
+        stats.last_skipped.clone_from(&self.out.skipped);
         stats
     }
 
@@ -172,12 +185,14 @@ impl TestDriver {
             let Some(key) = &record.key else { return Ok(true) };
             return self.globals.restore(store, key, record.value.as_deref(), record.timestamp).map(|()| true);
         }
+
         let by_key = |key: &bytes::Bytes| partition_of_key(key, self.layout.partitions[topic] as usize) as i32;
         let partition = partition.or(record.key.as_ref().map(by_key)).unwrap_or(0);
         let mut inputs = self.tasks.iter_mut().flat_map(|(task, _)| &mut task.inputs);
-        let Some(input) = inputs.find(|it| it.topic == topic && it.partition.index.0 == partition) else {
+        let Some(input) = inputs.find(|input| input.topic == topic && input.partition.index.0 == partition) else {
             return Ok(false);
         };
+
         let offset = input.fetched.unwrap_or(0).max(record.offset);
         input.extend(vec![RawRecord { offset, ..record }]);
         input.reach_end(offset + 1);
@@ -221,8 +236,8 @@ impl TestDriver {
     }
 
     fn step(&mut self) -> Result<bool> {
-        let (graph, globals) = (&*self.topology.0, Some(&self.globals));
-        let shared = Shared { graph, layout: &self.layout, settings: &self.settings, globals };
+        let globals = Some(&self.globals);
+        let shared = Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals };
         for place in earliest_task(&mut self.tasks, shared, self.now).into_iter().chain(0..self.tasks.len()) {
             let (task, state) = &mut self.tasks[place];
             if task.step(shared, state, &mut self.out, self.now)? {
@@ -237,10 +252,12 @@ impl TestDriver {
     /// Reads a store as a member does.
     #[doc(hidden)]
     pub fn query(&self, query: &Query) -> Result<Rows> {
-        let (graph, mut rows) = (&self.topology.0, Rows::default());
+        let graph = &self.topology.0;
         let store = query.store_in(graph)?;
         let owners = self.tasks.iter().filter(|(task, _)| graph.parts[task.id.part].stores.contains(&store));
-        let global = graph.global_stores().any(|it| it == store).then_some(&self.globals);
+        let global = graph.global_stores().any(|global| global == store).then_some(&self.globals);
+
+        let mut rows = Rows::default();
         for state in owners.map(|(_, state)| state).chain(global) {
             rows.merge(query.run(state, store)?);
         }
@@ -254,7 +271,7 @@ fn earliest_task(tasks: &mut [(Task, State)], shared: Shared<'_>, now: Now) -> O
     let mut earliest = None;
     let mut has_external = false;
     for (place, (task, _)) in tasks.iter_mut().enumerate() {
-        if task.has_backlog {
+        if task.has_unfinished_work() {
             return Some(place);
         }
         for input in &mut task.inputs {

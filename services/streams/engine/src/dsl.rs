@@ -3,6 +3,8 @@
 //! A stream's key is *changed* if its records may be in other partitions than their keys belong to. The next operator
 //! with state then repartitions it, through a topic that has the state's name.
 
+mod asynchronous;
+mod closing;
 mod elements;
 mod foreign_key;
 mod grouped;
@@ -24,6 +26,8 @@ use std::time::Duration;
 use highwater_serdes::{Data, Topic};
 use highwater_wire::records::Record as Fetched;
 
+pub(crate) use self::asynchronous::{AsyncOperator, Queued};
+pub use self::asynchronous::{Call, CallOutcome, Executor, RunningCall};
 pub use self::elements::{CollectionId, ElementAggregate, Elements};
 pub use self::grouped::{Either, Grouped, GroupedTable};
 pub use self::processor::{Processor, ProcessorContext, Schedule};

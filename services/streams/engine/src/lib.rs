@@ -15,12 +15,15 @@ mod description;
 mod driver;
 mod dsl;
 mod error;
+mod heartbeats;
 mod layout;
+mod machine;
 mod member;
 mod outputs;
 mod planted;
 mod progress;
 mod query;
+mod rejections;
 mod settings;
 mod state;
 mod task;
@@ -34,10 +37,13 @@ pub use self::dsl::{
     Schedule, Session, SessionGrouped, SessionStore, Sessions, Store, Stream, Table, VersionedStore, WindowGrouped,
     WindowStore, Windowed, Windows,
 };
+pub use self::dsl::{Call, CallOutcome, Executor, RunningCall};
 #[doc(hidden)]
 pub use self::dsl::{CollectionId, ElementAggregate, Elements};
 pub use self::error::{Error, ErrorKind, Fault, Remedy, Result};
-pub use self::member::{Endpoint, Flush, Flushed, Input, Level, Machine, Member, Outbox, Routes, Stats};
+pub use self::heartbeats::{Heartbeats, Membership};
+pub use self::machine::{Driver, Input, Level, Machine, Outbox, SLICE_TIME, Untimed};
+pub use self::member::{Endpoint, Flush, Flushed, Member, Routes, Stall, Stats};
 pub use self::planted::Bug;
 pub use self::progress::{Links, Neighbours};
 pub use self::query::{Query, Rows};

@@ -10,7 +10,10 @@
 
 mod assignment;
 mod checkpoint_log;
+mod client_clock;
 mod commit;
+mod destinations;
+mod diagnosis;
 mod group;
 mod leftovers;
 mod offsets;
@@ -19,35 +22,50 @@ mod probe;
 mod progress;
 mod protocol;
 mod replica;
+mod search;
+mod slice;
+mod stalls;
 mod stats;
 mod topics;
+mod writer;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::ids::{CommandId, ConnectionId};
+use highwater_base::ids::CommandId;
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{
-    Acks, Client, ClientConfig, Command, Completion, Effect, Event, Isolation, Operation, OutOfRange,
-    Output as ClientOutput, PeerInput, Target, TopicPartition,
+    Acks, Answer, Client, ClientConfig, Command, Completion, Event, Isolation, Operation, OutOfRange,
+    Output as ClientOutput, Target, TopicPartition,
 };
 use highwater_wire::AnyRequest;
 
 use self::checkpoint_log::LogReader;
-use self::commit::Writer;
+use self::client_clock::ClientClock;
 pub(crate) use self::commit::log_changes;
+use self::destinations::Destinations;
+use self::diagnosis::Diagnosis;
 use self::group::Group;
 use self::leftovers::Leftovers;
 use self::progress::Inquiries;
 pub use self::protocol::{Endpoint, Routes};
 pub use self::replica::{Flush, Flushed};
 use self::replica::{Replica, Role};
+use self::slice::Pacing;
+pub use self::stalls::Stall;
+use self::stalls::Stalls;
 pub use self::stats::Stats;
 use self::topics::Topics;
-use crate::context::{Output, Shared};
+use self::writer::Writer;
+use crate::context::Output;
 use crate::error::fail;
 use crate::layout::{Layout, TaskId};
-use crate::{Bug, Directory, Error, ErrorKind, Query, Result, Rows, Settings, Topology};
+use crate::topology::SubTopology;
+use crate::{
+    Bug, Directory, Driver, Error, ErrorKind, Input, Level, Machine, Membership, Outbox, Query, Result, Rows, Settings,
+    Topology,
+};
 
 /// How often whatever has no deadline of its own is looked at.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
@@ -64,12 +82,16 @@ pub struct Member {
     settings: Settings,
     directory: Box<dyn Directory>,
     client: Client,
+    client_clock: ClientClock,
     requests: Requests,
     topics: Topics,
     /// `None` until the topics are ready.
     layout: Option<Layout>,
     group: Group,
     writer: Writer,
+    destinations: Destinations,
+    diagnosis: Diagnosis,
+    stalls: Stalls,
     inquiries: Inquiries,
     leftovers: Leftovers,
     log_reader: Option<LogReader>,
@@ -78,57 +100,12 @@ pub struct Member {
     stats: Stats,
     /// When the tasks take their next steps, unless something arrives before.
     work_at: Option<Instant>,
-    /// No task takes a step before.
-    paused_until: Instant,
-    /// The task that goes first in the next slice.
-    turn: TaskId,
+    pacing: Pacing,
     review_at: Instant,
     is_fetching: bool,
     /// Once it stops: until when it waits, and why it stops.
     ending: Option<(Instant, Result<()>)>,
     has_ended: bool,
-}
-
-/// What a thread and the simulator drive: a [`Member`], or something that has several.
-pub trait Machine {
-    /// Handles an input.
-    fn handle(&mut self, now: Now, input: Input, out: &mut Outbox);
-    /// When [`Input::Timeout`] is due.
-    fn poll_timeout(&self) -> Instant;
-    /// Why it has ended, once it has.
-    fn outcome(&self) -> Option<&Result<()>>;
-}
-
-/// An input of a [`Member`].
-pub enum Input {
-    /// Something has happened on a connection.
-    Connection(ConnectionId, PeerInput),
-    /// A [`Flush`] has ended.
-    Flushed(Flushed),
-    /// It is to commit, leave its group and end.
-    Stop,
-    /// The deadline from [`Machine::poll_timeout`] has passed.
-    Timeout,
-}
-
-/// What the driver must do.
-#[derive(Default)]
-pub struct Outbox {
-    /// Operations on connections, in order.
-    pub effects: Vec<Effect>,
-    /// Work for another thread.
-    pub flushes: Vec<Flush>,
-    /// Lines for the log.
-    pub lines: Vec<(Level, String)>,
-}
-
-/// The severity of a line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
-    /// All is well.
-    Info,
-    /// Something has failed, and the member goes on.
-    Warn,
 }
 
 /// What the parts of a member ask of its client. It is passed on after all events are handled.
@@ -152,7 +129,11 @@ impl Member {
         let client = with_guarantees(client, &settings);
         let transactional_id = format!("{}-{process}-{}", settings.application, endpoint.thread);
         Self {
-            topics: Topics::new(&topology.0, &settings, may_auto_create),
+            topics: Topics::new(&topology.0, &settings),
+            destinations: Destinations::new(may_auto_create),
+            diagnosis: Diagnosis::default(),
+            stalls: Stalls::default(),
+            client_clock: ClientClock::new(&settings),
             writer: Writer::new(transactional_id, client.producer.clone(), &settings),
             group: Group::new(process, endpoint, client.seed),
             client: Client::new(&client),
@@ -168,8 +149,7 @@ impl Member {
             output: Output::default(),
             stats: Stats::default(),
             work_at: None,
-            paused_until: Instant(0),
-            turn: GLOBALS,
+            pacing: Pacing::default(),
             review_at: Instant(0),
             is_fetching: true,
             ending: None,
@@ -192,11 +172,12 @@ impl Member {
     /// # Errors
     /// The query does not fit the store, or this member does not run the task at present.
     pub fn query(&self, query: &Query, partition: i32) -> Result<Rows> {
-        let (graph, store) = (&self.topology.0, query.store_in(&self.topology.0)?);
+        let graph = &self.topology.0;
+        let store = query.store_in(graph)?;
         let part = graph.parts.iter().position(|part| part.stores.contains(&store));
         match self.replicas.get(&part.map_or(GLOBALS, |part| TaskId { part, partition })) {
-            Some(it) if matches!(it.role, Role::Running(_)) || part.is_none() && it.is_loaded() => {
-                query.run(&it.state, store)
+            Some(replica) if matches!(replica.role, Role::Running(_)) || part.is_none() && replica.is_loaded() => {
+                query.run(&replica.state, store)
             }
             _ => fail!(Unavailable, "partition {partition} of store {} is not running here", query.store),
         }
@@ -206,27 +187,13 @@ impl Member {
         out.effects.append(&mut received.effects);
         for event in received.events.drain(..) {
             let outcome = self.handle_event(now, event, out);
-            self.check(now, outcome);
+            self.stop_on_error(now, outcome);
         }
     }
 
     fn handle_event(&mut self, now: Now, event: Event, out: &mut Outbox) -> Result<()> {
         match event {
-            Event::Completion(Completion::Answered { id, outcome }) if self.topics.waits_for(id) => {
-                let layout = self.topics.handle_response(
-                    now.mono,
-                    outcome.as_ref().ok(),
-                    &self.topology.0,
-                    &self.settings,
-                    out,
-                )?;
-                layout.map_or(Ok(()), |layout| self.adopt(now, layout, out))
-            }
-            Event::Completion(Completion::Answered { id, outcome }) if self.inquiries.waits_for(id) => {
-                self.handle_inquiry(now, id, outcome.as_ref().ok());
-                Ok(())
-            }
-            Event::Completion(Completion::Answered { id, outcome }) => self.handle_offsets(now, id, outcome.ok(), out),
+            Event::Completion(Completion::Answered { id, outcome }) => self.handle_response(now, id, outcome.ok(), out),
             Event::Completion(Completion::Unreachable { address, reason, is_kept_out }) => {
                 if is_kept_out && self.layout.is_none() {
                     fail!(Config, "cannot connect to {address}: {reason}");
@@ -243,13 +210,30 @@ impl Member {
             Event::Produced { id, outcome } if self.topics.waits_for(id) => {
                 self.topics.handle_registered(now.mono, outcome.err(), &mut self.requests)
             }
-            Event::Produced { id, outcome } => {
-                self.work_at = Some(now.mono);
-                self.writer.handle_produced(id, outcome)
-            }
+            Event::Produced { id, outcome } => self.handle_produced(now, id, outcome, out),
             Event::Transacted { producer, outcome } => self.handle_transacted(now, producer, outcome, out),
             event => self.handle_group_event(now, event, out),
         }
+    }
+
+    /// Passes a response to the part that has sent its request.
+    fn handle_response(&mut self, now: Now, id: CommandId, answer: Option<Answer>, out: &mut Outbox) -> Result<()> {
+        if self.topics.waits_for(id) {
+            let layout =
+                self.topics.handle_response(now.mono, answer.as_ref(), &self.topology.0, &self.settings, out)?;
+            if let Some(layout) = layout {
+                self.adopt(now, layout, out)?;
+            }
+        } else if self.inquiries.waits_for(id) {
+            self.handle_inquiry(now, id, answer.as_ref());
+        } else if self.destinations.waits_for(id) {
+            self.handle_destinations(now, id, answer.as_ref(), out);
+        } else if self.diagnosis.waits_for(id) {
+            self.handle_topic_config(answer.as_ref());
+        } else {
+            self.handle_offsets(now, id, answer, out)?;
+        }
+        Ok(())
     }
 
     fn handle_fetch(&mut self, now: Now, completion: Completion, out: &mut Outbox) -> Result<()> {
@@ -272,15 +256,13 @@ impl Member {
     }
 
     fn reader_of(&self, partition: &TopicPartition) -> Option<TaskId> {
-        let (graph, layout) = (&self.topology.0, self.layout.as_ref()?);
-        let topic = layout.names.iter().position(|name| **name == partition.topic)?;
-        let reads = |part: &crate::topology::SubTopology| {
-            graph
-                .inputs(part)
-                .chain(part.progress.iter().copied())
-                .chain(part.ticks)
-                .chain(part.stores.iter().map(|it| graph.stores[*it].topic))
-                .any(|it| it == topic)
+        let graph = &self.topology.0;
+        let topic = self.layout.as_ref()?.names.iter().position(|name| **name == partition.topic)?;
+        let reads = |part: &SubTopology| {
+            graph.inputs(part).any(|input| input == topic)
+                || part.progress.contains(&topic)
+                || part.ticks == Some(topic)
+                || part.stores.iter().any(|store| graph.stores[*store].topic == topic)
         };
         Some(graph.parts.iter().position(reads).map_or(GLOBALS, |part| TaskId { part, partition: partition.index.0 }))
     }
@@ -290,7 +272,7 @@ impl Member {
         if self.layout.replace(layout).is_some() {
             self.roll_back(now);
             self.group.wants_rejoin = true;
-            self.replicas.values_mut().for_each(|replica| replica.is_revoked = replica.is_active());
+            self.revoke_all();
             return self.open_globals(now, out);
         }
         self.open_local_state(now, out)?;
@@ -298,65 +280,11 @@ impl Member {
         Ok(())
     }
 
-    /// Lets the tasks take steps, each in turn, up to the limit of a slice.
-    fn work(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
-        if self.work_at.is_none_or(|at| at.max(self.paused_until) > now.mono) {
-            return Ok(());
-        }
-        self.work_at = None;
-        if self.ending.is_some() || self.is_full() || self.replicas.get(&GLOBALS).is_some_and(|it| !it.is_loaded()) {
-            return Ok(());
-        }
-        let globals = self.replicas.remove(&GLOBALS);
-        let outcome = self.run_slice(now, globals.as_ref());
-        self.replicas.extend(globals.map(|replica| (GLOBALS, replica)));
-        self.stats.note_output(now.mono, &self.topology.0, &mut self.output, out);
-        match outcome {
-            Err(error) if error.kind() == ErrorKind::Unavailable => {
-                self.stats
-                    .warn(now.mono, "step", out, || format!("{error}; the work since the last commit is repeated"));
-                self.roll_back(now);
-                self.paused_until = now.mono + RETRY_PAUSE;
-                Ok(())
-            }
-            outcome => outcome,
-        }
-    }
-
-    fn run_slice(&mut self, now: Now, globals: Option<&Replica>) -> Result<()> {
-        let Some(layout) = &self.layout else { return Ok(()) };
-        let shared =
-            Shared { graph: &self.topology.0, layout, settings: &self.settings, globals: globals.map(|it| &it.state) };
-        let (mut steps_left, pause) = self.settings.slice;
-        let later = self.replicas.range(self.turn..).chain(self.replicas.range(..self.turn));
-        for id in later.map(|(id, _)| *id).collect::<Vec<_>>() {
-            let replica = self.replicas.get_mut(&id).expect("it was just listed");
-            let (Role::Running(task), false) = (&mut replica.role, replica.is_revoked) else { continue };
-            task.note_lags(&self.client);
-            while steps_left > 0
-                && self.output.bytes < self.settings.memory_bytes / 8
-                && task.step(shared, &mut replica.state, &mut self.output, now)?
-            {
-                steps_left -= 1;
-                // The counts above are of records, and a few large ones can fill the memory too.
-                if steps_left % 16 == 0 && replica.state.bytes()[0] > self.settings.memory_bytes / 8 {
-                    steps_left = 0;
-                }
-            }
-            if steps_left == 0 || self.output.bytes >= self.settings.memory_bytes / 8 {
-                (self.turn, self.work_at) = (TaskId { partition: id.partition + 1, ..id }, Some(now.mono));
-                self.paused_until = now.mono + pause;
-                return Ok(());
-            }
-            self.work_at = self.work_at.into_iter().chain(task.poll_timeout(shared)).min();
-        }
-        Ok(())
-    }
-
     /// Does all that the last input has made due.
     fn review(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
         if self.review_at <= now.mono {
             self.review_at = now.mono + REVIEW_INTERVAL;
+            self.review_stalls(now.mono, out);
             self.work_at = Some(now.mono);
         }
         if self.ending.as_ref().is_some_and(|(deadline, _)| *deadline <= now.mono)
@@ -365,11 +293,14 @@ impl Member {
             self.has_ended = true;
             return Ok(());
         }
+
         self.topics.maybe_send(now.mono, &mut self.requests);
         if self.layout.is_some() {
             self.review_replicas(now, out)?;
             self.review_progress(now)?;
+            self.review_diagnosis(now);
             self.review_transaction(now);
+            self.review_destinations(now.mono);
             self.review_group(now.mono);
             self.review_offsets(now);
             self.review_fetching();
@@ -379,7 +310,7 @@ impl Member {
 
     /// Fetches only while there is room for what arrives, and not far ahead of the tasks.
     fn review_fetching(&mut self) {
-        let is_busy = self.work_at.is_some_and(|at| at <= self.paused_until);
+        let is_busy = self.work_at.is_some_and(|at| at <= self.pacing.paused_until);
         let buffered: usize = self.replicas.values().map(Replica::buffered_bytes).sum();
         let is_far_ahead = is_busy && buffered > self.settings.memory_bytes / 16;
         let is_fetching = !self.is_full() && !is_far_ahead;
@@ -397,13 +328,20 @@ impl Member {
     /// Changes of the state may take half of the budget, and records to send an eighth. The caches of the local disk have a
     /// quarter, and fetched records the rest.
     fn is_full(&self) -> bool {
-        let (budget, state) = (self.settings.memory_bytes, self.state_bytes());
+        let budget = self.settings.memory_bytes;
+        let state = self.state_bytes();
         state.iter().sum::<usize>() > budget / 2
             || state[0] > budget / 8
             || self.output.bytes + self.client.buffered_bytes_of(self.writer.handle) >= budget / 8
     }
 
-    fn check(&mut self, now: Now, outcome: Result<()>) {
+    fn revoke_all(&mut self) {
+        for replica in self.replicas.values_mut() {
+            replica.is_revoked = replica.is_active();
+        }
+    }
+
+    fn stop_on_error(&mut self, now: Now, outcome: Result<()>) {
         if let Err(error) = outcome {
             self.stop(now, Err(error.in_application(&self.settings.application)));
         }
@@ -414,7 +352,7 @@ impl Member {
         let has_failed = outcome.is_err() && self.ending.as_ref().is_none_or(|(_, first)| first.is_ok());
         if self.ending.is_none() || has_failed {
             self.ending = Some((now.mono + STOP_TIMEOUT, outcome));
-            self.replicas.values_mut().for_each(|replica| replica.is_revoked = replica.is_active());
+            self.revoke_all();
         }
         if has_failed {
             self.abandon(now);
@@ -424,48 +362,89 @@ impl Member {
 
 impl Machine for Member {
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        if self.has_ended {
+            return;
+        }
+        let client_now = self.client_clock.advance(now);
         let mut received = ClientOutput::default();
-        let outcome = match input {
-            _ if self.has_ended => return,
-            Input::Connection(id, input) => {
-                self.client.receive(now, input.on(id), &mut received);
-                Ok(())
+
+        match input {
+            Input::Connection(id, input) => self.client.receive(client_now, input.on(id), &mut received),
+            Input::Flushed(flushed) => {
+                let outcome = self.handle_flushed(flushed, out);
+                self.stop_on_error(now, outcome);
             }
-            Input::Flushed(flushed) => self.handle_flushed(flushed, out),
-            Input::Stop => {
-                self.stop(now, Ok(()));
-                Ok(())
-            }
+            Input::Stop => self.stop(now, Ok(())),
             Input::Timeout => {
-                if self.client.poll_timeout().is_some_and(|at| at <= now.mono) {
-                    self.client.receive(now, highwater_client_machine::Input::Timeout, &mut received);
+                if self.client.poll_timeout().is_some_and(|at| at <= client_now.mono) {
+                    self.client.receive(client_now, highwater_client_machine::Input::Timeout, &mut received);
                 }
                 self.drain(now, &mut received, out);
-                self.work(now, out)
+                let outcome = self.maybe_work(now, out);
+                self.stop_on_error(now, outcome);
             }
-        };
-        self.check(now, outcome);
+        }
+
+        // An operation may end at once, and its event may cause more.
         loop {
             self.drain(now, &mut received, out);
             let outcome = self.review(now, out);
-            self.check(now, outcome);
+            self.stop_on_error(now, outcome);
             if self.requests.operations.is_empty() {
                 return;
             }
-            self.client.operate(now, std::mem::take(&mut self.requests.operations), &mut received);
+            self.client.operate(client_now, std::mem::take(&mut self.requests.operations), &mut received);
         }
     }
 
     fn poll_timeout(&self) -> Instant {
-        let work = self.work_at.map(|at| at.max(self.paused_until));
-        [self.client.poll_timeout(), work, self.writer.due_at(&self.settings)]
-            .into_iter()
-            .flatten()
-            .fold(self.review_at, Instant::min)
+        let client = self.client.poll_timeout().map(|at| self.client_clock.to_real(at));
+        let work = self.work_at.map(|at| at.max(self.pacing.paused_until));
+        [client, work, self.writer.due_at(&self.settings)].into_iter().flatten().fold(self.review_at, Instant::min)
     }
 
     fn outcome(&self) -> Option<&Result<()>> {
         self.ending.as_ref().filter(|_| self.has_ended).map(|(_, outcome)| outcome)
+    }
+
+    fn attach(&mut self, driver: Arc<dyn Driver>) {
+        self.settings.driver = driver;
+    }
+
+    fn memberships(&self) -> Vec<Membership> {
+        let Some(own) = self.client.group_offsets().filter(|_| !self.settings.has(Bug::UnboundedSlice)) else {
+            return Vec::new();
+        };
+        vec![Membership {
+            heartbeat_interval: self.settings.heartbeat_interval,
+            poll_interval_max: self.settings.poll_interval_max,
+            group: own.group,
+            member_id: own.member_id,
+            generation: own.generation,
+        }]
+    }
+
+    fn check(&self) {
+        assert!(self.requests.operations.is_empty(), "every operation has reached the client");
+        assert!(self.output.calls.is_empty(), "each step queues its own asynchronous calls");
+        assert!(self.layout.is_some() || self.replicas.is_empty(), "tasks follow from the topics");
+        self.writer.check();
+        if self.diagnosis.is_searching() {
+            assert!(self.writer.sealed().is_empty(), "the transactions of a search are never committed");
+        }
+
+        let mut is_dirty = false;
+        for (id, replica) in &self.replicas {
+            let is_sealed = self.writer.sealed().iter().any(|sealed| sealed.task == *id);
+            let Role::Running(task) = &replica.role else {
+                assert!(!is_sealed, "a task is given up only after its commit has ended");
+                continue;
+            };
+            task.check();
+            assert!(task.is_dirty || replica.state.bytes()[0] == 0, "every change is committed with its offsets");
+            is_dirty |= task.is_dirty;
+        }
+        assert!(is_dirty || self.output.records.is_empty(), "every output is committed with its offsets");
     }
 }
 
@@ -489,9 +468,15 @@ impl Requests {
 /// Sets what the guarantees and the memory budget depend on, whatever the keys say.
 fn with_guarantees(mut config: ClientConfig, settings: &Settings) -> ClientConfig {
     config.create_topics = false;
-    let (producer, consumer) = (&mut config.producer, &mut config.consumer);
-    (producer.acks, producer.idempotent, producer.transactional) = (Acks::All, true, None);
-    (producer.buffer_bytes_max, producer.retries_max) = (usize::MAX / 2, u32::MAX);
+
+    let producer = &mut config.producer;
+    producer.acks = Acks::All;
+    producer.idempotent = true;
+    producer.transactional = None;
+    producer.buffer_bytes_max = usize::MAX / 2;
+    producer.retries_max = u32::MAX;
+
+    let consumer = &mut config.consumer;
     consumer.isolation =
         if settings.has(Bug::ReadUncommitted) { Isolation::ReadUncommitted } else { Isolation::ReadCommitted };
     consumer.out_of_range = OutOfRange::Fail;

@@ -25,6 +25,10 @@ pub enum Bug {
     TwoOwners,
     /// A task does not wait for an input that has records on the way.
     NoIdling,
+    /// A slice is bounded only by its number of steps, and no heartbeat is sent during it.
+    UnboundedSlice,
+    /// A final result that fails undoes the record that has closed its window.
+    SkipSwallows,
     /// An input that is created again is read from its old offset.
     OffsetsByName,
     /// A store is restored from whatever its changelog still has, under any configuration.

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::fail;
-use crate::{Bug, Neighbours, Result};
+use crate::{Bug, Driver, Neighbours, Result, Untimed};
 
 const DAY_MS: i64 = 86_400_000;
 const INT_MAX: i64 = i32::MAX as i64;
@@ -22,6 +23,8 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     ("transaction.timeout.ms", "10000", "When the brokers abort the transaction of a dead instance."),
     ("session.timeout.ms", "10000", "The time without a heartbeat after which an instance loses its tasks."),
     ("heartbeat.interval.ms", "1000", "The time between heartbeats."),
+    ("max.poll.interval.ms", "300000", "How long one record may block a thread before the thread loses its tasks."),
+    ("task.stall.timeout.ms", "15000", "After how long without progress a task that has work is reported."),
     ("num.standby.replicas", "0", "How many other processes keep a copy of each task's state."),
     ("acceptable.recovery.lag", "10000", "The changelog records that a copy may lack to take a task over."),
     ("max.task.idle.ms", "0", "How long a task waits for an input that is at its end. With -1 it waits for no input."),
@@ -34,7 +37,7 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     ("timestamp.after.max.ms", "86400000", "A record that is further ahead of the clock counts as unreadable."),
     ("max.record.bytes", "1000000", "The largest record or store entry. A larger one is an error of its input record."),
     ("deserialization.exception.handler", "fail", "For an unreadable record: `fail`, `skip` or `dead-letter`."),
-    ("processing.exception.handler", "fail", "For an error or a panic in an operator: the same."),
+    ("processing.exception.handler", "fail", "For an operator's error or panic, or a rejected result: the same."),
     ("errors.dead.letter.queue.topic.name", "", "The topic for `dead-letter`."),
     ("replication.factor", "-1", "Of internal topics; -1 for the brokers' default. `topic.*` keys configure them too."),
     ("application.server", "", "`HOST:PORT` on which to serve metrics, and the queries of other instances."),
@@ -56,6 +59,8 @@ pub struct Settings {
     pub transaction_timeout: Duration,
     pub session_timeout: Duration,
     pub heartbeat_interval: Duration,
+    pub poll_interval_max: Duration,
+    pub stall_timeout: Duration,
     pub standbys: usize,
     pub acceptable_lag: u64,
     /// `None` if a task never waits.
@@ -75,6 +80,7 @@ pub struct Settings {
     /// The most steps of one task between two looks at the network, and the pause after them. The simulator slows
     /// tasks down with these.
     pub slice: (usize, Duration),
+    pub driver: Arc<dyn Driver>,
     pub bug: Option<Bug>,
 }
 
@@ -83,7 +89,7 @@ pub struct Settings {
 pub enum Policy {
     Fail,
     Skip,
-    DeadLetter(std::sync::Arc<str>),
+    DeadLetter(Arc<str>),
 }
 
 impl Settings {
@@ -94,23 +100,13 @@ impl Settings {
     pub fn parse(keys: &BTreeMap<String, String>) -> Result<Self> {
         let keys = Keys(keys);
         let ms = |key, min| keys.integer(key, min..=INT_MAX).map(|ms| Duration::from_millis(ms.cast_unsigned()));
-        let application = keys.text("application.id");
-        let is_valid = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
-        if application.is_empty()
-            || application.starts_with('.')
-            || application.len() > 100
-            || !application.chars().all(is_valid)
-        {
-            fail!(
-                Config,
-                "application.id must have 1 to 100 letters, digits, '.', '_' and '-', and not start with '.'"
-            );
-        }
+        let application = keys.application()?;
         let threads = keys.integer("num.stream.threads", 1..=1024)?;
         let idle_ms = keys.integer("max.task.idle.ms", -1..=INT_MAX)?;
         let partition_idle_ms = keys.integer("partition.idle.ms", -1..=INT_MAX)?;
         let topic_key =
             |(key, value): (&String, &String)| Some((key.strip_prefix("topic.")?.to_owned(), value.clone()));
+
         Ok(Self {
             application: application.to_owned(),
             threads: threads as usize,
@@ -122,6 +118,8 @@ impl Settings {
             transaction_timeout: ms("transaction.timeout.ms", 1)?,
             session_timeout: ms("session.timeout.ms", 1)?,
             heartbeat_interval: ms("heartbeat.interval.ms", 1)?,
+            poll_interval_max: ms("max.poll.interval.ms", 1)?,
+            stall_timeout: ms("task.stall.timeout.ms", 1)?,
             standbys: keys.integer("num.standby.replicas", 0..=16)? as usize,
             acceptable_lag: keys.integer("acceptable.recovery.lag", 0..=i64::MAX)?.cast_unsigned(),
             task_idle: u64::try_from(idle_ms).ok().map(Duration::from_millis),
@@ -137,6 +135,7 @@ impl Settings {
             server: keys.text("application.server").to_owned(),
             secret: keys.text("application.server.secret").to_owned(),
             slice: (1000, Duration::ZERO),
+            driver: Arc::new(Untimed),
             bug: None,
         })
     }
@@ -145,6 +144,19 @@ impl Settings {
     pub(crate) fn state_age_max_ms(&self) -> i64 {
         let retention = self.topic_configs.get("delete.retention.ms").and_then(|ms| ms.trim().parse().ok());
         retention.unwrap_or(DAY_MS) / 2
+    }
+
+    /// The topic for dead letters, if a handler writes any.
+    pub(crate) fn dead_letter_topic(&self) -> Option<&str> {
+        [&self.on_unreadable, &self.on_failure].into_iter().find_map(|policy| match policy {
+            Policy::DeadLetter(topic) => Some(&**topic),
+            Policy::Fail | Policy::Skip => None,
+        })
+    }
+
+    /// Whether the time of a slice has passed since the driver's clock showed `start`.
+    pub(crate) fn is_slice_over(&self, start: Duration) -> bool {
+        self.driver.elapsed() >= start + crate::SLICE_TIME && !self.has(Bug::UnboundedSlice)
     }
 
     pub(crate) fn has(&self, bug: Bug) -> bool {
@@ -158,6 +170,17 @@ impl<'a> Keys<'a> {
     fn text(&self, key: &str) -> &'a str {
         let (_, default, _) = KEYS.iter().find(|(name, ..)| *name == key).expect("every key is in the table");
         self.0.get(key).map_or(default, |value| value.trim())
+    }
+
+    fn application(&self) -> Result<&'a str> {
+        let id = self.text("application.id");
+        if !is_topic_name(id) || id.starts_with('.') || id.len() > 100 {
+            fail!(
+                Config,
+                "application.id must have 1 to 100 letters, digits, '.', '_' and '-', and not start with '.'"
+            );
+        }
+        Ok(id)
     }
 
     fn integer(&self, key: &str, range: RangeInclusive<i64>) -> Result<i64> {
@@ -180,7 +203,13 @@ impl<'a> Keys<'a> {
             "fail" => Policy::Fail,
             "skip" => Policy::Skip,
             _ if self.text(TOPIC).is_empty() => fail!(Config, "{key}=dead-letter needs {TOPIC}"),
+            _ if !is_topic_name(self.text(TOPIC)) => fail!(Config, "{TOPIC} is no valid name for a topic"),
             _ => Policy::DeadLetter(self.text(TOPIC).into()),
         })
     }
+}
+
+pub(crate) fn is_topic_name(name: &str) -> bool {
+    let is_valid = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
+    (1..=249).contains(&name.len()) && name.chars().all(is_valid) && !matches!(name, "." | "..")
 }

@@ -9,6 +9,7 @@
 
 mod checksums;
 mod disk;
+mod savepoint;
 mod timed;
 
 use std::cell::Cell;

@@ -5,31 +5,30 @@
 //! * Given the same records in its inputs, a task takes the same steps wherever it was interrupted.
 //! * A record that is skipped leaves no change in the state and no output.
 
+mod calls;
 mod event_time;
 mod input;
 mod order;
+#[cfg(test)]
+mod tests;
+mod timers;
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 
-use highwater_base::ids::PartitionIndex;
 use highwater_base::time::{Instant, Now};
-use highwater_client_machine::{Client, OutgoingRecord};
-use highwater_wire::records::Record as Fetched;
-use serde::{Deserialize, Serialize};
+use highwater_client_machine::Client;
 
+use self::calls::Calls;
 use self::event_time::EventTime;
 pub(crate) use self::input::Input;
 use self::order::Choice;
+use self::timers::{Tick, parse_tick};
 use crate::context::{Context, Output, Shared, TIME_MAX};
-use crate::error::fail;
 use crate::layout::TaskId;
 use crate::progress::{Candidate, Merge};
-use crate::settings::Policy;
 use crate::state::State;
-use crate::topology::{NodeId, TopicId};
-use crate::{DropReason, Error, ErrorKind, Result, Schedule};
+use crate::topology::{Graph, NodeId, TopicId};
+use crate::{DropReason, Result, Schedule};
 
 pub(crate) struct Task {
     pub id: TaskId,
@@ -38,12 +37,19 @@ pub(crate) struct Task {
     /// One for each source with a progress topic.
     merges: Vec<Merge>,
     event_time: EventTime,
+    calls: Calls,
     /// The highest timestamp so far, or -1.
     pub stream_time: i64,
     /// Whether it has taken a step since the last commit began.
     pub is_dirty: bool,
+    /// Whether one of those steps has processed a record or closed windows.
+    pub has_advanced: bool,
+    /// Whether its last attempt has found no step to take.
+    pub is_waiting: bool,
+    /// The time of a tick that has not reached all operators yet.
+    unfinished_tick: Option<i64>,
     /// Whether an operator may have windows left to close.
-    pub has_backlog: bool,
+    has_backlog: bool,
     /// Since when it has waited for an input that is at its end.
     waiting_since: Option<Instant>,
     /// When it last had a record or a tick.
@@ -52,28 +58,27 @@ pub(crate) struct Task {
     punctuations: Vec<(NodeId, Instant)>,
 }
 
-/// Moves stream time forward at a place in the inputs.
-#[derive(Default, Serialize, Deserialize)]
-struct Tick {
-    time: i64,
-    positions: BTreeMap<String, i64>,
-}
-
 impl Task {
     pub fn new(shared: Shared<'_>, id: TaskId, positions: &BTreeMap<TopicId, i64>, stream_time: i64, now: Now) -> Self {
-        let (graph, part) = (shared.graph, &shared.graph.parts[id.part]);
+        let graph = shared.graph;
+        let part = &graph.parts[id.part];
         let input = |topic| Input::new(shared, id, topic, positions.get(&topic).copied());
         let scheduled = |node: &NodeId| match graph.nodes[*node].punctuation {
             Some((Schedule::WallClock(interval), _)) => Some((*node, now.mono + interval)),
             Some((Schedule::StreamTime(_), _)) | None => None,
         };
+
         Self {
             id,
             inputs: shared.layout.inputs(graph, id).map(input).collect(),
             merges: Vec::new(),
             event_time: EventTime::new(id, shared, now.mono),
+            calls: Calls::new(graph, part),
             stream_time,
             is_dirty: false,
+            has_advanced: false,
+            is_waiting: false,
+            unfinished_tick: None,
             has_backlog: true,
             waiting_since: None,
             active_at: now.mono,
@@ -87,10 +92,17 @@ impl Task {
         if self.inputs.iter().any(|input| input.position.is_none()) {
             return Ok(false);
         }
+
         let first_output = out.records.len();
         let has_stepped = self.take_step(shared, state, out, now)?;
         self.event_time.note_records(first_output, shared, out, now.mono);
+        if !out.calls.is_empty() {
+            self.calls.enqueue(state, out)?;
+        }
+        out.end_step();
+
         self.is_dirty |= has_stepped;
+        self.is_waiting = !has_stepped;
         Ok(has_stepped)
     }
 
@@ -99,16 +111,21 @@ impl Task {
         if self.inputs.iter().any(|input| input.position.is_none()) {
             return None;
         }
-        let is_free = self.event_time.held.is_none() && !self.event_time.is_throttled();
+        let for_calls = self.calls.wake_at.filter(|_| !self.calls.is_empty());
+        if self.calls.is_full() {
+            return for_calls;
+        }
+
+        let is_free = self.calls.is_empty() && self.event_time.held.is_none() && !self.event_time.is_throttled();
         let waiting = self.waiting_since.zip(shared.settings.task_idle).map(|(since, idle)| since + idle);
         let ticking = self.tick_at(shared).filter(|at| self.is_drained() && self.are_writers_idle(*at));
         let for_inputs = waiting.into_iter().chain(ticking).filter(|_| is_free);
-        self.punctuations.iter().map(|(_, at)| *at).chain(for_inputs).min()
+        self.punctuations.iter().map(|(_, at)| *at).chain(for_inputs).chain(for_calls).min()
     }
 
     /// Whether it has processed all input, and no other task is about to write more.
     pub fn is_drained(&self) -> bool {
-        !self.has_backlog && self.inputs.iter().all(Input::is_drained) && self.are_writers_idle(Instant(0))
+        !self.has_unfinished_work() && self.inputs.iter().all(Input::is_drained) && self.are_writers_idle(Instant(0))
     }
 
     /// Takes from the client how much each input has left on the brokers.
@@ -118,220 +135,158 @@ impl Task {
         }
     }
 
+    /// Whether the input that it has taken has results that are yet to be emitted.
+    pub fn has_unfinished_work(&self) -> bool {
+        self.has_backlog || self.unfinished_tick.is_some() || !self.calls.is_empty()
+    }
+
+    /// The offsets that it has yet to process.
+    pub fn lag(&self, client: &Client) -> u64 {
+        let lag = |input: &Input| input.buffered() as u64 + client.lag(&input.partition).unwrap_or(0);
+        let unread: u64 = self.inputs.iter().filter(|input| !input.is_progress).map(lag).sum();
+        unread + self.held_records() + self.records_in_calls()
+    }
+
+    /// The records in its asynchronous operators.
+    pub fn records_in_calls(&self) -> u64 {
+        self.calls.len() as u64
+    }
+
+    /// Says which asynchronous call it waits for, if any.
+    pub fn awaited_call(&self, graph: &Graph) -> Option<String> {
+        self.calls.describe_wait(graph)
+    }
+
+    /// Asserts what holds between two steps.
+    pub fn check(&self) {
+        assert!((-1..=TIME_MAX).contains(&self.stream_time), "stream time is a valid timestamp, or -1");
+        assert!(self.is_dirty || !self.has_advanced, "progress is committed");
+
+        self.calls.check();
+        for input in &self.inputs {
+            input.check();
+        }
+        for merge in &self.merges {
+            merge.check();
+        }
+    }
+
+    /// Work that has begun comes before new input.
     fn take_step(&mut self, shared: Shared<'_>, state: &mut State, out: &mut Output, now: Now) -> Result<bool> {
-        let nodes = &shared.graph.parts[self.id.part].nodes;
-        if std::mem::take(&mut self.has_backlog) {
-            self.advance(nodes, shared, state, out, -1)?;
-            return Ok(true);
+        if !self.calls.is_empty() {
+            if self.finish_call(self.context(shared, state, out), now.mono)? {
+                return Ok(true);
+            }
+            if self.calls.is_full() {
+                return Ok(false);
+            }
         }
-        if let Some(due) = self.punctuations.iter().position(|(_, at)| *at <= now.mono) {
-            self.punctuate_by_clock(due, shared, state, out, now)?;
-            return Ok(true);
+
+        let mut cx = self.context(shared, state, out);
+        if self.has_backlog {
+            self.close_backlog(&mut cx)?;
+        } else if let Some(due) = self.punctuations.iter().position(|(_, at)| *at <= now.mono) {
+            self.punctuate_by_clock(due, &mut cx, now)?;
+        } else if let Some(time) = self.unfinished_tick {
+            if !self.calls.is_empty() {
+                return Ok(false);
+            }
+            self.apply_tick(&mut cx, time)?;
+        } else {
+            return self.take_input(&mut cx, now);
         }
-        if self.event_time.is_throttled() {
+        Ok(true)
+    }
+
+    /// Starts asynchronous calls, and forwards a result if one is due.
+    fn finish_call(&mut self, cx: Context<'_>, now: Instant) -> Result<bool> {
+        self.calls.start(&cx, now)?;
+        if self.has_backlog && !self.calls.is_full() {
             return Ok(false);
         }
 
-        match self.choose(shared, state, now)? {
+        let Some(finished) = self.calls.take_finished(cx.state, now)? else { return Ok(false) };
+        self.has_backlog |= finished.forward(cx)?;
+        self.has_advanced = true;
+        self.active_at = now;
+        Ok(true)
+    }
+
+    fn take_input(&mut self, cx: &mut Context<'_>, now: Now) -> Result<bool> {
+        if self.event_time.is_throttled() {
+            return Ok(false);
+        }
+        match self.choose(cx.shared, cx.state, now)? {
+            Choice::Record(chosen) if self.would_overtake_calls(chosen, cx.shared.graph) => return Ok(false),
+            Choice::Tick if !self.calls.is_empty() => return Ok(false),
             Choice::Record(chosen) => {
                 self.active_at = now.mono;
-                self.process(chosen, shared, state, out, now)?;
+                self.process(chosen, cx, now)?;
+                self.has_advanced = true;
             }
             Choice::Tick => {
                 self.active_at = now.mono;
-                let tick = parse_tick(&self.inputs.last_mut().expect("it has ticks").pop());
-                self.advance(nodes, shared, state, out, tick.time)?;
+                self.read_tick(cx)?;
             }
-            Choice::Buffered => {}
-            Choice::Wait => match self.take_due_clock(shared, state)? {
-                Some((node, time)) => self.advance(&[node], shared, state, out, time)?,
-                None => return self.maybe_tick(shared, state, out, now),
+            Choice::Buffered => cx.state.unmark(),
+            Choice::Wait => match self.take_due_clock(cx.shared, cx.state)? {
+                Some((node, time)) => self.follow_clock(node, cx, time)?,
+                None => return self.maybe_tick(cx, now),
             },
         }
         Ok(true)
     }
 
-    fn process(
-        &mut self,
-        chosen: Candidate,
-        shared: Shared<'_>,
-        state: &mut State,
-        out: &mut Output,
-        now: Now,
-    ) -> Result<()> {
-        let (record, head) = self.take(chosen, shared, state, now)?;
-        let settings = shared.settings;
+    /// Whether a record, or a punctuation that it causes, could reach an operator before an earlier record's result.
+    fn would_overtake_calls(&self, chosen: Candidate, graph: &Graph) -> bool {
+        if self.calls.is_empty() {
+            return false;
+        }
+        self.inputs[chosen.input].source.is_some_and(|source| self.calls.is_bypassed_by(source))
+            || self.due_punctuations(graph, chosen.time).next().is_some()
+    }
+
+    fn process(&mut self, chosen: Candidate, cx: &mut Context<'_>, now: Now) -> Result<()> {
+        let (record, decoded) = self.take(chosen, cx.shared, cx.state, now)?;
+        let mut cx = self.context(cx.shared, cx.state, cx.out);
         let input = &mut self.inputs[chosen.input];
-        let topic = input.topic;
         let source = input.source.expect("only a source has candidates");
-        input.time = input.time.max(head.as_ref().map_or(-1, |(time, _)| *time));
-        let (before, outputs) = (self.stream_time, out.records.len());
-        out.processed += 1;
-        if settings.on_failure != Policy::Fail {
-            state.mark();
-        }
-        let mut cx = self.context(shared, state, out);
-        (cx.origin, cx.headers) = (Some((topic, &record)), record.headers.clone());
-        let (outcome, policy, reason) = match head {
-            Ok((time, decoded)) => {
-                cx.stream_time = before.max(time);
-                let outcome = catching(|| (shared.graph.source(source).forward)(&mut cx, source, decoded));
-                (outcome, &settings.on_failure, DropReason::Failed)
+        cx.origin = Some((input.topic, &record));
+        cx.out.processed += 1;
+
+        let (time, decoded) = match decoded {
+            Ok(decoded) => decoded,
+            Err(error) => {
+                cx.failure = DropReason::Unreadable;
+                return cx.skip(source, &record, error);
             }
-            Err(error) => (Err(error), &settings.on_unreadable, DropReason::Unreadable),
         };
-        if let Err(error) = outcome {
-            let (name, partition) = (&shared.layout.names[topic], self.id.partition);
-            let error = error.about(format_args!("the record at offset {} of {name}-{partition}", record.offset));
-            if error.kind() != ErrorKind::Record || *policy == Policy::Fail {
-                return Err(error);
-            }
-            if reason == DropReason::Failed {
-                cx.state.undo();
-                cx.out.records.truncate(outputs);
-            }
-            (cx.stream_time, cx.headers) = (before, Vec::new());
-            cx.out.skipped = Some(error.to_string());
-            if let Policy::DeadLetter(letters) = policy {
-                cx.out.push(dead_letter(letters, (name, partition), &record, &error));
-            }
-            return cx.drop_record(source, reason);
+
+        cx.stream_time = self.stream_time.max(time);
+        cx.headers = record.headers.clone();
+        if let Err(error) = cx.attempt(|cx| (cx.shared.graph.source(source).forward)(cx, source, decoded)) {
+            // No clock moves, since the timestamp may be what is wrong with the record.
+            cx.stream_time = self.stream_time;
+            return cx.skip(source, &record, error);
         }
-        (self.stream_time, self.has_backlog) = (cx.stream_time, cx.has_backlog);
-        self.punctuate_by_stream_time(before, shared, state, out)
+
+        input.time = input.time.max(time);
+        self.has_backlog = cx.has_backlog;
+        self.move_stream_time(&mut cx, time)
     }
 
-    /// Moves these operators' clocks to at least `time`, and lets each close some windows.
-    fn advance(
-        &mut self,
-        nodes: &[NodeId],
-        shared: Shared<'_>,
-        state: &mut State,
-        out: &mut Output,
-        time: i64,
-    ) -> Result<()> {
-        let before = self.stream_time;
-        self.stream_time = before.max(time);
-        let mut cx = self.context(shared, state, out);
-        for node in nodes {
-            if let Some(advance) = &shared.graph.nodes[*node].advance {
-                catching(|| advance(&mut cx, *node, time))
-                    .map_err(|error| error.about(&shared.graph.nodes[*node].name))?;
-            }
-        }
-        self.has_backlog |= cx.has_backlog;
-        self.punctuate_by_stream_time(before, shared, state, out)
-    }
-
-    fn punctuate_by_stream_time(
-        &mut self,
-        before: i64,
-        shared: Shared<'_>,
-        state: &mut State,
-        out: &mut Output,
-    ) -> Result<()> {
-        let time = self.stream_time;
-        for node in shared.graph.parts[self.id.part].nodes.iter().filter(|_| time > before) {
-            if let Some((Schedule::StreamTime(interval), _)) = &shared.graph.nodes[*node].punctuation
-                && let interval = crate::dsl::millis(*interval).max(1)
-                && time.div_euclid(interval) > before.div_euclid(interval)
-            {
-                self.punctuate(*node, time, shared, state, out)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Punctuations that were missed are skipped.
-    fn punctuate_by_clock(
-        &mut self,
-        due: usize,
-        shared: Shared<'_>,
-        state: &mut State,
-        out: &mut Output,
-        now: Now,
-    ) -> Result<()> {
-        let (node, at) = self.punctuations[due];
-        if let Some((Schedule::WallClock(interval), _)) = shared.graph.nodes[node].punctuation {
-            let late = Instant(now.mono.0 - at.0).next_multiple_of(interval.max(std::time::Duration::from_millis(1)));
-            self.punctuations[due].1 = Instant(at.0.saturating_add(late.0));
-        }
-        self.punctuate(node, now.wall.0.clamp(0, TIME_MAX), shared, state, out)
-    }
-
-    fn punctuate(
-        &mut self,
-        node: NodeId,
-        time: i64,
-        shared: Shared<'_>,
-        state: &mut State,
-        out: &mut Output,
-    ) -> Result<()> {
-        let (_, punctuate) = shared.graph.nodes[node].punctuation.as_ref().expect("it has a schedule");
-        let mut cx = self.context(shared, state, out);
-        catching(|| punctuate(&mut cx, node, time)).map_err(|error| error.about(&shared.graph.nodes[node].name))?;
-        self.has_backlog |= cx.has_backlog;
-        Ok(())
-    }
-
-    fn tick_at(&self, shared: Shared<'_>) -> Option<Instant> {
-        let idle_ms = shared.graph.parts[self.id.part].ticks.and(shared.graph.idle_ms)?;
-        Some(self.active_at + std::time::Duration::from_millis(idle_ms.cast_unsigned()))
-    }
-
-    /// The tick is applied at once, and written in the same transaction. When it is read back it changes nothing.
-    fn maybe_tick(&mut self, shared: Shared<'_>, state: &mut State, out: &mut Output, now: Now) -> Result<bool> {
-        if self.tick_at(shared).is_none_or(|at| at > now.mono || !self.are_writers_idle(at)) || !self.is_drained() {
-            return Ok(false);
-        }
-        let idle = now.mono.since(std::mem::replace(&mut self.active_at, now.mono));
-        let time = (self.stream_time + crate::dsl::millis(idle)).min(now.wall.0).min(TIME_MAX);
-        if time <= self.stream_time || !state.has_windows()? {
-            return Ok(false);
-        }
-        let (ticks, inputs) = self.inputs.split_last().expect("it has ticks");
-        let positions = inputs.iter().filter_map(|it| Some((it.partition.topic.clone(), it.position?))).collect();
-        out.push(OutgoingRecord {
-            topic: Arc::clone(&shared.layout.names[ticks.topic]),
-            partition: Some(PartitionIndex(self.id.partition)),
-            value: Some(serde_json::to_vec(&Tick { time, positions }).expect("its keys are strings").into()),
-            ..OutgoingRecord::default()
-        });
-        self.advance(&shared.graph.parts[self.id.part].nodes, shared, state, out, time).map(|()| true)
-    }
-
+    #[inline]
     fn context<'a>(&self, shared: Shared<'a>, state: &'a mut State, out: &'a mut Output) -> Context<'a> {
-        let (partition, stream_time) = (self.id.partition, self.stream_time);
-        Context { shared, state, out, partition, stream_time, origin: None, headers: Vec::new(), has_backlog: false }
+        Context {
+            shared,
+            state,
+            out,
+            partition: self.id.partition,
+            stream_time: self.stream_time,
+            origin: None,
+            headers: Vec::new(),
+            has_backlog: false,
+            failure: DropReason::Failed,
+        }
     }
-}
-
-/// A record that is no tick has no effect.
-fn parse_tick(record: &Fetched) -> Tick {
-    let tick = serde_json::from_slice::<Tick>(record.value.as_deref().unwrap_or_default()).ok();
-    tick.filter(|tick| tick.time <= TIME_MAX).unwrap_or(Tick { time: -1, ..Tick::default() })
-}
-
-/// The original bytes, with the headers of KIP-1034.
-fn dead_letter(topic: &Arc<str>, (from, partition): (&str, i32), record: &Fetched, error: &Error) -> OutgoingRecord {
-    let mut message = error.to_string();
-    message.truncate(message.floor_char_boundary(1024));
-    let about = [
-        ("message", message),
-        ("topic", from.to_owned()),
-        ("partition", partition.to_string()),
-        ("offset", record.offset.to_string()),
-    ];
-    let about = about.map(|(name, value)| (format!("__streams.errors.{name}"), Some(value.into())));
-    let (key, value, headers) =
-        (record.key.clone(), record.value.clone(), record.headers.iter().cloned().chain(about).collect());
-    OutgoingRecord { topic: Arc::clone(topic), partition: None, timestamp: None, key, value, headers }
-}
-
-/// A panic in the application's code is an error of the record.
-fn catching<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
-        let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-        fail!(Record, "an operator has panicked: {}", message.unwrap_or_default())
-    })
 }

@@ -39,7 +39,7 @@ pub trait Processor<K, V>: Send + Sync + 'static {
     /// Is called in each task by the schedule, with the stream time or the wall clock's time.
     ///
     /// # Errors
-    /// An error stops the application, since there is no record to skip.
+    /// An [`Error::record`](crate::Error::record) goes to `processing.exception.handler`. Skipping it undoes this call.
     fn punctuate(&self, _context: &mut ProcessorContext<'_, '_, Self::Key, Self::Value>, _time: i64) -> Result<()> {
         Ok(())
     }
@@ -58,6 +58,7 @@ pub enum Schedule {
 pub struct ProcessorContext<'a, 'b, K, V> {
     pub(super) cx: &'a mut Context<'b>,
     node: NodeId,
+    is_punctuation: bool,
     types: PhantomData<fn(K, V)>,
 }
 
@@ -66,9 +67,14 @@ impl<K: Clone + 'static, V: Clone + 'static> ProcessorContext<'_, '_, K, V> {
     ///
     /// # Errors
     /// The timestamp is negative or after the year 9999, or one of these operators fails. The error must be returned.
+    /// In a punctuation, a record that `processing.exception.handler` skips is no error.
     pub fn forward(&mut self, record: Record<K, V>) -> Result<()> {
-        check_time(record.timestamp)?;
-        self.cx.forward(self.node, record)
+        let node = self.node;
+        let forward = |cx: &mut Context<'_>| {
+            check_time(record.timestamp)?;
+            cx.forward(node, record)
+        };
+        if self.is_punctuation { self.cx.isolate(node, forward, || None) } else { forward(self.cx) }
     }
 }
 
@@ -90,14 +96,11 @@ impl<'b, K, V> ProcessorContext<'_, 'b, K, V> {
 
     /// The context, if the processor was given this store.
     pub(super) fn with(&mut self, store: StoreId) -> Result<&mut Context<'b>> {
-        let (graph, node) = (self.cx.shared.graph, &self.cx.shared.graph.nodes[self.node]);
+        let graph = self.cx.shared.graph;
+        let node = &graph.nodes[self.node];
         if !node.stores.contains(&store) {
-            fail!(
-                Topology,
-                "{} uses store {}, which is not in its list",
-                node.name,
-                graph.stores.get(store).map_or("", |it| &it.name)
-            );
+            let name = graph.stores.get(store).map_or("", |spec| &spec.name);
+            fail!(Topology, "{} uses store {name}, which is not in its list", node.name);
         }
         Ok(self.cx)
     }
@@ -107,27 +110,36 @@ impl<K: Data, V: Data> Stream<K, V> {
     /// Passes the records through a processor that may use these stores. With stores, a changed key is repartitioned first.
     pub fn process<P: Processor<K, V>>(&self, name: &str, stores: &[Store], processor: P) -> Stream<P::Key, P::Value> {
         let ids: Vec<_> = stores.iter().map(|store| store.id).collect();
-        let (input, processor) = (if ids.is_empty() { self.clone() } else { self.keyed(name) }, Arc::new(processor));
-        let (punctuated, expiring) = (Arc::clone(&processor), stores.iter().filter(|it| it.retention.is_some()));
-        let expiring: Arc<[Store]> = expiring.copied().collect();
+        let input = if ids.is_empty() { self.clone() } else { self.keyed(name) };
+        let expiring: Arc<[Store]> = stores.iter().filter(|store| store.retention.is_some()).copied().collect();
+        let punctuated = Arc::new(processor);
+
+        let processor = Arc::clone(&punctuated);
         let after_record = Arc::clone(&expiring);
         let output = input.then(&format!("process {name}"), &ids, move |cx, node, record| {
-            processor.process(&mut ProcessorContext { cx, node, types: PhantomData }, record)?;
-            after_record.iter().try_for_each(|store| store.expire(cx, -1))
+            processor.process(&mut ProcessorContext { cx, node, is_punctuation: false, types: PhantomData }, record)?;
+            expire_all(&after_record, cx, -1)
         });
         self.builder.edit(output.node, |node| node.timing.retimes = true);
+
         if !expiring.is_empty() {
-            self.builder
-                .on_advance(output.node, move |cx, _, time| expiring.iter().try_for_each(|it| it.expire(cx, time)));
+            self.builder.on_advance(output.node, move |cx, _, time| expire_all(&expiring, cx, time));
         }
         if let Some(schedule) = punctuated.schedule() {
             let punctuate = move |cx: &mut Context<'_>, node, time| {
-                punctuated.punctuate(&mut ProcessorContext { cx, node, types: PhantomData }, time)
+                punctuated.punctuate(&mut ProcessorContext { cx, node, is_punctuation: true, types: PhantomData }, time)
             };
             self.builder.edit(output.node, |node| node.punctuation = Some((schedule, Box::new(punctuate))));
         }
         Stream { is_key_changed: true, ..output }
     }
+}
+
+fn expire_all(stores: &[Store], cx: &mut Context<'_>, time: i64) -> Result<()> {
+    for store in stores {
+        store.expire(cx, time)?;
+    }
+    Ok(())
 }
 
 pub(super) fn check_time(time: i64) -> Result<()> {

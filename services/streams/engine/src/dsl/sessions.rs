@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use highwater_serdes::{Data, SerdeError};
 
+use super::closing::Closing;
 use super::elements::Folding;
 use super::grouped::{aggregating, counting, reducing};
 use super::stores::{expire, find_sessions, put_timed};
 use super::table::{Change, Lookup, OldValues};
 use super::{Grouped, Stream, Table, millis};
 use crate::context::Context;
-use crate::state::{Shape, Slot};
+use crate::state::{Entry, Shape, Slot};
 use crate::topology::{NodeId, StoreId};
 use crate::{DropReason, Record, Result};
 
@@ -124,6 +125,7 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
             });
         self.grouped.builder.edit(changes.node, |node| node.timing.holds = self.is_final.then_some(store));
         self.grouped.builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
+
         let lookup: Lookup<Session<K>, A> = Arc::new(move |cx, session, _| {
             let key = cx.bytes(&session.key)?;
             cx.get(store, &Slot { key: &key, time: session.end, extra: session.start }.key())
@@ -139,13 +141,18 @@ impl<K: Data, V, A: Data> Aggregation<K, V, A> {
         node: NodeId,
         Record { key, value, timestamp: time }: Record<K, V>,
     ) -> Result<()> {
-        let (bytes, first_open, gap) = (cx.bytes(&key)?, self.first_open(cx, time), self.sessions.gap);
+        let bytes = cx.bytes(&key)?;
+        let first_open = self.first_open(cx, time);
+        let gap = self.sessions.gap;
         let near = find_sessions(cx, self.store, &bytes, first_open.max(time - gap), time + gap)?;
-        let (start, end) = near.iter().fold((time, time), |(start, end), it| (start.min(it.extra), end.max(it.time)));
+        let start = near.iter().map(|session| session.extra).fold(time, i64::min);
+        let end = near.iter().map(|session| session.time).fold(time, i64::max);
         if end < first_open {
             return cx.drop_record(node, DropReason::Late);
         }
-        let (mut merged, mut old) = (None, None);
+
+        let mut merged = None;
+        let mut old = None;
         for entry in &near {
             let (aggregate, _) = cx.unstamp::<A>(self.store, &entry.value)?;
             let replaced = self.fold.load(cx, (!self.is_final).then(|| aggregate.clone()))?;
@@ -154,14 +161,11 @@ impl<K: Data, V, A: Data> Aggregation<K, V, A> {
                 old = replaced;
             } else {
                 cx.state.remove(self.store, entry.slot())?;
-                self.update(
-                    cx,
-                    node,
-                    Session { key: key.clone(), start: entry.extra, end: entry.time },
-                    Change::new(None, replaced),
-                )?;
+                let session = Session { key: key.clone(), start: entry.extra, end: entry.time };
+                self.update(cx, node, session, Change::new(None, replaced))?;
             }
         }
+
         let new = self.fold.add(cx, &key, value, merged)?;
         put_timed(cx, self.store, Slot { key: &bytes, time: end, extra: start }, Some(&new), end, true)?;
         self.update(cx, node, Session { key, start, end }, Change::new(Some(new), old))
@@ -174,18 +178,28 @@ impl<K: Data, V, A: Data> Aggregation<K, V, A> {
 
     fn close(&self, cx: &mut Context<'_>, node: NodeId, time: i64) -> Result<()> {
         let first_open = self.first_open(cx, time);
-        let closed = expire(cx, self.store, first_open)?;
-        self.fold.release(cx, self.store, &closed)?;
-        for entry in closed.into_iter().filter(|_| self.is_final) {
-            let session = Session { key: cx.stored::<K>(self.store, &entry.key)?, start: entry.extra, end: entry.time };
-            let (value, _) = cx.unstamp::<A>(self.store, &entry.value)?;
-            cx.forward(node, Record::new(session, Change::new(Some(value), None), entry.time))?;
-        }
-        Ok(())
+        let closed = if self.is_final {
+            self.close_before(cx, node, (self.store, first_open), |_| Ok(true))?
+        } else {
+            expire(cx, self.store, first_open)?
+        };
+        self.fold.release(cx, self.store, &closed)
     }
 
     /// The sessions that end before this are closed.
     fn first_open(&self, cx: &mut Context<'_>, time: i64) -> i64 {
         cx.state.observe(self.store, time) - self.sessions.gap - self.sessions.grace
+    }
+}
+
+impl<K: Data, V, A: Data> Closing for Aggregation<K, V, A> {
+    fn emit_closed(&self, cx: &mut Context<'_>, node: NodeId, entry: &Entry) -> Result<()> {
+        let session = Session { key: cx.stored::<K>(self.store, &entry.key)?, start: entry.extra, end: entry.time };
+        let (value, _) = cx.unstamp::<A>(self.store, &entry.value)?;
+        cx.forward(node, Record::new(session, Change::new(Some(value), None), entry.time))
+    }
+
+    fn letter_key(entry: &Entry) -> Vec<u8> {
+        [&entry.key[..], &entry.time.to_be_bytes(), &entry.extra.to_be_bytes()].concat()
     }
 }

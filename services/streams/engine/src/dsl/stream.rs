@@ -3,10 +3,12 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use highwater_serdes::{Data, Topic};
+use highwater_serdes::{Data, Topic, Writable};
 
 use super::{Builder, GlobalTable, Grouped, Table, table};
 use crate::context::Context;
+use crate::error::fail;
+use crate::settings::is_topic_name;
 use crate::topology::{NodeId, StoreId, TopicId};
 use crate::{Record, Result};
 
@@ -28,7 +30,9 @@ impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
         self.then(
             "filter",
             &[],
-            move |cx, node, it| if keep(&it.key, &it.value) { cx.forward(node, it) } else { Ok(()) },
+            move |cx, node, record| {
+                if keep(&record.key, &record.value) { cx.forward(node, record) } else { Ok(()) }
+            },
         )
     }
 
@@ -57,9 +61,10 @@ impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
         map: impl Fn(&K, V) -> I + Send + Sync + 'static,
     ) -> Stream<K, W> {
         self.then("flat_map_values", &[], move |cx, node, Record { key, value, timestamp }| {
-            map(&key, value)
-                .into_iter()
-                .try_for_each(|value| cx.forward(node, Record::new(key.clone(), value, timestamp)))
+            for value in map(&key, value) {
+                cx.forward(node, Record::new(key.clone(), value, timestamp))?;
+            }
+            Ok(())
         })
     }
 
@@ -99,10 +104,8 @@ impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
             let branch = cx.shared.graph.nodes[node].children[usize::from(!test(&record.key, &record.value))];
             cx.send(branch, record)
         });
-        (
-            split.then("passed", &[], |cx, node, it| cx.forward(node, it)),
-            split.then("rest", &[], |cx, node, it| cx.forward(node, it)),
-        )
+        let branch = |name| split.then(name, &[], |cx, node, record| cx.forward(node, record));
+        (branch("passed"), branch("rest"))
     }
 
     /// The records of both streams, by their timestamps as far as each partition's order allows.
@@ -110,7 +113,7 @@ impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
         self.builder.assert_same(&other.builder);
         let node = self
             .builder
-            .node("merge", &[self.node, other.node], &[], |cx, node, it: Record<K, V>| cx.forward(node, it));
+            .node("merge", &[self.node, other.node], &[], |cx, node, record: Record<K, V>| cx.forward(node, record));
         Self::new(&self.builder, node, self.is_key_changed || other.is_key_changed)
     }
 
@@ -152,13 +155,16 @@ impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
         map: impl Fn(K, V) -> I + Send + Sync + 'static,
     ) -> Stream<L, W> {
         let mapped = self.then(name, &[], move |cx, node, Record { key, value, timestamp }| {
-            map(key, value).into_iter().try_for_each(|(key, value)| cx.forward(node, Record { key, value, timestamp }))
+            for (key, value) in map(key, value) {
+                cx.forward(node, Record { key, value, timestamp })?;
+            }
+            Ok(())
         });
         Stream { is_key_changed: true, ..mapped }
     }
 }
 
-impl<K: Data, V: Data> Stream<K, V> {
+impl<K: Writable + Clone + 'static, V: Writable + Clone + 'static> Stream<K, V> {
     /// Writes the records to a topic, which is created if it is missing. A key's partition is that of Java's producer.
     pub fn to(&self, topic: impl Into<Topic<K, V>>) {
         let topic = topic.into();
@@ -166,19 +172,24 @@ impl<K: Data, V: Data> Stream<K, V> {
         self.sink(id, &[], move |cx, _, record| cx.emit(id, &topic, &record));
     }
 
-    /// Writes each record to the topic that a function names.
+    /// Writes each record to the topic that a function names. A missing topic is an error of the record, unless the
+    /// brokers create topics automatically.
     pub fn to_computed(&self, name: impl Fn(&K, &V) -> String + Send + Sync + 'static) {
         let topic = Topic::new("");
         _ = self.then::<K, V>("computed sink", &[], move |cx, _, record| {
             let name: Arc<str> = name(&record.key, &record.value).into();
-            let is_valid = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
-            if !(1..=249).contains(&name.len()) || !name.chars().all(is_valid) || matches!(&*name, "." | "..") {
-                crate::error::fail!(Record, "{name:.300?} is no valid name for a topic");
+            if !is_topic_name(&name) {
+                fail!(Record, "{name:.300?} is no valid name for a topic");
             }
-            cx.outgoing(&name, &topic, &record).map(|outgoing| cx.out.push(outgoing))
+
+            let outgoing = cx.outgoing(&name, &topic, &record)?;
+            cx.out.push_to_destination(outgoing);
+            Ok(())
         });
     }
+}
 
+impl<K: Data, V: Data> Stream<K, V> {
     /// Sends the records through the topic `APPLICATION-NAME-repartition`, to the partitions of their keys. Without a
     /// number of partitions, it has that of the topics that it is joined with, or else that of its input.
     pub fn repartition(&self, name: &str, partitions: Option<i32>) -> Self {
@@ -237,9 +248,10 @@ impl<K: Data, V: Data> Stream<K, V> {
     }
 
     pub(super) fn through(&self, name: &str, partitions: Option<i32>, is_table: bool) -> Self {
-        let (id, topic) = (self.builder.internal(format!("{name}-repartition"), partitions), Topic::new(""));
+        let id = self.builder.internal(format!("{name}-repartition"), partitions);
+        let topic = Topic::internal();
         self.sink(id, &[], move |cx, _, record| cx.emit(id, &topic, &record));
-        self.builder.source(id, Topic::new(""), is_table)
+        self.builder.source(id, Topic::internal(), is_table)
     }
 
     fn looking_up<T: Data, W: Clone + 'static>(
@@ -279,7 +291,9 @@ impl<K: Data, V: Data> Stream<K, V> {
             if cx.drops_null(node, false, value.is_null())? {
                 return Ok(());
             }
-            let (globals, mut wanted) = (cx.shared.globals.expect("tasks wait for the global tables"), Vec::new());
+
+            let globals = cx.shared.globals.expect("tasks wait for the global tables");
+            let mut wanted = Vec::new();
             let found =
                 if topic.encode_key(&select(&key, &value), &mut wanted)? { globals.get(store, &wanted)? } else { None };
             let found = found.map(|stamped| topic.decode_value(Some(crate::state::split_stamp(&stamped).1)));

@@ -3,11 +3,13 @@
 //! Each side keeps its records in a store, and looks its partners up in the other's. In a left or an outer join, a third
 //! store has the records without a partner until their window closes.
 
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_serdes::Data;
 
+use super::closing::Closing;
 use super::stores::{expire, put_timed};
 use super::{Either, Stream, millis};
 use crate::context::Context;
@@ -28,9 +30,11 @@ pub struct JoinWindow {
     grace: i64,
 }
 
+/// The left and the right value. A single record has only that of its side.
+type Pair<L, R> = (Option<L>, Option<R>);
 type Joiner<L, R, W> = Box<dyn Fn(Option<L>, Option<R>) -> Option<W> + Send + Sync>;
 
-struct Join<L, R, W> {
+struct Join<K, L, R, W> {
     window: JoinWindow,
     /// By side.
     stores: [StoreId; 2],
@@ -38,6 +42,7 @@ struct Join<L, R, W> {
     preserved: [bool; 2],
     unmatched: Option<StoreId>,
     join: Joiner<L, R, W>,
+    key: PhantomData<fn(K)>,
 }
 
 impl JoinWindow {
@@ -122,106 +127,150 @@ impl<K: Data, V: Data> Stream<K, V> {
             self.builder.typed_store::<K, R>(&store_name(&format!("{kind}other")), Shape::Window, "join"),
             self.builder.typed_store::<K, V>(&store_name(left_suffix), Shape::Window, "join"),
         ];
-        let join = Arc::new(Join { window, stores, preserved, unmatched: shared.map(store), join });
+        let join = Arc::new(Join { window, stores, preserved, unmatched: shared.map(store), join, key: PhantomData });
+
         let left = self.keyed(&format!("{name}-left")).map_values(|_, value| Either::Left(value));
         let both = left.merge(&other.keyed(&format!("{name}-right")).map_values(|_, value| Either::Right(value)));
-        let (closing, all) = (Arc::clone(&join), stores.into_iter().chain(join.unmatched).collect::<Vec<_>>());
+        let closing = Arc::clone(&join);
+        let all: Vec<_> = stores.into_iter().chain(join.unmatched).collect();
         let joined = both.then(&format!("join {name}"), &all, move |cx, node, record| join.add(cx, node, record));
+
         self.builder.edit(joined.node, |node| {
             node.timing.holds = closing.unmatched;
             node.timing.overtakes = closing.unmatched.is_some();
         });
         self.builder.on_advance(joined.node, move |cx, node, time| {
-            closing.close::<K>(cx, node, time)?;
+            closing.close(cx, node, time, |_| Ok(true))?;
             // Records of this very time may still come, and need all their partners.
-            closing.stores.iter().try_for_each(|store| closing.expire(cx, *store, time - 1))
+            for store in closing.stores {
+                closing.expire(cx, store, time - 1)?;
+            }
+            Ok(())
         });
         joined
     }
 }
 
-impl<L: Data, R: Data, W: Clone + 'static> Join<L, R, W> {
-    fn add<K: Data>(&self, cx: &mut Context<'_>, node: NodeId, record: Record<K, Either<L, R>>) -> Result<()> {
+impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
+    fn add(&self, cx: &mut Context<'_>, node: NodeId, record: Record<K, Either<L, R>>) -> Result<()> {
         let Record { key, value, timestamp: time } = record;
-        let (side, left, right) = match value {
-            Either::Left(value) => (LEFT, Some(value), None),
-            Either::Right(value) => (RIGHT, None, Some(value)),
+        let (side, single) = match value {
+            Either::Left(value) => (LEFT, (Some(value), None)),
+            Either::Right(value) => (RIGHT, (None, Some(value))),
         };
-        let (own, is_preserved) = (self.stores[usize::from(side)], self.preserved[usize::from(side)]);
-        let (is_null, stream_time) =
-            (left.is_null() && right.is_null(), self.unmatched.map(|it| cx.state.observe(it, time)));
+        let is_null = single.0.is_null() && single.1.is_null();
+
         // Also for a record that is dropped. What it leaves due would otherwise be emitted by the next restart.
-        if stream_time == Some(time) {
-            self.close::<K>(cx, node, time)?;
+        if self.unmatched.is_some_and(|store| cx.state.observe(store, time) == time) {
+            self.close(cx, node, time, |cx| self.has_no_result(cx, side, &key, time))?;
         }
-        if key.is_null() && is_preserved && !is_null {
-            return self.emit(cx, node, Record::new(key, (left, right), time));
-        }
+
         if !key.is_null() {
-            self.expire(cx, own, time)?;
+            self.expire(cx, self.stores[usize::from(side)], time)?;
+        } else if self.preserved[usize::from(side)] && !is_null {
+            return self.emit(cx, node, Record::new(key, single, time));
         }
         if cx.drops_null(node, key.is_null(), is_null)? {
             return Ok(());
         }
-        let bytes = cx.bytes(&key)?;
-        let partners = self.partners(cx, side, &bytes, time)?;
-        for partner in &partners {
-            let (other, pair) = (self.stores[usize::from(1 - side)], (left.clone(), right.clone()));
-            let pair = if side == LEFT {
-                (pair.0, Some(cx.unstamp(other, &partner.value)?.0))
-            } else {
-                (Some(cx.unstamp(other, &partner.value)?.0), pair.1)
-            };
-            self.emit(cx, node, Record::new(key.clone(), pair, time.max(partner.time)))?;
+        self.join_and_keep(cx, node, side, Record::new(key, single, time))
+    }
+
+    fn join_and_keep(&self, cx: &mut Context<'_>, node: NodeId, side: u8, record: Record<K, Pair<L, R>>) -> Result<()> {
+        let time = record.timestamp;
+        let key = cx.bytes(&record.key)?;
+        let is_matched = self.emit_pairs(cx, node, side, &key, &record)?;
+
+        let own = self.stores[usize::from(side)];
+        let is_kept = time >= self.window.first_kept(cx.state.observe(own, time));
+        if is_kept {
+            keep(cx, own, &key, &record.value, time)?;
         }
-        let keep = |cx: &mut Context<'_>, store, key: &[u8]| {
-            let slot = Slot { key, time, extra: cx.state.next_sequence(store) };
-            if side == LEFT {
-                put_timed(cx, store, slot, left.as_ref(), time, true)
-            } else {
-                put_timed(cx, store, slot, right.as_ref(), time, true)
-            }
-        };
-        if time >= self.window.first_kept(cx.state.observe(own, time)) {
-            keep(cx, own, &bytes)?;
-        } else {
+        if !is_kept || self.may_miss_partners(cx, side, time) {
             cx.drop_record(node, DropReason::Late)?;
         }
-        match self.unmatched.zip(stream_time).filter(|_| is_preserved && partners.is_empty()) {
-            Some((store, now)) if time + self.window.reach(side).1 >= now => keep(cx, store, &join(&[&[side], &bytes])),
-            Some(_) => self.emit(cx, node, Record::new(key, (left, right), time)),
-            None => Ok(()),
+
+        let Some(store) = self.unmatched.filter(|_| self.preserved[usize::from(side)] && !is_matched) else {
+            return Ok(());
+        };
+        if time + self.window.reach(side).1 >= cx.state.clocks[store].0 {
+            keep(cx, store, &join(&[&[side], &key]), &record.value, time)
+        } else {
+            self.emit(cx, node, record)
         }
     }
 
-    /// The other side's records within the window, which no longer count as unmatched.
-    fn partners(&self, cx: &mut Context<'_>, side: u8, key: &[u8], time: i64) -> Result<Vec<Entry>> {
-        let ((before, after), other) = (self.window.reach(side), self.stores[usize::from(1 - side)]);
-        let first = (time - before).max(self.window.first_kept(cx.state.clocks[other].0));
-        let partners = cx.state.fetch(other, key, first, time + after)?;
+    /// Joins a record with its partners, which no longer count as unmatched. Returns whether it has any.
+    fn emit_pairs(
+        &self,
+        cx: &mut Context<'_>,
+        node: NodeId,
+        side: u8,
+        key: &[u8],
+        record: &Record<K, Pair<L, R>>,
+    ) -> Result<bool> {
+        let other = self.stores[usize::from(1 - side)];
+        let (first, last) = self.partner_times(cx, side, record.timestamp);
+        let partners = cx.state.fetch(other, key, first, last)?;
+
         if let Some(store) = self.unmatched.filter(|_| self.preserved[usize::from(1 - side)] && !partners.is_empty()) {
-            for entry in cx.state.fetch(store, &join(&[&[1 - side], key]), first, time + after)? {
+            for entry in cx.state.fetch(store, &join(&[&[1 - side], key]), first, last)? {
                 cx.state.remove(store, entry.slot())?;
             }
         }
-        Ok(partners)
+
+        for partner in &partners {
+            let pair = if side == LEFT {
+                (record.value.0.clone(), Some(cx.unstamp(other, &partner.value)?.0))
+            } else {
+                (Some(cx.unstamp(other, &partner.value)?.0), record.value.1.clone())
+            };
+            self.emit(cx, node, Record::new(record.key.clone(), pair, record.timestamp.max(partner.time)))?;
+        }
+        Ok(!partners.is_empty())
+    }
+
+    /// The first and the last time of those partners of a record that have not expired.
+    fn partner_times(&self, cx: &Context<'_>, side: u8, time: i64) -> (i64, i64) {
+        let (before, after) = self.window.reach(side);
+        ((time - before).max(self.window.first_kept(self.other_time(cx, side))), time + after)
+    }
+
+    /// Whether a record is so far behind the other side that a part of its window has expired there.
+    fn may_miss_partners(&self, cx: &Context<'_>, side: u8, time: i64) -> bool {
+        let other_time = self.other_time(cx, side);
+        other_time > time && self.window.first_kept(other_time) > (time - self.window.reach(side).0).max(0)
+    }
+
+    fn other_time(&self, cx: &Context<'_>, side: u8) -> i64 {
+        cx.state.clocks[self.stores[usize::from(1 - side)]].0
+    }
+
+    /// Whether a record that is not late emits nothing on arrival.
+    fn has_no_result(&self, cx: &mut Context<'_>, side: u8, key: &K, time: i64) -> Result<bool> {
+        if key.is_null() {
+            return Ok(false);
+        }
+        let key = cx.bytes(key)?;
+        let (first, last) = self.partner_times(cx, side, time);
+        Ok(cx.state.fetch(self.stores[usize::from(1 - side)], &key, first, last)?.is_empty())
     }
 
     /// Emits the unmatched records whose windows have closed, by time. One waits for those before it.
-    fn close<K: Data>(&self, cx: &mut Context<'_>, node: NodeId, time: i64) -> Result<()> {
+    fn close(
+        &self,
+        cx: &mut Context<'_>,
+        node: NodeId,
+        time: i64,
+        is_last: impl FnOnce(&mut Context<'_>) -> Result<bool>,
+    ) -> Result<()> {
         let Some(store) = self.unmatched else { return Ok(()) };
         let JoinWindow { before, after, grace } = self.window;
         let reach = if self.preserved[usize::from(RIGHT)] { before.max(after) } else { after };
         let first_open = cx.state.observe(store, time) - reach - grace;
+
         let first_output = cx.out.records.len();
-        for entry in expire(cx, store, first_open)? {
-            let pair = match entry.key.first() {
-                Some(&LEFT) => (Some(cx.unstamp(store, &entry.value)?.0), None),
-                _ => (None, Some(cx.unstamp(store, &entry.value)?.0)),
-            };
-            let key: K = cx.stored(store, entry.key.get(1..).unwrap_or_default())?;
-            self.emit(cx, node, Record::new(key, pair, entry.time))?;
-        }
+        self.close_before(cx, node, (store, first_open), is_last)?;
         cx.out.overtaken.push(first_output..cx.out.records.len());
         Ok(())
     }
@@ -231,13 +280,39 @@ impl<L: Data, R: Data, W: Clone + 'static> Join<L, R, W> {
         expire(cx, store, first_kept).map(drop)
     }
 
-    fn emit<K: Data>(
-        &self,
-        cx: &mut Context<'_>,
-        node: NodeId,
-        record: Record<K, (Option<L>, Option<R>)>,
-    ) -> Result<()> {
+    fn emit(&self, cx: &mut Context<'_>, node: NodeId, record: Record<K, Pair<L, R>>) -> Result<()> {
         let Record { key, value: (left, right), timestamp } = record;
         (self.join)(left, right).map_or(Ok(()), |value| cx.forward(node, Record { key, value, timestamp }))
+    }
+}
+
+impl<K: Data, L: Data, R: Data, W: Clone + 'static> Closing for Join<K, L, R, W> {
+    fn emit_closed(&self, cx: &mut Context<'_>, node: NodeId, entry: &Entry) -> Result<()> {
+        let store = self.unmatched.expect("only unmatched records are emitted later");
+        let single = match entry.key.first() {
+            Some(&LEFT) => (Some(cx.unstamp(store, &entry.value)?.0), None),
+            _ => (None, Some(cx.unstamp(store, &entry.value)?.0)),
+        };
+        let key = cx.stored(store, entry.key.get(1..).unwrap_or_default())?;
+        self.emit(cx, node, Record::new(key, single, entry.time))
+    }
+
+    fn letter_key(entry: &Entry) -> Vec<u8> {
+        entry.key.get(1..).unwrap_or_default().to_vec()
+    }
+}
+
+/// Adds a single record to a store.
+fn keep<L: Data, R: Data>(
+    cx: &mut Context<'_>,
+    store: StoreId,
+    key: &[u8],
+    single: &Pair<L, R>,
+    time: i64,
+) -> Result<()> {
+    let slot = Slot { key, time, extra: cx.state.next_sequence(store) };
+    match single {
+        (Some(left), _) => put_timed(cx, store, slot, Some(left), time, true),
+        (None, right) => put_timed(cx, store, slot, right.as_ref(), time, true),
     }
 }

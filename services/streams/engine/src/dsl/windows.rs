@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use highwater_serdes::{Data, SerdeError};
 
+use super::closing::Closing;
 use super::elements::Folding;
 use super::grouped::{aggregating, counting, reducing};
 use super::stores::{expire, put_timed};
 use super::table::{Change, Lookup, OldValues};
 use super::{Grouped, Stream, Table, millis};
 use crate::context::Context;
-use crate::state::{Shape, Slot};
+use crate::state::{Entry, Shape, Slot};
 use crate::topology::{NodeId, StoreId};
 use crate::{DropReason, Record, Result};
 
@@ -95,6 +96,17 @@ impl Windows {
         Self { retention: millis(retention), ..self }
     }
 
+    fn is_valid(self) -> bool {
+        self.advance.is_none_or(|advance| (1..=self.size).contains(&advance) && self.size / advance <= OVERLAP_MAX)
+    }
+
+    fn signature(self) -> String {
+        match self.advance {
+            Some(advance) => format!("windows {}/{advance} ms", self.size),
+            None => format!("sliding {} ms", self.size),
+        }
+    }
+
     /// At this stream time, the windows that start before the result are closed.
     fn first_open(self, time: i64) -> i64 {
         let last_closed = time - self.grace - self.size;
@@ -151,24 +163,25 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
     }
 
     pub(super) fn fold<A: Data>(&self, name: &str, operator: &str, fold: Folding<K, V, A>) -> Table<Windowed<K>, A> {
-        let (builder, mut windows) = (&self.grouped.builder, self.windows);
-        let is_valid =
-            windows.advance.is_none_or(|it| (1..=windows.size).contains(&it) && windows.size / it <= OVERLAP_MAX);
-        builder.require(is_valid, || {
+        let builder = &self.grouped.builder;
+        let mut windows = self.windows;
+        builder.require(windows.is_valid(), || {
             format!("the windows of {name} must advance by 1 ms to their size, and overlap at most {OVERLAP_MAX} times")
         });
         windows.advance = windows.advance.map(|advance| advance.max(1));
-        let signature = windows
-            .advance
-            .map_or(format!("sliding {} ms", windows.size), |it| format!("windows {}/{it} ms", windows.size));
+
+        let signature = windows.signature();
         let store = builder.typed_store::<K, A>(name, Shape::Window, &signature);
         let keeps_closed = windows.advance.is_none() || windows.retention > 0;
         let pending =
             || if keeps_closed { builder.store(&format!("{name}-open"), Shape::Window, &signature) } else { store };
-        let (pending, old_values) = (self.is_final.then(pending), OldValues::default());
+        let pending = self.is_final.then(pending);
+
+        let old_values = OldValues::default();
         let aggregation = Arc::new(Aggregation { windows, store, pending, fold, old_values: old_values.clone() });
-        let (closing, is_null) = (Arc::clone(&aggregation), Arc::clone(&self.is_null));
-        let stores: Vec<_> = [store].into_iter().chain(pending.filter(|it| *it != store)).collect();
+        let closing = Arc::clone(&aggregation);
+        let is_null = Arc::clone(&self.is_null);
+        let stores: Vec<_> = aggregation.stores().collect();
         let changes: Stream<_, _> =
             (self.grouped.keyed)(name).then(&format!("{operator} {name}"), &stores, move |cx, node, record| {
                 if cx.drops_null(node, record.key.is_null(), windows.advance.is_none() && is_null(&record.value))? {
@@ -179,6 +192,7 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
             });
         builder.edit(changes.node, |node| node.timing.holds = pending);
         builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
+
         let lookup: Lookup<Windowed<K>, A> = Arc::new(move |cx, window, _| {
             let key = cx.bytes(&window.key)?;
             cx.get(store, &Slot { key: &key, time: window.start, extra: 0 }.key())
@@ -188,31 +202,48 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
 }
 
 impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
+    fn stores(&self) -> impl Iterator<Item = StoreId> {
+        [self.store].into_iter().chain(self.pending.filter(|pending| *pending != self.store))
+    }
+
     fn add(&self, cx: &mut Context<'_>, node: NodeId, record: &Record<K, V>) -> Result<()> {
-        let (key, time, size) = (cx.bytes(&record.key)?, record.timestamp, self.windows.size);
+        let key = cx.bytes(&record.key)?;
+        let time = record.timestamp;
         let first_open = self.windows.first_open(cx.state.observe(self.store, time));
+        let Some(advance) = self.windows.advance else { return self.add_sliding(cx, node, &key, record, first_open) };
+
+        let first = (time - self.windows.size + advance).max(0) / advance * advance;
+        for start in (first.max(first_open)..=time).step_by(advance as usize) {
+            let base = cx.get(self.store, &Slot { key: &key, time: start, extra: 0 }.key())?;
+            self.apply(cx, node, &key, record, Update { start, is_new: base.is_none(), base, has_record: true })?;
+        }
+        if first < first_open { cx.drop_record(node, DropReason::Late) } else { Ok(()) }
+    }
+
+    fn add_sliding(
+        &self,
+        cx: &mut Context<'_>,
+        node: NodeId,
+        key: &[u8],
+        record: &Record<K, V>,
+        first_open: i64,
+    ) -> Result<()> {
+        let time = record.timestamp;
+        if time < first_open {
+            return cx.drop_record(node, DropReason::Late);
+        }
+
+        let mut stored = Vec::new();
+        for entry in cx.state.fetch(self.store, key, time - 2 * self.windows.size, time + 1)? {
+            stored.push((entry.time, cx.unstamp(self.store, &entry.value)?));
+        }
+
         let mut is_late = false;
-        if let Some(advance) = self.windows.advance {
-            let first = (time - size + advance).max(0) / advance * advance;
-            is_late = first < first_open;
-            for start in (first.max(first_open)..=time).step_by(advance as usize) {
-                let base = cx.get(self.store, &Slot { key: &key, time: start, extra: 0 }.key())?;
-                self.apply(cx, node, &key, record, Update { start, is_new: base.is_none(), base, has_record: true })?;
-            }
-        } else if time < first_open {
-            is_late = true;
-        } else {
-            let stored = cx.state.fetch(self.store, &key, time - 2 * size, time + 1)?;
-            let stored = stored
-                .iter()
-                .map(|it| Ok((it.time, cx.unstamp(self.store, &it.value)?)))
-                .collect::<Result<Vec<_>>>()?;
-            for update in sliding_updates(&stored, time, size) {
-                if update.start < first_open {
-                    is_late = true;
-                } else {
-                    self.apply(cx, node, &key, record, update)?;
-                }
+        for update in sliding_updates(&stored, time, self.windows.size) {
+            if update.start < first_open {
+                is_late = true;
+            } else {
+                self.apply(cx, node, key, record, update)?;
             }
         }
         if is_late { cx.drop_record(node, DropReason::Late) } else { Ok(()) }
@@ -226,16 +257,19 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
         record: &Record<K, V>,
         update: Update<A>,
     ) -> Result<()> {
-        let ((base, last), start) = (update.base.unzip(), update.start);
+        let start = update.start;
+        let (base, last) = update.base.unzip();
         let old = (self.old_values.are_wanted() && !update.is_new).then(|| base.clone()).flatten();
         let old = self.fold.load(cx, old.filter(|_| self.pending.is_none()))?;
+
         let timestamp = record.timestamp.max(last.unwrap_or(0));
         let new =
             if update.has_record { Some(self.fold.add(cx, &record.key, record.value.clone(), base)?) } else { base };
-        for store in [self.store].into_iter().chain(self.pending.filter(|it| *it != self.store)) {
+        for store in self.stores() {
             let is_new = update.is_new || store != self.store;
             put_timed(cx, store, Slot { key, time: start, extra: 0 }, new.as_ref(), timestamp, is_new)?;
         }
+
         if self.pending.is_some() {
             return Ok(());
         }
@@ -245,24 +279,30 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
     fn close(&self, cx: &mut Context<'_>, node: NodeId, time: i64) -> Result<()> {
         let time = cx.state.observe(self.store, time);
         if let Some(pending) = self.pending {
-            let closed = expire(cx, pending, self.windows.first_open(time))?;
+            let closed = self.close_before(cx, node, (pending, self.windows.first_open(time)), |_| Ok(true))?;
             if pending == self.store {
                 self.fold.release(cx, pending, &closed)?;
             }
-            for entry in closed {
-                let (key, (value, timestamp)) =
-                    (cx.stored::<K>(pending, &entry.key)?, cx.unstamp::<A>(pending, &entry.value)?);
-                cx.forward(
-                    node,
-                    Record::new(Windowed { key, start: entry.time }, Change::new(Some(value), None), timestamp),
-                )?;
-            }
         }
-        if self.pending != Some(self.store) {
+
+        // Results that are still pending need the elements of their windows.
+        if self.pending != Some(self.store) && !(self.pending.is_some() && cx.has_backlog) {
             let expired = expire(cx, self.store, self.windows.first_kept(time))?;
             self.fold.release(cx, self.store, &expired)?;
         }
         Ok(())
+    }
+}
+
+impl<K: Data, V, A: Data> Closing for Aggregation<K, V, A> {
+    fn emit_closed(&self, cx: &mut Context<'_>, node: NodeId, entry: &Entry) -> Result<()> {
+        let window = Windowed { key: cx.stored::<K>(self.store, &entry.key)?, start: entry.time };
+        let (value, timestamp) = cx.unstamp::<A>(self.store, &entry.value)?;
+        cx.forward(node, Record::new(window, Change::new(Some(value), None), timestamp))
+    }
+
+    fn letter_key(entry: &Entry) -> Vec<u8> {
+        [&entry.key[..], &entry.time.to_be_bytes()].concat()
     }
 }
 
@@ -275,17 +315,25 @@ fn sliding_updates<A: Clone>(stored: &[(i64, (A, i64))], time: i64, size: i64) -
     let is_stored = |start| stored.iter().any(|(other, _)| *other == start);
     let new =
         |start, base: Option<&(A, i64)>, has_record| Update { start, base: base.cloned(), is_new: true, has_record };
+
+    // The windows that exist, and contain the record.
     let containing: Vec<_> = stored.iter().filter(|(start, _)| (first..=time).contains(start)).collect();
     let mut updates: Vec<_> =
-        containing.iter().map(|(start, it)| Update { is_new: false, ..new(*start, Some(it), true) }).collect();
-    let ending = containing.first().filter(|(start, _)| *start == first).map(|(_, it)| it);
-    let before = stored.iter().rfind(|(start, _)| *start < first).map(|(_, it)| it);
+        containing.iter().map(|(start, base)| Update { is_new: false, ..new(*start, Some(base), true) }).collect();
+
+    // The window that starts just after the previous record, and has been empty so far.
+    let ending = containing.first().filter(|(start, _)| *start == first).map(|(_, base)| base);
+    let before = stored.iter().rfind(|(start, _)| *start < first).map(|(_, base)| base);
     let is_repeated = ending.is_some_and(|(_, last)| *last >= time);
     let previous = before.or(ending).map(|(_, last)| *last).filter(|_| !is_repeated);
-    let after_previous = previous.filter(|it| it + 1 >= first && !is_stored(it + 1)).map(|it| new(it + 1, None, true));
+    let after_previous =
+        previous.filter(|last| last + 1 >= first && !is_stored(last + 1)).map(|last| new(last + 1, None, true));
+
+    // The window that ends at the record, and the one that starts just after it.
     let own = ending.is_none().then(|| new(first, before.filter(|(_, last)| *last >= first), true));
-    let later = containing.last().map(|(_, it)| it).filter(|(_, last)| *last > time && !is_stored(time + 1));
-    let after = later.map(|it| new(time + 1, Some(it), false));
+    let later = containing.last().map(|(_, base)| base).filter(|(_, last)| *last > time && !is_stored(time + 1));
+    let after = later.map(|base| new(time + 1, Some(base), false));
+
     if time < size {
         let own = own.or_else(|| Some(updates.remove(0)));
         updates.extend([after, after_previous, own].into_iter().flatten());

@@ -81,8 +81,9 @@ impl Member {
         let mut group = GroupConfig::new(&self.settings.application);
         group.session_timeout = self.settings.session_timeout;
         group.heartbeat_interval = self.settings.heartbeat_interval;
-        // As long as a member may need for the commit before it joins.
-        group.rebalance_timeout = self.settings.session_timeout + self.settings.transaction_timeout;
+        // As long as a member may need for a slow record, or for the commit before it joins.
+        group.rebalance_timeout =
+            self.settings.poll_interval_max.max(self.settings.session_timeout + self.settings.transaction_timeout);
 
         let metadata = self.subscription();
         self.requests.operations.push(Operation::Join {

@@ -1,14 +1,15 @@
 //! What a member counts, and the warnings that it does not repeat.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::time::Duration;
 
 use highwater_base::time::Instant;
 
 use super::replica::Role;
-use super::{GLOBALS, Level, Member, Outbox};
+use super::{GLOBALS, Level, Member, Outbox, Stall};
 use crate::DropReason;
-use crate::context::Output;
+use crate::context::{Drops, Output};
 use crate::topology::Graph;
 
 /// How often a warning of one kind is logged.
@@ -19,8 +20,10 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 pub struct Stats {
     /// Input records, including those that were processed again after an abort.
     pub processed: u64,
-    /// By operator and reason.
+    /// By operator and reason. A record counts when its transaction commits.
     pub dropped: BTreeMap<(String, DropReason), u64>,
+    /// The error of the last record that was skipped.
+    pub last_skipped: Option<String>,
     /// Transactions.
     pub commits: u64,
     /// Transactions that were aborted or abandoned.
@@ -43,16 +46,22 @@ pub struct Stats {
     pub lag: u64,
     /// Of those, the records that wait for a slower partition.
     pub held: u64,
+    /// Of those, the records in asynchronous operators.
+    pub in_calls: u64,
+    /// The tasks without progress.
+    pub stalled: Vec<Stall>,
     /// The tasks that wait for another task, with the reasons.
     pub waiting: BTreeMap<String, String>,
     /// The memory of the changes that are not on the local disk yet.
     pub state_bytes: usize,
-    /// Whether it has its assignment, runs all of it, and has no rebalance to wait for.
+    /// Whether it has its assignment, runs all of it without a stall of its own, and has no rebalance to wait for.
     pub is_ready: bool,
     /// Whether it has also processed and committed all input.
     pub is_idle: bool,
     /// Whether it takes no task because the group has an instance of an older version of this library.
     pub waits_for_older_instances: bool,
+    /// Why work was last repeated, unless a commit has followed.
+    pub(super) last_retry: Option<String>,
     warned_at: BTreeMap<&'static str, Instant>,
 }
 
@@ -65,17 +74,14 @@ impl Member {
             ..self.stats.clone()
         };
         stats.tasks = self.layout.as_ref().map_or(0, |layout| layout.tasks(&self.topology.0).count());
+
         for (id, replica) in self.replicas.iter().filter(|(id, _)| **id != GLOBALS) {
             match &replica.role {
                 Role::Running(task) => {
-                    let lag: u64 = task
-                        .inputs
-                        .iter()
-                        .filter(|input| !input.is_progress)
-                        .map(|it| it.buffered() as u64 + self.client.lag(&it.partition).unwrap_or(0))
-                        .sum();
+                    let lag = task.lag(&self.client);
                     stats.running.push(id.to_string());
-                    stats.lag += lag + task.held_records();
+                    stats.lag += lag;
+                    stats.in_calls += task.records_in_calls();
                     stats.held += task.held_records();
                     stats.waiting.extend(task.awaited_task().map(|reason| (id.to_string(), reason)));
                     stats.is_idle &= lag == 0 && task.is_drained() && !task.is_dirty;
@@ -85,8 +91,14 @@ impl Member {
                 Role::Dormant => {}
             }
         }
-        let has_globals = self.replicas.get(&GLOBALS).is_none_or(super::Replica::is_loaded);
-        stats.is_ready = self.group.is_stable() && stats.restoring == 0 && has_globals && self.ending.is_none();
+
+        stats.stalled = self.stalls.list();
+        let is_stalled = stats.stalled.iter().any(|stall| !stall.is_external);
+        stats.is_ready = self.group.is_stable()
+            && stats.restoring == 0
+            && self.has_globals()
+            && self.ending.is_none()
+            && !is_stalled;
         stats.is_idle &= stats.is_ready;
         stats
     }
@@ -100,23 +112,43 @@ impl Stats {
         }
     }
 
-    pub(super) fn note_output(&mut self, now: Instant, graph: &Graph, output: &mut Output, out: &mut Outbox) {
+    /// Notes why a transaction is given up.
+    pub(super) fn note_retry(&mut self, now: Instant, kind: &'static str, error: &dyn Display, out: &mut Outbox) {
+        self.last_retry = Some(error.to_string());
+        self.warn(now, kind, out, || format!("{error}; the work since the last commit is repeated"));
+    }
+
+    pub(super) fn note_output(&mut self, now: Instant, output: &mut Output, out: &mut Outbox) {
         self.processed += std::mem::take(&mut output.processed);
-        for ((node, reason), count) in std::mem::take(&mut output.dropped) {
-            let name = &graph.nodes[node].name;
-            let total = self.dropped.entry((name.clone(), reason)).or_default();
-            *total += count;
-            let total = *total;
-            if reason == DropReason::Late {
-                self.warn(now, "late", out, || {
-                    format!(
-                        "{name} has dropped {total} late records so far: check their timestamps and the grace period"
-                    )
-                });
-            }
-        }
         if let Some(error) = output.skipped.take() {
             self.warn(now, "skipped", out, || format!("skipped {error}"));
+            self.last_skipped = Some(error);
+        }
+    }
+
+    pub(super) fn note_commit(&mut self, now: Instant, graph: &Graph, dropped: &Drops, out: &mut Outbox) {
+        self.commits += 1;
+        self.last_retry = None;
+        self.add_drops(graph, dropped);
+
+        for &(node, reason) in dropped.keys() {
+            let (what, advice) = match reason {
+                DropReason::Late => ("late records", "check their timestamps and the grace period"),
+                DropReason::NullKey => ("records without a key", "give them one, or filter them"),
+                DropReason::NullValue => ("records without a value", "give them one, or filter them"),
+                DropReason::DeadLetterLost => ("dead letters", "check their topic and its configuration"),
+                // These are logged with their errors.
+                DropReason::Unreadable | DropReason::Failed | DropReason::Rejected | DropReason::TimedOut => continue,
+            };
+            let name = &graph.nodes[node].name;
+            let total = self.dropped[&(name.clone(), reason)];
+            self.warn(now, what, out, || format!("{name} has dropped {total} {what} so far: {advice}"));
+        }
+    }
+
+    pub(crate) fn add_drops(&mut self, graph: &Graph, dropped: &Drops) {
+        for ((node, reason), count) in dropped {
+            *self.dropped.entry((graph.nodes[*node].name.clone(), *reason)).or_default() += count;
         }
     }
 }

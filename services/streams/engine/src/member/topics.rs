@@ -4,7 +4,6 @@
 //! * A layout is handed out only when all its topics exist, are listed in the checkpoint log, and keep their records.
 //! * A topic keeps its id for as long as the member runs. If it is replaced, the member stops.
 
-mod computed;
 mod configs;
 mod create;
 
@@ -24,7 +23,6 @@ use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataRe
 use highwater_wire::offset_fetch::OffsetFetchRequest;
 use highwater_wire::{ErrorCode, FindCoordinatorRequest};
 
-use self::computed::ComputedTopics;
 use self::configs::Configs;
 use super::offsets::{all_offsets_request, checkpoints};
 use super::{Outbox, Requests, permanent};
@@ -43,7 +41,6 @@ const MISSING_TIMEOUT: Duration = Duration::from_secs(10);
 const FIRST_REGISTRAR: u64 = 1 << 62;
 
 pub(super) struct Topics {
-    pub computed: ComputedTopics,
     group: String,
     names: Vec<Arc<str>>,
     step: Step,
@@ -69,10 +66,9 @@ enum Step {
 }
 
 impl Topics {
-    pub fn new(graph: &Graph, settings: &Settings, may_auto_create: bool) -> Self {
+    pub fn new(graph: &Graph, settings: &Settings) -> Self {
         let names = Layout::names(graph, &settings.application);
         Self {
-            computed: ComputedTopics::new(&names, may_auto_create),
             group: settings.application.clone(),
             names,
             step: Step::FindCoordinator,
@@ -96,7 +92,6 @@ impl Topics {
     }
 
     pub fn maybe_send(&mut self, now: Instant, requests: &mut Requests) {
-        self.computed.maybe_send(now, requests);
         if self.asked.is_some() || self.retry_at > now {
             return;
         }
@@ -328,7 +323,7 @@ fn replaced(topic: &str, graph: &Graph, settings: &Settings) -> Error {
     Error::diagnosed(Fault::TopicReplaced, Remedy::Restart, problem)
 }
 
-fn metadata_request<'a>(names: impl Iterator<Item = &'a str>) -> MetadataRequest {
+pub(super) fn metadata_request<'a>(names: impl Iterator<Item = &'a str>) -> MetadataRequest {
     let topics = names.map(|name| MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() });
     MetadataRequest { topics: Some(topics.collect()), allow_auto_topic_creation: false, ..Default::default() }
 }

@@ -33,6 +33,8 @@ pub(crate) struct Timing {
     pub overtakes: bool,
     /// It may forward records with timestamps of its own choice.
     pub retimes: bool,
+    /// It holds its records while asynchronous calls run.
+    pub calls: Option<crate::dsl::AsyncOperator>,
 }
 
 /// What lies between the sources of a sub-topology and an operator.

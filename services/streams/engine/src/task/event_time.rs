@@ -273,7 +273,7 @@ impl Task {
 
     /// The time of the inputs of a lineage, but not beyond a result that one of its operators still holds.
     fn time_behind(&self, lineage: &Lineage, state: &mut State) -> Result<i64> {
-        let mut time = self.input_time(lineage);
+        let mut time = self.input_time(lineage).min(self.calls.earliest_time());
         for store in &lineage.holds {
             time = state.oldest(*store, time, 1)?.first().map_or(time, |entry| entry.time);
         }
@@ -302,7 +302,7 @@ impl Task {
     fn caught_up(&self, lineage: &Lineage) -> Option<Positions> {
         let mut positions = Positions::default();
         for (place, input) in self.inputs_of(lineage) {
-            if self.has_backlog || !input.is_drained() {
+            if self.has_unfinished_work() || !input.is_drained() {
                 return None;
             }
             let lanes = self.merge_of(place).map_or(Some(Vec::new()), Merge::caught_up)?;

@@ -7,9 +7,8 @@ use highwater_base::time::WallMs;
 use highwater_client_machine::TopicPartition;
 use highwater_wire::records::Record as Fetched;
 
-use super::catching;
 use crate::Result;
-use crate::context::{Shared, TIME_MAX};
+use crate::context::{Shared, TIME_MAX, catching};
 use crate::error::fail;
 use crate::layout::TaskId;
 use crate::topology::{Decoded, Graph, NodeId, TopicId, TopicRole};
@@ -170,6 +169,11 @@ impl Input {
             Some(Ok((time, _))) => self.time.max(*time),
             Some(Err(_)) | None => self.time,
         }
+    }
+
+    pub(super) fn check(&self) {
+        assert_eq!(self.queue.is_empty(), self.bytes == 0, "only queued records take memory");
+        assert!(self.head.is_none() || !self.queue.is_empty(), "the decoded record is the first of the queue");
     }
 
     pub(super) fn decode(&self, record: &Fetched, shared: Shared<'_>, wall: WallMs) -> Result<Decoded> {

@@ -1,0 +1,243 @@
+//! What happens to a record that fails or has no effect: it is undone, counted and reported.
+//!
+//! The unit of failure is an input record, or a result that time has caused: a final result, an unmatched record of a
+//! join, a punctuation or one of its results. Such a result fails alone, since the record that has moved the time is
+//! not at fault, and every later record would meet the same failure.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use highwater_client_machine::OutgoingRecord;
+use highwater_serdes::{Json, Topic};
+use highwater_wire::records::Record as Fetched;
+use serde::{Deserialize, Serialize};
+
+use super::{Context, Headers, Record};
+use crate::error::fail;
+use crate::settings::Policy;
+use crate::topology::{NodeId, TopicId};
+use crate::{Bug, Error, ErrorKind, Result};
+
+/// How much of a key, a value or a message is kept in a report or a truncated dead letter.
+const EXCERPT_BYTES: usize = 1024;
+
+/// Why a record has no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum DropReason {
+    /// One of its windows has closed, or it is older than a store's history.
+    Late,
+    /// The operator needs a key.
+    NullKey,
+    /// The operator needs a value.
+    NullValue,
+    /// It cannot be read, and was skipped.
+    Unreadable,
+    /// An operator has failed on it, and it was skipped.
+    Failed,
+    /// The brokers reject one of its results, and it was skipped.
+    Rejected,
+    /// Its asynchronous call has timed out, and it was skipped.
+    TimedOut,
+    /// It was skipped for another reason, under which it counts too, and its dead letter cannot be written.
+    DeadLetterLost,
+}
+
+/// A record that an operator has dropped. See [`Builder::dropped`](crate::Builder::dropped).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Dropped {
+    /// The operator, as the topology prints it.
+    pub operator: String,
+    /// The reason.
+    pub reason: DropReason,
+    /// The record's topic, which may be an internal one. Empty for the result of a window or a punctuation.
+    pub topic: String,
+    /// Its partition.
+    pub partition: i32,
+    /// Its offset, or -1 for such a result.
+    pub offset: i64,
+    /// The first KiB of its key, as text.
+    pub key: Option<String>,
+    /// The first KiB of its value, as text.
+    pub value: Option<String>,
+}
+
+impl Json for Dropped {}
+
+/// A record that is dropped.
+#[derive(Clone, Copy)]
+struct Subject<'a> {
+    node: NodeId,
+    /// `None` for a result that time has caused.
+    topic: Option<TopicId>,
+    record: &'a Fetched,
+}
+
+impl Context<'_> {
+    /// Does all that a record causes. If that fails and may be skipped, it leaves no state and no output.
+    #[inline]
+    pub fn attempt(&mut self, work: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+        let may_skip = !matches!(self.shared.settings.on_failure, Policy::Fail);
+        let extent = self.out.extent();
+        if may_skip {
+            self.state.mark();
+        }
+
+        let outcome = catching(|| work(self));
+        if outcome.is_err() && may_skip {
+            self.state.undo();
+            self.out.truncate(extent);
+        }
+        outcome
+    }
+
+    /// Passes the error of a record to its handler. Fails unless that skips it.
+    pub fn skip(&mut self, node: NodeId, record: &Fetched, error: Error) -> Result<()> {
+        self.handle_failure(Subject { node, topic: self.origin.map(|(topic, _)| topic), record }, error)
+    }
+
+    /// Emits a result that time has caused. If it fails, only it goes to the handler, with the key and the value from
+    /// `bytes`.
+    pub fn isolate(
+        &mut self,
+        node: NodeId,
+        emit: impl FnOnce(&mut Self) -> Result<()>,
+        bytes: impl FnOnce() -> Option<(Bytes, Bytes)>,
+    ) -> Result<()> {
+        let settings = self.shared.settings;
+        if settings.on_failure == Policy::Fail || settings.has(Bug::SkipSwallows) && self.origin.is_some() {
+            return emit(self);
+        }
+        let extent = self.out.extent();
+        let headers = self.headers.clone();
+        let savepoint = self.state.savepoint();
+
+        let Err(error) = catching(|| emit(self)) else {
+            self.state.release(savepoint);
+            return Ok(());
+        };
+        self.state.undo_to(savepoint);
+        self.out.truncate(extent);
+
+        let (key, value) = bytes().unzip();
+        let record = Fetched { offset: -1, key, value, ..Fetched::default() };
+        self.handle_failure(Subject { node, topic: None, record: &record }, error)?;
+        self.headers = headers;
+        Ok(())
+    }
+
+    /// Counts the current record as dropped, and reports it if the topology asks for that.
+    pub fn drop_record(&mut self, node: NodeId, reason: DropReason) -> Result<()> {
+        let (topic, record) = self.origin.unzip();
+        let unknown = Fetched { offset: -1, ..Fetched::default() };
+        self.report(Subject { node, topic, record: record.unwrap_or(&unknown) }, reason)
+    }
+
+    fn handle_failure(&mut self, subject: Subject<'_>, error: Error) -> Result<()> {
+        let settings = self.shared.settings;
+        let reason = std::mem::replace(&mut self.failure, DropReason::Failed);
+        let policy = if reason == DropReason::Unreadable { &settings.on_unreadable } else { &settings.on_failure };
+        let error = error.about(self.describe(subject));
+        if error.kind() != ErrorKind::Record || *policy == Policy::Fail {
+            return Err(error);
+        }
+
+        let mut message = error.to_string();
+        if let Policy::DeadLetter(topic) = policy
+            && let Err(why) = self.write_dead_letter(topic, subject, &message)
+        {
+            message = format!("{message}; its dead letter for topic {topic} is lost: {why}");
+            self.out.step_drops.push((subject.node, DropReason::DeadLetterLost));
+        }
+        self.out.skipped = Some(message);
+
+        self.headers.clear();
+        self.report(subject, reason)
+    }
+
+    fn describe(&self, Subject { node, topic, record }: Subject<'_>) -> String {
+        let partition = self.partition;
+        match topic.map(|topic| &self.shared.layout.names[topic]) {
+            Some(topic) => format!("the record at offset {} of {topic}-{partition}", record.offset),
+            None => format!("a result of {} in partition {partition}", self.shared.graph.nodes[node].name),
+        }
+    }
+
+    /// Writes the original bytes, or their start if the brokers reject the whole. Returns why they reject that too.
+    fn write_dead_letter(&mut self, topic: &Arc<str>, subject: Subject<'_>, message: &str) -> Result<(), String> {
+        let Fetched { key, value, headers, .. } = subject.record.clone();
+        let own_headers = headers.len();
+        let mut letter = OutgoingRecord { topic: Arc::clone(topic), key, value, headers, ..OutgoingRecord::default() };
+        letter.headers.extend(self.error_headers(subject, message));
+
+        if self.out.rejections.screen(&letter, None).is_some() {
+            letter.key = letter.key.as_ref().map(excerpt);
+            letter.value = letter.value.as_ref().map(excerpt);
+            letter.headers.drain(..own_headers);
+            letter.headers.push(error_header("truncated", &true));
+            if let Some(why) = self.out.rejections.screen(&letter, None) {
+                return Err(why);
+            }
+        }
+        self.out.push_to_destination(letter);
+        Ok(())
+    }
+
+    /// The headers of KIP-1034.
+    fn error_headers(&self, Subject { node, topic, record }: Subject<'_>, message: &str) -> Headers {
+        let message = error_header("message", &message[..message.floor_char_boundary(EXCERPT_BYTES)]);
+        let partition = error_header("partition", &self.partition);
+        let Some(topic) = topic else {
+            return vec![message, error_header("operator", &self.shared.graph.nodes[node].name), partition];
+        };
+        let topic = error_header("topic", &self.shared.layout.names[topic]);
+        vec![message, topic, partition, error_header("offset", &record.offset)]
+    }
+
+    fn report(&mut self, Subject { node, topic, record }: Subject<'_>, reason: DropReason) -> Result<()> {
+        self.out.step_drops.push((node, reason));
+
+        // A report that is dropped is not reported again.
+        let graph = self.shared.graph;
+        let Some(reports) = graph.dropped.filter(|reports| topic != Some(*reports)) else { return Ok(()) };
+        let text = |bytes: &Bytes| String::from_utf8_lossy(&excerpt(bytes)).into_owned();
+        let dropped = Dropped {
+            operator: graph.nodes[node].name.clone(),
+            reason,
+            topic: topic.map(|topic| self.shared.layout.names[topic].to_string()).unwrap_or_default(),
+            partition: self.partition,
+            offset: record.offset,
+            key: record.key.as_ref().map(text),
+            value: record.value.as_ref().map(text),
+        };
+
+        match self.emit(reports, &Topic::new(""), &Record::new((), dropped, self.stream_time.max(0))) {
+            // A report that is too large must not stop the application. The record is counted all the same.
+            Err(error) if error.kind() == ErrorKind::Record => {
+                self.failure = DropReason::Failed;
+                self.out.skipped = Some(error.about("the report of a dropped record").to_string());
+                Ok(())
+            }
+            outcome => outcome,
+        }
+    }
+}
+
+/// Turns a panic in the application's code into an error of the record.
+pub(crate) fn catching<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
+        let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+        fail!(Record, "an operator has panicked: {}", message.unwrap_or_default())
+    })
+}
+
+fn error_header(name: &str, value: &(impl ToString + ?Sized)) -> (String, Option<Bytes>) {
+    (format!("__streams.errors.{name}"), Some(value.to_string().into()))
+}
+
+fn excerpt(bytes: &Bytes) -> Bytes {
+    bytes.slice(..bytes.len().min(EXCERPT_BYTES))
+}

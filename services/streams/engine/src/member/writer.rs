@@ -1,0 +1,177 @@
+//! A member's transactional producer, and what it has sent in its open transaction.
+//!
+//! Invariants, asserted by [`Writer::check`]:
+//! * Records are in flight only while there is a producer that has started.
+//! * Only a transaction that has begun has records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use highwater_base::ids::{CommandId, Offset};
+use highwater_base::time::Instant;
+use highwater_client_machine::{
+    Operation, OutgoingRecord, ProducerConfig, ProducerHandle, TopicPartition, TransactionStep, TransactionalConfig,
+};
+
+use super::Requests;
+use super::replica::Committed;
+use crate::Settings;
+use crate::context::{Drops, Output};
+use crate::layout::TaskId;
+use crate::progress::Ledger;
+use crate::topology::StoreId;
+
+pub(super) struct Writer {
+    pub handle: ProducerHandle,
+    /// That of the next producer.
+    pub config: ProducerConfig,
+    pub phase: Phase,
+    pub transaction: Transaction,
+    /// When the first step since the last commit began was noticed.
+    pub dirty_since: Option<Instant>,
+    /// The steps since the last commit began.
+    pub steps: usize,
+}
+
+pub(super) enum Phase {
+    /// There is no producer before this time.
+    Absent(Instant),
+    Starting,
+    Open,
+    /// The records before the commit are on their way.
+    Draining(Vec<Sealed>),
+    Committing(Vec<Sealed>),
+}
+
+#[derive(Default)]
+pub(super) struct Transaction {
+    /// The `Produce`s without an outcome.
+    pub in_flight: BTreeSet<CommandId>,
+    pub ends: BTreeMap<TopicPartition, Offset>,
+    pub ledger: Ledger,
+    /// Its computed and dead-letter topics.
+    pub destinations: BTreeSet<Arc<str>>,
+    /// Copies of its records, while rejections are traced.
+    pub copies: Vec<OutgoingRecord>,
+    pub copied_bytes: usize,
+    /// What its sealed tasks have dropped.
+    pub dropped: Drops,
+    has_records: bool,
+}
+
+/// What a task commits.
+pub(super) struct Sealed {
+    pub task: TaskId,
+    pub committed: Committed,
+    pub changed: BTreeSet<StoreId>,
+    /// Whether the commit counts as progress.
+    pub has_advanced: bool,
+}
+
+impl Writer {
+    pub fn new(id: String, config: ProducerConfig, settings: &Settings) -> Self {
+        let transactional = Some(TransactionalConfig { id, timeout: settings.transaction_timeout, bumps_epochs: true });
+        Self {
+            handle: ProducerHandle(0),
+            config: ProducerConfig { transactional, ..config },
+            phase: Phase::Absent(Instant(0)),
+            transaction: Transaction::default(),
+            dirty_since: None,
+            steps: 0,
+        }
+    }
+
+    pub fn has_started(&self) -> bool {
+        !matches!(self.phase, Phase::Absent(_) | Phase::Starting)
+    }
+
+    /// Whether the transaction's timeout may be running.
+    pub fn has_begun(&self) -> bool {
+        self.transaction.has_records || !self.sealed().is_empty()
+    }
+
+    /// Whether it has a producer, and waits for no response.
+    pub fn is_settled(&self) -> bool {
+        matches!(self.phase, Phase::Open) && self.transaction.in_flight.is_empty()
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.is_settled() && self.dirty_since.is_none()
+    }
+
+    /// When the next commit begins.
+    pub fn due_at(&self, settings: &Settings) -> Option<Instant> {
+        self.dirty_since.filter(|_| matches!(self.phase, Phase::Open)).map(|since| since + settings.commit_interval)
+    }
+
+    /// The tasks of the commit in progress.
+    pub fn sealed(&self) -> &[Sealed] {
+        match &self.phase {
+            Phase::Draining(sealed) | Phase::Committing(sealed) => sealed,
+            Phase::Absent(_) | Phase::Starting | Phase::Open => &[],
+        }
+    }
+
+    pub fn note_ends(&mut self, ends: BTreeMap<TopicPartition, Offset>) {
+        // Acknowledgements may arrive in any order.
+        for (partition, end) in ends {
+            let highest = self.transaction.ends.entry(partition).or_insert(end);
+            *highest = end.max(*highest);
+        }
+    }
+
+    pub fn handle_appended(&mut self, id: CommandId, partition: TopicPartition, offsets: Range<Offset>) {
+        if self.transaction.in_flight.contains(&id) {
+            self.transaction.ledger.note_appended(partition, offsets);
+        }
+    }
+
+    pub fn send(&mut self, output: &mut Output, requests: &mut Requests) {
+        self.transaction.ledger.note_sent(std::mem::take(&mut output.authors));
+        self.transaction.destinations.append(&mut output.destinations);
+        if output.rejections.is_tracing {
+            self.transaction.copies.extend_from_slice(&output.records);
+            self.transaction.copied_bytes += output.bytes;
+        }
+        self.produce(output.take(), requests);
+    }
+
+    pub fn produce(&mut self, records: Vec<OutgoingRecord>, requests: &mut Requests) {
+        if records.is_empty() {
+            return;
+        }
+        let id = requests.next_id();
+        self.transaction.in_flight.insert(id);
+        self.transaction.has_records = true;
+        requests.operations.push(Operation::Produce { producer: self.handle, id, records });
+    }
+
+    /// Drops the producer. Its successor has the same transactional id, so its start ends the open transaction.
+    pub fn discard(&mut self, until: Instant, requests: &mut Requests) {
+        requests.operations.push(Operation::RemoveProducer(self.handle));
+        self.reset(Phase::Absent(until));
+    }
+
+    /// Forgets the transaction and all work since.
+    pub fn reset(&mut self, phase: Phase) {
+        self.phase = phase;
+        self.transaction = Transaction::default();
+        self.dirty_since = None;
+        self.steps = 0;
+    }
+
+    pub fn start(&mut self, requests: &mut Requests) {
+        self.handle = ProducerHandle(self.handle.0 + 1);
+        self.phase = Phase::Starting;
+        requests.operations.push(Operation::AddProducer { producer: self.handle, config: self.config.clone() });
+        requests.operations.push(Operation::ReportOffsets(self.handle));
+        requests.operations.push(Operation::Transact { producer: self.handle, step: TransactionStep::Start });
+    }
+
+    pub fn check(&self) {
+        let Transaction { in_flight, ends, has_records, .. } = &self.transaction;
+        assert!(self.has_started() || !has_records, "records are sent only after earlier producers are fenced");
+        assert!(*has_records || in_flight.is_empty() && ends.is_empty(), "no offset is of an earlier transaction");
+    }
+}
