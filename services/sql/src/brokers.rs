@@ -69,6 +69,8 @@ pub(crate) struct Brokers {
     pub identity: Identity,
     /// It connects when it is first needed.
     session: RefCell<Option<Session>>,
+    /// The number of partitions that each topic had when it was last described.
+    partition_counts: RefCell<BTreeMap<String, i32>>,
 }
 
 impl Context {
@@ -111,7 +113,13 @@ impl Identity {
 
 impl Brokers {
     pub fn new(context: &Arc<Context>, cluster: Arc<dyn Cluster>, identity: Identity) -> Self {
-        Self { context: Arc::clone(context), cluster, identity, session: RefCell::default() }
+        Self {
+            context: Arc::clone(context),
+            cluster,
+            identity,
+            session: RefCell::default(),
+            partition_counts: RefCell::default(),
+        }
     }
 
     pub fn cluster_id(&self) -> Result<Option<String>> {
@@ -131,6 +139,16 @@ impl Brokers {
         let mut session = self.session.take().map_or_else(|| self.connect(), Ok)?;
         // After an error it may have requests under way, and is dropped.
         self.context.runtime.block_on(work(&mut session)).inspect(|_| _ = self.session.replace(Some(session)))
+    }
+
+    /// A session rejects a partition that its own metadata lacks, so it is replaced when a topic has changed.
+    fn note_partitions(&self, topics: &BTreeMap<String, TopicInfo>) {
+        for (name, info) in topics {
+            let before = self.partition_counts.borrow_mut().insert(name.clone(), info.partitions);
+            if before.is_some_and(|before| before != info.partitions) {
+                self.session.take();
+            }
+        }
     }
 
     fn call<R: RequestMessage + Into<AnyRequest>>(&self, target: Target, request: R) -> Result<R::Response> {
@@ -220,6 +238,7 @@ impl Platform for Brokers {
             });
             Ok((code, None, topics.collect()))
         })
+        .inspect(|topics| self.note_partitions(topics))
     }
 
     /// It returns when a broker describes the topic.
