@@ -4,6 +4,10 @@
 //! therefore rejects the same commands, and a command can be sent again until its author has read it back. That needs
 //! neither a leader nor transactions. A reader is up to date once it has read a command that it has sent since its
 //! start.
+//!
+//! Invariant, asserted by [`CommandLog::check`]: a command is pending or decided, and the start's is never given up.
+
+mod log_queue;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,9 +21,10 @@ use highwater_client_machine::{
 use highwater_sql_engine::{Catalog, Change, LogEntry};
 use highwater_streams_engine::{Input, Level, Outbox, RawRecord};
 use highwater_wire::ErrorCode;
-use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse};
 use serde::{Deserialize, Serialize};
 
+use self::log_queue::LogQueue;
 use crate::{Bug, Config};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -29,9 +34,14 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(30);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// Below the brokers' default limit on a record.
 const COMMAND_BYTES_MAX: usize = 900_000;
-/// With more bytes waiting for the brokers, entries of the processing log are dropped.
+/// With more bytes waiting for the brokers, nothing more is sent.
 const BUFFERED_BYTES_MAX: usize = 1 << 20;
-const ENTRIES_MAX: usize = 1000;
+const COMMAND_TOPIC_CONFIG: [(&str, &str); 4] = [
+    ("cleanup.policy", "delete"),
+    ("retention.ms", "-1"),
+    ("retention.bytes", "-1"),
+    ("unclean.leader.election.enable", "false"),
+];
 
 /// The fate of a statement's changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,28 +88,28 @@ pub(crate) struct CommandLog {
     has_topics: bool,
     pending: BTreeMap<u64, Pending>,
     last_id: u64,
-    entries: Vec<LogEntry>,
-    /// The last trouble, and when the next may be logged.
-    trouble: (String, Instant),
+    entries: LogQueue,
+    last_error: String,
+    /// When the next error may be logged.
+    warn_at: Instant,
     bug: Option<Bug>,
 }
 
 impl CommandLog {
     pub fn new(config: &Config) -> Self {
         let mut client = ClientConfig { create_topics: false, ..config.client.clone() };
-        (client.producer.acks, client.producer.transactional, client.consumer.out_of_range) =
-            (Acks::All, None, OutOfRange::Fail);
-        let (topic, log_topic) =
-            (format!("{}command_topic", crate::prefix(&config.service_id)), crate::log_topic(&config.service_id));
+        client.producer.acks = Acks::All;
+        client.producer.transactional = None;
+        client.consumer.out_of_range = OutOfRange::Fail;
+
+        let topic = format!("{}command_topic", crate::prefix(&config.service_id));
+        let log_topic = crate::log_topic(&config.service_id);
+        let replication_factor = config.streams.get("replication.factor").and_then(|text| text.trim().parse().ok());
         let mut log = Self {
             decisions: Vec::new(),
             client: Client::new(&client),
             partition: config.fixed.is_none().then(|| TopicPartition::new(&topic, PartitionIndex(0))),
-            replication_factor: config
-                .streams
-                .get("replication.factor")
-                .and_then(|it| it.trim().parse().ok())
-                .unwrap_or(-1),
+            replication_factor: replication_factor.unwrap_or(-1),
             catalog: Arc::new(config.fixed.clone().unwrap_or_else(|| Catalog::new(&log_topic))),
             log_topic,
             start: None,
@@ -108,8 +118,9 @@ impl CommandLog {
             has_topics: false,
             pending: BTreeMap::new(),
             last_id: client.seed,
-            entries: Vec::new(),
-            trouble: ("the brokers do not respond".to_owned(), Instant(0)),
+            entries: LogQueue::default(),
+            last_error: "the brokers do not respond".to_owned(),
+            warn_at: Instant(0),
             bug: config.bug,
         };
         log.start = log.partition.is_some().then(|| log.enqueue(None, &[]));
@@ -132,7 +143,6 @@ impl CommandLog {
 
     pub fn report(&mut self, entries: Vec<LogEntry>) {
         self.entries.extend(entries);
-        self.entries.truncate(ENTRIES_MAX);
     }
 
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
@@ -144,87 +154,116 @@ impl CommandLog {
             }
             Input::Timeout | Input::Flushed(_) | Input::Stop => {}
         }
+
+        // A command of the client may complete at once.
         loop {
             let mut commands = Vec::new();
-            received
-                .completions
-                .drain(..)
-                .for_each(|completion| self.complete(now.mono, completion, &mut commands, out));
-            self.review(now, &mut commands);
+            for completion in received.completions.drain(..) {
+                self.handle_completion(now.mono, completion, &mut commands, out);
+            }
+            self.maybe_create_topics(now.mono, &mut commands);
+            self.send_pending(now.mono, &mut commands);
+            self.send_entries(now, &mut commands);
             if commands.is_empty() {
-                return out.effects.append(&mut received.effects);
+                break;
             }
             self.client.handle_commands(now, commands, &mut received);
         }
+
+        out.effects.append(&mut received.effects);
+        self.check();
     }
 
     pub fn poll_timeout(&self) -> Instant {
-        let pending = self.pending.values().map(|it| it.send_at);
-        let entries = (self.has_topics && !self.entries.is_empty()).then_some(Instant(0));
-        pending
-            .chain([self.client.poll_timeout(), self.connect_at, entries].into_iter().flatten())
-            .min()
-            .unwrap_or(Instant(u64::MAX))
+        let send_at = self.pending.values().map(|pending| pending.send_at).min();
+        let log_at = (self.can_send() && !self.entries.is_empty()).then_some(Instant(0));
+        let timeouts = [send_at, log_at, self.client.poll_timeout(), self.connect_at];
+        timeouts.into_iter().flatten().min().unwrap_or(Instant(u64::MAX))
+    }
+
+    fn check(&self) {
+        assert!(self.start.is_none_or(|id| self.pending.contains_key(&id)), "the start is sent until it is read back");
+        assert!(self.decisions.iter().all(|(id, _)| !self.pending.contains_key(id)), "a command is decided once");
     }
 
     fn enqueue(&mut self, sequence: Option<u64>, changes: &[Change]) -> u64 {
         self.last_id = self.last_id.wrapping_add(1);
-        let changes = changes.iter().map(|it| serde_json::to_value(it).expect("its keys are strings")).collect();
+        let changes =
+            changes.iter().map(|change| serde_json::to_value(change).expect("its keys are strings")).collect();
         let value = serde_json::to_vec(&Command { id: self.last_id, sequence, changes }).expect("it is JSON");
         self.pending.insert(self.last_id, Pending { value, send_at: Instant(0), deadline: None });
         self.last_id
     }
 
-    fn review(&mut self, now: Now, commands: &mut Vec<client::Command>) {
-        let produce = |topic: &str, value: Vec<u8>| {
-            let (partition, value) = (Some(PartitionIndex(0)), Some(value.into()));
-            let record = NewRecord {
-                topic: topic.to_owned(),
-                partition,
-                timestamp: None,
-                key: None,
-                value,
-                headers: Vec::new(),
-            };
-            client::Command::Produce { id: CommandId(0), record }
-        };
-        if self.connect_at.take_if(|at| *at <= now.mono).is_some() {
-            commands.push(client::Command::Call {
-                id: CommandId(0),
-                target: Target::Controller,
-                request: Box::new(self.creation().into()),
-            });
+    fn can_send(&self) -> bool {
+        self.has_topics && self.client.buffered_bytes() < BUFFERED_BYTES_MAX
+    }
+
+    fn maybe_create_topics(&mut self, now: Instant, commands: &mut Vec<client::Command>) {
+        if self.connect_at.take_if(|at| *at <= now).is_none() {
+            return;
         }
-        let (mut decided, has_room) =
-            (Vec::new(), self.has_topics && self.client.buffered_bytes() < BUFFERED_BYTES_MAX);
-        for (id, pending) in self.pending.iter_mut().filter(|(_, it)| it.send_at <= now.mono) {
-            if *pending.deadline.get_or_insert(now.mono + DECISION_TIMEOUT) <= now.mono && self.start != Some(*id) {
-                decided.push((
-                    *id,
-                    Decision::Unknown(format!("it is unknown whether the statement takes effect: {}", self.trouble.0)),
-                ));
-                continue;
-            }
-            pending.send_at = now.mono + RESEND_INTERVAL;
-            commands.extend(
-                self.partition.as_ref().filter(|_| has_room).map(|it| produce(&it.topic, pending.value.clone())),
-            );
-            decided.extend(
-                (self.bug == Some(Bug::DecidedEarly) && self.start != Some(*id)).then_some((*id, Decision::Applied)),
-            );
+
+        // A command topic that is gone is not created again: a new one would not have the catalog.
+        let mut topics = Vec::new();
+        if let Some(partition) = self.partition.as_ref().filter(|_| self.position == Offset(0)) {
+            topics.push(self.new_topic(&partition.topic, &COMMAND_TOPIC_CONFIG));
         }
-        decided.into_iter().for_each(|(id, decision)| self.decide(id, decision));
-        if self.has_topics {
-            commands.extend(
-                self.entries
-                    .drain(..)
-                    .filter(|_| has_room)
-                    .map(|entry| produce(&self.log_topic, entry.to_json(now.wall.0))),
-            );
+        topics.push(self.new_topic(&self.log_topic, &[]));
+
+        let request = Box::new(CreateTopicsRequest { topics, timeout_ms: 5_000, validate_only: false }.into());
+        commands.push(client::Command::Call { id: CommandId(0), target: Target::Controller, request });
+    }
+
+    fn new_topic(&self, name: &str, configs: &[(&str, &str)]) -> CreatableTopic {
+        let config =
+            |&(name, value): &(&str, &str)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) };
+        CreatableTopic {
+            name: name.to_owned(),
+            num_partitions: 1,
+            replication_factor: self.replication_factor,
+            configs: configs.iter().map(config).collect(),
+            ..Default::default()
         }
     }
 
-    fn complete(
+    /// Sends the commands that are due, and gives up on those that have taken too long.
+    fn send_pending(&mut self, now: Instant, commands: &mut Vec<client::Command>) {
+        let partition = self.partition.as_ref().filter(|_| self.can_send());
+        let mut decided = Vec::new();
+
+        for (id, pending) in self.pending.iter_mut().filter(|(_, pending)| pending.send_at <= now) {
+            let is_statement = self.start != Some(*id);
+            let deadline = *pending.deadline.get_or_insert(now + DECISION_TIMEOUT);
+            if is_statement && deadline <= now {
+                let why = format!("it is unknown whether the statement takes effect: {}", self.last_error);
+                decided.push((*id, Decision::Unknown(why)));
+                continue;
+            }
+
+            pending.send_at = now + RESEND_INTERVAL;
+            if let Some(partition) = partition {
+                commands.push(produce(&partition.topic, pending.value.clone()));
+            }
+            if is_statement && self.bug == Some(Bug::DecidedEarly) {
+                decided.push((*id, Decision::Applied));
+            }
+        }
+
+        for (id, decision) in decided {
+            self.decide(id, decision);
+        }
+    }
+
+    fn send_entries(&mut self, now: Now, commands: &mut Vec<client::Command>) {
+        if self.can_send() {
+            for entry in self.entries.take() {
+                commands.push(produce(&self.log_topic, entry.to_json(now.wall.0)));
+            }
+        }
+    }
+
+    fn handle_completion(
         &mut self,
         now: Instant,
         completion: Completion,
@@ -232,71 +271,88 @@ impl CommandLog {
         out: &mut Outbox,
     ) {
         match completion {
-            Completion::Answered { outcome, .. } => {
-                let topics = outcome
-                    .map_err(|it| it.to_string())
-                    .and_then(|it| it.decode::<CreateTopicsRequest>().map_err(|it| it.to_string()));
-                // Without the permission to create them, they may exist all the same.
-                let tolerated = [0, ErrorCode::TopicAlreadyExists.code(), ErrorCode::TopicAuthorizationFailed.code()];
-                match topics.map(|it| it.topics.into_iter().find(|topic| !tolerated.contains(&topic.error_code))) {
-                    Ok(None) => self.begin_reading(commands),
-                    Ok(Some(topic)) => self.retry(
-                        now,
-                        format!("cannot create {}: {}", topic.name, topic.error_message.unwrap_or_default()),
-                        out,
-                    ),
-                    Err(why) => self.retry(now, format!("cannot reach the brokers: {why}"), out),
+            Completion::Answered { outcome: Ok(response), .. } => match response.decode::<CreateTopicsRequest>() {
+                Ok(response) => self.handle_created(now, response, commands, out),
+                Err(error) => self.retry(now, format!("cannot reach the brokers: {error}"), out),
+            },
+            Completion::Answered { outcome: Err(error), .. } => {
+                self.retry(now, format!("cannot reach the brokers: {error}"), out);
+            }
+            Completion::Fetched { records, .. } => {
+                for record in &records {
+                    self.apply(record, out);
                 }
             }
-            Completion::Fetched { records, .. } => records.iter().for_each(|record| self.apply(record, out)),
             Completion::ConsumeFailed { partition, error } => {
-                self.retry(now, format!("cannot read {}: {error}", partition.topic), out)
+                self.retry(now, format!("cannot read {}: {error}", partition.topic), out);
             }
             Completion::Produced { outcome: Err(error), .. } => {
-                self.warn(now, format!("cannot write a command or a log entry: {error}"), out)
+                self.warn(now, format!("cannot write a command or a log entry: {error}"), out);
             }
             _ => {}
         }
     }
 
-    fn begin_reading(&mut self, commands: &mut Vec<client::Command>) {
+    fn handle_created(
+        &mut self,
+        now: Instant,
+        response: CreateTopicsResponse,
+        commands: &mut Vec<client::Command>,
+        out: &mut Outbox,
+    ) {
+        // Without the permission to create the topics, they may exist all the same.
+        let tolerated = [0, ErrorCode::TopicAlreadyExists.code(), ErrorCode::TopicAuthorizationFailed.code()];
+        if let Some(topic) = response.topics.into_iter().find(|topic| !tolerated.contains(&topic.error_code)) {
+            let why = format!("cannot create {}: {}", topic.name, topic.error_message.unwrap_or_default());
+            return self.retry(now, why, out);
+        }
+
         self.has_topics = true;
-        self.pending.values_mut().for_each(|pending| pending.send_at = Instant(0));
-        commands.extend(
-            self.partition
-                .clone()
-                .map(|partition| client::Command::Assign { partition, from: Position::Offset(self.position) }),
-        );
+        for pending in self.pending.values_mut() {
+            pending.send_at = Instant(0);
+        }
+        if let Some(partition) = self.partition.clone() {
+            commands.push(client::Command::Assign { partition, from: Position::Offset(self.position) });
+        }
     }
 
     fn apply(&mut self, record: &RawRecord, out: &mut Outbox) {
         self.position = Offset(record.offset + 1);
         let mut skip = |what, error| {
-            out.lines.push((
-                Level::Warn,
-                format!("skipped {what} at offset {} of the command topic: {error}", record.offset),
-            ))
+            let line = format!("skipped {what} at offset {} of the command topic: {error}", record.offset);
+            out.lines.push((Level::Warn, line));
         };
-        let Ok(Command { id, sequence, changes }) = serde_json::from_slice(record.value.as_deref().unwrap_or_default())
-            .map_err(|error| skip("the record", error))
-        else {
-            return;
+        let command: Command = match serde_json::from_slice(record.value.as_deref().unwrap_or_default()) {
+            Ok(command) => command,
+            Err(error) => return skip("the record", error),
         };
-        let applies =
-            sequence.is_some_and(|it| it == self.catalog.sequence || self.bug == Some(Bug::UnconditionalCommand));
+
+        let is_unconditional = self.bug == Some(Bug::UnconditionalCommand);
+        let applies = command.sequence.is_some_and(|sequence| sequence == self.catalog.sequence || is_unconditional);
         if applies {
-            let changes =
-                changes.iter().filter_map(|it| Change::deserialize(it).map_err(|error| skip("a change", error)).ok());
+            let mut changes = Vec::new();
+            for change in &command.changes {
+                match Change::deserialize(change) {
+                    Ok(change) => changes.push(change),
+                    Err(error) => skip("a change", error),
+                }
+            }
             Arc::make_mut(&mut self.catalog).apply(changes);
         }
-        if self.start.take_if(|start| *start == id).is_some() {
-            self.pending.remove(&id);
+
+        if self.start == Some(command.id) {
+            self.start = None;
+            self.pending.remove(&command.id);
+        } else {
+            self.decide(command.id, if applies { Decision::Applied } else { Decision::Outdated });
         }
-        self.decide(id, if applies { Decision::Applied } else { Decision::Outdated });
     }
 
+    /// Has no effect for another server's command, or for a second copy of one.
     fn decide(&mut self, id: u64, decision: Decision) {
-        self.decisions.extend(self.pending.remove(&id).map(|_| (id, decision)));
+        if self.pending.remove(&id).is_some() {
+            self.decisions.push((id, decision));
+        }
     }
 
     fn retry(&mut self, now: Instant, why: String, out: &mut Outbox) {
@@ -305,36 +361,22 @@ impl CommandLog {
     }
 
     fn warn(&mut self, now: Instant, why: String, out: &mut Outbox) {
-        if self.trouble.1 <= now {
-            self.trouble.1 = now + WARNING_INTERVAL;
+        if self.warn_at <= now {
+            self.warn_at = now + WARNING_INTERVAL;
             out.lines.push((Level::Warn, why.clone()));
         }
-        self.trouble.0 = why;
+        self.last_error = why;
     }
+}
 
-    fn creation(&self) -> CreateTopicsRequest {
-        let topic = |name: &String, configs: &[(&str, &str)]| CreatableTopic {
-            name: name.clone(),
-            num_partitions: 1,
-            replication_factor: self.replication_factor,
-            configs: configs
-                .iter()
-                .map(|(name, it)| CreatableTopicConfig { name: (*name).to_owned(), value: Some((*it).to_owned()) })
-                .collect(),
-            ..Default::default()
-        };
-        let kept = [
-            ("cleanup.policy", "delete"),
-            ("retention.ms", "-1"),
-            ("retention.bytes", "-1"),
-            ("unclean.leader.election.enable", "false"),
-        ];
-        // A topic that is gone is not created again: a new one would not have the catalog.
-        let commands = self.partition.iter().filter(|_| self.position == Offset(0)).map(|it| topic(&it.topic, &kept));
-        CreateTopicsRequest {
-            topics: commands.chain([topic(&self.log_topic, &[])]).collect(),
-            timeout_ms: 5_000,
-            validate_only: false,
-        }
-    }
+fn produce(topic: &str, value: Vec<u8>) -> client::Command {
+    let record = NewRecord {
+        topic: topic.to_owned(),
+        partition: Some(PartitionIndex(0)),
+        timestamp: None,
+        key: None,
+        value: Some(value.into()),
+        headers: Vec::new(),
+    };
+    client::Command::Produce { id: CommandId(0), record }
 }

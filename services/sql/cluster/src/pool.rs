@@ -72,7 +72,7 @@ impl Pool {
             }
             Effect::Send { connection, frame } => {
                 let Some(id) = self.lease(now, (owner, connection)) else { return };
-                let lease = self.real.get_mut(&id).and_then(|it| it.lease.as_mut()).expect("it was just leased");
+                let lease = self.real.get_mut(&id).and_then(|real| real.lease.as_mut()).expect("it was just leased");
                 lease.waiting.push(Effect::Send { connection: id, frame });
                 self.advance(now, id, Outbox::default());
             }
@@ -119,12 +119,22 @@ impl Pool {
     /// Closes idle connections, and those whose handshake has timed out. To be called a few times a second.
     pub fn expire(&mut self, now: Instant) {
         self.close_idle(|since, _| since + IDLE_MAX <= now);
-        let waiting = self.real.iter().filter(|(_, real)| real.lease.as_ref().is_some_and(|it| it.in_flight == 0));
+
+        let waiting =
+            self.real.iter().filter(|(_, real)| real.lease.as_ref().is_some_and(|lease| lease.in_flight == 0));
         for id in waiting.map(|(id, _)| *id).collect::<Vec<_>>() {
             let mut out = Outbox::default();
             self.real.get_mut(&id).expect("a failure closes no other lease").handshake.expire(now, &mut out);
             self.advance(now, id, out);
         }
+        self.check();
+    }
+
+    fn check(&self) {
+        for (id, real) in &self.real {
+            assert_eq!(real.lease.is_none(), self.idle.contains_key(id), "a connection is either leased or idle");
+        }
+        assert!(self.idle.keys().all(|id| self.real.contains_key(id)), "a closed connection is never leased again");
     }
 
     /// The real connection of a logical one, or `None` if that has ended. It prefers the one that it had last, since a
@@ -134,6 +144,7 @@ impl Pool {
         if self.leased_by(user, last).is_some() {
             return last;
         }
+
         let mut idle = last.filter(|id| self.idle.contains_key(id)).into_iter().chain(self.idle.keys().copied());
         let id = idle.find(|id| self.real[id].address == address).unwrap_or_else(|| self.open(now, &address));
         self.idle.remove(&id);
@@ -143,13 +154,15 @@ impl Pool {
     }
 
     fn leased_by(&self, user: Logical, last: Option<ConnectionId>) -> Option<ConnectionId> {
-        last.filter(|id| self.real.get(id).and_then(|it| it.lease.as_ref()).is_some_and(|it| it.user == user))
+        last.filter(|id| self.real.get(id).and_then(|real| real.lease.as_ref()).is_some_and(|lease| lease.user == user))
     }
 
     fn open(&mut self, now: Instant, address: &Address) -> ConnectionId {
         self.last_id += 1;
-        let (id, mut out) = (ConnectionId(self.last_id), Outbox::default());
+        let id = ConnectionId(self.last_id);
         let config = NetworkConfig { bootstrap: vec![address.clone()], first_connection: id, ..self.config.clone() };
+
+        let mut out = Outbox::default();
         let mut handshake = Network::new(config);
         handshake.any_ready(now, &mut out);
         self.effects.append(&mut out.effects);
@@ -168,6 +181,7 @@ impl Pool {
             };
             return self.fail(id, reason);
         }
+
         let real = self.real.get_mut(&id).expect("the caller has found it");
         if let Some(lease) = &mut real.lease
             && (lease.in_flight > 0 || real.handshake.any_ready(now, &mut out).is_some())

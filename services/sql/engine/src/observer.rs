@@ -102,13 +102,15 @@ impl Observer {
                 messages.push(misplaced_message(topic, count));
             }
         }
-        if incidents.unlisted > 0 {
-            messages.push(format!("{} further errors are not listed", std::mem::take(&mut incidents.unlisted)));
-        }
 
         incidents.summarized = counts;
         for message in messages {
             incidents.entries.push(LogEntry { query: self.query.clone(), stage: Stage::Processing, message });
+        }
+
+        let unlisted = std::mem::take(&mut incidents.unlisted);
+        if unlisted > 0 {
+            incidents.entries.push(LogEntry::omitted(&self.query, unlisted));
         }
     }
 

@@ -11,10 +11,12 @@ pub(crate) const LOG_COLUMNS: [(&str, &str); 4] = [
     (
         "MESSAGE",
         "STRUCT<type INT,
-            deserializationError STRUCT<target STRING, errorMessage STRING, recordB64 STRING, cause ARRAY<STRING>, `topic` STRING>,
+            deserializationError STRUCT<target STRING, errorMessage STRING, recordB64 STRING,
+                cause ARRAY<STRING>, `topic` STRING>,
             recordProcessingError STRUCT<errorMessage STRING, record STRING, cause ARRAY<STRING>>,
             productionError STRUCT<errorMessage STRING>,
-            serializationError STRUCT<target STRING, errorMessage STRING, record STRING, cause ARRAY<STRING>, `topic` STRING>,
+            serializationError STRUCT<target STRING, errorMessage STRING, record STRING,
+                cause ARRAY<STRING>, `topic` STRING>,
             kafkaStreamsThreadError STRUCT<errorMessage STRING, threadName STRING, cause ARRAY<STRING>>>",
     ),
 ];
@@ -22,7 +24,8 @@ pub(crate) const LOG_COLUMNS: [(&str, &str); 4] = [
 /// A record of the processing log. It never has the content of a record, beyond the value that an error is about.
 #[derive(Clone, Debug)]
 pub struct LogEntry {
-    pub(super) query: String,
+    /// The id of its query.
+    pub query: String,
     pub(super) stage: Stage,
     /// What has happened.
     pub message: String,
@@ -43,6 +46,12 @@ impl LogEntry {
     /// For a query that has failed as a whole.
     pub fn failure(query: &str, message: &str) -> Self {
         Self { query: query.to_owned(), stage: Stage::Running, message: message.to_owned() }
+    }
+
+    /// For errors that were too many to get an entry each.
+    pub fn omitted(query: &str, count: u64) -> Self {
+        let message = format!("{count} further errors are not listed");
+        Self { query: query.to_owned(), stage: Stage::Processing, message }
     }
 
     /// The value of its record.
