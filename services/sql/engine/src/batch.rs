@@ -3,9 +3,11 @@
 //! Sorts, groups, joins and tables hold rows, which count against one limit of memory. An expression that fails ends
 //! the statement.
 
+mod conditions;
 mod group;
 mod join;
 mod lookup;
+mod memory;
 mod scan;
 
 use std::cell::{Cell, RefCell};
@@ -14,10 +16,11 @@ use std::collections::HashSet;
 use std::ops::ControlFlow;
 
 use highwater_sql_expr::value::{self, compare, is_null, weight};
-use highwater_sql_expr::{Compiled, Context, Value};
+use highwater_sql_expr::{Compiled, Context, Expr, Value};
 use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::Stats;
 
+use self::memory::{Held, Memory};
 use crate::plan::{Operation, Step};
 use crate::planner::{BatchPlan, Wanted};
 use crate::topology::explode;
@@ -47,14 +50,6 @@ struct Execution<'a> {
     progress: Cell<(u64, u64)>,
 }
 
-/// Memory that is given back when this is dropped.
-struct Held<'a>(&'a Memory, usize);
-
-struct Memory {
-    bytes: Cell<usize>,
-    bytes_max: usize,
-}
-
 pub(crate) fn run(
     plan: &BatchPlan,
     catalog: &Catalog,
@@ -69,13 +64,14 @@ pub(crate) fn run(
         context: platform.services().context(),
         observer: Observer::new("transient", plan.root.id + 1),
         output: RefCell::new(output),
-        memory: Memory { bytes: Cell::new(0), bytes_max: settings.memory_bytes },
+        memory: Memory::new(settings.memory_bytes),
         ticks: Cell::new(0),
         progress: Cell::new((0, 0)),
     };
+
     for (step, wanted) in &plan.subqueries {
         let result = execution.subquery(step, *wanted)?;
-        execution.memory.bytes.update(|bytes| bytes + 2 * weight(&result));
+        execution.memory.charge(2 * weight(&result));
         execution.context.subqueries.push(result);
     }
     _ = execution.run(&plan.root, &mut |row| execution.output.borrow_mut().row(&row, false).and(MORE))?;
@@ -98,17 +94,11 @@ impl Execution<'_> {
             self.observer.count(step.id);
             self.tick().and_then(|()| sink(row))
         };
+
         let input = || &step.inputs[0];
         match &step.operation {
             Operation::Scan(source, columns) => self.scan(step.id, source, columns, None, sink),
-            Operation::Filter(test) => {
-                let compiled = Compiled::new(test, &self.context)?;
-                let sink = &mut |row: Row| if compiled.holds(&row)? { sink(row) } else { MORE };
-                let Operation::Scan(source, columns) = &input().operation else { return self.run(input(), sink) };
-                self.scan(input().id, source, columns, Some(test), &mut |row| {
-                    (self.observer.count(input().id), sink(row)).1
-                })
-            }
+            Operation::Filter(test) => self.filter(test, input(), sink),
             Operation::Project(columns) => {
                 let columns = Compiled::all(columns, &self.context)?;
                 self.run(input(), &mut |row| sink(evaluate(&columns, &row)?))
@@ -122,20 +112,42 @@ impl Execution<'_> {
             Operation::Join(join) => self.join(join, &step.inputs, sink),
             Operation::Sort { keys, kept } => self.sort(keys, *kept, input(), sink),
             Operation::Limit { offset, count } => self.limit(*offset, count.unwrap_or(u64::MAX), input(), sink),
-            Operation::Distinct => {
-                let (mut seen, mut held) = (HashSet::new(), self.hold());
-                self.run(input(), &mut |row| match identity(&row) {
-                    key if seen.contains(&key) => MORE,
-                    key => held.add(ROW_BYTES + key.len()).map(|()| seen.insert(key)).and_then(|_| sink(row)),
-                })
-            }
+            Operation::Distinct => self.distinct(input(), sink),
             Operation::Union => each(&step.inputs, |input| self.run(input, sink)),
             Operation::Rekey { .. } | Operation::Repartition => unreachable!("only a streaming query has keys"),
         }
     }
 
+    fn filter(&self, test: &Expr, input: &Step, sink: Sink<'_>) -> Flow {
+        let compiled = Compiled::new(test, &self.context)?;
+        let sink = &mut |row: Row| if compiled.holds(&row)? { sink(row) } else { MORE };
+
+        // A scan gets the test too, to fetch less.
+        let Operation::Scan(source, columns) = &input.operation else { return self.run(input, sink) };
+        self.scan(input.id, source, columns, Some(test), &mut |row| {
+            self.observer.count(input.id);
+            sink(row)
+        })
+    }
+
+    fn distinct(&self, input: &Step, sink: Sink<'_>) -> Flow {
+        let mut seen = HashSet::new();
+        let mut held = self.memory.hold();
+        self.run(input, &mut |row| {
+            let key = identity(&row);
+            if seen.contains(&key) {
+                return MORE;
+            }
+
+            held.add(ROW_BYTES + key.len())?;
+            seen.insert(key);
+            sink(row)
+        })
+    }
+
     fn subquery(&self, step: &Step, wanted: Wanted) -> Result<Value> {
-        let (mut values, mut held) = (Vec::new(), self.hold());
+        let mut values = Vec::new();
+        let mut held = self.memory.hold();
         _ = self.run(step, &mut |mut row| {
             held.add(2 * weight_of(&row))?;
             values.push(row.pop().unwrap_or(Value::Null));
@@ -147,6 +159,7 @@ impl Execution<'_> {
                 Wanted::One | Wanted::All => MORE,
             }
         })?;
+
         values.sort_by(compare);
         Ok(match wanted {
             Wanted::Exists => Value::Boolean(!values.is_empty()),
@@ -157,15 +170,11 @@ impl Execution<'_> {
 
     /// With a limit it holds at most twice the rows that are kept.
     fn sort(&self, keys: &[(usize, bool, bool)], kept: Option<u64>, input: &Step, sink: Sink<'_>) -> Flow {
-        let order = |a: &Row, b: &Row| {
-            let by_key = |&(at, is_descending, has_nulls_first): &(usize, bool, bool)| {
-                let is_reversed = if is_null(&a[at]) || is_null(&b[at]) { has_nulls_first } else { is_descending };
-                if is_reversed { compare(&b[at], &a[at]) } else { compare(&a[at], &b[at]) }
-            };
-            keys.iter().map(by_key).find(|it| it.is_ne()).unwrap_or(Ordering::Equal)
-        };
-        let (kept, mut rows, mut held) =
-            (kept.and_then(|it| it.try_into().ok()).unwrap_or(usize::MAX), Vec::new(), self.hold());
+        let order = |one: &Row, other: &Row| compare_rows(one, other, keys);
+        let kept = kept.and_then(|kept| kept.try_into().ok()).unwrap_or(usize::MAX);
+
+        let mut rows = Vec::new();
+        let mut held = self.memory.hold();
         _ = self.run(input, &mut |row| {
             held.add(weight_of(&row))?;
             rows.push(row);
@@ -175,12 +184,17 @@ impl Execution<'_> {
             }
             MORE
         })?;
+
         rows.sort_by(order);
         each(rows, sink)
     }
 
     fn limit(&self, offset: u64, count: u64, input: &Step, sink: Sink<'_>) -> Flow {
-        let (mut seen, end, mut outcome) = (0, offset.saturating_add(count), ControlFlow::Continue(()));
+        let end = offset.saturating_add(count);
+        let mut seen = 0;
+        // Reaching the limit ends the input, but not the steps after this one.
+        let mut outcome = ControlFlow::Continue(());
+
         if count > 0 {
             _ = self.run(input, &mut |row| {
                 seen += 1;
@@ -203,40 +217,26 @@ impl Execution<'_> {
         let (done, total) = self.progress.get();
         self.output.borrow_mut().progress(done, total)
     }
-
-    fn hold(&self) -> Held<'_> {
-        Held(&self.memory, 0)
-    }
-}
-
-impl Held<'_> {
-    fn add(&mut self, bytes: usize) -> Result<()> {
-        let Self(memory, own) = self;
-        *own += bytes;
-        memory.bytes.update(|all| all + bytes);
-        if memory.bytes.get() > memory.bytes_max {
-            let limit = memory.bytes_max >> 20;
-            fail!(
-                "the query needs more than {limit} MiB: narrow it with WHERE or LIMIT, or raise highwater.query.memory.bytes"
-            );
-        }
-        Ok(())
-    }
-
-    fn release(&mut self, bytes: usize) {
-        self.1 -= bytes;
-        self.0.bytes.update(|all| all - bytes);
-    }
-}
-
-impl Drop for Held<'_> {
-    fn drop(&mut self) {
-        self.release(self.1);
-    }
 }
 
 fn each<T>(items: impl IntoIterator<Item = T>, mut visit: impl FnMut(T) -> Flow) -> Flow {
-    items.into_iter().map(&mut visit).find(|it| !matches!(it, Ok(ControlFlow::Continue(())))).unwrap_or(MORE)
+    for item in items {
+        if visit(item)?.is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
+    }
+    MORE
+}
+
+fn compare_rows(one: &Row, other: &Row, keys: &[(usize, bool, bool)]) -> Ordering {
+    for &(at, is_descending, has_nulls_first) in keys {
+        let order = compare(&one[at], &other[at]);
+        if order.is_ne() {
+            let is_reversed = if is_null(&one[at]) || is_null(&other[at]) { has_nulls_first } else { is_descending };
+            return if is_reversed { order.reverse() } else { order };
+        }
+    }
+    Ordering::Equal
 }
 
 fn evaluate(exprs: &[Compiled], row: &[Value]) -> Result<Row> {
@@ -250,6 +250,8 @@ fn weight_of(row: &[Value]) -> usize {
 /// Equal for equal rows, where NULL equals NULL.
 fn identity<'a>(values: impl IntoIterator<Item = &'a Value>) -> Vec<u8> {
     let mut bytes = Vec::new();
-    values.into_iter().for_each(|it| value::encode_key(it, &mut bytes));
+    for part in values {
+        value::encode_key(part, &mut bytes);
+    }
     bytes
 }

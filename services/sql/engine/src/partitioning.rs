@@ -153,9 +153,9 @@ impl Step {
 /// The report about `count` misplaced keys.
 pub(crate) fn misplaced_message(topic: &str, count: u64) -> String {
     format!(
-        "{count} records of {topic} were placed by another partitioner than the records that they are joined or grouped \
-         with, so results may be missing. Run SET '{REPARTITION_PROPERTY}' = 'true', and create the query again under \
-         another name"
+        "{count} records of {topic} were placed by another partitioner than the records that they are joined or \
+         grouped with, so results may be missing. Run SET '{REPARTITION_PROPERTY}' = 'true', and create the query \
+         again under another name"
     )
 }
 

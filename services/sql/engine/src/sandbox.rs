@@ -1,20 +1,19 @@
 //! Topics, a registry and persistent queries in memory. A write returns when every query has processed it.
 
+mod services;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use highwater_client_machine::{Position, partition_of_key};
-use highwater_formats::ParsedSchema;
-use highwater_formats::framing::SchemaRef;
-use highwater_serdes::SerdeError;
 use highwater_sql_syntax::{Error, Result, fail};
 use highwater_streams_engine::{Query, RawRecord, Rows, TestDriver};
 
+use self::services::Memory;
 use crate::{
-    Access, Catalog, Change, Environment, Feed, LogEntry, NewTopic, Observer, PersistentQuery, Platform, Polled,
-    QueryState, QueryStatus, Registry, Services, TopicInfo,
+    Access, Catalog, Change, Feed, LogEntry, NewTopic, Observer, PersistentQuery, Platform, Polled, QueryState,
+    QueryStatus, Services, TopicInfo,
 };
 
 const LOG_TOPIC: &str = "default_ksql_processing_log";
@@ -47,13 +46,6 @@ struct Running {
     position: usize,
 }
 
-#[derive(Default)]
-struct Memory {
-    /// Subjects and schemas, by their ids from 1.
-    schemas: Mutex<Vec<(String, ParsedSchema)>>,
-    draws: AtomicU64,
-}
-
 struct Snapshot(std::vec::IntoIter<Polled>);
 
 impl Default for Sandbox {
@@ -75,7 +67,8 @@ impl Sandbox {
     /// A query cannot start.
     pub fn with_catalog(catalog: Arc<Catalog>) -> Result<Self> {
         let sandbox = Self::default();
-        let topics = catalog.sources.values().map(|it| (it.topic.clone(), vec![Vec::new(); it.partitions as usize]));
+        let topics =
+            catalog.sources.values().map(|source| (source.topic.clone(), vec![Vec::new(); source.partitions as usize]));
         sandbox.state.borrow_mut().topics.extend(topics);
         sandbox.follow(catalog).map(|()| sandbox)
     }
@@ -89,7 +82,7 @@ impl Sandbox {
         let state = &mut *self.state.borrow_mut();
         state.queries.retain(|id, _| catalog.queries.contains_key(id));
         for (id, query) in &catalog.queries {
-            if state.queries.get(id).is_none_or(|it| it.query.plan != query.plan) {
+            if state.queries.get(id).is_none_or(|running| running.query.plan != query.plan) {
                 state.queries.insert(id.clone(), self.start(state, query)?);
             }
         }
@@ -100,12 +93,8 @@ impl Sandbox {
     /// The records of a topic in the order of their writing.
     pub fn records(&self, topic: &str) -> Vec<RawRecord> {
         let state = self.state.borrow();
-        state
-            .written
-            .iter()
-            .filter(|it| it.0 == topic)
-            .map(|(_, partition, offset)| state.topics[topic][*partition][*offset].clone())
-            .collect()
+        let places = state.written.iter().filter(|(name, ..)| name == topic);
+        places.map(|(_, partition, offset)| state.topics[topic][*partition][*offset].clone()).collect()
     }
 
     /// A new version of a query starts over here, and what it writes again is dropped, since a driver cannot hand over
@@ -128,6 +117,7 @@ impl State {
         let Some(partitions) = self.topics.get_mut(topic) else { fail!("the topic {topic} does not exist") };
         let partition =
             partition.or(record.key.as_ref().map(|key| partition_of_key(key, partitions.len()) as usize)).unwrap_or(0);
+
         let offset = partitions[partition].len();
         partitions[partition].push(RawRecord { offset: offset as i64, ..record });
         self.written.push((topic.to_owned(), partition, offset));
@@ -135,25 +125,29 @@ impl State {
     }
 
     fn log(&mut self, entries: Vec<LogEntry>) -> Result<()> {
-        entries.iter().try_for_each(|it| {
-            self.append(LOG_TOPIC, None, RawRecord { value: Some(it.to_json(0).into()), ..RawRecord::default() })
-        })
-    }
-
-    fn run(&mut self) -> Result<()> {
-        let is_paused = |catalog: &Catalog, id: &str| catalog.queries[id].is_paused;
-        while let Some(running) = (self.queries.values_mut())
-            .filter(|it| it.position < self.written.len() && !is_paused(&self.catalog, &it.query.id))
-            .min_by_key(|it| it.position)
-        {
-            let (topic, mut written) =
-                (self.catalog.sources[&running.query.sink].topic.clone(), running.step(&self.topics, &self.written)?);
-            running.observer.summarize(&running.driver.stats());
-            let entries = running.observer.take_entries();
-            written.remove(&*topic).into_iter().flatten().try_for_each(|record| self.append(&topic, None, record))?;
-            self.log(entries)?;
+        for entry in entries {
+            self.append(LOG_TOPIC, None, RawRecord { value: Some(entry.to_json(0).into()), ..RawRecord::default() })?;
         }
         Ok(())
+    }
+
+    /// Lets the queries process all records, in the order of their writing.
+    fn run(&mut self) -> Result<()> {
+        loop {
+            let active = self.queries.values_mut().filter(|running| !self.catalog.queries[&running.query.id].is_paused);
+            let slowest = active.min_by_key(|running| running.position);
+            let Some(running) = slowest.filter(|running| running.position < self.written.len()) else { return Ok(()) };
+
+            let topic = self.catalog.sources[&running.query.sink].topic.clone();
+            let results = running.step(&self.topics, &self.written)?.remove(topic.as_str()).unwrap_or_default();
+            running.observer.summarize(&running.driver.stats());
+            let entries = running.observer.take_entries();
+
+            for record in results {
+                self.append(&topic, None, record)?;
+            }
+            self.log(entries)?;
+        }
     }
 }
 
@@ -165,11 +159,10 @@ impl Running {
     ) -> Result<BTreeMap<Arc<str>, Vec<RawRecord>>> {
         let (topic, partition, offset) = &written[self.position];
         self.position += 1;
-        if let Some(record) = topics.get(topic).and_then(|it| it.get(*partition)?.get(*offset)) {
-            self.driver
-                .append(topic, Some(*partition as i32), record.clone())
-                .and_then(|_| self.driver.run())
-                .map_err(Error::new)?;
+
+        if let Some(record) = topics.get(topic).and_then(|partitions| partitions.get(*partition)?.get(*offset)) {
+            self.driver.append(topic, Some(*partition as i32), record.clone()).map_err(Error::new)?;
+            self.driver.run().map_err(Error::new)?;
         }
         Ok(self.driver.read_all())
     }
@@ -192,9 +185,9 @@ impl Platform for Sandbox {
     }
 
     fn status(&self, query: &str) -> QueryStatus {
-        let status = |it: &Running| QueryStatus {
+        let status = |running: &Running| QueryStatus {
             state: QueryState::Running,
-            counts: it.observer.counts(&it.driver.stats()),
+            counts: running.observer.counts(&running.driver.stats()),
             ..QueryStatus::default()
         };
         self.state.borrow().queries.get(query).map(status).unwrap_or_default()
@@ -210,23 +203,26 @@ impl Platform for Sandbox {
 
     fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>> {
         let state = self.state.borrow();
-        let wanted = state.topics.iter().filter(|(name, _)| only.is_none_or(|it| it == *name));
-        Ok(wanted.map(|(name, it)| (name.clone(), TopicInfo { partitions: it.len() as i32, replicas: 1 })).collect())
+        let wanted = state.topics.iter().filter(|(name, _)| only.is_none_or(|only| only == *name));
+        Ok(wanted
+            .map(|(name, logs)| (name.clone(), TopicInfo { partitions: logs.len() as i32, replicas: 1 }))
+            .collect())
     }
 
     fn create_topic(&self, topic: &NewTopic) -> Result<()> {
-        self.state.borrow_mut().topics.entry(topic.name.clone()).or_insert(vec![
-            Vec::new();
-            topic.partitions.clamp(1, 1000)
-                as usize
-        ]);
+        let partitions = vec![Vec::new(); topic.partitions.clamp(1, 1000) as usize];
+        self.state.borrow_mut().topics.entry(topic.name.clone()).or_insert(partitions);
         Ok(())
     }
 
     fn delete_topic(&self, name: &str) -> Result<()> {
         let state = &mut *self.state.borrow_mut();
         state.topics.remove(name);
-        state.written.iter_mut().filter(|it| it.0 == name).for_each(|it| it.0.clear());
+
+        // The entries stay, since queries have positions among them.
+        for (topic, ..) in state.written.iter_mut().filter(|(topic, ..)| topic == name) {
+            topic.clear();
+        }
         Ok(())
     }
 
@@ -236,9 +232,11 @@ impl Platform for Sandbox {
 
     fn produce(&self, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()> {
         let state = &mut *self.state.borrow_mut();
-        records.into_iter().try_for_each(|(partition, record)| {
-            state.append(topic, Some(partition as usize), record).and_then(|()| state.run())
-        })
+        for (partition, record) in records {
+            state.append(topic, Some(partition as usize), record)?;
+            state.run()?;
+        }
+        Ok(())
     }
 
     fn offsets(&self, topic: &str, partitions: &[i32], at: Position) -> Result<Vec<i64>> {
@@ -249,11 +247,8 @@ impl Platform for Sandbox {
             Position::Timestamp(time) => record.timestamp >= time.0,
         };
         let all = &self.state.borrow().topics[topic];
-        Ok(partitions
-            .iter()
-            .map(|it| &all[*it as usize])
-            .map(|it| it.iter().position(is_at).unwrap_or(it.len()) as i64)
-            .collect())
+        let logs = partitions.iter().map(|partition| &all[*partition as usize]);
+        Ok(logs.map(|log| log.iter().position(is_at).unwrap_or(log.len()) as i64).collect())
     }
 
     fn consume(&self, starts: &[(&str, i32, i64)]) -> Result<Box<dyn Feed + '_>> {
@@ -278,45 +273,4 @@ impl Feed for Snapshot {
     }
 
     fn pause(&mut self, _: usize, _: bool) {}
-}
-
-impl Memory {
-    fn schemas(&self) -> MutexGuard<'_, Vec<(String, ParsedSchema)>> {
-        self.schemas.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Environment for Memory {
-    fn now_ms(&self) -> i64 {
-        0
-    }
-
-    fn random(&self) -> u64 {
-        (self.draws.fetch_add(1, Ordering::Relaxed) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
-    }
-}
-
-impl Registry for Memory {
-    fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema, SerdeError> {
-        let found =
-            self.schemas().iter().zip(1..).find(|(_, id)| schema == SchemaRef::Id(*id)).map(|((_, it), _)| it.clone());
-        found.ok_or_else(|| SerdeError::new(format_args!("there is no schema {schema}")))
-    }
-
-    fn latest(&self, subject: &str) -> Result<Option<i32>, SerdeError> {
-        Ok(self.schemas().iter().rposition(|(other, _)| other == subject).map(|at| at as i32 + 1))
-    }
-
-    fn delete(&self, subject: &str) -> Result<(), SerdeError> {
-        for (name, _) in self.schemas().iter_mut().filter(|(name, _)| name == subject) {
-            name.clear();
-        }
-        Ok(())
-    }
-
-    fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32, SerdeError> {
-        let (mut all, text) = (self.schemas(), schema.canonical());
-        let known = all.iter().position(|(other, it)| other == subject && it.canonical() == text);
-        Ok(known.unwrap_or_else(|| (all.len(), all.push((subject.to_owned(), schema.clone()))).0) as i32 + 1)
-    }
 }

@@ -30,56 +30,92 @@ struct Group {
     bytes: usize,
 }
 
+/// A row that waits for the bounds of its session.
+struct TimedRow {
+    identity: Vec<u8>,
+    time: i64,
+    key: Row,
+    row: Row,
+}
+
 impl Execution<'_> {
     pub(super) fn group(&self, aggregation: &Aggregation, input: &Step, sink: Sink<'_>) -> Flow {
-        let (key, calls) =
-            (Compiled::all(&aggregation.group, &self.context)?, Accumulators::new(&aggregation.calls, &self.context)?);
-        let time = aggregation.time.as_ref().map(|it| Compiled::new(it, &self.context)).transpose()?;
-        let time_of = |row: &Row| time.as_ref().map_or(Ok(None), |time| time.eval(row).map(|it| integer(&it)));
-        let mut groups =
-            Groups { calls, positions: HashMap::new(), groups: Vec::new(), seen: HashSet::new(), held: self.hold() };
-        let (mut timed, mut held) = (Vec::new(), self.hold());
+        let calls = Accumulators::new(&aggregation.calls, &self.context)?;
+        let mut groups = Groups {
+            calls,
+            positions: HashMap::new(),
+            groups: Vec::new(),
+            seen: HashSet::new(),
+            held: self.memory.hold(),
+        };
+        self.fill_groups(aggregation, input, &mut groups)?;
+
+        // Without GROUP BY there is one group, also of no rows.
+        let calls = &groups.calls;
+        if groups.groups.is_empty() && aggregation.group.is_empty() && aggregation.window.is_none() {
+            return sink(calls.finish(Vec::new(), None, &calls.initial()));
+        }
+        each(groups.groups, |group| sink(calls.finish(group.key, group.bounds, &group.states)))
+    }
+
+    fn fill_groups(&self, aggregation: &Aggregation, input: &Step, groups: &mut Groups<'_>) -> Result<()> {
+        let key = Compiled::all(&aggregation.group, &self.context)?;
+        let time = Compiled::all(aggregation.time.as_slice(), &self.context)?;
+        let shape = aggregation.window.map(|window| window.shape);
+
+        let mut waiting = Vec::new();
+        let mut held = self.memory.hold();
         _ = self.run(input, &mut |row| {
             let key = evaluate(&key, &row)?;
-            match (aggregation.window.map(|it| it.shape), time_of(&row)?) {
+            match (shape, evaluate(&time, &row)?.first().and_then(integer)) {
                 (None, _) => groups.add(&key, None, &row)?,
                 (Some(Shape::Hopping { size, advance }), Some(time)) => {
                     let first = time.saturating_sub(size - advance).max(0) / advance * advance;
                     for start in (first..=time).step_by(advance as usize) {
-                        self.tick().and_then(|()| groups.add(&key, Some([start, start.saturating_add(size)]), &row))?;
+                        self.tick()?;
+                        groups.add(&key, Some([start, start.saturating_add(size)]), &row)?;
                     }
                 }
                 (Some(Shape::Session { .. }), Some(time)) => {
                     held.add(2 * weight_of(&key) + weight_of(&row))?;
-                    timed.push((identity(&key), time, key, row));
+                    waiting.push(TimedRow { identity: identity(&key), time, key, row });
                 }
                 (Some(_), None) => {}
             }
             MORE
         })?;
-        if let Some(Shape::Session { gap }) = aggregation.window.map(|it| it.shape) {
-            timed.sort_by(|a, b| (&a.0, a.1).cmp(&(&b.0, b.1)));
-            for session in timed.chunk_by(|a, b| a.0 == b.0 && b.1.saturating_sub(a.1) <= gap) {
-                let bounds = Some([session[0].1, session[session.len() - 1].1]);
-                session.iter().try_for_each(|(_, _, key, row)| groups.add(key, bounds, row))?;
-            }
+
+        if let Some(Shape::Session { gap }) = shape {
+            groups.add_sessions(waiting, gap)?;
         }
-        let Groups { calls, groups, held: _held, .. } = groups;
-        if groups.is_empty() && key.is_empty() && aggregation.window.is_none() {
-            return sink(calls.finish(Vec::new(), None, &calls.initial()));
-        }
-        each(groups, |group| sink(calls.finish(group.key, group.bounds, &group.states)))
+        Ok(())
     }
 }
 
 impl Groups<'_> {
+    fn add_sessions(&mut self, mut rows: Vec<TimedRow>, gap: i64) -> Result<()> {
+        rows.sort_by(|one, other| one.identity.cmp(&other.identity).then(one.time.cmp(&other.time)));
+
+        for session in
+            rows.chunk_by(|one, next| one.identity == next.identity && next.time.saturating_sub(one.time) <= gap)
+        {
+            let bounds = [session[0].time, session[session.len() - 1].time];
+            for TimedRow { key, row, .. } in session {
+                self.add(key, Some(bounds), row)?;
+            }
+        }
+        Ok(())
+    }
+
     fn add(&mut self, key: &Row, bounds: Option<[i64; 2]>, row: &[Value]) -> Result<()> {
-        let (id, mut grown) = (identity(key.iter().chain(&bounds.map(|it| Value::Int64(it[0])))), 0);
+        let id = identity(key.iter().chain(&bounds.map(|[start, _]| Value::Int64(start))));
+        let mut grown = 0;
         let position = *self.positions.entry(id).or_insert_with_key(|id| {
             grown += 2 * ROW_BYTES + id.len() + weight_of(key);
             self.groups.push(Group { key: key.clone(), bounds, states: self.calls.initial(), rows: 0, bytes: 0 });
             self.groups.len() - 1
         });
+
         let group = &mut self.groups[position];
         self.calls.update(&mut group.states, row, 1, |call, args| {
             let args = identity(args.iter().map(AsRef::as_ref));
@@ -89,10 +125,12 @@ impl Groups<'_> {
             is_new
         })?;
         group.rows += 1;
+
         // Measuring a collected list for each row would take quadratic time.
         if group.rows.is_power_of_two() || group.rows.is_multiple_of(64) {
             let bytes = weight_of(&group.states).max(group.bytes);
-            grown += bytes - std::mem::replace(&mut group.bytes, bytes);
+            grown += bytes - group.bytes;
+            group.bytes = bytes;
         }
         self.held.add(grown)
     }

@@ -8,7 +8,7 @@ use highwater_sql_syntax::ast::{Role, Shape};
 use highwater_sql_syntax::{Error, Result};
 use highwater_streams_engine::{self as streams, Query, Rows};
 
-use super::scan::Conditions;
+use super::conditions::Conditions;
 use super::{Execution, Row};
 use crate::plan::{Aggregation, Operation, Step};
 use crate::source::Slot;
@@ -61,11 +61,9 @@ impl Execution<'_> {
     pub(super) fn look_up(
         &self,
         source: &Source,
-        columns: &[usize],
+        slots: &[Slot<'_>],
         conditions: &Conditions<'_>,
     ) -> Result<Option<Vec<Row>>> {
-        let layout = source.layout();
-        let slots: Vec<_> = columns.iter().map(|at| layout[*at].2).collect();
         let key_width = source.columns_in(&Role::Key).len();
         let Some(keys) = keys(key_width, conditions) else { return Ok(None) };
 
@@ -87,7 +85,7 @@ impl Execution<'_> {
             }
 
             let Some(found) = lookup.find(&parts, &key)? else { return Ok(None) };
-            rows.extend(found.iter().map(|found| select(found, &slots, &sink.values)));
+            rows.extend(found.iter().map(|found| select(found, slots, &sink.values)));
         }
         Ok(Some(rows))
     }

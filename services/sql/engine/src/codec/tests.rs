@@ -28,7 +28,8 @@ fn the_envelope_of_connect_is_read_with_its_logical_types() {
         {"field": "payload", "type": "string"},
     ]);
     let payload = json!({
-        "costs": ["8Q==", 2.5, null], "any": {"scale": 2, "value": "GQ=="}, "at": -1, "clock": 2_000_000, "payload": "p",
+        "costs": ["8Q==", 2.5, null], "any": {"scale": 2, "value": "GQ=="},
+        "at": -1, "clock": 2_000_000, "payload": "p",
     });
     let mut fixture = Fixture::default();
     fixture

@@ -166,7 +166,8 @@ fn regroup(expr: &mut Expr, group: &[Expr], width: usize, is_whole: bool) -> Res
 
 fn check_streaming(select: &Select, input: &Relation, calls: &[Call]) -> Result<()> {
     if select.group_by.is_empty() {
-        fail!(select.span => "an aggregation of changes needs GROUP BY; for one group, use a constant as in GROUP BY 1");
+        let advice = "for one group, use a constant as in GROUP BY 1";
+        fail!(select.span => "an aggregation of changes needs GROUP BY; {advice}");
     }
     if input.kind == SourceKind::Stream {
         return Ok(());
