@@ -299,7 +299,12 @@ await check(async () => {
       await admin.submit("Terminate", { [NAME]: id }, "Terminate", `Terminated ${id}.`, id);
       await run("DROP STREAM tea DELETE TOPIC;", "removed for all users");
       await admin.click("Run");
-      await admin.sees(/dropped/i);
+      await admin.sees("was dropped");
+      await run(
+        "CREATE TABLE nobody AS SELECT NULLIF(item, item) AS k, COUNT(*) FROM orders GROUP BY NULLIF(item, item);",
+        /\d null key/,
+      );
+      await platform.send(`${platform.console}api/sql`, "POST", { sql: "DROP TABLE nobody DELETE TOPIC;" });
     },
 
     async "users, ACLs and quotas are managed, and a denial is explained"() {

@@ -24,7 +24,8 @@ import {
 
 /** @import { View } from "../view.js" */
 /**
- * @typedef {{id: string, state: string, queryString: string, sinkKafkaTopics: string[]}} Query
+ * @typedef {{id: string, state: string, queryString: string, sinkKafkaTopics: string[],
+ *   droppedRecords?: Record<string, number>, stalled?: string | null, problems?: string[]}} Query
  * @typedef {{name: string, type: string, topic: string, fields: {name: string, schema: {text?: string, type: string}}[],
  *   readQueries: Query[], writeQueries: Query[]}} Source
  */
@@ -81,6 +82,7 @@ class Run {
         }
       } else {
         this.entities = await execute(sql);
+        this.warnings = this.entities.flatMap((entity) => entity.warnings ?? []).map((warning) => warning.message);
       }
     } catch (error) {
       if (!signal.aborted) this.problem = messageOf(error);
@@ -189,6 +191,7 @@ export async function sqlPage(view) {
       ),
       card("Streams and tables", sourceList(known.data.sources, edit)),
     ),
+    problemBanner(known.data.queries),
     card("Persistent queries", queryTable(view, known.data.queries)),
   ]);
 }
@@ -298,6 +301,26 @@ function sourceList(sources, edit) {
   );
 }
 
+/** @param {Query[]} queries */
+function problemBanner(queries) {
+  const lines = queries.flatMap(({ id, problems = [] }) => problems.map((text) => h("p", {}, `${id}: ${text}`)));
+  return lines.length > 0 && banner("warning", h("div", {}, lines));
+}
+
+/** @param {Query} query */
+function queryState({ state, stalled }) {
+  return stalled && state === "RUNNING" ? badge("Stalled", "bad") : stateBadge(state);
+}
+
+/** @param {Query} query */
+function droppedBadges({ droppedRecords = {} }) {
+  const reasons = Object.entries(droppedRecords).filter(([, records]) => records > 0);
+  if (reasons.length === 0) return h("span", { class: "muted" }, "None");
+  return reasons.map(([reason, records]) =>
+    h("div", {}, badge(`${count(records)} ${reason.replaceAll("_", " ")}`, "warning")),
+  );
+}
+
 /**
  * @param {View} view
  * @param {Query[]} rows
@@ -341,7 +364,8 @@ function queryTable(view, rows) {
     none: empty("No persistent queries", "CREATE STREAM or CREATE TABLE … AS SELECT starts one."),
     columns: [
       { name: "Id", cell: (it) => h("span", { class: "name" }, it.id), sort: (it) => it.id },
-      { name: "State", cell: (it) => stateBadge(it.state), sort: (it) => it.state },
+      { name: "State", cell: queryState, sort: (it) => it.state },
+      { name: "Dropped records", cell: droppedBadges },
       { name: "Writes to", cell: (it) => it.sinkKafkaTopics.map((topic) => link("topics", topic)) },
       { name: "Statement", kind: "text", cell: (it) => h("code", {}, it.queryString) },
       { name: "Actions", kind: "actions", cell: actions },
