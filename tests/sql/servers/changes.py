@@ -1,0 +1,83 @@
+"""Queries while their topics grow or are deleted, and what they report about dropped records."""
+
+import json
+import os
+import re
+import subprocess
+
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewPartitions
+from servers import Broker, wait_for
+from sql_server import SqlServer, declare, shell
+
+
+def write(broker: Broker, topic: str, partition: int, rows: list[dict]) -> None:
+    producer = Producer({"bootstrap.servers": broker.bootstrap})
+    for row in rows:
+        producer.produce(topic, json.dumps(row), partition=partition)
+    assert producer.flush(30) == 0
+
+
+def advice_for(server: SqlServer, sink: str, pattern: str) -> str:
+    """Waits until the problems of the query that writes `sink` match, and returns the match."""
+    def find() -> list[str]:
+        (query,) = [query for query in server.run("SHOW QUERIES;")[0]["queries"] if query["sinks"] == [sink]]
+        return re.findall(pattern, " ".join(query["problems"]))
+    return wait_for(lambda: f"advice in {server.run('SHOW QUERIES;')}", find)[0]
+
+
+def push_queries_follow_new_partitions(broker: Broker, admin: AdminClient, server: SqlServer) -> None:
+    server.run(declare("growing", "g INT, t BIGINT", 2, more=", TIMESTAMP='t'"))
+    counting = "SELECT COUNT(*) FROM growing WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY g EMIT FINAL LIMIT 1;"
+    with (server.post("/query-stream", counting, stream=True) as counts,
+          server.post("/query-stream", "PRINT growing LIMIT 1;", stream=True) as printed):
+        admin.create_partitions([NewPartitions("growing", 3)])["growing"].result()
+        write(broker, "growing", 2, [{"g": 1, "t": time} for time in (1, 2, 1000)])
+        assert json.loads(counts.content.splitlines()[1]) == [2], counts.text
+        assert json.loads(printed.content.splitlines()[1])[1:3] == [2, 0], printed.text
+
+
+def dropped_records_are_reported(broker: Broker, server: SqlServer) -> None:
+    server.run(declare("clicks", "g INT, t BIGINT", more=", TIMESTAMP='t'") +
+               "CREATE TABLE seconds AS SELECT g, COUNT(*) n FROM clicks "
+               "WINDOW TUMBLING (SIZE 1 SECOND, GRACE PERIOD 0 SECONDS) GROUP BY g;")
+    write(broker, "clicks", 0, [{"g": 1, "t": 5000}])
+    server.wait_for_rows("SELECT n FROM seconds;", [[1]])
+    write(broker, "clicks", 0, [{"t": 5000}] + [{"g": 1, "t": 0}] * 500)
+
+    wait_for("the metric", lambda: 'reason="late"} 500' in server.get("/metrics").text)
+    assert "late 500, null key 1" in shell("--server", server.url, "-e", "SHOW QUERIES").stderr
+    count = "REGEXP_EXTRACT('dropped ([0-9]+)', message->recordProcessingError->errorMessage, 1)"
+    server.wait_for_rows(f"SELECT SUM(CAST({count} AS INT)) FROM ksql_processing_log;", [[501]])
+
+
+def the_advice_for_a_deleted_topic_works(broker: Broker, admin: AdminClient, server: SqlServer) -> None:
+    create = "CREATE TABLE sums AS SELECT g, SUM(n) n FROM moves GROUP BY g;"
+    query = server.run(declare("moves", "g INT, n INT") + create)[-1]["commandStatus"]["queryId"]
+    write(broker, "moves", 0, [{"g": 1, "n": 1}])
+    server.wait_for_rows("SELECT n FROM sums;", [[1]])
+
+    for total, topic in enumerate((f"_highwater-sql-default_query_{query}-aggregate-1-changelog", "SUMS"), start=2):
+        admin.delete_topics([topic])[topic].result()
+        write(broker, "moves", 0, [{"g": 1, "n": 1}])
+        server.run(advice_for(server, "SUMS", "DROP [^;]*;") + create)
+        server.wait_for_rows("SELECT n FROM sums;", [[total]])
+
+    admin.delete_topics(["moves"])["moves"].result()
+    command = advice_for(server, "SUMS", "`highwater (topic create [^`]*)`")
+    subprocess.run([os.environ["HIGHWATER"], *command.split(), "-b", broker.bootstrap], check=True, timeout=60)
+    write(broker, "moves", 0, [{"g": 1, "n": 10}])
+    server.wait_for_rows("SELECT n FROM sums;", [[13]])
+
+
+def main() -> None:
+    with Broker() as broker, SqlServer(broker) as server:
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap})
+        push_queries_follow_new_partitions(broker, admin, server)
+        dropped_records_are_reported(broker, server)
+        the_advice_for_a_deleted_topic_works(broker, admin, server)
+    print("queries followed their topics")
+
+
+if __name__ == "__main__":
+    main()
