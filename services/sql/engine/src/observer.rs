@@ -93,7 +93,7 @@ impl Observer {
                 count -= reported;
             }
             if count > 0 {
-                messages.push(format!("{operator} has dropped {count} records: {}", explain_reason(*reason)));
+                messages.push(format!("{operator} has dropped {count} records: {}", explain_reason(*reason, stats)));
             }
         }
         for (topic, total) in &counts.misplaced {
@@ -188,12 +188,14 @@ impl StepObserver {
     }
 }
 
-fn explain_reason(reason: DropReason) -> String {
+fn explain_reason(reason: DropReason, stats: &Stats) -> String {
     let explanation = match reason {
         DropReason::Late => "a window had closed; check their timestamps and the GRACE PERIOD",
         DropReason::NullKey => "the key, or a column of GROUP BY or ON, is NULL",
         DropReason::NullValue => "they have no value",
-        _ => "the server's log has the error",
+        _ => {
+            &format!("the query's last error: {:.MESSAGE_CHARS_MAX$}", stats.last_skipped.as_deref().unwrap_or("none"))
+        }
     };
     format!("{} ({explanation})", reason_name(reason).replace('_', " "))
 }

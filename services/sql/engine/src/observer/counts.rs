@@ -45,9 +45,9 @@ impl Counts {
 
     /// The dropped records by the name of their reason, such as `null_key`. The usual reasons are there also with 0.
     pub fn dropped_by_reason(&self) -> BTreeMap<String, u64> {
-        use DropReason::{Failed, Late, NullKey, NullValue, Unreadable};
+        use DropReason::{Failed, Late, NullKey, NullValue, Rejected, Unreadable};
 
-        let usual = [Late, NullKey, NullValue, Unreadable, Failed];
+        let usual = [Late, NullKey, NullValue, Unreadable, Failed, Rejected];
         let mut totals = BTreeMap::from(usual.map(|reason| (reason_name(reason), 0)));
         for ((_, reason), count) in &self.dropped {
             *totals.entry(reason_name(*reason)).or_default() += count;

@@ -52,7 +52,9 @@ fn every_dropped_record_is_shown_and_logged() {
         assert_eq!(shown["queries"][0]["droppedRecords"][reason], json!(1), "{reason}");
     }
     assert!(shown["warnings"][0]["message"].as_str().unwrap().contains("late 1, null key 1"));
-    assert_eq!(fixture.rows("SELECT * FROM KSQL_PROCESSING_LOG;").len(), 5);
+
+    let logged = fixture.rows("SELECT * FROM KSQL_PROCESSING_LOG;");
+    assert!(logged.len() == 5 && logged[2].contains("max.record.bytes"), "{logged:?}");
 }
 
 #[test]
