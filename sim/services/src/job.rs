@@ -31,6 +31,10 @@ pub(crate) struct Job {
     pub has_failing_results: bool,
     /// The simulated time that a closure takes for each record of a stream.
     pub cost: Duration,
+    /// The number of a record, and the much longer time that the closure takes for it.
+    pub slow_record: Option<(i64, Duration)>,
+    /// The concurrency of an asynchronous operator that reads the streams' values.
+    pub concurrency: Option<usize>,
     /// More operators, whose every record is compared with the test driver's.
     pub replay: Option<Replay>,
     pub partitions: i32,
@@ -100,7 +104,7 @@ impl Job {
             grace_ms: *rng.pick(&[0, 0, 15, 40]),
             has_failing_results: service == Service::Streams && rng.chance(500),
             cost: Duration::from_micros(rng.skewed(1, 2_000)),
-            replay: None,
+slow_record: None, concurrency: None, replay: None,
             partitions: *rng.pick(&[1, 2, 2, 2, 3, 3, 3, 4]),
             is_live: rng.chance(500),
             intervention: None,
@@ -123,6 +127,10 @@ impl Job {
             let change = job.draw_change(rng);
             job.is_live |= matches!(change, Change::RecreateInput(_) | Change::TrimInput(_));
             job.intervention = Some(Intervention { after: Duration::from_millis(rng.between(1_500, 8_000)), change });
+        }
+        if service == Service::Streams && job.replay.is_none() {
+            job.slow_record = rng.chance(80).then(|| (rng.between(1, 100) as i64, Duration::from_millis(rng.between(1_000, 5_000))));
+            job.concurrency = rng.chance(200).then(|| rng.skewed(1, 16) as usize);
         }
         job
     }

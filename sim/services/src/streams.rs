@@ -1,5 +1,6 @@
 //! A job as a Streams application.
 
+mod executor;
 mod replay;
 
 use std::time::Duration;
@@ -12,6 +13,7 @@ use highwater_streams_engine::{
 };
 use highwater_streams_sim::internal::{Application, Judge, Run, Written, spend, without_faults};
 
+use self::executor::InlineExecutor;
 use crate::Service;
 use crate::job::{By, Job, JoinKind, OUTPUT, Query, batch, evaluate};
 
@@ -55,7 +57,7 @@ pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tena
 }
 
 fn define(job: &Job, builder: &Builder, input: Option<&Stream<String, Option<String>>>) {
-    let facts = || numbers(job, input.expect("the query reads the stream"));
+    let facts = || numbers(job, "a", input.expect("the query reads the stream"));
     let table = |topic: &str| builder.table::<String, String>(topic);
     match job.query {
         Query::Totals => facts().group_by_key().aggregate("totals", (0, 0), add).map_values(print).to(OUTPUT),
@@ -67,7 +69,7 @@ fn define(job: &Job, builder: &Builder, input: Option<&Stream<String, Option<Str
             final_windows(job, &facts(), overlap).map_values(print).to(OUTPUT)
         }
         Query::Sessions { is_final } => sessions(job, &facts(), is_final),
-        Query::Pairs(kind) => pairs(job, kind, &facts(), &numbers(job, &builder.stream("b"))),
+        Query::Pairs(kind) => pairs(job, kind, &facts(), &numbers(job, "b", &builder.stream("b"))),
         Query::Lookup => {
             let join = |left, row: Option<String>| pair(Some(left), row.as_deref().and_then(number));
             facts().left_join_table("lookup", &table("t"), join).to(OUTPUT);
@@ -99,12 +101,21 @@ fn define(job: &Job, builder: &Builder, input: Option<&Stream<String, Option<Str
 }
 
 /// The numbers of a stream under the job's key. Reading one takes time, and may fail.
-fn numbers(job: &Job, input: &Stream<String, Option<String>>) -> Stream<String, i64> {
-    let cost = job.cost;
-    let parsed = input.flat_map_values(|_, text| text).try_map_values(move |_, text| {
-        spend(cost);
-        Ok((reference(&text), number(&text).ok_or_else(|| Error::record("it has no number"))?))
+fn numbers(job: &Job, topic: &str, input: &Stream<String, Option<String>>) -> Stream<String, i64> {
+    let Job { cost, slow_record, .. } = *job;
+    let texts = input.flat_map_values(|_, text| text).peek(move |_, text| {
+        let slow = slow_record.filter(|(slow, _)| number(text) == Some(*slow));
+        spend(slow.map_or(cost, |(_, duration)| duration));
     });
+
+    let parse = |text: &str| Ok((reference(text), number(text).ok_or_else(|| Error::record("it has no number"))?));
+    let parsed = match job.concurrency {
+        Some(concurrency) => {
+            let call = move |_, text: String| async move { parse(&text) };
+            texts.map_values_async(&format!("read-{topic}"), InlineExecutor { concurrency }, call)
+        }
+        None => texts.try_map_values(move |_, text| parse(&text)),
+    };
     match job.by {
         By::Key => parsed.map_values(|_, (_, number)| number),
         By::Reference => parsed.map(|_, parsed| parsed),

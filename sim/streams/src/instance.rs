@@ -1,6 +1,7 @@
 //! The instance on one broker's machine, and the faults that only it suffers. It ends with its broker.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_core::client::PeerInput;
@@ -8,11 +9,12 @@ use highwater_core::ids::ConnectionId;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::Stream;
 use highwater_sim::tenant::Host;
-use highwater_streams_engine::{Endpoint, Error, ErrorKind, Input, Machine, Settings, Stats};
+use highwater_streams_engine::{Endpoint, Error, ErrorKind, Machine, Settings, Stats};
 use highwater_wire::ApiKey;
 
+use crate::busy::SimDriver;
 use crate::disk::Disk;
-use crate::link::{Wire, client_config};
+use crate::link::client_config;
 use crate::process::Process;
 use crate::workload::{Start, Workload};
 
@@ -28,7 +30,8 @@ pub(crate) struct Instance<W: Workload> {
     /// Whether its disk has ever been full, which makes it end with an error.
     was_full: bool,
     process: Option<Process<W::Program>>,
-    starts: u64,
+    /// The highest number of a client of its earlier processes.
+    last_client: u64,
     pub start_at: SimTime,
 }
 
@@ -42,7 +45,7 @@ impl<W: Workload> Instance<W> {
             disk: Disk::default(),
             was_full: false,
             process: None,
-            starts: 0,
+            last_client: 0,
             start_at: SimTime(0),
         }
     }
@@ -134,12 +137,8 @@ impl<W: Workload> Instance<W> {
     }
 
     pub fn receive(&mut self, id: ConnectionId, input: PeerInput) {
-        if let Some(process) = &mut self.process
-            && let Some(own) = process.wire.own(id)
-        {
-            process.inputs.push_back(Input::Connection(own, input));
-        }
-    }
+if let Some(process) = &mut self.process { process.receive(id, input); }
+}
 
     /// Lets it do all that it can do now. Returns the applications that have failed, other than for a full disk.
     pub fn run(&mut self, is_wanted: bool, workload: &mut W, host: &mut Host<'_>) -> Vec<(String, Error)> {
@@ -195,15 +194,15 @@ impl<W: Workload> Instance<W> {
             }
         }
 
-        let has_broker = host.incarnation(self.index) == Some(process.incarnation);
-        process.wire.close_all(has_broker.then_some(self.index), host);
+process.close_connections(host);
+self.last_client = process.last_client;
     }
 
     fn start(&mut self, workload: &mut W, host: &mut Host<'_>) {
         let Some(incarnation) = host.incarnation(self.index) else { return };
         let mut client = client_config(self.rng.bits());
         client.consumer.partition_bytes_max = self.rng.skewed(100, 20_000) as i32;
-        let program = workload.start(Start {
+        let mut program = workload.start(Start {
             index: self.index,
             keys: &self.keys,
             settings: &self.settings,
@@ -212,8 +211,8 @@ impl<W: Workload> Instance<W> {
             endpoint: Endpoint { instance: self.rng.bits(), ..Endpoint::default() },
         });
 
-        self.starts += 1;
-        self.process = Some(Process::new(program, self.index, incarnation, Wire::new(self.starts)));
+        program.attach(Arc::new(SimDriver::new(self.rng.bits())));
+        self.process = Some(Process::new(program, self.index, incarnation, self.last_client + 1));
         host.log(self.index, || "an instance starts".to_owned());
     }
 }

@@ -25,6 +25,7 @@ mod process;
 mod producer;
 mod run;
 mod scenario;
+mod watchdog;
 mod workload;
 
 use std::fmt;

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use highwater_core::Now;
-use highwater_core::client::Effect;
+use highwater_core::client::{Effect, PeerInput};
+use highwater_core::ids::ConnectionId;
 use highwater_core::time::Instant;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::Stream;
@@ -14,6 +15,7 @@ use highwater_wire::ApiKey;
 
 use crate::busy;
 use crate::link::Wire;
+use crate::watchdog::Watchdog;
 
 /// More inputs at one instant mean that the member is busy without waiting for anything.
 const INPUTS_MAX: usize = 100_000;
@@ -22,14 +24,17 @@ pub(crate) struct Process<P> {
     pub program: P,
     /// The incarnation of the broker whose connections it shares.
     pub incarnation: u64,
-    pub wire: Wire,
-    pub inputs: VecDeque<Input>,
     pub flushes: VecDeque<(SimTime, Flush)>,
     /// Until when it runs without sending or receiving.
     pub cut_until: Option<SimTime>,
     /// For how long it is suspended when it is about to send such a request.
     pub trap: Option<(ApiKey, Duration)>,
+    /// The highest number of a client of its instance.
+    pub last_client: u64,
     broker: usize,
+    wire: Wire,
+    inputs: VecDeque<Input>,
+    watchdog: Option<Watchdog>,
     out: Outbox,
     due: SimTime,
     /// When its closures return. Until then it sends and receives nothing.
@@ -48,11 +53,13 @@ struct Suspension {
 }
 
 impl<P: Machine> Process<P> {
-    pub fn new(program: P, broker: usize, incarnation: u64, wire: Wire) -> Self {
+    pub fn new(program: P, broker: usize, incarnation: u64, client: u64) -> Self {
         Self {
             program,
             incarnation,
-            wire,
+            last_client: client,
+wire: Wire::new(client),
+watchdog: None,
             inputs: [Input::Timeout].into(),
             flushes: VecDeque::new(),
             cut_until: None,
@@ -64,6 +71,24 @@ impl<P: Machine> Process<P> {
             suspension: None,
             behind: Duration::ZERO,
             is_stopping: false,
+        }
+    }
+
+    pub fn receive(&mut self, id: ConnectionId, input: PeerInput) {
+        if let Some(own) = self.wire.own(id) {
+            self.inputs.push_back(Input::Connection(own, input));
+        } else if let Some(watchdog) = &mut self.watchdog
+            && let Some(own) = watchdog.wire.own(id)
+        {
+            watchdog.inputs.push_back(Input::Connection(own, input));
+        }
+    }
+
+    pub fn close_connections(&mut self, host: &mut Host<'_>) {
+        let broker = (host.incarnation(self.broker) == Some(self.incarnation)).then_some(self.broker);
+        self.wire.close_all(broker, host);
+        if let Some(watchdog) = &mut self.watchdog {
+            watchdog.wire.close_all(broker, host);
         }
     }
 
@@ -97,29 +122,54 @@ impl<P: Machine> Process<P> {
         clock.mono = Instant(clock.mono.0.saturating_sub(self.behind.as_nanos() as u64));
         self.cut_until.take_if(|until| *until <= now);
         self.busy_until.take_if(|until| *until <= now);
+        if let Some(mut watchdog) = self.watchdog.take_if(|_| self.busy_until.is_none()) {
+            watchdog.wire.close_all(Some(self.broker), host);
+        }
 
-        for _ in 0..INPUTS_MAX {
+        for count in 0.. {
+            assert!(count < INPUTS_MAX, "a member is busy without waiting for anything");
             if self.blocked_until().is_none() {
                 self.deliver(rng, host);
             }
-            let Some(input) = self.next_input(now, clock) else {
-                self.due = host.reaches(self.broker, self.program.poll_timeout() + self.behind);
-                return;
-            };
-
-            let before = busy::spent();
-            self.program.handle(clock, input, &mut self.out);
-            let spent = busy::spent() - before;
-            if !spent.is_zero() {
-                self.busy_until = Some(host.reaches(self.broker, clock.mono + self.behind + spent));
-            }
+            let Some(input) = self.next_input(now, clock) else { break };
+            self.handle(clock, input, host);
         }
-        panic!("a member is busy without waiting for anything");
+
+        self.due = self.blocked_until().unwrap_or_else(|| self.next_due(host));
+        if let Some(watchdog) = self.watchdog.as_mut().filter(|_| self.cut_until.is_none()) {
+            watchdog.run(clock, self.broker, host);
+            let due = watchdog.poll_timeout().min(clock.mono + self.due.since(now));
+            self.due = self.due.min(host.reaches(self.broker, due + self.behind));
+        }
     }
 
     pub fn poll_timeout(&self) -> SimTime {
+        self.due
+    }
+
+    fn next_due(&self, host: &Host<'_>) -> SimTime {
+        let timeout = host.reaches(self.broker, self.program.poll_timeout() + self.behind);
         let flush = self.flushes.front().map(|(at, _)| *at);
-        self.blocked_until().unwrap_or_else(|| flush.into_iter().chain(self.cut_until).fold(self.due, SimTime::min))
+        flush.into_iter().chain(self.cut_until).fold(timeout, SimTime::min)
+    }
+
+    /// Passes an input to the program, and blocks the process for the time that its closures take.
+    fn handle(&mut self, clock: Now, input: Input, host: &mut Host<'_>) {
+        let memberships = if matches!(input, Input::Timeout) { self.program.memberships() } else { Vec::new() };
+        let before = busy::spent();
+        self.program.handle(clock, input, &mut self.out);
+        self.program.check();
+
+        let returns_at = clock.mono + (busy::spent() - before);
+        if returns_at > clock.mono {
+            self.busy_until = Some(host.reaches(self.broker, returns_at + self.behind));
+            self.watchdog = Watchdog::new(memberships, clock.mono, returns_at, self.last_client + 1);
+        }
+        if self.watchdog.is_some() {
+            self.last_client += 1;
+            host.count("streams: a closure outlasts a heartbeat interval");
+            host.log(self.broker, || format!("is blocked for {:?}", returns_at.since(clock.mono)));
+        }
     }
 
     fn blocked_until(&self) -> Option<SimTime> {
