@@ -37,6 +37,8 @@ pub(crate) struct Job {
     pub concurrency: Option<usize>,
     /// More operators, whose every record is compared with the test driver's.
     pub replay: Option<Replay>,
+    /// Whether SQL repartitions the sources of a join although they have its key.
+    pub repartitions_sources: bool,
     pub partitions: i32,
     is_live: bool,
     intervention: Option<Intervention>,
@@ -104,7 +106,10 @@ impl Job {
             grace_ms: *rng.pick(&[0, 0, 15, 40]),
             has_failing_results: service == Service::Streams && rng.chance(500),
             cost: Duration::from_micros(rng.skewed(1, 2_000)),
-slow_record: None, concurrency: None, replay: None,
+            slow_record: None,
+            concurrency: None,
+            replay: None,
+            repartitions_sources: false,
             partitions: *rng.pick(&[1, 2, 2, 2, 3, 3, 3, 4]),
             is_live: rng.chance(500),
             intervention: None,
@@ -129,9 +134,13 @@ slow_record: None, concurrency: None, replay: None,
             job.intervention = Some(Intervention { after: Duration::from_millis(rng.between(1_500, 8_000)), change });
         }
         if service == Service::Streams && job.replay.is_none() {
-            job.slow_record = rng.chance(80).then(|| (rng.between(1, 100) as i64, Duration::from_millis(rng.between(1_000, 5_000))));
+            job.slow_record =
+                rng.chance(80).then(|| (rng.between(1, 100) as i64, Duration::from_millis(rng.between(1_000, 5_000))));
             job.concurrency = rng.chance(200).then(|| rng.skewed(1, 16) as usize);
         }
+
+        let needs_own_order = job.comparison() == Comparison::Records;
+        job.repartitions_sources = service == Service::Sql && !needs_own_order && rng.chance(300);
         job
     }
 
@@ -155,6 +164,7 @@ slow_record: None, concurrency: None, replay: None,
             outputs: [(OUTPUT.to_owned(), self.comparison())].into(),
             has_slow_closures: self.cost >= Duration::from_millis(30),
             intervention: self.intervention.clone(),
+            ..Scenario::default()
         }
     }
 

@@ -27,6 +27,7 @@ const SERVICE: &str = "sim_";
 struct Servers {
     job: Job,
     extra: Option<Extra>,
+    wants_queries: bool,
     fixed: Option<Catalog>,
     bug: Option<Bug>,
     rng: Stream,
@@ -78,14 +79,25 @@ pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tena
     if job.query == Query::Chain {
         scenario.outputs.insert(OWNERS.to_owned(), Comparison::Unordered);
     }
+    if extra == Some(Extra::Drop) {
+        scenario.other_topics.push("GHOST".to_owned());
+    }
 
     let scripts = script::scripts(&job, extra);
-    let fixed = (seed % 4 == 3).then(|| scripts.iter().flatten().fold(Catalog::new(&log_topic(SERVICE)), with_effect));
+    let fixed = (seed % 4 == 3).then(|| {
+        scripts
+            .iter()
+            .flatten()
+            .fold(Catalog::new(&log_topic(SERVICE)), |catalog, statement| with_effect(&job, catalog, statement))
+    });
+    scenario.can_drop_queries = fixed.is_none();
+
     let client =
         |script: Vec<_>| Client { statements: script.into(), sequence: 0, ready_at: SimTime(0), waiting: None };
     let servers = Servers {
         job,
         extra,
+        wants_queries: true,
         clients: if fixed.is_some() { Vec::new() } else { scripts.map(client).into() },
         fixed,
         bug,
@@ -98,15 +110,20 @@ pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tena
     Box::new(Run::new(scenario, servers, rng_seed))
 }
 
-fn plan(catalog: &Catalog, text: &str) -> Vec<Change> {
+fn plan(job: &Job, catalog: &Catalog, text: &str) -> Vec<Change> {
     let sandbox = Sandbox::with_catalog(Arc::new(catalog.clone())).expect("its queries start");
-    let outcome = Session::new(Default::default()).execute(&sandbox, Piece { text, line: 1 }, &[], &mut Discard(None));
+    let mut session = Session::new(Default::default());
+    session
+        .set("highwater.repartition.sources", Some(&job.repartitions_sources.to_string()))
+        .expect("the property is valid");
+
+    let outcome = session.execute(&sandbox, Piece { text, line: 1 }, &[], &mut Discard(None));
     outcome.map(|_| sandbox.submitted()).expect("a statement without its effect is valid")
 }
 
-fn with_effect(mut catalog: Catalog, statement: &Statement) -> Catalog {
+fn with_effect(job: &Job, mut catalog: Catalog, statement: &Statement) -> Catalog {
     if !statement.is_done(&catalog) {
-        catalog.apply(plan(&catalog, &statement.text));
+        catalog.apply(plan(job, &catalog, &statement.text));
     }
     catalog
 }
@@ -168,7 +185,7 @@ impl Servers {
 }
 
 impl Client {
-    fn step(&mut self, server: (usize, u64), node: &mut Node, now: SimTime, pause: Duration) {
+    fn step(&mut self, job: &Job, server: (usize, u64), node: &mut Node, now: SimTime, pause: Duration) {
         let Some(catalog) = node.catalog().filter(|it| it.sequence >= self.sequence).cloned() else { return };
         self.sequence = catalog.sequence;
         let Some(statement) = self.statements.front() else { return };
@@ -177,7 +194,7 @@ impl Client {
             self.statements.pop_front();
             self.ready_at = now + pause;
         } else {
-            let changes = plan(&catalog, &statement.text);
+            let changes = plan(job, &catalog, &statement.text);
             let id = node.submit(self.sequence, &changes);
             self.waiting = Some(Submitted { server, id, sequence: self.sequence, changes });
         }
@@ -226,6 +243,17 @@ impl Workload for Servers {
         complete.into_iter().flat_map(|catalog| catalog.queries.keys()).map(|id| application(SERVICE, id)).collect()
     }
 
+    fn want_queries(&mut self, are_wanted: bool) {
+        if std::mem::replace(&mut self.wants_queries, are_wanted) == are_wanted {
+            return;
+        }
+        let sequence = self.newest_catalog().map_or(0, |catalog| catalog.sequence);
+        for (client, script) in self.clients.iter_mut().zip(script::scripts(&self.job, None)) {
+            client.sequence = sequence;
+            client.statements = if are_wanted { script.into() } else { script::drops(&self.job).into() };
+        }
+    }
+
     fn review(&mut self, nodes: &mut [Option<&mut Node>], host: &mut Host<'_>) -> Option<String> {
         for (index, node) in nodes.iter_mut().enumerate().filter_map(|(index, it)| Some((index, it.as_mut()?))) {
             self.check(index, node, host);
@@ -245,7 +273,7 @@ impl Workload for Servers {
             if let Some(node) =
                 nodes[index].as_mut().filter(|_| client.waiting.is_none() && client.ready_at <= host.now())
             {
-                client.step((index, self.starts[index].0), node, host.now(), pause);
+                client.step(&self.job, (index, self.starts[index].0), node, host.now(), pause);
             }
         }
 

@@ -37,6 +37,10 @@ pub(crate) struct Administrator {
     pub wants_instances: bool,
     /// Whether their local state is to be deleted.
     pub wants_state_deleted: bool,
+    /// Whether the queries of SQL are to exist.
+    pub wants_queries: bool,
+    /// Whether all servers have followed all statements.
+    pub are_statements_done: bool,
     /// The records that the result includes, and that their topics no longer have.
     pub departed: Vec<InputRecord>,
     /// The groups of the applications that are running, from upstream to downstream.
@@ -86,12 +90,16 @@ enum Step {
     SkipDeleted(String, TopicPartition),
     /// Becomes the steps of the reset command, for all applications, and empties their outputs.
     Reset,
+    /// Becomes the steps that drop all queries with their topics, and create them again.
+    StartOver,
+    DropQueries,
+    CreateQueries,
 }
 
 impl Administrator {
     pub fn new(scenario: &Scenario, rng: Stream) -> Self {
         let mut topics = scenario.inputs.clone();
-        topics.extend(scenario.outputs.keys().cloned());
+        topics.extend(scenario.outputs.keys().chain(&scenario.other_topics).cloned());
         let create = Call::CreateTopics(topics.into_iter().collect(), scenario.partitions);
 
         let mut steps = VecDeque::from([Step::Call(create), Step::Allow(1), Step::AwaitProducer, Step::StartInstances]);
@@ -103,6 +111,8 @@ impl Administrator {
         Self {
             wants_instances: false,
             wants_state_deleted: false,
+            wants_queries: true,
+            are_statements_done: false,
             departed: Vec::new(),
             applications: Vec::new(),
             scenario: scenario.clone(),
@@ -146,7 +156,7 @@ impl Administrator {
         let steps = self.steps_of_remedy(application, remedy, host).filter(|_| remedies_left > 0);
         host.require(steps.is_some(), "AdviceWorks", || format!("{application} still ends with: {error}"));
         self.remedies_left = Some(remedies_left.saturating_sub(1));
-        self.steps.extend(while_stopped(steps.unwrap_or_default()));
+        self.steps.extend(steps.unwrap_or_default());
     }
 
     /// Takes all steps that are possible now.
@@ -214,7 +224,19 @@ impl Administrator {
                 let starts = self.call(&Call::StartOffset(partition.clone()), host)?;
                 return Some(vec![Step::Call(Call::CommitOffsets(group.clone(), starts))]);
             }
-            Step::Reset => return self.reset(),
+            Step::Reset => {
+                let groups =
+                    self.applications.iter().map(|group| Step::Call(Call::DeleteGroup(group.clone()))).collect();
+                return Some([groups, self.discard_results()?].concat());
+            }
+            Step::StartOver => {
+                return Some([vec![Step::DropQueries], self.discard_results()?, vec![Step::CreateQueries]].concat());
+            }
+            Step::DropQueries => {
+                self.wants_queries = false;
+                return done_if(self.applications.is_empty() && self.are_statements_done);
+            }
+            Step::CreateQueries => self.wants_queries = true,
         }
         Some(Vec::new())
     }
@@ -230,6 +252,10 @@ impl Administrator {
             Remedy::Configure { topic, key, value } => {
                 ("streams: advice to configure a topic is followed", Step::Call(Call::Configure { topic, key, value }))
             }
+            _ if self.scenario.can_drop_queries => {
+                host.count("sql: advice to drop a query and create it again is followed");
+                return Some(vec![Step::StartOver]);
+            }
             Remedy::SkipDeleted { topic, partition } => (
                 "streams: advice to skip deleted records is followed",
                 Step::SkipDeleted(group, TopicPartition::new(&topic, PartitionIndex(partition))),
@@ -242,22 +268,19 @@ impl Administrator {
             _ => return None,
         };
         host.count(what);
-        Some(vec![step])
+        Some(while_stopped(vec![step]))
     }
 
-    fn reset(&mut self) -> Option<Vec<Step>> {
+    /// The steps that delete all internal topics, and empty the outputs.
+    fn discard_results(&mut self) -> Option<Vec<Step>> {
         let image = self.image()?;
-        let mut steps = Vec::new();
-        for application in &self.applications {
-            steps.push(Step::Call(Call::DeleteGroup(application.clone())));
-        }
-
         let outputs: Vec<_> = self.scenario.outputs.keys().cloned().collect();
         let doomed = image
             .topics()
             .filter(|topic| self.is_internal(&topic.name) || self.scenario.outputs.contains_key(&*topic.name));
         let ids: Vec<_> = doomed.map(|topic| topic.id).collect();
-        steps.push(Step::Call(Call::DeleteTopics(ids.clone())));
+
+        let mut steps = vec![Step::Call(Call::DeleteTopics(ids.clone()))];
         steps.extend(ids.into_iter().map(Step::AwaitDeleted));
         steps.push(Step::Call(Call::CreateTopics(outputs.clone(), self.scenario.partitions)));
         steps.extend(outputs.into_iter().map(Step::AwaitCreated));

@@ -137,8 +137,10 @@ impl<W: Workload> Instance<W> {
     }
 
     pub fn receive(&mut self, id: ConnectionId, input: PeerInput) {
-if let Some(process) = &mut self.process { process.receive(id, input); }
-}
+        if let Some(process) = &mut self.process {
+            process.receive(id, input);
+        }
+    }
 
     /// Lets it do all that it can do now. Returns the applications that have failed, other than for a full disk.
     pub fn run(&mut self, is_wanted: bool, workload: &mut W, host: &mut Host<'_>) -> Vec<(String, Error)> {
@@ -194,8 +196,8 @@ if let Some(process) = &mut self.process { process.receive(id, input); }
             }
         }
 
-process.close_connections(host);
-self.last_client = process.last_client;
+        process.close_connections(host);
+        self.last_client = process.last_client;
     }
 
     fn start(&mut self, workload: &mut W, host: &mut Host<'_>) {

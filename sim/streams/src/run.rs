@@ -93,7 +93,9 @@ impl<W: Workload> Run<W> {
 
     fn review(&mut self, host: &mut Host<'_>) {
         let mut programs: Vec<_> = self.instances.iter_mut().map(Instance::program).collect();
+        self.workload.want_queries(self.administrator.wants_queries);
         let awaited = self.workload.review(&mut programs, host);
+        self.administrator.are_statements_done = awaited.is_none();
         self.administrator.applications = self.workload.applications(&self.settings);
 
         if !self.is_healed {

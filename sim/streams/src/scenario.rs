@@ -31,6 +31,10 @@ pub struct Scenario {
     pub live: Vec<Burst>,
     /// The output topics, and how each is compared.
     pub outputs: BTreeMap<String, Comparison>,
+    /// More topics that must exist.
+    pub other_topics: Vec<String>,
+    /// Whether the advice for lost state or offsets is to drop the queries and create them again.
+    pub can_drop_queries: bool,
     /// Whether closures [`spend`](crate::internal::spend) so much time that the work lasts throughout the faults.
     pub has_slow_closures: bool,
     /// What the administrator does unasked.

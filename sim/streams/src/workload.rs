@@ -31,6 +31,9 @@ pub trait Workload: 'static {
     /// The ids of its applications, from upstream to downstream. Empty until all are known.
     fn applications(&self, settings: &Settings) -> Vec<String>;
 
+    /// Drops its queries, or creates them again. Is called before each review.
+    fn want_queries(&mut self, _are_wanted: bool) {}
+
     /// Is called at intervals with each instance's program, if it runs. Returns what it still waits for.
     fn review(&mut self, _programs: &mut [Option<&mut Self::Program>], _host: &mut Host<'_>) -> Option<String> {
         None

@@ -117,6 +117,14 @@ pub(super) fn scripts(job: &Job, extra: Option<Extra>) -> [Vec<Statement>; 2] {
     extra.map(|extra| extra.statements(job)).unwrap_or_default().map(|own| [common.clone(), own].concat())
 }
 
+/// Drops the job's queries, from downstream to upstream.
+pub(super) fn drops(job: &Job) -> [Statement; 2] {
+    [
+        Statement::new(format!("DROP {} result", kind_of_result(job)), Effect::Dropped("result")),
+        Statement::new(format!("DROP STREAM {OWNERS}"), Effect::Dropped(OWNERS)),
+    ]
+}
+
 fn declaration(job: &Job, kind: &str, name: &'static str, columns: &str) -> Statement {
     let properties = format!("kafka_topic='{name}', value_format='delimited', partitions={}", job.partitions);
     Statement::new(format!("CREATE {kind} {name} ({columns}) WITH ({properties})"), Effect::Declared(name))
@@ -149,8 +157,11 @@ fn result(job: &Job) -> String {
         Query::Regrouped => format!("SELECT r, {AGGREGATE} FROM t GROUP BY r HAVING COUNT(*) > 0"),
         Query::Punctuated | Query::Rollup => unreachable!("they are not drawn for SQL"),
     };
-    let kind = if matches!(job.query, Query::Pairs(_) | Query::Lookup) { "STREAM" } else { "TABLE" };
-    format!("{kind} result WITH (kafka_topic='{OUTPUT}') AS {select}")
+    format!("{} result WITH (kafka_topic='{OUTPUT}') AS {select}", kind_of_result(job))
+}
+
+fn kind_of_result(job: &Job) -> &'static str {
+    if matches!(job.query, Query::Pairs(_) | Query::Lookup) { "STREAM" } else { "TABLE" }
 }
 
 fn lookup(job: &Job, values: &str) -> String {
