@@ -70,6 +70,10 @@ pub enum Bug {
     NoProgress,
     /// Streams: a writer that has once caught up counts as idle, although its sources have grown.
     IdleUnverified,
+    /// Streams: a slice is bounded only by its number of steps, and no heartbeat is sent during it.
+    UnboundedSlice,
+    /// Streams: a final result that fails undoes the record that has closed its window.
+    SkipSwallows,
     /// SQL: a command takes effect although it was planned on an older catalog.
     UnconditionalCommand,
     /// SQL: a statement counts as done when it is sent.
@@ -107,6 +111,8 @@ const IN_STREAMS: &[(Bug, streams::Bug)] = &[
     (Bug::NoCheckpointLog, streams::Bug::NoCheckpointLog),
     (Bug::NoProgress, streams::Bug::NoProgress),
     (Bug::IdleUnverified, streams::Bug::IdleUnverified),
+    (Bug::UnboundedSlice, streams::Bug::UnboundedSlice),
+    (Bug::SkipSwallows, streams::Bug::SkipSwallows),
 ];
 const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::UnconditionalCommand, sql::Bug::UnconditionalCommand),
