@@ -150,9 +150,12 @@ impl Job {
         let backlog_bursts = if self.is_live { rng.skewed(1, live.len() as u64 / 2) as usize - 1 } else { live.len() };
         let backlog = live.drain(..backlog_bursts).flat_map(|burst| burst.records).collect();
 
+        // All records that wait behind a repartition may be in one entry of a changelog, which must fit a segment.
+        let is_direct = self.comparison() == Comparison::Records;
         let keys = [
             ("processing.exception.handler", "skip".to_owned()),
             ("partition.idle.ms", rng.skewed(100, 1_000).to_string()),
+            ("topic.internal.segment.bytes", rng.skewed(if is_direct { 4_096 } else { 16_384 }, 20_000).to_string()),
         ];
         Scenario {
             description: format!("{self:?}"),
@@ -197,7 +200,9 @@ impl Job {
 
     /// The order of late records in several inputs is defined only if all are written beforehand.
     fn may_be_live(&self) -> bool {
-        matches!(self.replay, None | Some(Replay::Windows))
+        // The final results that are pending in an idle source partition may be late.
+        let has_pending_results = self.query == Query::Rollup && self.by == By::Key;
+        matches!(self.replay, None | Some(Replay::Windows)) && !has_pending_results
     }
 
     fn draw_change(&self, rng: &mut Stream) -> Change {

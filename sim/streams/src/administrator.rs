@@ -75,9 +75,14 @@ enum Step {
     Intervene(Change),
     /// Waits until the first application has committed all records of an input.
     AwaitCommitted(String),
-    /// Waits until all brokers have a topic, or no broker has one.
+    /// Waits until all brokers have seen a change of a topic.
     AwaitCreated(String),
     AwaitDeleted(TopicId),
+    AwaitConfigured {
+        topic: String,
+        key: String,
+        value: String,
+    },
     /// Keeps the records of a partition that is about to lose them.
     Archive(TopicPartition),
     ReplaceProducer,
@@ -183,6 +188,14 @@ impl Administrator {
     ) -> Option<Vec<Step>> {
         let done_if = |is_done: bool| is_done.then(Vec::new);
         match step {
+            Step::Call(call @ Call::Configure { topic, key, value }) => {
+                self.call(call, host)?;
+                return Some(vec![Step::AwaitConfigured {
+                    topic: topic.clone(),
+                    key: key.clone(),
+                    value: value.clone(),
+                }]);
+            }
             Step::Call(call) => _ = self.call(call, host)?,
             Step::Sleep(duration) => return Some(vec![Step::SleepUntil(host.now() + *duration)]),
             Step::SleepUntil(time) => return done_if(*time <= host.now()),
@@ -205,6 +218,11 @@ impl Administrator {
             }
             Step::AwaitCreated(name) => return done_if(self.on_all_brokers(|image| image.topic(name).is_some())),
             Step::AwaitDeleted(id) => return done_if(self.on_all_brokers(|image| image.topic_by_id(*id).is_none())),
+            Step::AwaitConfigured { topic, key, value } => {
+                let has_value =
+                    |image: &Image| image.topic(topic).is_some_and(|topic| topic.configs.get(key) == Some(value));
+                return done_if(self.on_all_brokers(has_value));
+            }
             Step::Archive(partition) => self.departed.extend(written_to(producer, partition).cloned()),
             Step::ReplaceProducer => producer.link.reset(host),
             Step::TrimInput(partition) => {

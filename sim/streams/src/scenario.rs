@@ -103,9 +103,10 @@ fn draw_keys(rng: &mut Stream) -> BTreeMap<String, String> {
         ("timestamp.after.max.ms", i64::MAX.cast_unsigned()),
         ("replication.factor", 3),
         ("topic.min.insync.replicas", 2),
-        // Small segments let the brokers compact the changelogs within a run.
+        // Short segments let the brokers compact the changelogs within a run.
         ("topic.segment.ms", 2_000),
-        ("topic.internal.segment.bytes", rng.skewed(4_096, 20_000)),
+        // A segment must hold an entry of a buffer, which has up to 64 KiB of records.
+        ("topic.internal.segment.bytes", rng.skewed(80_000, 100_000)),
     ];
 
     let mut keys = BTreeMap::from(numbers.map(|(key, number)| (key.to_owned(), number.to_string())));

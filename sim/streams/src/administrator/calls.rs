@@ -88,7 +88,11 @@ impl Caller {
             State::ReadyAt(_) | State::Waiting => None,
             State::Completed(answer) => {
                 let result = answer.as_ref().and_then(|answer| call.result(answer, image));
-                self.failures += usize::from(result.is_none());
+                if result.is_none() {
+                    // A client does not read the response to a call, so it would keep asking a former leader.
+                    self.link.reset(host);
+                    self.failures += 1;
+                }
                 self.state = State::ReadyAt(if result.is_some() { host.now() } else { host.now() + RETRY_PAUSE });
                 result
             }
