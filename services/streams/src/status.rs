@@ -9,8 +9,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::thread::Request;
 use crate::watchdog::Activity;
 
-/// How long a thread may take to respond before its last snapshot is used.
-const RESPONSE_TIMEOUT: Duration = Duration::from_millis(250);
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Reaches a member from other threads.
@@ -34,9 +32,11 @@ impl MemberHandle {
 
     /// A thread that has ended counts as empty.
     pub async fn stats(&self) -> Stats {
-        let patience = RESPONSE_TIMEOUT.saturating_sub(self.activity.blocked_for());
-        if let Ok(stats) = tokio::time::timeout(patience, self.ask()).await {
-            return stats;
+        // The caller's runtime need not have timers.
+        tokio::select! {
+            biased;
+            stats = self.ask() => return stats,
+            () = self.activity.blocked() => {}
         }
 
         let mut stats = self.snapshot.borrow().clone();

@@ -21,6 +21,8 @@ use crate::links::Links;
 /// The resolution of the clock while the thread is busy, and otherwise.
 const BUSY_TICK: Duration = Duration::from_millis(5);
 const IDLE_TICK: Duration = Duration::from_millis(50);
+/// After how long in one input other threads no longer wait for a response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(250);
 /// How often the warning about a blocked thread is repeated.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -35,6 +37,7 @@ pub struct Activity {
     stall_timeout: Duration,
     work: Mutex<Work>,
     wakeup: Arc<Wakeup>,
+    blocked: Notify,
     has_ended: AtomicBool,
 }
 
@@ -77,6 +80,7 @@ impl Watchdog {
             stall_timeout,
             work: Mutex::default(),
             wakeup: Arc::default(),
+            blocked: Notify::new(),
             has_ended: AtomicBool::new(false),
         });
         let watchdog = Self(Arc::clone(&activity));
@@ -142,6 +146,11 @@ impl Activity {
         self.wakeup.0.notified().await;
     }
 
+    /// Completes while the thread is too long in one input to wait for.
+    pub(crate) async fn blocked(&self) {
+        self.blocked.notified().await;
+    }
+
     fn work(&self) -> MutexGuard<'_, Work> {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -186,6 +195,9 @@ impl<W: Fn(&str)> Watcher<W> {
         let now = self.activity.clock.mono();
         self.activity.coarse_ns.fetch_max(now.0, Relaxed);
 
+        if self.activity.blocked_for() >= RESPONSE_TIMEOUT {
+            self.activity.blocked.notify_waiters();
+        }
         if let Some(stall) = self.activity.stall()
             && self.warned_at.is_none_or(|at| at + WARNING_INTERVAL <= now)
         {
