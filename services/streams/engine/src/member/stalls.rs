@@ -171,9 +171,10 @@ impl Member {
         }
     }
 
+    /// After an error, the symptom only shows at which point of starting over the task happens to be.
     fn own_cause(&self, symptom: &str) -> Cause {
         Cause::Own(match &self.stats.last_retry {
-            Some(error) => format!("{symptom}; last error: {error}"),
+            Some(error) => format!("its work is repeated after an error: {error}"),
             None => symptom.to_owned(),
         })
     }
