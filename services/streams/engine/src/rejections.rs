@@ -113,6 +113,7 @@ impl Rejections {
         }
     }
 
+    #[inline]
     pub fn end_step(&mut self) {
         self.emitted = 0;
     }

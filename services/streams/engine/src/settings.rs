@@ -155,10 +155,12 @@ impl Settings {
     }
 
     /// Whether the time of a slice has passed since the driver's clock showed `start`.
+    #[inline]
     pub(crate) fn is_slice_over(&self, start: Duration) -> bool {
         self.driver.elapsed() >= start + crate::SLICE_TIME && !self.has(Bug::UnboundedSlice)
     }
 
+    #[inline]
     pub(crate) fn has(&self, bug: Bug) -> bool {
         self.bug == Some(bug)
     }

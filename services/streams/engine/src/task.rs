@@ -193,7 +193,7 @@ impl Task {
             }
             self.apply_tick(&mut cx, time)?;
         } else {
-            return self.take_input(&mut cx, now);
+            return self.take_input(cx, now);
         }
         Ok(true)
     }
@@ -212,7 +212,7 @@ impl Task {
         Ok(true)
     }
 
-    fn take_input(&mut self, cx: &mut Context<'_>, now: Now) -> Result<bool> {
+    fn take_input(&mut self, mut cx: Context<'_>, now: Now) -> Result<bool> {
         if self.event_time.is_throttled() {
             return Ok(false);
         }
@@ -226,12 +226,12 @@ impl Task {
             }
             Choice::Tick => {
                 self.active_at = now.mono;
-                self.read_tick(cx)?;
+                self.read_tick(&mut cx)?;
             }
             Choice::Buffered => cx.state.unmark(),
             Choice::Wait => match self.take_due_clock(cx.shared, cx.state)? {
-                Some((node, time)) => self.follow_clock(node, cx, time)?,
-                None => return self.maybe_tick(cx, now),
+                Some((node, time)) => self.follow_clock(node, &mut cx, time)?,
+                None => return self.maybe_tick(&mut cx, now),
             },
         }
         Ok(true)
@@ -246,12 +246,11 @@ impl Task {
             || self.due_punctuations(graph, chosen.time).next().is_some()
     }
 
-    fn process(&mut self, chosen: Candidate, cx: &mut Context<'_>, now: Now) -> Result<()> {
+    fn process(&mut self, chosen: Candidate, cx: Context<'_>, now: Now) -> Result<()> {
         let (record, decoded) = self.take(chosen, cx.shared, cx.state, now)?;
-        let mut cx = self.context(cx.shared, cx.state, cx.out);
         let input = &mut self.inputs[chosen.input];
         let source = input.source.expect("only a source has candidates");
-        cx.origin = Some((input.topic, &record));
+        let mut cx = Context { origin: Some((input.topic, &record)), ..cx };
         cx.out.processed += 1;
 
         let (time, decoded) = match decoded {
@@ -263,7 +262,9 @@ impl Task {
         };
 
         cx.stream_time = self.stream_time.max(time);
-        cx.headers = record.headers.clone();
+        if !record.headers.is_empty() {
+            cx.headers = record.headers.clone();
+        }
         if let Err(error) = cx.attempt(|cx| (cx.shared.graph.source(source).forward)(cx, source, decoded)) {
             // No clock moves, since the timestamp may be what is wrong with the record.
             cx.stream_time = self.stream_time;

@@ -227,6 +227,7 @@ impl Context<'_> {
 }
 
 /// Turns a panic in the application's code into an error of the record.
+#[inline]
 pub(crate) fn catching<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());

@@ -54,6 +54,7 @@ pub(super) struct Extent {
 }
 
 impl Output {
+    #[inline]
     pub fn push(&mut self, record: OutgoingRecord) {
         self.bytes += size_of::<OutgoingRecord>() + payload_bytes(&record);
         self.records.push(record);
@@ -84,6 +85,7 @@ impl Output {
     }
 
     /// Counts the step's drops, which can no longer be undone.
+    #[inline]
     pub fn end_step(&mut self) {
         while let Some(drop) = self.step_drops.pop() {
             *self.dropped.entry(drop).or_default() += 1;
@@ -91,6 +93,7 @@ impl Output {
         self.rejections.end_step();
     }
 
+    #[inline]
     pub fn copy(&mut self, parts: &[&[u8]]) -> Bytes {
         let len = parts.iter().map(|part| part.len()).sum::<usize>();
         if self.arena.capacity() < len {
@@ -104,6 +107,7 @@ impl Output {
     }
 
     /// `write` returns false for null.
+    #[inline]
     pub(super) fn write(&mut self, write: impl FnOnce(&mut Vec<u8>) -> Result<bool>) -> Result<Option<Bytes>> {
         let mut scratch = std::mem::take(&mut self.scratch);
         scratch.clear();

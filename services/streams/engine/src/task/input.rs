@@ -99,6 +99,7 @@ impl Input {
     }
 
     /// No record before this offset is left to take.
+    #[inline]
     pub fn next_offset(&self) -> i64 {
         self.front().map(|record| record.offset).or(self.position).unwrap_or(0)
     }
@@ -115,10 +116,12 @@ impl Input {
         self.queue.is_empty() && self.is_at_end && self.lag.is_some()
     }
 
+    #[inline]
     pub fn front(&self) -> Option<&Fetched> {
         self.queue.front()
     }
 
+    #[inline]
     pub fn pop(&mut self) -> Fetched {
         let record = self.queue.pop_front().expect("it was chosen for its first record");
         self.bytes -= memory_of(&record);
@@ -150,6 +153,7 @@ impl Input {
     }
 
     /// Takes the first record, after [`first_time`](Self::first_time) has read it.
+    #[inline]
     pub(super) fn pop_decoded(&mut self) -> (Fetched, Result<Decoded>) {
         (self.pop(), self.head.take().expect("its time was read"))
     }
