@@ -136,6 +136,16 @@ impl<W: Workload> Instance<W> {
         }
     }
 
+    /// Suspends it in its next commit, for as long as another instance needs to take its tasks.
+    pub fn set_last_trap(&mut self, host: &mut Host<'_>) {
+        let api = *self.rng.pick(&[ApiKey::TxnOffsetCommit, ApiKey::EndTxn]);
+        let duration = self.settings.session_timeout + Duration::from_millis(self.rng.between(600, 1_500));
+        if let Some(process) = &mut self.process {
+            process.trap = Some((api, duration));
+            host.count("streams: an instance is suspended in its first commit after the heal");
+        }
+    }
+
     pub fn receive(&mut self, id: ConnectionId, input: PeerInput) {
         if let Some(process) = &mut self.process {
             process.receive(id, input);

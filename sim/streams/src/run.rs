@@ -212,6 +212,10 @@ impl<W: Workload> Tenant for Run<W> {
                 self.is_healed = true;
                 for instance in &mut self.instances {
                     instance.heal(now);
+                    // Among other faults, a zombie seldom lives until it has a successor.
+                    if self.rng.chance(300) {
+                        instance.set_last_trap(host);
+                    }
                 }
             }
         }
