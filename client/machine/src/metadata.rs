@@ -3,6 +3,7 @@
 //! Invariants:
 //! * At most one Metadata request is in flight.
 //! * What is known about a partition never goes back to an older leader epoch of the same topic (KIP-320).
+//! * A request allows the creation of a topic that is read only while a producer has records for it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,8 +11,8 @@ use std::time::Duration;
 use highwater_base::Address;
 use highwater_base::ids::{BrokerId, LeaderEpoch, TopicId};
 use highwater_base::time::Instant;
-use highwater_wire::ErrorCode;
 use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic};
+use highwater_wire::{AnyRequest, ErrorCode};
 
 use super::answer::Answer;
 use super::boundary::{Outbox, TopicPartition};
@@ -33,7 +34,12 @@ pub(super) struct Leader {
 #[derive(Debug)]
 pub(super) struct Topic {
     state: TopicState,
+    /// Whether a producer that may create it has used it.
     may_create: bool,
+    /// Whether anything else has.
+    is_read: bool,
+    /// Whether such a producer has had records waiting for it since the last response.
+    is_awaited: bool,
     topic_id: TopicId,
     /// By partition: the leader, if there is one, and the newest epoch that was seen.
     partitions: Vec<(Option<BrokerId>, i32)>,
@@ -56,6 +62,8 @@ pub(super) struct Metadata {
     /// Required metadata is missing or outdated.
     stale: bool,
     in_flight: bool,
+    /// Whether the last request named only topics to create.
+    was_partial: bool,
     /// The numbers of the last request that was sent, and of the last that had a response.
     sent: u64,
     answered: u64,
@@ -75,6 +83,7 @@ impl Metadata {
             controller: None,
             stale: false,
             in_flight: false,
+            was_partial: false,
             sent: 0,
             answered: 0,
             failures: 0,
@@ -87,14 +96,28 @@ impl Metadata {
     pub fn watch(&mut self, name: &str, may_create: bool) {
         if let Some(topic) = self.topics.get_mut(name) {
             topic.may_create |= may_create;
+            topic.is_read |= !may_create;
             return;
         }
-        let topic =
-            Topic { state: TopicState::NotAsked, may_create, topic_id: TopicId::default(), partitions: Vec::new() };
+        let topic = Topic {
+            state: TopicState::NotAsked,
+            may_create,
+            is_read: !may_create,
+            is_awaited: false,
+            topic_id: TopicId::default(),
+            partitions: Vec::new(),
+        };
         self.topics.insert(name.to_owned(), topic);
         self.stale = true;
         // The first request for a topic does not wait for the backoff of other topics.
         self.retry_at = Instant::default();
+    }
+
+    /// Notes that records wait for a watched topic that may be missing.
+    pub fn await_topic(&mut self, name: &str) {
+        if let Some(topic) = self.topics.get_mut(name) {
+            topic.is_awaited = topic.may_create;
+        }
     }
 
     /// Marks the metadata as stale.
@@ -180,14 +203,16 @@ impl Metadata {
             return wake.at(self.retry_at);
         }
         let Some(connection) = network.any_ready(now, out) else { return };
-        let request = self.request();
+        let creation = self.creation_request();
+        self.was_partial = creation.is_some();
+        let request = creation.unwrap_or_else(|| request_for(self.topics.keys(), self.may_create_all()));
         let sent = connection
             .version_for(request.key())
             .is_ok_and(|version| connection.send(now, &request, version, Purpose::Metadata, out).is_ok());
         if sent {
             self.in_flight = true;
             self.sent += 1;
-            self.stale = false;
+            self.stale = self.was_partial;
         } else {
             self.failed(now);
         }
@@ -197,7 +222,9 @@ impl Metadata {
         self.in_flight = false;
         let Ok(response) = answer.decode::<MetadataRequest>() else { return self.failed(now) };
         self.expires_at = Some(now + self.age_max);
-        self.answered = self.sent;
+        if !self.was_partial {
+            self.answered = self.sent;
+        }
         self.apply(response);
         if self.topics.values().any(|topic| topic.is_incomplete(&self.brokers)) {
             return self.failed(now);
@@ -217,14 +244,18 @@ impl Metadata {
         self.stale = true;
     }
 
-    fn request(&self) -> highwater_wire::AnyRequest {
-        let named = |name: &String| MetadataRequestTopic { name: Some(name.clone()), ..Default::default() };
-        MetadataRequest {
-            topics: Some(self.topics.keys().map(named).collect()),
-            allow_auto_topic_creation: self.topics.values().any(|topic| topic.may_create),
-            ..Default::default()
+    fn may_create_all(&self) -> bool {
+        !self.topics.is_empty() && self.topics.values().all(Topic::allows_creation)
+    }
+
+    /// A request for the missing topics of producers alone, since its flag covers all topics that it names. Such
+    /// requests alternate with complete ones, because the brokers may never create the topics.
+    fn creation_request(&self) -> Option<AnyRequest> {
+        if self.was_partial || self.may_create_all() || !self.topics.values().any(Topic::needs_creation) {
+            return None;
         }
-        .into()
+        let missing = self.topics.iter().filter(|(_, topic)| topic.needs_creation());
+        Some(request_for(missing.map(|(name, _)| name), true))
     }
 
     fn apply(&mut self, response: MetadataResponse) {
@@ -242,7 +273,16 @@ impl Metadata {
 }
 
 impl Topic {
+    fn allows_creation(&self) -> bool {
+        self.is_awaited || !self.is_read
+    }
+
+    fn needs_creation(&self) -> bool {
+        self.is_awaited && self.state == TopicState::Failed(ErrorCode::UnknownTopicOrPartition)
+    }
+
     fn apply(&mut self, found: &MetadataResponseTopic) {
+        self.is_awaited = false;
         if let Some(code) = error_of(found.error_code) {
             self.state = TopicState::Failed(code);
             return;
@@ -275,6 +315,11 @@ impl Topic {
             TopicState::Failed(code) => may_pass(code) || self.may_create,
         }
     }
+}
+
+fn request_for<'a>(names: impl Iterator<Item = &'a String>, allow_auto_topic_creation: bool) -> AnyRequest {
+    let topics = names.map(|name| MetadataRequestTopic { name: Some(name.clone()), ..Default::default() });
+    MetadataRequest { topics: Some(topics.collect()), allow_auto_topic_creation, ..Default::default() }.into()
 }
 
 /// Whether a topic's error is transient.

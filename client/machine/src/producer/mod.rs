@@ -354,6 +354,9 @@ impl Producer {
                     };
                     self.buffered_bytes -= queue.fail_unplaced(expired, &ProduceErrorReason::TimedOut { last }, out);
                     queue.unplaced.front().iter().for_each(|(_, pending)| wake.at(deadline(pending)));
+                    if queue.has_records() {
+                        metadata.await_topic(name);
+                    }
                     if self.handle.is_some() && queue.has_records() {
                         // The topic may be created by somebody else meanwhile.
                         metadata.watch(name, self.create_topics);

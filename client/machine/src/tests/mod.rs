@@ -8,6 +8,7 @@ mod cooperating;
 mod membership;
 mod operating;
 mod producing;
+mod topics;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
