@@ -36,7 +36,7 @@ mod wake;
 mod writer;
 
 pub use highwater_base::Address;
-use highwater_base::ids::BrokerId;
+use highwater_base::ids::{BrokerId, TopicId};
 use highwater_base::time::{Instant, Now};
 pub use highwater_security::sasl::Login;
 pub use highwater_wire::Isolation;
@@ -204,6 +204,11 @@ impl Client {
     /// transaction. `None` before the first fetch response, and after a failed fetch.
     pub fn lag(&self, partition: &TopicPartition) -> Option<u64> {
         self.consumer.lag(partition)
+    }
+
+    /// The id of the topic that an assigned partition's position belongs to, if it is known.
+    pub fn topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
+        self.consumer.topic_id(partition)
     }
 
     /// The brokers in the latest metadata.

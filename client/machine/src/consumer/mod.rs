@@ -4,6 +4,7 @@
 //! * At most one fetch is in flight per broker, so a slow application limits how much is fetched.
 //! * A record is delivered only if it is at the partition's position, which then moves past it.
 //! * Responses for a replaced assignment are dropped, and so are those for a paused partition.
+//! * A position belongs to a topic id. In another topic of the same name it is out of range.
 //!
 //! Sources: KIP-227 (sessions), KIP-320 (leader epochs in fetches), KIP-98 (aborted transactions).
 //! Deliberately absent: reading from followers, looking for truncation by OffsetForLeaderEpoch.
@@ -14,7 +15,7 @@ mod session;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_base::ids::{BrokerId, Offset};
+use highwater_base::ids::{BrokerId, Offset, TopicId};
 use highwater_base::time::Instant;
 use highwater_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 use highwater_wire::{AnyRequest, ApiKey, ErrorCode, Isolation, Records};
@@ -37,6 +38,8 @@ pub(super) struct Consumer {
     config: ConsumerConfig,
     backoff: Backoff,
     partitions: BTreeMap<TopicPartition, Assigned>,
+    /// The topic ids of partitions that a broker's error has ended, for the `Assign` that resumes them.
+    interrupted: BTreeMap<TopicPartition, TopicId>,
     brokers: BTreeMap<BrokerId, Fetching>,
     next_assignment: u64,
     /// Whether no further fetch is sent.
@@ -51,6 +54,10 @@ pub(super) struct Consumer {
 struct Assigned {
     assignment: u64,
     place: Place,
+    /// The topic that `place` belongs to; `None` without metadata, or if the brokers have no topic ids.
+    topic_id: Option<TopicId>,
+    /// The start, if it has a meaning in any topic, until a fetch succeeds: `topic_id` may be from outdated metadata.
+    portable_start: Option<Place>,
     failures: u32,
     retry_at: Instant,
     /// The end of the partition has been reported.
@@ -82,6 +89,7 @@ impl Consumer {
             config: config.consumer.clone(),
             backoff: Backoff::new(config, 4),
             partitions: BTreeMap::new(),
+            interrupted: BTreeMap::new(),
             brokers: BTreeMap::new(),
             next_assignment: 0,
             is_paused: false,
@@ -99,11 +107,16 @@ impl Consumer {
             Position::Offset(offset) => Place::At(offset),
             Position::Earliest | Position::Latest | Position::Timestamp(_) => Place::Unknown(from),
         };
+        let topic_id = self.interrupted.remove(&partition).or_else(|| self.topic_id(&partition));
+        let is_portable = matches!(place, Place::Unknown(_) | Place::At(Offset(0)));
+
         let assignment = self.next_assignment;
         self.next_assignment += 1;
         let assigned = Assigned {
             assignment,
             place,
+            topic_id,
+            portable_start: is_portable.then_some(place),
             failures: 0,
             retry_at: Instant::default(),
             at_end: false,
@@ -115,6 +128,7 @@ impl Consumer {
     pub fn unassign(&mut self, partition: &TopicPartition) {
         self.partitions.remove(partition);
         self.paused.remove(partition);
+        self.interrupted.remove(partition);
     }
 
     pub fn pause(&mut self, partitions: Vec<TopicPartition>) {
@@ -123,6 +137,10 @@ impl Consumer {
 
     pub fn resume(&mut self, partitions: &[TopicPartition]) {
         partitions.iter().for_each(|partition| _ = self.paused.remove(partition));
+    }
+
+    pub fn topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
+        self.partitions.get(partition)?.topic_id
     }
 
     pub fn lag(&self, partition: &TopicPartition) -> Option<u64> {
@@ -142,7 +160,7 @@ impl Consumer {
         let mut lookups: BTreeMap<BrokerId, Vec<(TopicPartition, Leader)>> = BTreeMap::new();
         let mut fetches: BTreeMap<BrokerId, BTreeMap<TopicPartition, Want>> = BTreeMap::new();
         let mut failed = Vec::new();
-        for (partition, assigned) in &self.partitions {
+        for (partition, assigned) in &mut self.partitions {
             let leader = match metadata.leader_or_error(partition) {
                 Ok(Some(leader)) => leader,
                 Ok(None) => {
@@ -154,6 +172,10 @@ impl Consumer {
                     continue;
                 }
             };
+            if let Err(error) = assigned.bind(leader.topic_id, self.config.out_of_range, &mut self.next_assignment) {
+                failed.push((partition.clone(), error));
+                continue;
+            }
             if assigned.retry_at > now {
                 wake.at(assigned.retry_at);
                 continue;
@@ -288,15 +310,16 @@ impl Consumer {
         match error_of(row.error_code) {
             None => {
                 (assigned.failures, assigned.high_watermark) = (0, Some((broker, Offset(row.high_watermark))));
+                assigned.portable_start = None;
                 if let Err(error) = assigned.take(partition, want.offset, row, self.config.isolation, out) {
                     self.fail(partition, error, out);
                 }
             }
-            Some(ErrorCode::OffsetOutOfRange) => match self.config.out_of_range {
-                OutOfRange::Earliest => assigned.move_to(Place::Unknown(Position::Earliest)),
-                OutOfRange::Latest => assigned.move_to(Place::Unknown(Position::Latest)),
-                OutOfRange::Fail => self.fail(partition, ConsumeError::OutOfRange(want.offset), out),
-            },
+            Some(ErrorCode::OffsetOutOfRange) => {
+                if let Err(error) = assigned.reset(want.offset, self.config.out_of_range) {
+                    self.fail(partition, error, out);
+                }
+            }
             Some(code) if code.retriable() => {
                 metadata.refresh();
                 assigned.fetch_has_failed(now, broker, &mut self.backoff);
@@ -335,13 +358,49 @@ impl Consumer {
     }
 
     fn fail(&mut self, partition: &TopicPartition, error: ConsumeError, out: &mut Outbox) {
-        if self.partitions.remove(partition).is_some() {
-            out.completions.push(Completion::ConsumeFailed { partition: partition.clone(), error });
+        let Some(assigned) = self.partitions.remove(partition) else { return };
+        if let (ConsumeError::Refused(_), Some(topic_id)) = (&error, assigned.topic_id) {
+            self.interrupted.insert(partition.clone(), topic_id);
         }
+        out.completions.push(Completion::ConsumeFailed { partition: partition.clone(), error });
     }
 }
 
 impl Assigned {
+    /// Ties the position to the topic in the metadata, and gives it up if it belongs to another.
+    fn bind(&mut self, topic_id: TopicId, policy: OutOfRange, next_assignment: &mut u64) -> Result<(), ConsumeError> {
+        if topic_id == TopicId::default() {
+            return Ok(());
+        }
+        let former = self.topic_id.replace(topic_id);
+        if former.is_none_or(|former| former == topic_id) {
+            return Ok(());
+        }
+
+        // As a new assignment, so that responses about the former topic are dropped.
+        self.assignment = *next_assignment;
+        *next_assignment += 1;
+        self.high_watermark = None;
+
+        match (self.portable_start, self.place) {
+            (Some(start), _) => self.move_to(start),
+            (None, Place::Unknown(position) | Place::Asked(position)) => self.move_to(Place::Unknown(position)),
+            (None, Place::At(offset)) => self.reset(offset, policy)?,
+        }
+        Ok(())
+    }
+
+    /// Applies the policy to an offset that is out of range.
+    fn reset(&mut self, offset: Offset, policy: OutOfRange) -> Result<(), ConsumeError> {
+        let position = match policy {
+            OutOfRange::Earliest => Position::Earliest,
+            OutOfRange::Latest => Position::Latest,
+            OutOfRange::Fail => return Err(ConsumeError::OutOfRange(offset)),
+        };
+        self.move_to(Place::Unknown(position));
+        Ok(())
+    }
+
     /// Delivers fetched records and advances the position.
     fn take(
         &mut self,

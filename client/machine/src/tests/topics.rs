@@ -53,3 +53,44 @@ fn a_topic_that_is_read_and_written_is_created_only_for_a_record() {
         |request: &AnyRequest| matches!(request, AnyRequest::Metadata(asked) if asked.allow_auto_topic_creation);
     assert!(script.waiting[&ConnectionId(0)].iter().any(|(_, _, request)| allows_creation(request)));
 }
+
+fn reading(policy: OutOfRange, offset: i64) -> Script {
+    let mut config = config();
+    config.consumer.out_of_range = policy;
+    let mut script = Script::with_topic(&config, 1);
+    script.assign(0, Position::Offset(Offset(offset)));
+    script
+}
+
+fn recreated() -> MetadataResponse {
+    let mut response = metadata(&[(1, "boot")], &[1]);
+    response.topics[0].topic_id = Uuid(0x71);
+    response
+}
+
+#[test]
+fn a_position_is_out_of_range_in_a_recreated_topic() {
+    let check = |policy, offset, expected: &str| {
+        let mut script = reading(policy, offset);
+        script.delete_topic();
+        let mut lines = script.answer(0, recreated());
+        lines.extend(script.advance(200));
+        assert_eq!(lines, [expected]);
+    };
+    check(OutOfRange::Fail, 5, "failed t-0 offset 5 is out of range");
+    check(OutOfRange::Earliest, 5, "send 0 ListOffsets v11 0@-2");
+    check(OutOfRange::Latest, 5, "send 0 ListOffsets v11 0@-1");
+    check(OutOfRange::Fail, 0, "send 0 Fetch v18 session 9/0 0@0");
+}
+
+#[test]
+fn a_position_keeps_its_topic_id_while_the_topic_is_missing() {
+    let mut script = reading(OutOfRange::Fail, 0);
+    script.answer(0, fetched(9, 0, None, batch(0, &["a"]), 1));
+    script.delete_topic();
+    assert_eq!(script.answer(0, unknown_topic()), ["failed t-0 UNKNOWN_TOPIC_OR_PARTITION"]);
+
+    assert_eq!(script.assign(0, Position::Offset(Offset(1))), ["send 0 Metadata v13"]);
+    assert_eq!(script.answer(0, recreated()), ["failed t-0 offset 1 is out of range"]);
+    assert_eq!(script.assign(0, Position::Offset(Offset(1))), ["send 0 Fetch v18 session 9/0 0@1"], "it was reported");
+}
