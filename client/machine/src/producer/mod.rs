@@ -7,8 +7,8 @@
 //!   written.
 //! * With idempotence, a batch that may have been written is only ever repeated with the same sequence.
 //!
-//! Sources: KIP-98 (idempotence), KIP-360 (raising the epoch after an unknown outcome), KIP-480 (sticky partitions).
-//! Deliberately absent: splitting a batch that the broker finds too large.
+//! Sources: KIP-98 (idempotence), KIP-360 (raising the epoch after an unknown outcome), KIP-480 (sticky partitions),
+//! KIP-126 (splitting a batch that the broker finds too large).
 
 mod partition;
 mod request;
@@ -515,6 +515,7 @@ impl Producer {
             config: &self.config,
             backoff: &mut self.backoff,
             buffered_bytes: &mut self.buffered_bytes,
+            next_batch: &mut self.next_batch,
         };
         change(queue, &mut context, &mut self.settled)
     }

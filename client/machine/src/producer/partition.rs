@@ -8,6 +8,7 @@
 //!   not recognise a retry of an older one.
 //! * Batches with a sequence precede those without, and their sequences increase.
 //! * All sequences in the queue belong to one producer id and epoch.
+//! * The parts of a split batch keep its records' sequences. They count as one batch above, so they are sent one by one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -67,6 +68,8 @@ struct Batch {
     /// Some attempt has, or may have, reached the log.
     maybe_written: bool,
     last_failure: Option<String>,
+    /// It is a part of a batch that was too large.
+    is_part: bool,
 }
 
 #[derive(Debug, Default)]
@@ -84,6 +87,8 @@ pub(super) struct PartitionQueue {
     broken: bool,
     /// The broker does expect another one: what has a sequence gets a new one as soon as nothing is in flight.
     restart: bool,
+    /// Half the size of the smallest batch that was split, which bounds new batches.
+    batch_bytes_max: Option<usize>,
 }
 
 /// The producer's state that a queue needs to complete a batch.
@@ -93,6 +98,7 @@ pub(super) struct Context<'a> {
     pub config: &'a ProducerConfig,
     pub backoff: &'a mut Backoff,
     pub buffered_bytes: &'a mut usize,
+    pub next_batch: &'a mut u64,
 }
 
 impl PartitionQueue {
@@ -106,7 +112,8 @@ impl PartitionQueue {
 
     /// Whether a record would join others that wait already.
     pub fn has_open_batch_for(&self, pending: &Pending, config: &ProducerConfig) -> bool {
-        self.batches.back().is_some_and(|batch| batch.has_room_for(pending, config))
+        let bytes_max = self.batch_bytes_max.unwrap_or(config.batch_bytes);
+        self.batches.back().is_some_and(|batch| batch.has_room_for(pending, bytes_max))
     }
 
     /// Adds a record; returns whether that opened or filled a batch.
@@ -177,7 +184,7 @@ impl PartitionQueue {
         Some((batch.number, batch.encode(config, self.identity)))
     }
 
-    /// Takes what the broker says about a batch; returns whether it will be sent again.
+    /// Takes what the broker says about a batch; returns whether the metadata may be outdated.
     pub fn on_result(
         &mut self,
         now: Instant,
@@ -201,6 +208,9 @@ impl PartitionQueue {
                 self.restart |= position == 0;
                 self.retry(now, position, &code.to_string(), context, out);
                 return true;
+            }
+            ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge if batch.records.len() > 1 => {
+                self.split(position, context)
             }
             code if code.retriable() => {
                 batch.maybe_written |= !proves_not_written(code);
@@ -320,6 +330,25 @@ impl PartitionQueue {
         *context.buffered_bytes -= self.maybe_restart(out);
     }
 
+    /// Replaces a batch by its halves, which are due at once.
+    fn split(&mut self, position: usize, context: &mut Context<'_>) {
+        let first = &mut self.batches[position];
+        self.batch_bytes_max = Some(self.batch_bytes_max.unwrap_or(usize::MAX).min(first.size / 2));
+
+        // A split does not count as a retry.
+        first.attempts -= 1;
+        first.is_part = true;
+
+        let records = first.records.split_off(first.records.len() / 2);
+        let size = records.iter().map(|pending| pending.size).sum();
+        first.size -= size;
+
+        let sequence = first.sequence.map(|sequence| sequence_after(sequence, first.records.len() as i32));
+        let second = Batch { number: *context.next_batch, records, size, sequence, last_failure: None, ..*first };
+        *context.next_batch += 1;
+        self.batches.insert(position + 1, second);
+    }
+
     fn retry(
         &mut self,
         now: Instant,
@@ -378,7 +407,8 @@ impl PartitionQueue {
     /// Only a leader that rejects gaps may get several batches at once. One that does not know the producer accepts any
     /// sequence, so a second batch could overtake a rejected first one.
     fn in_flight_max(&self, config: &ProducerConfig) -> usize {
-        if config.idempotent && self.established { PRODUCER_BATCHES_REMEMBERED } else { 1 }
+        let has_parts = self.batches.iter().take(PRODUCER_BATCHES_REMEMBERED).any(|batch| batch.is_part);
+        if config.idempotent && self.established && !has_parts { PRODUCER_BATCHES_REMEMBERED } else { 1 }
     }
 
     fn has_sequences(&self) -> bool {
@@ -399,6 +429,7 @@ impl Batch {
             ordinal: 0,
             maybe_written: false,
             last_failure: None,
+            is_part: false,
         }
     }
 
@@ -406,8 +437,8 @@ impl Batch {
         self.records.first().expect("a batch has records").created_at
     }
 
-    fn has_room_for(&self, pending: &Pending, config: &ProducerConfig) -> bool {
-        !self.sealed && (self.records.is_empty() || self.size + pending.size <= config.batch_bytes)
+    fn has_room_for(&self, pending: &Pending, bytes_max: usize) -> bool {
+        !self.sealed && (self.records.is_empty() || self.size + pending.size <= bytes_max)
     }
 
     fn encode(&self, config: &ProducerConfig, identity: Option<Identity>) -> Bytes {

@@ -165,3 +165,23 @@ fn the_lag_includes_an_open_transaction_and_is_unknown_without_a_response() {
     script.disconnected(0);
     assert_eq!(script.client.lag(&partition(0)), None);
 }
+
+#[test]
+fn a_batch_that_is_too_large_is_split_within_its_transaction() {
+    let mut script = with_two_transactions();
+    script.answer(0, produced(0, Ok(0)));
+    script.answer(0, produced(0, Ok(2)));
+    script.operate(Operation::ReportOffsets(ProducerHandle(1)));
+    assert_eq!(script.write(1, 11, "t", &["d", "e", "f"]), ["send 0 Produce v11 0:d,e,f#0/2"]);
+    assert_eq!(script.write(1, 12, "t", &["g", "h"]), ["send 0 Produce v11 0:g,h#0/5"]);
+    script.transact(1, TransactionStep::Commit(None));
+
+    let mut check = |result, expected: &[&str]| assert_eq!(script.answer(0, produced(0, result)), expected);
+    check(Err(ErrorCode::MessageTooLarge), &[]);
+    check(Err(ErrorCode::RecordListTooLarge), &["send 0 Produce v11 0:d#0/2"]);
+    check(Ok(3), &["send 0 Produce v11 0:e,f#0/3", "appended 11 t-0@3..4"]);
+    check(Ok(10), &["send 0 Produce v11 0:g#0/5", "appended 11 t-0@10..12", "produced 11 t-0@12"]);
+    check(Ok(12), &["send 0 Produce v11 0:h#0/6", "appended 12 t-0@12..13"]);
+    check(Ok(13), &["send 0 EndTxn v4", "appended 12 t-0@13..14", "produced 12 t-0@14"]);
+    assert_eq!(script.ending(), ("id-1", 1, true));
+}

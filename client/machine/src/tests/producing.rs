@@ -292,3 +292,22 @@ fn equal_seeds_choose_equal_partitions_for_records_without_a_key() {
     let partitions: std::collections::BTreeSet<_> = first.iter().filter_map(|line| line.split(' ').nth(4)).collect();
     assert!(partitions.len() > 1, "{first:?}");
 }
+
+#[test]
+fn a_record_that_is_too_large_fails_alone_even_without_retries() {
+    let mut config = plain();
+    config.producer.linger = Duration::from_millis(5);
+    config.producer.retries_max = 0;
+    let mut script = Script::with_topic(&config, 1);
+    script.produce(1, Some(0), "large");
+    script.produce(2, Some(0), "b");
+    assert_eq!(script.advance(5), ["send 0 Produce v13 0:large,b"]);
+
+    let too_large = || produced(0, Err(ErrorCode::MessageTooLarge));
+    assert_eq!(script.answer(0, too_large()), ["send 0 Produce v13 0:large"]);
+    assert_eq!(script.answer(0, too_large()), ["send 0 Produce v13 0:b", "fail 1 MESSAGE_TOO_LARGE"]);
+    assert_eq!(script.answer(0, produced(0, Ok(0))), ["ok 2 0@0"]);
+
+    script.produce(3, Some(0), "c");
+    assert_eq!(script.produce(4, Some(0), "d"), ["send 0 Produce v13 0:c"], "later batches are smaller");
+}
