@@ -60,7 +60,7 @@ use self::network::Lane;
 pub use self::network::{Arrival, Network, NetworkConfig};
 use self::operation::Events;
 pub use self::operation::{Event, GroupConfig, Operation, OutgoingRecord, Output, ProducerHandle, Topics};
-pub use self::partitioner::partition_of_key;
+pub use self::partitioner::{Partitioner, partition_of_key};
 use self::purpose::Purpose;
 pub use self::transaction::{GroupOffsets, TransactionError, TransactionStep};
 pub use self::wake::Wake;
@@ -259,6 +259,7 @@ impl Client {
         let (member, mut context) = self.cooperative(now.mono, out);
         match operation {
             Operation::Command(command) => _ = self.on_command(now, command, out),
+            Operation::SetPartitioner(partitioner) => self.writer.set_partitioner(partitioner),
             Operation::AddProducer { producer, config } => self.writers.add(producer, config),
             Operation::RemoveProducer(producer) => self.writers.remove(producer),
             Operation::ReportOffsets(producer) => {

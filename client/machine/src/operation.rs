@@ -13,6 +13,7 @@ use highwater_base::time::WallMs;
 use super::boundary::{Command, Completion, Effect, Outbox, ProduceError, TopicPartition};
 use super::config::ProducerConfig;
 use super::member::MemberError;
+use super::partitioner::Partitioner;
 use super::transaction::{GroupOffsets, TransactionError, TransactionStep};
 
 /// What the application requests.
@@ -21,6 +22,8 @@ use super::transaction::{GroupOffsets, TransactionError, TransactionStep};
 pub enum Operation {
     /// Any command. Its results are [`Event::Completion`]s.
     Command(Command),
+    /// Choose the partitioner of [`Command::Produce`]. Topics that have had a record keep theirs.
+    SetPartitioner(Partitioner),
     /// Create a producer that shares the client's connections and metadata.
     AddProducer {
         /// Chosen by the application, and never reused.

@@ -1,9 +1,51 @@
-//! Kafka's default partitioner, so that all clients send a key to the same partition.
+//! The partitioners of Kafka and librdkafka, so that all clients send a key to the same partition.
+
+/// How a record that names no partition gets one. The names are those of librdkafka's `partitioner`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Partitioner {
+    /// By the key's MurmurHash2, and at random without a key. The default of Java's client.
+    #[default]
+    Murmur2Random,
+    /// By the key's MurmurHash2. A missing key counts as empty.
+    Murmur2,
+    /// By the key's CRC-32, and at random if the key is missing or empty. The default of librdkafka.
+    ConsistentRandom,
+    /// By the key's CRC-32. A missing key counts as empty.
+    Consistent,
+    /// By the key's FNV-1a, and at random without a key. The default of Sarama.
+    Fnv1aRandom,
+    /// By the key's FNV-1a. A missing key counts as empty.
+    Fnv1a,
+    /// At random.
+    Random,
+}
+
+impl Partitioner {
+    /// The partition of a key among `count`, or `None` if any will do.
+    pub(crate) fn partition(self, key: Option<&[u8]>, count: usize) -> Option<usize> {
+        let bytes = key.unwrap_or_default();
+        match self {
+            Self::Random => None,
+            Self::Murmur2Random | Self::Fnv1aRandom if key.is_none() => None,
+            Self::ConsistentRandom if bytes.is_empty() => None,
+            Self::Murmur2Random | Self::Murmur2 => Some(partition_of_key(bytes, count)),
+            Self::ConsistentRandom | Self::Consistent => Some(crc32fast::hash(bytes) as usize % count),
+            Self::Fnv1aRandom | Self::Fnv1a => Some(fnv1a(bytes).cast_signed().unsigned_abs() as usize % count),
+        }
+    }
+}
 
 /// The partition of a key among `count`, as Kafka's default partitioner chooses it.
 pub fn partition_of_key(key: &[u8], count: usize) -> usize {
     assert!(count > 0, "a topic has at least one partition");
     (murmur2(key) & 0x7fff_ffff) as usize % count
+}
+
+fn fnv1a(data: &[u8]) -> u32 {
+    const OFFSET_BASIS: u32 = 0x811c_9dc5;
+    const PRIME: u32 = 0x0100_0193;
+    data.iter().fold(OFFSET_BASIS, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(PRIME))
 }
 
 /// MurmurHash2 with Kafka's seed.

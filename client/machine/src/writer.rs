@@ -17,6 +17,7 @@ use super::config::{ClientConfig, ProducerConfig};
 use super::metadata::Metadata;
 use super::network::Network;
 use super::operation::{Event, Events, OutgoingRecord, ProducerHandle};
+use super::partitioner::Partitioner;
 use super::producer::{Producer, Settled};
 use super::purpose::{ProducerPurpose, Purpose};
 use super::transaction::{TransactionError, TransactionStep, Transactions, refusal};
@@ -65,6 +66,10 @@ impl Writer {
             empty: Vec::new(),
             reports_offsets: false,
         }
+    }
+
+    pub fn set_partitioner(&mut self, partitioner: Partitioner) {
+        self.producer.partitioner = partitioner;
     }
 
     pub fn is_transactional(&self) -> bool {

@@ -38,6 +38,7 @@ use super::error_of;
 use super::metadata::{Metadata, may_pass};
 use super::network::{Backoff, Network};
 use super::operation::{OutgoingRecord, ProducerHandle};
+use super::partitioner::Partitioner;
 use super::purpose::{ProducerPurpose, Purpose, SentBatch};
 use super::random::Random;
 use super::wake::Wake;
@@ -81,6 +82,8 @@ pub(super) struct Producer {
     pub settled: Vec<Settled>,
     config: ProducerConfig,
     create_topics: bool,
+    /// The partitioner of topics that get their first record.
+    pub partitioner: Partitioner,
     random: Random,
     backoff: Backoff,
     identity: IdentityState,
@@ -103,6 +106,7 @@ impl Producer {
             settled: Vec::new(),
             config: config.producer.clone(),
             create_topics: config.create_topics,
+            partitioner: Partitioner::default(),
             random: Random::new(config.seed),
             backoff: Backoff::new(config, 3),
             identity: if config.producer.transactional.is_some() {
@@ -294,7 +298,7 @@ impl Producer {
     fn watch(&mut self, topic: &str, metadata: &mut Metadata) {
         metadata.watch(topic, self.create_topics);
         if !self.topics.contains_key(topic) {
-            self.topics.insert(topic.into(), TopicQueue::default());
+            self.topics.insert(topic.into(), TopicQueue::new(self.partitioner));
         }
     }
 

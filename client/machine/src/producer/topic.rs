@@ -9,7 +9,7 @@ use super::partition::{PartitionQueue, Pending};
 use super::{Settled, fail};
 use crate::boundary::ProduceErrorReason;
 use crate::config::ProducerConfig;
-use crate::partitioner::partition_of_key;
+use crate::partitioner::Partitioner;
 use crate::random::Random;
 
 #[derive(Debug, Default)]
@@ -19,9 +19,14 @@ pub(super) struct TopicQueue {
     /// Where records without a key go until the batch there is full.
     sticky: Option<usize>,
     pub partitions: Vec<PartitionQueue>,
+    partitioner: Partitioner,
 }
 
 impl TopicQueue {
+    pub fn new(partitioner: Partitioner) -> Self {
+        Self { partitioner, ..Self::default() }
+    }
+
     pub fn has_records(&self) -> bool {
         !self.unplaced.is_empty() || !self.partitions.iter().all(PartitionQueue::is_empty)
     }
@@ -51,11 +56,13 @@ impl TopicQueue {
         next_batch: &mut u64,
     ) -> Result<bool, (CommandId, usize, ProduceErrorReason)> {
         let count = self.partitions.len();
-        let index = match (wish, &pending.record.key) {
-            (Some(wish), _) => usize::try_from(wish.0).unwrap_or(usize::MAX),
-            (None, _) if count == 0 => 0,
-            (None, Some(key)) => partition_of_key(key, count),
-            (None, None) => self.sticky_partition(&pending, config, random),
+        let index = match wish {
+            Some(wish) => usize::try_from(wish.0).unwrap_or(usize::MAX),
+            None if count == 0 => 0,
+            None => {
+                let by_key = self.partitioner.partition(pending.record.key.as_deref(), count);
+                by_key.unwrap_or_else(|| self.sticky_partition(&pending, config, random))
+            }
         };
         let Some(partition) = self.partitions.get_mut(index) else {
             let reason = ProduceErrorReason::NoSuchPartition { partition: wish.unwrap_or_default(), count };
