@@ -53,7 +53,7 @@ pub use self::config::{Acks, ClientConfig, ConsumerConfig, OutOfRange, ProducerC
 pub use self::connection::Unsupported;
 use self::consumer::Consumer;
 pub use self::consumer::decode::{Decoded, decode as decode_fetched};
-pub use self::member::MemberError;
+pub use self::member::{Assignor, MemberError};
 use self::member::{Context, Cooperative, Member};
 use self::metadata::Metadata;
 use self::network::Lane;

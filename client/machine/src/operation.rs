@@ -12,7 +12,7 @@ use highwater_base::time::WallMs;
 
 use super::boundary::{Command, Completion, Effect, Outbox, ProduceError, TopicPartition};
 use super::config::ProducerConfig;
-use super::member::MemberError;
+use super::member::{Assignor, MemberError};
 use super::partitioner::Partitioner;
 use super::transaction::{GroupOffsets, TransactionError, TransactionStep};
 
@@ -93,7 +93,7 @@ pub enum Operation {
         /// Each member's id and assignment.
         assignments: Vec<(String, Bytes)>,
     },
-    /// Join a consumer group with the `cooperative-sticky` assignor (KIP-429).
+    /// Join a consumer group with the [`assignors`](GroupConfig::assignors) of its configuration.
     Subscribe {
         /// The group.
         group: GroupConfig,
@@ -169,6 +169,8 @@ pub enum Event {
     ///
     /// The coordinator has expelled it, or has confirmed no request that was sent within the last session timeout. A
     /// JoinGroup or SyncGroup may wait for the rebalance timeout. The client joins again as a new member.
+    ///
+    /// A subscriber also reports it if its group changes to an eager assignor, which moves its partitions at once.
     Lost {
         /// For the log.
         reason: String,
@@ -237,6 +239,11 @@ pub struct GroupConfig {
     pub heartbeat_interval: Duration,
     /// How long a rebalance waits for the members to rejoin (`rebalance.timeout.ms`).
     pub rebalance_timeout: Duration,
+    /// Makes the member static (`group.instance.id`, KIP-345). It sends no LeaveGroup, so a successor with this id gets
+    /// its assignment without a rebalance. A member that is replaced ends with `FENCED_INSTANCE_ID`.
+    pub instance_id: Option<String>,
+    /// The assignors that a subscriber offers, the preferred one first (`partition.assignment.strategy`).
+    pub assignors: Vec<Assignor>,
 }
 
 impl GroupConfig {
@@ -247,6 +254,8 @@ impl GroupConfig {
             session_timeout: Duration::from_secs(10),
             heartbeat_interval: Duration::from_secs(3),
             rebalance_timeout: Duration::from_secs(60),
+            instance_id: None,
+            assignors: vec![Assignor::CooperativeSticky],
         }
     }
 }

@@ -78,7 +78,7 @@ pub(super) fn listed<'a>(partitions: impl Iterator<Item = &'a crate::TopicPartit
 }
 
 /// Splits `count` partitions into a range for each of `members`, the first ones longer by one where it does not divide.
-fn ranges(count: usize, members: usize) -> impl Iterator<Item = Range<usize>> {
+pub(super) fn ranges(count: usize, members: usize) -> impl Iterator<Item = Range<usize>> {
     let (each, longer) = (count / members, count % members);
     let start = move |member: usize| member * each + member.min(longer);
     (0..members).map(move |member| start(member)..start(member + 1))

@@ -11,7 +11,7 @@ use highwater_base::time::Instant;
 use super::MemberError;
 use super::group::Group;
 use super::requests::CONSUMER;
-use super::subscriber::{ASSIGNOR, Subscriber};
+use super::subscriber::Subscriber;
 use super::subscription::Subscription;
 use crate::GroupOffsets;
 use crate::answer::Answer;
@@ -68,14 +68,16 @@ impl Cooperative {
     }
 
     pub fn join(&mut self, config: GroupConfig, protocol_type: String, protocol_name: String, metadata: Bytes) {
-        let mut group = Group::new(config, protocol_type, protocol_name, self.backoff.clone());
+        let mut group = Group::new(config, protocol_type, vec![protocol_name], self.backoff.clone());
         group.rejoin(metadata);
         self.begin(Membership { group, subscriber: None });
     }
 
     pub fn subscribe(&mut self, config: GroupConfig, topics: Topics) {
-        let group = Group::new(config, CONSUMER.to_owned(), ASSIGNOR.to_owned(), self.backoff.clone());
-        let subscriber = Subscriber::new(Subscription::new(topics, self.metadata_age_max));
+        let assignors = config.assignors.clone();
+        let names = assignors.iter().map(|assignor| assignor.name().to_owned()).collect();
+        let group = Group::new(config, CONSUMER.to_owned(), names, self.backoff.clone());
+        let subscriber = Subscriber::new(Subscription::new(topics, self.metadata_age_max), assignors);
         self.begin(Membership { group, subscriber: Some(subscriber) });
     }
 
@@ -125,8 +127,11 @@ impl Cooperative {
 
     /// `None` without a generation, because a coordinator does not fence a transaction's offsets that have none.
     pub fn group_offsets(&self) -> Option<GroupOffsets> {
-        let group = &self.membership.as_ref()?.group;
-        group.has_generation().then(|| group.link.group_offsets())
+        let Membership { group, subscriber } = self.membership.as_ref()?;
+        // An eager assignor may have given the member's partitions to others in this very generation.
+        let is_eager = subscriber.as_ref().is_some_and(|subscriber| subscriber.assignor(group).is_eager());
+        let is_fenced = group.has_generation() && (group.is_synced() || !is_eager);
+        is_fenced.then(|| group.link.group_offsets())
     }
 
     pub fn coordinator(&self) -> Option<BrokerId> {

@@ -21,7 +21,7 @@ use highwater_wire::{AnyRequest, ConsumerProtocolSubscription, ErrorCode};
 
 use super::link::{Asked, Joined, LEAVE_TIMEOUT, Link, Rejection, Retry, senseless};
 use super::requests::{self, CONSUMER, CONSUMER_PROTOCOL_VERSION, Terms};
-use super::{MemberError, assigning};
+use super::{Assignor, MemberError, assigning};
 use crate::GroupOffsets;
 use crate::answer::Answer;
 use crate::boundary::{Completion, Outbox, Position, TopicPartition};
@@ -105,7 +105,8 @@ impl Member {
     pub fn join(&mut self, group: String, topics: Vec<String>, from: Position) {
         let terms = Terms {
             protocol_type: CONSUMER.to_owned(),
-            protocol_name: "range".to_owned(),
+            protocol_names: vec![Assignor::Range.name().to_owned()],
+            instance_id: None,
             session_timeout: SESSION_TIMEOUT,
             rebalance_timeout: self.rebalance_timeout,
         };

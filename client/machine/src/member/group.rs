@@ -80,9 +80,9 @@ enum Phase {
 
 impl Group {
     /// A member that joins at its first [`rejoin`](Self::rejoin).
-    pub fn new(config: GroupConfig, protocol_type: String, protocol_name: String, backoff: Backoff) -> Self {
-        let GroupConfig { group, session_timeout, heartbeat_interval, rebalance_timeout } = config;
-        let terms = Terms { protocol_type, protocol_name, session_timeout, rebalance_timeout };
+    pub fn new(config: GroupConfig, protocol_type: String, protocol_names: Vec<String>, backoff: Backoff) -> Self {
+        let GroupConfig { group, session_timeout, heartbeat_interval, rebalance_timeout, instance_id, .. } = config;
+        let terms = Terms { protocol_type, protocol_names, instance_id, session_timeout, rebalance_timeout };
         Self {
             link: Link::new(group, terms, Lane::Group),
             commits: Commits::default(),
@@ -109,6 +109,14 @@ impl Group {
 
     pub fn has_generation(&self) -> bool {
         self.confirmed_at.is_some()
+    }
+
+    pub fn is_static(&self) -> bool {
+        self.link.terms.instance_id.is_some()
+    }
+
+    pub fn is_synced(&self) -> bool {
+        self.is_synced
     }
 
     pub fn is_due(&self) -> bool {
@@ -147,6 +155,10 @@ impl Group {
         }
     }
 
+    pub fn cancel_lookup(&mut self) {
+        self.lookup = None;
+    }
+
     pub fn leave(&mut self, context: &mut Context<'_>) {
         if self.is_leaving() {
             return;
@@ -172,7 +184,7 @@ impl Group {
         let now = context.now;
         self.commits.expire(now, || self.link.timed_out(), wake);
         match self.phase {
-            Phase::Leaving { .. } if self.link.member_id.is_empty() && self.former_id.is_none() => self.end(Ok(())),
+            Phase::Leaving { .. } if self.has_left() => self.end(Ok(())),
             Phase::Leaving { deadline } if deadline <= now => self.end(Err(self.link.timed_out())),
             Phase::Leaving { deadline } => wake.at(deadline),
             Phase::Ended => {}
@@ -184,7 +196,7 @@ impl Group {
                 if deadline <= now {
                     self.hang_up(context);
                     self.link.forget_coordinator();
-                    self.former_id = Some(self.link.member_id.clone());
+                    self.retire_member_id();
                     self.lose(format!("the session has expired: {}", self.link.timed_out()));
                 }
             }
@@ -234,6 +246,19 @@ impl Group {
     pub fn on_lost(&mut self, now: Instant, ticket: Ticket, reason: &str) {
         if let Some(asked) = self.link.on_lost(now, ticket, reason, &mut self.backoff) {
             self.on_failure(&asked);
+        }
+    }
+
+    /// Whether a member that leaves has nothing more to send.
+    fn has_left(&self) -> bool {
+        let owes_leave = !self.is_static() && !self.link.member_id.is_empty();
+        !owes_leave && self.former_id.is_none() && self.commits.len() == 0
+    }
+
+    /// Has the member's id removed from the group. That of a static member is replaced by its next JoinGroup.
+    fn retire_member_id(&mut self) {
+        if !self.is_static() {
+            self.former_id = Some(self.link.member_id.clone());
         }
     }
 
@@ -379,7 +404,7 @@ impl Group {
             self.is_synced = false;
         } else if is_expelled {
             if code == ErrorCode::IllegalGeneration {
-                self.former_id = Some(self.link.member_id.clone());
+                self.retire_member_id();
             }
             self.lose(format!("the coordinator has removed this member: {code}"));
         } else {

@@ -37,6 +37,8 @@ pub(super) struct Link {
     /// Empty until the coordinator gives it one.
     pub member_id: String,
     pub generation: i32,
+    /// The protocol of that generation.
+    pub protocol_name: Option<String>,
     pub coordinator: Option<BrokerId>,
     /// The request in flight, and when it was sent.
     asked: Option<(Ticket, Asked, Instant)>,
@@ -91,6 +93,7 @@ impl Link {
             lane,
             member_id: String::new(),
             generation: -1,
+            protocol_name: None,
             coordinator: None,
             asked: None,
             failures: 0,
@@ -197,6 +200,7 @@ impl Link {
             }
             Some(code) => return Err(code.into()),
         }
+        self.protocol_name = joined.protocol_name;
         let leads = joined.leader == joined.member_id;
         (self.member_id, self.generation) = (joined.member_id, joined.generation_id);
         Ok(if leads { Joined::Leader(joined.members) } else { Joined::Follower })

@@ -4,10 +4,12 @@
 //! [`Command::Join`](crate::Command::Join). A `group` serves [`Operation::Join`](crate::Operation::Join), and the
 //! cooperative `subscriber` is built on it.
 //!
-//! Sources: KIP-62 (rebalance timeout), KIP-394 (a member id before the first join), KIP-429 (cooperative rebalances).
-//! Deliberately absent: static members, the protocol of KIP-848.
+//! Sources: KIP-62 (rebalance timeout), KIP-394 (a member id before the first join), KIP-429 (cooperative rebalances),
+//! KIP-345 (static members).
+//! Deliberately absent: the protocol of KIP-848.
 
 mod assigning;
+mod assignor;
 mod commits;
 mod cooperative;
 mod eager;
@@ -20,6 +22,7 @@ mod subscription;
 
 use highwater_wire::ErrorCode;
 
+pub use self::assignor::Assignor;
 pub(super) use self::cooperative::{Context, Cooperative};
 pub(super) use self::eager::Member;
 

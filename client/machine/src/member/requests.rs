@@ -29,7 +29,9 @@ pub(super) const CONSUMER_PROTOCOL_VERSION: i16 = 1;
 #[derive(Debug)]
 pub(crate) struct Terms {
     pub protocol_type: String,
-    pub protocol_name: String,
+    /// The preferred one first.
+    pub protocol_names: Vec<String>,
+    pub instance_id: Option<String>,
     pub session_timeout: Duration,
     pub rebalance_timeout: Duration,
 }
@@ -125,13 +127,15 @@ pub(super) fn committed(answer: &Answer) -> Result<(), Rejection> {
 
 impl Link {
     pub(super) fn join_request(&self, metadata: Bytes) -> AnyRequest {
+        let protocol = |name: &String| JoinGroupRequestProtocol { name: name.clone(), metadata: metadata.clone() };
         JoinGroupRequest {
             group_id: self.group.clone(),
             session_timeout_ms: millis(self.terms.session_timeout),
             rebalance_timeout_ms: millis(self.terms.rebalance_timeout),
             member_id: self.member_id.clone(),
             protocol_type: self.terms.protocol_type.clone(),
-            protocols: vec![JoinGroupRequestProtocol { name: self.terms.protocol_name.clone(), metadata }],
+            protocols: self.terms.protocol_names.iter().map(protocol).collect(),
+            group_instance_id: self.terms.instance_id.clone(),
             ..Default::default()
         }
         .into()
@@ -143,7 +147,8 @@ impl Link {
             generation_id: self.generation,
             member_id: self.member_id.clone(),
             protocol_type: Some(self.terms.protocol_type.clone()),
-            protocol_name: Some(self.terms.protocol_name.clone()),
+            protocol_name: self.protocol_name.clone(),
+            group_instance_id: self.terms.instance_id.clone(),
             assignments,
             ..Default::default()
         }
@@ -162,6 +167,7 @@ impl Link {
     pub(super) fn heartbeat_request(&self) -> AnyRequest {
         HeartbeatRequest {
             group_id: self.group.clone(),
+            group_instance_id: self.terms.instance_id.clone(),
             generation_id: self.generation,
             member_id: self.member_id.clone(),
             ..Default::default()
@@ -178,6 +184,7 @@ impl Link {
         OffsetCommitRequest {
             group_id: self.group.clone(),
             generation_id_or_member_epoch: self.generation,
+            group_instance_id: self.terms.instance_id.clone(),
             member_id: self.member_id.clone(),
             topics: topics
                 .map(|(name, partitions)| OffsetCommitRequestTopic { name, partitions, ..Default::default() })

@@ -10,16 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
-use highwater_wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, EncodeError};
+use highwater_wire::ConsumerProtocolSubscription;
 
-use super::assigning::listed;
-use super::requests::CONSUMER_PROTOCOL_VERSION;
 use crate::boundary::TopicPartition;
 
 /// A member, as its subscription describes it.
 #[derive(Debug)]
 pub(super) struct Candidate {
-    id: String,
+    pub id: String,
     pub topics: BTreeSet<String>,
     owned: BTreeSet<TopicPartition>,
     generation: i32,
@@ -37,23 +35,8 @@ impl Candidate {
     }
 }
 
-/// Each member's id and assignment.
-///
-/// # Errors
-/// An assignment cannot be encoded.
-pub(super) fn assign(
-    members: &[Candidate],
-    counts: &BTreeMap<String, usize>,
-) -> Result<Vec<(String, Bytes)>, EncodeError> {
-    let encode = |(member, share): (&Candidate, Vec<TopicPartition>)| {
-        let assignment = ConsumerProtocolAssignment { assigned_partitions: listed(share.iter()), user_data: None };
-        Ok((member.id.clone(), assignment.to_bytes(CONSUMER_PROTOCOL_VERSION)?))
-    };
-    members.iter().zip(shares(members, counts)).map(encode).collect()
-}
-
-/// The partitions of each member in this generation.
-fn shares(members: &[Candidate], counts: &BTreeMap<String, usize>) -> Vec<Vec<TopicPartition>> {
+/// The partitions of each member once all have moved.
+pub(super) fn shares(members: &[Candidate], counts: &BTreeMap<String, usize>) -> Vec<Vec<TopicPartition>> {
     let owners = owners(members);
     let mut shares = vec![Vec::new(); members.len()];
     let mut free = Vec::new();
@@ -76,11 +59,20 @@ fn shares(members: &[Candidate], counts: &BTreeMap<String, usize>) -> Vec<Vec<To
         let partition = shares[from].remove(position);
         shares[to].push(partition);
     }
+    shares
+}
+
+/// Removes the partitions that other members still own from each share. Returns whether there were any.
+pub(super) fn withhold_owned(members: &[Candidate], shares: &mut [Vec<TopicPartition>]) -> bool {
+    let owners = owners(members);
+    let mut has_withheld = false;
     for (member, share) in shares.iter_mut().enumerate() {
+        let count = share.len();
         share.retain(|partition| owners.get(partition).is_none_or(|owner| *owner == Some(member)));
         share.sort_unstable();
+        has_withheld |= share.len() < count;
     }
-    shares
+    has_withheld
 }
 
 /// The owner of each claimed partition: the claimant of the newest generation, or `None` if there are several.

@@ -1,5 +1,9 @@
 //! A cooperative consumer: it keeps its partitions through a rebalance, and gives up only those that move (KIP-429).
 //!
+//! It may offer eager assignors too, and any rebalance may then choose one. As a leader it withholds owned partitions
+//! under every assignor, and says so in its assignments. Other clients do not, so under their lead, and once an eager
+//! assignor is in use, it revokes all partitions before it joins.
+//!
 //! Invariants, asserted by [`Subscriber::check`]:
 //! * A partition is claimed in every JoinGroup from its assignment until the application releases it or it is lost.
 //! * A partition is in at most one of the states unannounced, held and revoking.
@@ -9,18 +13,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_base::time::Instant;
-use highwater_wire::ConsumerProtocolSubscription;
+use highwater_wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 
 use super::group::Group;
 use super::link::senseless;
 use super::sticky::{self, Candidate};
 use super::subscription::Subscription;
-use super::{Context, MemberError, assigning, requests};
+use super::{Assignor, Context, MemberError, assigning, requests};
 use crate::boundary::TopicPartition;
 use crate::operation::Event;
 use crate::wake::Wake;
 
-pub(super) const ASSIGNOR: &str = "cooperative-sticky";
+/// The user data in the assignments of a leader that withholds owned partitions under eager assignors too.
+const WITHHOLDS_OWNED: &[u8] = b"withholds-owned";
 
 /// The first version of a subscription that has the generation (KIP-792).
 const SUBSCRIPTION_VERSION: i16 = 2;
@@ -31,6 +36,11 @@ const MISSING_TOPIC_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Subscriber {
     pub subscription: Subscription,
+    assignors: Vec<Assignor>,
+    /// Whether all partitions are revoked before the next JoinGroup.
+    revokes_all: bool,
+    /// Whether this leader has withheld partitions under an eager assignor, whose members start no second rebalance.
+    owes_second_round: bool,
     /// The topics in the last JoinGroup.
     joined_with: Vec<String>,
     /// Owned, but the application is told only when the committed offsets are known.
@@ -59,9 +69,12 @@ struct Election {
 }
 
 impl Subscriber {
-    pub fn new(subscription: Subscription) -> Self {
+    pub fn new(subscription: Subscription, assignors: Vec<Assignor>) -> Self {
         Self {
             subscription,
+            assignors,
+            revokes_all: false,
+            owes_second_round: false,
             joined_with: Vec::new(),
             unannounced: BTreeSet::new(),
             held: BTreeSet::new(),
@@ -72,6 +85,13 @@ impl Subscriber {
             given_out: BTreeMap::new(),
             look_again_at: Instant::default(),
         }
+    }
+
+    /// The assignor of the group's generation.
+    pub fn assignor(&self, group: &Group) -> Assignor {
+        let name = group.link.protocol_name.as_deref();
+        let chosen = self.assignors.iter().find(|assignor| Some(assignor.name()) == name);
+        chosen.copied().unwrap_or(Assignor::CooperativeSticky)
     }
 
     /// Whether the application may commit for a partition.
@@ -109,7 +129,11 @@ impl Subscriber {
                     self.given_out.clear();
                 }
                 match requests::partitions(&assignment) {
-                    Ok(assigned) => self.adopt(assigned.into_iter().collect(), group, context),
+                    Ok(assigned) => {
+                        let assigned = assigned.into_iter().collect();
+                        self.follow_leader(&assignment, &assigned, group, context);
+                        self.adopt(assigned, group, context);
+                    }
                     Err(error) => group.end(Err(senseless(error))),
                 }
             }
@@ -141,8 +165,8 @@ impl Subscriber {
         let Some(topics) = self.subscription.names().filter(|_| self.revoking.is_empty()) else { return Ok(()) };
         if group.is_due() || (group.is_stable() && (self.owes_rejoin || has_other_counts || topics != self.joined_with))
         {
-            (self.joined_with, self.owes_rejoin) = (topics.to_vec(), false);
-            group.rejoin(self.metadata(group.link.generation)?);
+            self.joined_with = topics.to_vec();
+            self.rejoin(group, context)?;
         }
         Ok(())
     }
@@ -164,19 +188,74 @@ impl Subscriber {
         subscription.to_bytes(SUBSCRIPTION_VERSION).map_err(senseless)
     }
 
-    fn adopt(&mut self, assigned: BTreeSet<TopicPartition>, group: &mut Group, context: &mut Context<'_>) {
-        self.owes_rejoin = !self.held.is_subset(&assigned) || !self.unannounced.is_subset(&assigned);
+    fn offers_eager(&self) -> bool {
+        self.assignors.iter().any(|assignor| assignor.is_eager())
+    }
+
+    /// Joins again, unless the application must first release its partitions.
+    fn rejoin(&mut self, group: &mut Group, context: &mut Context<'_>) -> Result<(), MemberError> {
+        if self.revokes_all {
+            self.unannounced.clear();
+            group.cancel_lookup();
+            self.revoke(self.held.clone(), context);
+        }
+
+        self.owes_rejoin = !self.revoking.is_empty();
+        if !self.owes_rejoin {
+            group.rejoin(self.metadata(group.link.generation)?);
+        }
+        Ok(())
+    }
+
+    /// Acts on whether the leader waits for owners to release their partitions.
+    fn follow_leader(
+        &mut self,
+        assignment: &Bytes,
+        assigned: &BTreeSet<TopicPartition>,
+        group: &mut Group,
+        context: &mut Context<'_>,
+    ) {
+        let user_data = ConsumerProtocolAssignment::from_bytes(assignment).unwrap_or_default().user_data;
+        let withholds_owned = user_data.as_deref() == Some(WITHHOLDS_OWNED);
+        let assignor = self.assignor(group);
+        self.revokes_all = assignor.is_eager() || (self.offers_eager() && !withholds_owned);
+
+        if assignor.is_eager() && !withholds_owned && !self.held.is_subset(assigned) {
+            self.give_up_all(context);
+            group.commits.fail_all(&MemberError::NotCommitted);
+            context
+                .report(Event::Lost { reason: format!("the group has changed to the {} assignor", assignor.name()) });
+        }
+    }
+
+    fn adopt(&mut self, mut assigned: BTreeSet<TopicPartition>, group: &mut Group, context: &mut Context<'_>) {
+        self.owes_rejoin = std::mem::take(&mut self.owes_second_round);
+        self.owes_rejoin |= !self.held.is_subset(&assigned) || !self.unannounced.is_subset(&assigned);
+
+        // A static member inherits the assignment of its predecessor, which may have had other topics.
+        if group.is_static() {
+            let count = assigned.len();
+            assigned.retain(|partition| self.joined_with.contains(&partition.topic));
+            self.owes_rejoin |= assigned.len() < count;
+        }
+
         // What was released before this rebalance may have another owner now.
         group.commits.retain(0, |partition| self.held.contains(partition));
-        self.revoking = &self.held - &assigned;
         self.unannounced = &assigned - &self.held;
-        self.held.retain(|partition| assigned.contains(partition));
-        if !self.revoking.is_empty() {
-            self.revoking.iter().for_each(|partition| context.consumer.unassign(partition));
-            self.given_up.extend(self.revoking.iter().cloned());
-            context.report(Event::Revoking { partitions: self.revoking.iter().cloned().collect() });
-        }
+        self.revoke(&self.held - &assigned, context);
         group.look_up(self.unannounced.iter().cloned().collect());
+    }
+
+    fn revoke(&mut self, partitions: BTreeSet<TopicPartition>, context: &mut Context<'_>) {
+        for partition in &partitions {
+            context.consumer.unassign(partition);
+            self.held.remove(partition);
+            self.given_up.insert(partition.clone());
+        }
+        if !partitions.is_empty() {
+            context.report(Event::Revoking { partitions: partitions.iter().cloned().collect() });
+        }
+        self.revoking = partitions;
     }
 
     fn maybe_assign(&mut self, group: &mut Group, context: &mut Context<'_>) -> Result<(), MemberError> {
@@ -184,10 +263,29 @@ impl Subscriber {
         let counts = assigning::partition_counts(election.topics.iter(), context.metadata);
         let Some(counts) = counts.filter(|_| context.metadata.has_refreshed(election.refresh)) else { return Ok(()) };
         self.check_topics(context)?;
-        group.sync(election.generation, sticky::assign(&election.candidates, &counts).map_err(senseless)?);
+
+        let assignor = self.assignor(group);
+        let mut shares = assignor.shares(&election.candidates, &counts);
+        let has_withheld = sticky::withhold_owned(&election.candidates, &mut shares);
+        self.owes_second_round = has_withheld && assignor.is_eager();
+
+        let mut assignments = Vec::new();
+        for (candidate, share) in election.candidates.iter().zip(shares) {
+            assignments.push((candidate.id.clone(), self.encode_assignment(&share)?));
+        }
+        group.sync(election.generation, assignments);
+
         (self.election, self.given_out) = (None, counts);
         self.look_again_at = context.now + MISSING_TOPIC_INTERVAL;
         Ok(())
+    }
+
+    fn encode_assignment(&self, share: &[TopicPartition]) -> Result<Bytes, MemberError> {
+        let assignment = ConsumerProtocolAssignment {
+            assigned_partitions: assigning::listed(share.iter()),
+            user_data: self.offers_eager().then_some(Bytes::from_static(WITHHOLDS_OWNED)),
+        };
+        assignment.to_bytes(requests::CONSUMER_PROTOCOL_VERSION).map_err(senseless)
     }
 
     /// Fails for an own topic that is denied or invalid. It would otherwise count as missing, and nobody would notice.

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use highwater_base::ids::Offset;
 use highwater_wire::consumer_protocol::TopicPartition as OwnedPartitions;
-use highwater_wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, LeaveGroupResponse, SyncGroupResponse};
+use highwater_wire::{
+    ConsumerProtocolAssignment, ConsumerProtocolSubscription, JoinGroupResponse, LeaveGroupResponse, SyncGroupResponse,
+};
 
 use super::membership::{committed, coordinator, heartbeat, joined, refused_join, stands_at, synced};
 use super::*;
@@ -37,8 +39,12 @@ impl Script {
     }
 
     fn subscribing() -> Self {
+        Self::subscribing_to(GroupConfig::new("g"))
+    }
+
+    fn subscribing_to(group: GroupConfig) -> Self {
         let mut script = Self::with_topic(&config(), 2);
-        script.operate(Operation::Subscribe { group: GroupConfig::new("g"), topics: Topics::Named(vec!["t".into()]) });
+        script.operate(Operation::Subscribe { group, topics: Topics::Named(vec!["t".into()]) });
         script.reach_coordinator();
         script
     }
@@ -83,7 +89,11 @@ impl Script {
 
     /// Elects the subscriber, with the claims that it has sent and a member that owns nothing. Returns both shares.
     fn lead(&mut self, generation: i32) -> [Vec<i32>; 2] {
-        let mut response = joined(generation, "me");
+        self.lead_with(generation, Assignor::CooperativeSticky)
+    }
+
+    fn lead_with(&mut self, generation: i32, assignor: Assignor) -> [Vec<i32>; 2] {
+        let mut response = joined_with(generation, "me", assignor);
         response.members[0].metadata = Bytes::copy_from_slice(self.join_request().1);
         self.answer(1, response);
         self.advance(150);
@@ -94,6 +104,10 @@ impl Script {
             share.assigned_partitions.into_iter().flat_map(|it: OwnedPartitions| it.partitions).collect()
         })
     }
+}
+
+fn joined_with(generation: i32, leader: &str, assignor: Assignor) -> JoinGroupResponse {
+    JoinGroupResponse { protocol_name: Some(assignor.name().into()), ..joined(generation, leader) }
 }
 
 fn given(assignment: &'static str) -> SyncGroupResponse {
@@ -256,4 +270,77 @@ fn a_join_that_is_held_back_is_repeated_after_a_heartbeat() {
     assert_eq!(script.advance(3_334), ["close 2", "connect 3 boot:9092"]);
     script.accept(3);
     assert_eq!(script.answer(3, heartbeat(Some(ErrorCode::UnknownMemberId))), ["lost", "rebalance needed"]);
+}
+
+/// A follower that offers a cooperative and an eager assignor, and has got both partitions.
+fn offering_both(chosen: Assignor, assignment: SyncGroupResponse) -> Script {
+    let assignors = vec![Assignor::CooperativeSticky, Assignor::Range];
+    let mut script = Script::subscribing_to(GroupConfig { assignors, ..GroupConfig::new("g") });
+    script.answer(1, joined_with(1, "you", chosen));
+    script.answer(1, assignment);
+    assert_eq!(script.answer(1, stands_at(7)), ["assigned [t-0@7,t-1]"]);
+    script
+}
+
+fn synced_by_this_client(partitions: &[i32]) -> SyncGroupResponse {
+    let mut assignment = ConsumerProtocolAssignment::from_bytes(&synced(partitions).assignment).unwrap();
+    assignment.user_data = Some("withholds-owned".into());
+    SyncGroupResponse { assignment: assignment.to_bytes(1).unwrap(), ..Default::default() }
+}
+
+#[test]
+fn all_partitions_are_released_first_if_the_next_assignment_may_be_eager() {
+    for (chosen, assignment) in
+        [(Assignor::Range, synced_by_this_client(&[0, 1])), (Assignor::CooperativeSticky, synced(&[0, 1]))]
+    {
+        let mut script = offering_both(chosen, assignment);
+        assert_eq!(script.beat(REBALANCING), ["revoking t-0,t-1"]);
+        assert_eq!(script.commit(1, 0, 8), ["send 1 OffsetCommit v9 0@8"]);
+        script.operate(Operation::Release);
+        assert_eq!(script.answer(1, committed(None)), ["send 1 JoinGroup v9", "committed 1"]);
+        assert_eq!(script.claims(), ("t".into(), vec![]));
+    }
+}
+
+#[test]
+fn a_leader_withholds_owned_partitions_when_its_group_turns_eager() {
+    let mut script = offering_both(Assignor::CooperativeSticky, synced_by_this_client(&[0, 1]));
+    assert_eq!(script.beat(REBALANCING), ["send 1 JoinGroup v9"]);
+    assert_eq!(script.lead_with(2, Assignor::Range), [vec![0], vec![]]);
+    assert_eq!(script.answer(1, synced_by_this_client(&[0])), ["revoking t-1", "assigned []"]);
+    assert_eq!(script.operate(Operation::Release), ["revoking t-0"]);
+    assert_eq!(script.operate(Operation::Release), ["send 1 JoinGroup v9"]);
+    assert_eq!(script.lead_with(3, Assignor::Range), [vec![0], vec![1]]);
+}
+
+#[test]
+fn partitions_that_another_clients_eager_leader_has_moved_are_lost() {
+    let mut script = offering_both(Assignor::CooperativeSticky, synced_by_this_client(&[0, 1]));
+    script.beat(REBALANCING);
+    script.answer(1, joined_with(2, "you", Assignor::Range));
+    assert_eq!(script.client.group_offsets(), None, "this generation would not fence a transaction");
+    script.commit(1, 1, 5);
+    assert_eq!(script.answer(1, synced(&[0])), ["send 1 OffsetFetch v9", "lost", "not committed 1"]);
+}
+
+fn static_member() -> Script {
+    let mut script = Script::subscribing_to(GroupConfig { instance_id: Some("one".into()), ..GroupConfig::new("g") });
+    assert!(matches!(script.request(1), AnyRequest::JoinGroup(join) if join.group_instance_id.is_some()));
+    script.answer(1, joined(1, "you"));
+    script.answer(1, synced(&[0]));
+    script.answer(1, stands_at(7));
+    script
+}
+
+#[test]
+fn a_static_member_commits_and_ends_without_a_leave_group() {
+    let mut script = static_member();
+    script.commit(1, 0, 8);
+    assert_eq!(script.operate(Operation::Leave), [""; 0]);
+    assert_eq!(script.answer(1, committed(None)), ["close 1", "committed 1", "left ok"]);
+}
+
+#[test]
+fn a_static_member_that_is_replaced_does_not_join_again() {
+    assert_eq!(static_member().beat(Some(ErrorCode::FencedInstanceId)), ["close 1", "left FENCED_INSTANCE_ID"]);
 }
