@@ -35,6 +35,8 @@ mod transaction;
 mod wake;
 mod writer;
 
+use std::collections::BTreeMap;
+
 pub use highwater_base::Address;
 use highwater_base::ids::{BrokerId, TopicId};
 use highwater_base::time::{Instant, Now};
@@ -252,7 +254,10 @@ impl Client {
     }
 
     fn on_operation(&mut self, now: Now, operation: Operation, out: &mut Outbox) {
-        if matches!(operation, Operation::AddProducer { .. } | Operation::Join { .. } | Operation::Subscribe { .. }) {
+        if matches!(
+            operation,
+            Operation::AddProducer { .. } | Operation::Join { .. } | Operation::Subscribe { .. } | Operation::Attach(_)
+        ) {
             // Otherwise their requests would wait behind long polls.
             self.consumer.lane = Lane::Fetch;
         }
@@ -296,7 +301,12 @@ impl Client {
             Operation::Sync { generation, assignments } => member.sync(generation, assignments),
             Operation::Subscribe { group, topics } => member.subscribe(group, topics),
             Operation::Release => member.release(),
-            Operation::CommitOffsets { id, offsets } => member.commit(id, offsets, &mut context),
+            Operation::CommitOffsets { id, offsets } => member.commit(id, offsets, BTreeMap::new(), &mut context),
+            Operation::CommitOffsetsById { id, offsets, topic_ids } => {
+                member.commit(id, offsets, topic_ids, &mut context)
+            }
+            Operation::FetchOffsets { id, partitions } => member.fetch_offsets(id, partitions, &mut context),
+            Operation::Attach(group) => member.attach(group),
             Operation::Leave => member.leave(&mut context),
         }
     }

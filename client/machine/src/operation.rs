@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::ids::{CommandId, Offset, PartitionIndex};
+use highwater_base::ids::{CommandId, Offset, PartitionIndex, TopicId};
 use highwater_base::time::WallMs;
 
 use super::boundary::{Command, Completion, Effect, Outbox, ProduceError, TopicPartition};
@@ -112,7 +112,28 @@ pub enum Operation {
         /// The first unprocessed offset of each partition.
         offsets: BTreeMap<TopicPartition, Offset>,
     },
-    /// End a `Join` or `Subscribe` in any phase, after the pending commits; ends in [`Event::Left`] within seconds.
+    /// Like [`CommitOffsets`](Self::CommitOffsets), but fails with `UNKNOWN_TOPIC_ID` instead of committing to a topic
+    /// that was created again. That needs an id for each topic, and a coordinator that has OffsetCommit v10.
+    CommitOffsetsById {
+        /// Returned in the event.
+        id: CommandId,
+        /// The first unprocessed offset of each partition.
+        offsets: BTreeMap<TopicPartition, Offset>,
+        /// The ids of their topics, from [`Client::topic_id`](super::Client::topic_id).
+        topic_ids: BTreeMap<String, TopicId>,
+    },
+    /// Read the group's committed offsets, once no open transaction has any of them; ends in
+    /// [`Event::OffsetsFetched`] within `call_timeout`.
+    FetchOffsets {
+        /// Returned in the event.
+        id: CommandId,
+        /// Any partitions.
+        partitions: Vec<TopicPartition>,
+    },
+    /// Commit and fetch a group's offsets without joining it. Commits are rejected while the group has members.
+    Attach(GroupConfig),
+    /// End a `Join`, `Subscribe` or `Attach` in any phase, after the pending commits; ends in [`Event::Left`] within
+    /// seconds.
     Leave,
 }
 
@@ -191,6 +212,13 @@ pub enum Event {
         id: CommandId,
         /// The result.
         outcome: Result<(), MemberError>,
+    },
+    /// The result of an [`Operation::FetchOffsets`].
+    OffsetsFetched {
+        /// The operation's id.
+        id: CommandId,
+        /// The offsets of the partitions that have one.
+        outcome: Result<BTreeMap<TopicPartition, Offset>, MemberError>,
     },
     /// The client is no longer in its group: after [`Operation::Leave`], or because of a permanent error.
     Left(Result<(), MemberError>),

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use highwater_base::ids::{CommandId, Offset};
+use highwater_base::ids::{CommandId, Offset, TopicId};
 use highwater_base::time::Instant;
 
 use super::MemberError;
@@ -24,17 +24,24 @@ pub(super) struct Commits {
 }
 
 #[derive(Debug)]
-struct Commit {
+pub(super) struct Commit {
     id: CommandId,
-    offsets: BTreeMap<TopicPartition, Offset>,
+    pub offsets: BTreeMap<TopicPartition, Offset>,
+    pub topic_ids: BTreeMap<String, TopicId>,
     deadline: Instant,
     /// Whether it has lost offsets to [`Commits::retain`].
     is_partial: bool,
 }
 
 impl Commits {
-    pub fn push(&mut self, id: CommandId, offsets: BTreeMap<TopicPartition, Offset>, deadline: Instant) {
-        self.queue.push_back(Commit { id, offsets, deadline, is_partial: false });
+    pub fn push(
+        &mut self,
+        id: CommandId,
+        offsets: BTreeMap<TopicPartition, Offset>,
+        topic_ids: BTreeMap<String, TopicId>,
+        deadline: Instant,
+    ) {
+        self.queue.push_back(Commit { id, offsets, topic_ids, deadline, is_partial: false });
     }
 
     /// Drops the offsets of partitions that are not `owned`, which would overwrite those of the next owner.
@@ -50,11 +57,11 @@ impl Commits {
         self.queue.len()
     }
 
-    /// The offsets to send next.
-    pub fn next(&mut self) -> Option<BTreeMap<TopicPartition, Offset>> {
+    /// The commit to send next.
+    pub fn next(&mut self) -> Option<&Commit> {
         let commit = self.queue.front()?;
         self.sent = Some(commit.id);
-        Some(commit.offsets.clone())
+        Some(commit)
     }
 
     /// Ends the commit that was sent last, unless it has expired meanwhile.

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::ids::{BrokerId, CommandId, Offset};
+use highwater_base::ids::{BrokerId, CommandId, Offset, TopicId};
 use highwater_base::time::Instant;
 
 use super::MemberError;
 use super::group::Group;
+use super::offset_fetches::{OffsetFetch, no_group};
 use super::requests::CONSUMER;
 use super::subscriber::Subscriber;
 use super::subscription::Subscription;
@@ -81,6 +82,10 @@ impl Cooperative {
         self.begin(Membership { group, subscriber: Some(subscriber) });
     }
 
+    pub fn attach(&mut self, config: GroupConfig) {
+        self.begin(Membership { group: Group::attached(config, self.backoff.clone()), subscriber: None });
+    }
+
     pub fn rejoin(&mut self, metadata: Bytes) {
         if let Some(Membership { group, subscriber: None }) = self.successor.as_mut().or(self.membership.as_mut()) {
             group.rejoin(metadata);
@@ -99,16 +104,29 @@ impl Cooperative {
         }
     }
 
-    pub fn commit(&mut self, id: CommandId, offsets: BTreeMap<TopicPartition, Offset>, context: &mut Context<'_>) {
-        let may_commit = |it: &&mut Membership| it.group.has_generation() && !it.group.is_leaving();
+    pub fn commit(
+        &mut self,
+        id: CommandId,
+        offsets: BTreeMap<TopicPartition, Offset>,
+        topic_ids: BTreeMap<String, TopicId>,
+        context: &mut Context<'_>,
+    ) {
+        let may_commit = |membership: &&mut Membership| membership.group.may_commit();
         let Some(Membership { group, subscriber }) = self.membership.as_mut().filter(may_commit) else {
             return context.report(Event::OffsetsCommitted { id, outcome: Err(MemberError::NotCommitted) });
         };
         let earlier = group.commits.len();
-        group.commits.push(id, offsets, context.now + self.commit_timeout);
+        group.commits.push(id, offsets, topic_ids, context.now + self.commit_timeout);
         if let Some(subscriber) = subscriber {
             group.commits.retain(earlier, |partition| subscriber.owns(partition));
         }
+    }
+
+    pub fn fetch_offsets(&mut self, id: CommandId, partitions: Vec<TopicPartition>, context: &mut Context<'_>) {
+        let Some(membership) = &mut self.membership else {
+            return context.report(Event::OffsetsFetched { id, outcome: Err(no_group()) });
+        };
+        membership.group.fetches.push(OffsetFetch { id, partitions, deadline: context.now + self.commit_timeout });
     }
 
     pub fn leave(&mut self, context: &mut Context<'_>) {

@@ -316,7 +316,7 @@ impl Membership {
             Phase::LookingUp(owned) => (Asked::Offsets(owned.clone()), self.link.offsets_request(owned)),
             Phase::Owning if self.has_more_to_give_out(metadata) => return Err(Next::Revoke),
             Phase::Owning if !self.moved.is_empty() && self.commit_at <= now => {
-                (Asked::Commit(self.moved.clone()), self.link.commit_request(&self.moved))
+                (Asked::Commit(self.moved.clone()), self.link.commit_request(&self.moved, &BTreeMap::new()))
             }
             Phase::Owning | Phase::Revoking if self.heartbeat_at <= now => {
                 self.heartbeat_at = now + HEARTBEAT_INTERVAL;
@@ -330,7 +330,7 @@ impl Membership {
                 return Ok(None);
             }
             Phase::GivingUp if !self.moved.is_empty() => {
-                (Asked::Commit(self.moved.clone()), self.link.commit_request(&self.moved))
+                (Asked::Commit(self.moved.clone()), self.link.commit_request(&self.moved, &BTreeMap::new()))
             }
             Phase::GivingUp if self.is_leaving && self.link.member_id.is_empty() => return Err(Next::End(Ok(()))),
             Phase::GivingUp if self.is_leaving => (Asked::Leave, self.link.leave_request(&self.link.member_id)),
@@ -372,6 +372,7 @@ impl Membership {
                 let offsets = requests::offsets(answer, &owned)?;
                 self.begin(now, &owned, &offsets, consumer, out);
             }
+            Asked::OffsetsFor(..) => unreachable!("this member takes no operations"),
             Asked::Heartbeat => requests::heartbeat(answer)?,
             Asked::Commit(committed) => {
                 self.commit_at = now + COMMIT_INTERVAL;

@@ -23,6 +23,7 @@ use highwater_wire::{AnyRequest, ErrorCode};
 
 use super::commits::Commits;
 use super::link::{Asked, Joined, LEAVE_TIMEOUT, Link, Rejection, Retry};
+use super::offset_fetches::{OffsetFetches, no_group};
 use super::requests::{self, Terms};
 use super::{Context, MemberError};
 use crate::answer::Answer;
@@ -38,6 +39,7 @@ const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(1);
 pub(super) struct Group {
     pub link: Link,
     pub commits: Commits,
+    pub fetches: OffsetFetches,
     /// What the owner has yet to handle. `Assigned` is the result of [`look_up`](Self::look_up).
     pub events: VecDeque<Event>,
     heartbeat_interval: Duration,
@@ -65,6 +67,8 @@ pub(super) struct Group {
 
 #[derive(Debug, PartialEq)]
 enum Phase {
+    /// The client uses the group's offsets, and never joins.
+    Attached,
     /// The member waits for its owner's metadata.
     Due,
     Joining(Bytes),
@@ -86,6 +90,7 @@ impl Group {
         Self {
             link: Link::new(group, terms, Lane::Group),
             commits: Commits::default(),
+            fetches: OffsetFetches::default(),
             events: VecDeque::new(),
             heartbeat_interval: heartbeat_interval.max(HEARTBEAT_INTERVAL_MIN),
             backoff,
@@ -101,6 +106,16 @@ impl Group {
             heartbeat_goes_first: false,
             former_id: None,
         }
+    }
+
+    /// A client that only commits and fetches offsets.
+    pub fn attached(config: GroupConfig, backoff: Backoff) -> Self {
+        let group = Self::new(GroupConfig { instance_id: None, ..config }, String::new(), Vec::new(), backoff);
+        Self { phase: Phase::Attached, is_synced: true, ..group }
+    }
+
+    pub fn may_commit(&self) -> bool {
+        self.phase == Phase::Attached || (self.has_generation() && !self.is_leaving())
     }
 
     pub fn is_leaving(&self) -> bool {
@@ -134,7 +149,7 @@ impl Group {
                 (self.phase, self.rejoin) = (Phase::Joining(metadata), None);
             }
             Phase::Elected | Phase::Syncing(_) => self.rejoin = Some(metadata),
-            Phase::Leaving { .. } | Phase::Ended => {}
+            Phase::Attached | Phase::Leaving { .. } | Phase::Ended => {}
         }
     }
 
@@ -175,6 +190,7 @@ impl Group {
     /// Ends the membership at once.
     pub fn end(&mut self, outcome: Result<(), MemberError>) {
         self.commits.fail_all(outcome.as_ref().err().unwrap_or(&MemberError::NotCommitted));
+        self.fetches.fail_all(&outcome.clone().err().unwrap_or_else(no_group), &mut self.events);
         self.phase = Phase::Ended;
         self.events.push_back(Event::Left(outcome));
     }
@@ -183,11 +199,12 @@ impl Group {
     pub fn expire(&mut self, wake: &mut Wake, context: &mut Context<'_>) {
         let now = context.now;
         self.commits.expire(now, || self.link.timed_out(), wake);
+        self.fetches.expire(now, || self.link.timed_out(), wake, &mut self.events);
         match self.phase {
             Phase::Leaving { .. } if self.has_left() => self.end(Ok(())),
             Phase::Leaving { deadline } if deadline <= now => self.end(Err(self.link.timed_out())),
             Phase::Leaving { deadline } => wake.at(deadline),
-            Phase::Ended => {}
+            Phase::Attached | Phase::Ended => {}
             Phase::Due | Phase::Joining(_) | Phase::Elected | Phase::Syncing(_) | Phase::Stable => {
                 self.maybe_repeat(context);
                 let Some(confirmed_at) = self.confirmed_at else { return };
@@ -302,6 +319,7 @@ impl Group {
             Phase::Leaving { .. } => {
                 self.next_for_offsets().or_else(|| Some((Asked::Leave, self.link.leave_request(&self.link.member_id))))
             }
+            Phase::Attached => self.next_for_offsets(),
             Phase::Ended => None,
         }
     }
@@ -310,12 +328,15 @@ impl Group {
         if !self.is_synced {
             return None;
         }
-        if let Some(offsets) = self.commits.next() {
-            let request = self.link.commit_request(&offsets);
-            return Some((Asked::Commit(offsets), request));
+        if let Some(commit) = self.commits.next() {
+            let request = self.link.commit_request(&commit.offsets, &commit.topic_ids);
+            return Some((Asked::Commit(commit.offsets.clone()), request));
         }
-        let partitions = self.lookup.as_ref()?;
-        Some((Asked::Offsets(partitions.clone()), self.link.offsets_request(partitions)))
+        if let Some(partitions) = &self.lookup {
+            return Some((Asked::Offsets(partitions.clone()), self.link.offsets_request(partitions)));
+        }
+        let fetch = self.fetches.next().filter(|_| !self.is_leaving())?;
+        Some((Asked::OffsetsFor(fetch.id, fetch.partitions.clone()), self.link.offsets_request(&fetch.partitions)))
     }
 
     fn take(&mut self, now: Instant, asked: &Asked, sent_at: Instant, answer: &Answer) -> Result<(), Rejection> {
@@ -344,6 +365,13 @@ impl Group {
                 self.confirm(sent_at);
             }
             Asked::Offsets(partitions) => self.on_offsets(partitions, requests::offsets(answer, partitions)?),
+            Asked::OffsetsFor(id, partitions) => {
+                let outcome = match requests::offsets(answer, partitions) {
+                    Err(Rejection::Retry(Retry::Fatal(error))) => Err(error),
+                    offsets => Ok(offsets?),
+                };
+                self.events.extend(self.fetches.end(*id, outcome));
+            }
             Asked::Commit(_) => {
                 requests::committed(answer)?;
                 self.offsets_go_first = true;
@@ -393,6 +421,10 @@ impl Group {
             self.on_left();
             return Ok(());
         }
+        if self.phase == Phase::Attached {
+            self.commits.end_sent(Err(MemberError::Refused(code)));
+            return Err(Retry::Passes(code));
+        }
         // After a JoinGroup without a response, the group may be a generation ahead with this member in it.
         let is_expelled =
             code == ErrorCode::UnknownMemberId || (code == ErrorCode::IllegalGeneration && self.is_synced);
@@ -427,7 +459,7 @@ impl Group {
     fn on_failure(&mut self, asked: &Asked) {
         match asked {
             Asked::Join | Asked::Sync => self.start_over(),
-            Asked::Offsets(_) | Asked::Commit(_) => self.offsets_go_first = false,
+            Asked::Offsets(_) | Asked::OffsetsFor(..) | Asked::Commit(_) => self.offsets_go_first = false,
             Asked::Coordinator | Asked::Heartbeat | Asked::Leave => {}
         }
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_base::ids::{BrokerId, Offset};
+use highwater_base::ids::{BrokerId, CommandId, Offset};
 use highwater_base::time::Instant;
 use highwater_wire::join_group::JoinGroupResponseMember;
 use highwater_wire::{AnyRequest, DecodeError, ErrorCode, JoinGroupRequest};
@@ -56,6 +56,8 @@ pub(super) enum Asked {
     Join,
     Sync,
     Offsets(Vec<TopicPartition>),
+    /// The offsets of an [`Operation::FetchOffsets`](crate::Operation::FetchOffsets).
+    OffsetsFor(CommandId, Vec<TopicPartition>),
     Heartbeat,
     Commit(BTreeMap<TopicPartition, Offset>),
     Leave,

@@ -15,6 +15,7 @@ mod cooperative;
 mod eager;
 mod group;
 mod link;
+mod offset_fetches;
 mod requests;
 mod sticky;
 mod subscriber;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
+use highwater_base::ids::{BrokerId, Offset, PartitionIndex, TopicId};
 use highwater_wire::find_coordinator::FindCoordinatorRequest;
 use highwater_wire::heartbeat::HeartbeatRequest;
 use highwater_wire::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
@@ -12,9 +12,10 @@ use highwater_wire::leave_group::{LeaveGroupRequest, MemberIdentity};
 use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use highwater_wire::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
-use highwater_wire::{AnyRequest, ConsumerProtocolAssignment, DecodeError, ErrorCode};
+use highwater_wire::{AnyRequest, ConsumerProtocolAssignment, DecodeError, ErrorCode, Uuid};
 
-use super::link::{Link, Rejection};
+use super::MemberError;
+use super::link::{Link, Rejection, Retry};
 use crate::answer::Answer;
 use crate::boundary::{TopicPartition, by_topic};
 use crate::error_of;
@@ -39,9 +40,10 @@ pub(crate) struct Terms {
 /// The last versions of OffsetCommit and OffsetFetch that name topics.
 const OFFSETS_BY_NAME_VERSION_MAX: i16 = 9;
 
-/// The version of a request: topics are named here, since older brokers know no ids.
+/// The version of a request: one that names topics, unless all have an id.
 pub(super) fn version(request: &AnyRequest, common: i16) -> i16 {
     match request {
+        AnyRequest::OffsetCommit(commit) if commit.topics.iter().all(|topic| topic.topic_id.0 != 0) => common,
         AnyRequest::OffsetCommit(_) | AnyRequest::OffsetFetch(_) => common.min(OFFSETS_BY_NAME_VERSION_MAX),
         _ => common,
     }
@@ -114,12 +116,13 @@ pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<O
     Ok(owned.iter().map(|partition| known.get(partition).copied()).collect())
 }
 
-/// Whether a commit succeeded. Errors for a deleted topic are ignored, since its offsets no longer matter.
+/// Whether a commit succeeded. Errors for an unknown topic name are ignored, since its offsets no longer matter.
 pub(super) fn committed(answer: &Answer) -> Result<(), Rejection> {
     let response = answer.decode::<OffsetCommitRequest>()?;
     let rows = response.topics.iter().flat_map(|topic| &topic.partitions);
     let mut codes = rows.filter_map(|row| error_of(row.error_code));
     match codes.find(|code| *code != ErrorCode::UnknownTopicOrPartition) {
+        Some(code @ ErrorCode::UnknownTopicId) => Err(Rejection::Retry(Retry::Fatal(MemberError::Refused(code)))),
         Some(code) => Err(code.into()),
         None => Ok(()),
     }
@@ -175,20 +178,25 @@ impl Link {
         .into()
     }
 
-    pub(super) fn commit_request(&self, offsets: &BTreeMap<TopicPartition, Offset>) -> AnyRequest {
+    pub(super) fn commit_request(
+        &self,
+        offsets: &BTreeMap<TopicPartition, Offset>,
+        topic_ids: &BTreeMap<String, TopicId>,
+    ) -> AnyRequest {
         let rows = offsets.iter().map(|(partition, offset)| {
             let (partition_index, committed_offset) = (partition.index.0, offset.0);
             (partition, OffsetCommitRequestPartition { partition_index, committed_offset, ..Default::default() })
         });
-        let topics = by_topic(rows).into_iter();
+        let topics = by_topic(rows).into_iter().map(|(name, partitions)| {
+            let topic_id = Uuid(topic_ids.get(&name).map_or(0, |id| id.0));
+            OffsetCommitRequestTopic { name, topic_id, partitions }
+        });
         OffsetCommitRequest {
             group_id: self.group.clone(),
             generation_id_or_member_epoch: self.generation,
             group_instance_id: self.terms.instance_id.clone(),
             member_id: self.member_id.clone(),
-            topics: topics
-                .map(|(name, partitions)| OffsetCommitRequestTopic { name, partitions, ..Default::default() })
-                .collect(),
+            topics: topics.collect(),
             ..Default::default()
         }
         .into()

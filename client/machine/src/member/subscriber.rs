@@ -153,6 +153,7 @@ impl Subscriber {
             | Event::Produced { .. }
             | Event::Transacted { .. }
             | Event::Revoking { .. }
+            | Event::OffsetsFetched { .. }
             | Event::OffsetsCommitted { .. } => context.report(event),
         }
     }

@@ -344,3 +344,33 @@ fn a_static_member_commits_and_ends_without_a_leave_group() {
 fn a_static_member_that_is_replaced_does_not_join_again() {
     assert_eq!(static_member().beat(Some(ErrorCode::FencedInstanceId)), ["close 1", "left FENCED_INSTANCE_ID"]);
 }
+
+#[test]
+fn an_attached_client_commits_and_fetches_offsets_without_joining() {
+    let mut script = Script::with_topic(&config(), 2);
+    script.operate(Operation::Attach(GroupConfig::new("g")));
+    script.commit(1, 0, 8);
+    script.answer(0, coordinator(Ok(1)));
+    assert_eq!(script.accept(1), ["send 1 OffsetCommit v9 0@8"]);
+
+    let fetch = |id| Operation::FetchOffsets { id: CommandId(id), partitions: vec![partition(0), partition(1)] };
+    script.operate(fetch(2));
+    assert_eq!(script.answer(1, committed(None)), ["send 1 OffsetFetch v9", "committed 1"]);
+    assert_eq!(script.answer(1, stands_at(8)), ["offsets 2 t-0@8"]);
+
+    script.commit(3, 0, 9);
+    assert_eq!(script.answer(1, committed(Some(ErrorCode::UnknownMemberId))), ["not committed 3"]);
+    script.operate(fetch(4));
+    assert!(script.advance(60_000).contains(&"no offsets 4".to_owned()));
+    assert_eq!(script.operate(Operation::Leave).last().unwrap(), "left ok");
+}
+
+#[test]
+fn a_commit_for_a_deleted_topic_id_fails() {
+    let mut script = Script::with_subscriber();
+    let offsets = [(partition(0), Offset(8))].into();
+    let topic_ids = [("t".to_owned(), script.client.topic_id(&partition(0)).unwrap())].into();
+    let commit = Operation::CommitOffsetsById { id: CommandId(1), offsets, topic_ids };
+    assert_eq!(script.operate(commit), ["send 1 OffsetCommit v10 0@8"]);
+    assert_eq!(script.answer(1, committed(Some(ErrorCode::UnknownTopicId))), ["not committed 1"]);
+}

@@ -258,6 +258,13 @@ fn event(event: &Event) -> String {
         }
         Event::OffsetsCommitted { id, outcome: Ok(()) } => format!("committed {id}"),
         Event::OffsetsCommitted { id, outcome: Err(_) } => format!("not committed {id}"),
+        Event::OffsetsFetched { id, outcome: Ok(offsets) } => {
+            format!(
+                "offsets {id} {}",
+                list(offsets.iter().map(|(partition, at)| format!("{partition}@{at}")).collect())
+            )
+        }
+        Event::OffsetsFetched { id, outcome: Err(_) } => format!("no offsets {id}"),
         Event::Left(outcome) => format!("left {}", result(outcome.clone().map_err(|it| it.to_string()))),
     }
 }
