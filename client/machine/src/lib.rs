@@ -35,10 +35,8 @@ mod transaction;
 mod wake;
 mod writer;
 
-use std::collections::BTreeMap;
-
 pub use highwater_base::Address;
-use highwater_base::ids::{BrokerId, TopicId};
+use highwater_base::ids::{BrokerId, Offset, TopicId};
 use highwater_base::time::{Instant, Now};
 pub use highwater_security::sasl::Login;
 pub use highwater_wire::Isolation;
@@ -208,8 +206,18 @@ impl Client {
         self.consumer.lag(partition)
     }
 
+    /// A topic's id in the cached metadata, which fetches and produce requests use; `None` if it is unknown.
+    pub fn topic_id(&self, topic: &str) -> Option<TopicId> {
+        self.metadata.topic_id(topic)
+    }
+
+    /// The offset from which an assigned partition is fetched next; `None` while it is looked up.
+    pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.consumer.position(partition)
+    }
+
     /// The id of the topic that an assigned partition's position belongs to, if it is known.
-    pub fn topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
+    pub fn position_topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
         self.consumer.topic_id(partition)
     }
 
@@ -301,9 +309,9 @@ impl Client {
             Operation::Sync { generation, assignments } => member.sync(generation, assignments),
             Operation::Subscribe { group, topics } => member.subscribe(group, topics),
             Operation::Release => member.release(),
-            Operation::CommitOffsets { id, offsets } => member.commit(id, offsets, BTreeMap::new(), &mut context),
+            Operation::CommitOffsets { id, offsets } => member.commit(id, offsets, None, &mut context),
             Operation::CommitOffsetsById { id, offsets, topic_ids } => {
-                member.commit(id, offsets, topic_ids, &mut context)
+                member.commit(id, offsets, Some(topic_ids), &mut context)
             }
             Operation::FetchOffsets { id, partitions } => member.fetch_offsets(id, partitions, &mut context),
             Operation::Attach(group) => member.attach(group),

@@ -158,6 +158,10 @@ impl Metadata {
         }
     }
 
+    pub fn topic_id(&self, name: &str) -> Option<TopicId> {
+        Some(self.topics.get(name)?.topic_id).filter(|id| *id != TopicId::default())
+    }
+
     pub fn leader(&self, partition: &TopicPartition) -> Option<Leader> {
         let topic = self.topics.get(&partition.topic)?;
         let (broker, epoch) = *topic.partitions.get(usize::try_from(partition.index.0).ok()?)?;

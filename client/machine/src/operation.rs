@@ -112,14 +112,14 @@ pub enum Operation {
         /// The first unprocessed offset of each partition.
         offsets: BTreeMap<TopicPartition, Offset>,
     },
-    /// Like [`CommitOffsets`](Self::CommitOffsets), but fails with `UNKNOWN_TOPIC_ID` instead of committing to a topic
-    /// that was created again. That needs an id for each topic, and a coordinator that has OffsetCommit v10.
+    /// Like [`CommitOffsets`](Self::CommitOffsets), but fails for a partition that does not exist. With an id for each
+    /// topic, and a coordinator that has OffsetCommit v10, it also fails for a topic that was created again.
     CommitOffsetsById {
         /// Returned in the event.
         id: CommandId,
         /// The first unprocessed offset of each partition.
         offsets: BTreeMap<TopicPartition, Offset>,
-        /// The ids of their topics, from [`Client::topic_id`](super::Client::topic_id).
+        /// The ids of their topics, from [`position_topic_id`](super::Client::position_topic_id).
         topic_ids: BTreeMap<String, TopicId>,
     },
     /// Read the group's committed offsets, once no open transaction has any of them; ends in

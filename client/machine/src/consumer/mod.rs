@@ -143,6 +143,11 @@ impl Consumer {
         self.partitions.get(partition)?.topic_id
     }
 
+    pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
+        let Place::At(position) = self.partitions.get(partition)?.place else { return None };
+        Some(position)
+    }
+
     pub fn lag(&self, partition: &TopicPartition) -> Option<u64> {
         let assigned = self.partitions.get(partition)?;
         let Place::At(position) = assigned.place else { return None };

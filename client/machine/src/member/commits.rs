@@ -27,7 +27,8 @@ pub(super) struct Commits {
 pub(super) struct Commit {
     id: CommandId,
     pub offsets: BTreeMap<TopicPartition, Offset>,
-    pub topic_ids: BTreeMap<String, TopicId>,
+    /// `None` for a commit that may ignore unknown topics.
+    pub topic_ids: Option<BTreeMap<String, TopicId>>,
     deadline: Instant,
     /// Whether it has lost offsets to [`Commits::retain`].
     is_partial: bool,
@@ -38,7 +39,7 @@ impl Commits {
         &mut self,
         id: CommandId,
         offsets: BTreeMap<TopicPartition, Offset>,
-        topic_ids: BTreeMap<String, TopicId>,
+        topic_ids: Option<BTreeMap<String, TopicId>>,
         deadline: Instant,
     ) {
         self.queue.push_back(Commit { id, offsets, topic_ids, deadline, is_partial: false });
@@ -62,6 +63,11 @@ impl Commits {
         let commit = self.queue.front()?;
         self.sent = Some(commit.id);
         Some(commit)
+    }
+
+    /// Whether an unknown topic fails the commit that is first in line.
+    pub fn needs_known_topics(&self) -> bool {
+        self.queue.front().is_some_and(|commit| commit.topic_ids.is_some())
     }
 
     /// Ends the commit that was sent last, unless it has expired meanwhile.

@@ -108,7 +108,7 @@ impl Cooperative {
         &mut self,
         id: CommandId,
         offsets: BTreeMap<TopicPartition, Offset>,
-        topic_ids: BTreeMap<String, TopicId>,
+        topic_ids: Option<BTreeMap<String, TopicId>>,
         context: &mut Context<'_>,
     ) {
         let may_commit = |membership: &&mut Membership| membership.group.may_commit();

@@ -316,7 +316,7 @@ impl Membership {
             Phase::LookingUp(owned) => (Asked::Offsets(owned.clone()), self.link.offsets_request(owned)),
             Phase::Owning if self.has_more_to_give_out(metadata) => return Err(Next::Revoke),
             Phase::Owning if !self.moved.is_empty() && self.commit_at <= now => {
-                (Asked::Commit(self.moved.clone()), self.link.commit_request(&self.moved, &BTreeMap::new()))
+                (Asked::Commit(self.moved.clone()), self.link.commit_request(&self.moved, None))
             }
             Phase::Owning | Phase::Revoking if self.heartbeat_at <= now => {
                 self.heartbeat_at = now + HEARTBEAT_INTERVAL;
@@ -330,7 +330,7 @@ impl Membership {
                 return Ok(None);
             }
             Phase::GivingUp if !self.moved.is_empty() => {
-                (Asked::Commit(self.moved.clone()), self.link.commit_request(&self.moved, &BTreeMap::new()))
+                (Asked::Commit(self.moved.clone()), self.link.commit_request(&self.moved, None))
             }
             Phase::GivingUp if self.is_leaving && self.link.member_id.is_empty() => return Err(Next::End(Ok(()))),
             Phase::GivingUp if self.is_leaving => (Asked::Leave, self.link.leave_request(&self.link.member_id)),
@@ -376,7 +376,7 @@ impl Membership {
             Asked::Heartbeat => requests::heartbeat(answer)?,
             Asked::Commit(committed) => {
                 self.commit_at = now + COMMIT_INTERVAL;
-                requests::committed(answer)?;
+                requests::committed(answer, false)?;
                 self.moved.retain(|partition, offset| committed.get(partition) != Some(offset));
             }
             // Errors are ignored: the session expires anyway.

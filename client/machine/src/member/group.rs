@@ -329,7 +329,7 @@ impl Group {
             return None;
         }
         if let Some(commit) = self.commits.next() {
-            let request = self.link.commit_request(&commit.offsets, &commit.topic_ids);
+            let request = self.link.commit_request(&commit.offsets, commit.topic_ids.as_ref());
             return Some((Asked::Commit(commit.offsets.clone()), request));
         }
         if let Some(partitions) = &self.lookup {
@@ -373,7 +373,7 @@ impl Group {
                 self.events.extend(self.fetches.end(*id, outcome));
             }
             Asked::Commit(_) => {
-                requests::committed(answer)?;
+                requests::committed(answer, self.commits.needs_known_topics())?;
                 self.offsets_go_first = true;
                 self.commits.end_sent(Ok(()));
             }

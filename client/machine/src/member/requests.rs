@@ -116,13 +116,16 @@ pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<O
     Ok(owned.iter().map(|partition| known.get(partition).copied()).collect())
 }
 
-/// Whether a commit succeeded. Errors for an unknown topic name are ignored, since its offsets no longer matter.
-pub(super) fn committed(answer: &Answer) -> Result<(), Rejection> {
+/// Whether a commit succeeded. Without `needs_known_topics`, errors for a deleted topic are ignored, since its offsets
+/// no longer matter.
+pub(super) fn committed(answer: &Answer, needs_known_topics: bool) -> Result<(), Rejection> {
     let response = answer.decode::<OffsetCommitRequest>()?;
     let rows = response.topics.iter().flat_map(|topic| &topic.partitions);
     let mut codes = rows.filter_map(|row| error_of(row.error_code));
-    match codes.find(|code| *code != ErrorCode::UnknownTopicOrPartition) {
-        Some(code @ ErrorCode::UnknownTopicId) => Err(Rejection::Retry(Retry::Fatal(MemberError::Refused(code)))),
+    match codes.find(|code| needs_known_topics || *code != ErrorCode::UnknownTopicOrPartition) {
+        Some(code @ (ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)) => {
+            Err(Rejection::Retry(Retry::Fatal(MemberError::Refused(code))))
+        }
         Some(code) => Err(code.into()),
         None => Ok(()),
     }
@@ -153,7 +156,6 @@ impl Link {
             protocol_name: self.protocol_name.clone(),
             group_instance_id: self.terms.instance_id.clone(),
             assignments,
-            ..Default::default()
         }
         .into()
     }
@@ -173,7 +175,6 @@ impl Link {
             group_instance_id: self.terms.instance_id.clone(),
             generation_id: self.generation,
             member_id: self.member_id.clone(),
-            ..Default::default()
         }
         .into()
     }
@@ -181,14 +182,14 @@ impl Link {
     pub(super) fn commit_request(
         &self,
         offsets: &BTreeMap<TopicPartition, Offset>,
-        topic_ids: &BTreeMap<String, TopicId>,
+        topic_ids: Option<&BTreeMap<String, TopicId>>,
     ) -> AnyRequest {
         let rows = offsets.iter().map(|(partition, offset)| {
             let (partition_index, committed_offset) = (partition.index.0, offset.0);
             (partition, OffsetCommitRequestPartition { partition_index, committed_offset, ..Default::default() })
         });
         let topics = by_topic(rows).into_iter().map(|(name, partitions)| {
-            let topic_id = Uuid(topic_ids.get(&name).map_or(0, |id| id.0));
+            let topic_id = Uuid(topic_ids.and_then(|ids| ids.get(&name)).map_or(0, |id| id.0));
             OffsetCommitRequestTopic { name, topic_id, partitions }
         });
         OffsetCommitRequest {

@@ -369,7 +369,7 @@ fn an_attached_client_commits_and_fetches_offsets_without_joining() {
 fn a_commit_for_a_deleted_topic_id_fails() {
     let mut script = Script::with_subscriber();
     let offsets = [(partition(0), Offset(8))].into();
-    let topic_ids = [("t".to_owned(), script.client.topic_id(&partition(0)).unwrap())].into();
+    let topic_ids = [("t".to_owned(), script.client.position_topic_id(&partition(0)).unwrap())].into();
     let commit = Operation::CommitOffsetsById { id: CommandId(1), offsets, topic_ids };
     assert_eq!(script.operate(commit), ["send 1 OffsetCommit v10 0@8"]);
     assert_eq!(script.answer(1, committed(Some(ErrorCode::UnknownTopicId))), ["not committed 1"]);

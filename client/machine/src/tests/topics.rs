@@ -76,6 +76,7 @@ fn a_position_is_out_of_range_in_a_recreated_topic() {
         let mut lines = script.answer(0, recreated());
         lines.extend(script.advance(200));
         assert_eq!(lines, [expected]);
+        assert_eq!(script.client.topic_id("t"), Some(TopicId(0x71)));
     };
     check(OutOfRange::Fail, 5, "failed t-0 offset 5 is out of range");
     check(OutOfRange::Earliest, 5, "send 0 ListOffsets v11 0@-2");
