@@ -200,6 +200,12 @@ impl Client {
         self.writers.get(producer).map_or(0, Writer::buffered_bytes)
     }
 
+    /// After an [`Event::Transacted`] with an error: the first code with which a coordinator rejected a request of that
+    /// transaction, or `None` if it failed otherwise.
+    pub fn transaction_rejection(&self, producer: ProducerHandle) -> Option<ErrorCode> {
+        self.writers.get(producer)?.transaction_rejection()
+    }
+
     /// The offsets between an assigned partition's position and its high watermark, including those behind an open
     /// transaction. `None` before the first fetch response, and after a failed fetch.
     pub fn lag(&self, partition: &TopicPartition) -> Option<u64> {

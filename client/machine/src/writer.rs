@@ -76,6 +76,10 @@ impl Writer {
         self.transactions.is_some()
     }
 
+    pub fn transaction_rejection(&self) -> Option<ErrorCode> {
+        self.transactions.as_ref()?.last_rejection
+    }
+
     pub fn buffered_bytes(&self) -> usize {
         self.producer.buffered_bytes()
     }

@@ -185,3 +185,16 @@ fn a_batch_that_is_too_large_is_split_within_its_transaction() {
     check(Ok(13), &["send 0 EndTxn v4", "appended 12 t-0@13..14", "produced 12 t-0@14"]);
     assert_eq!(script.ending(), ("id-1", 1, true));
 }
+
+#[test]
+fn a_failed_transaction_keeps_its_coordinators_first_error() {
+    let mut script = with_two_transactions();
+    script.answer(0, produced(0, Ok(0)));
+    script.answer(0, produced(0, Ok(2)));
+    script.transact(1, TransactionStep::Commit(None));
+    for code in [ErrorCode::ProducerFenced, ErrorCode::InvalidTxnState] {
+        script.answer(0, EndTxnResponse { error_code: code as i16, ..ended() });
+    }
+    assert_eq!(script.client.transaction_rejection(ProducerHandle(1)), Some(ErrorCode::ProducerFenced));
+    assert_eq!(script.client.transaction_rejection(ProducerHandle(2)), None);
+}

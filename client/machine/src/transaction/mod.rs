@@ -68,6 +68,8 @@ pub(super) struct Transactions {
     handle: Option<ProducerHandle>,
     /// Outcomes of steps that the owner has yet to report.
     pub outcomes: Vec<Result<(), TransactionError>>,
+    /// The first rejection by a coordinator in the transaction that ended last.
+    pub last_rejection: Option<ErrorCode>,
     config: TransactionalConfig,
     patience: Duration,
     backoff: Backoff,
@@ -90,6 +92,8 @@ struct Open {
     has_begun: bool,
     /// Why it cannot be committed.
     doom: Option<String>,
+    /// The first error with which a coordinator has rejected a request of it.
+    rejection: Option<ErrorCode>,
     /// Whether a request of it may still be on its way.
     is_loose: bool,
     /// What its offsets are stored with.
@@ -111,6 +115,7 @@ impl Transactions {
         Some(Self {
             handle,
             outcomes: Vec::new(),
+            last_rejection: None,
             config: config.producer.transactional.clone()?,
             patience: config.call_timeout,
             backoff: Backoff::new(config, 6),
@@ -301,6 +306,7 @@ impl Transactions {
 
     /// After an error only an abort can proceed. Its response shows whether an earlier commit attempt succeeded.
     fn handle_rejection(&mut self, question: &Question, code: ErrorCode) {
+        self.open.rejection.get_or_insert(code);
         match question {
             Question::Find(_) | Question::Init | Question::End(ControlType::Abort) => {
                 return self.fail(code.to_string());
@@ -321,6 +327,7 @@ impl Transactions {
 
     /// Reports the result, and opens the next transaction.
     fn finish(&mut self, records: &mut Records) {
+        self.last_rejection = self.open.rejection;
         let commits = matches!(self.step.take(), Some((TransactionStep::Commit(_), _)));
         let doom = std::mem::take(&mut self.open).doom.filter(|_| commits);
         self.outcomes.push(doom.map_or(Ok(()), |reason| Err(TransactionError::Aborted(reason))));
@@ -329,6 +336,7 @@ impl Transactions {
     }
 
     fn fail(&mut self, reason: String) {
+        self.last_rejection = self.open.rejection;
         if self.step.take().is_some() {
             self.outcomes.push(refusal(&reason));
         }
