@@ -201,7 +201,7 @@ fn integer<T: TryFrom<u64>>(value: &str, range: RangeInclusive<u64>) -> Result<T
     number.ok_or_else(|| format!("must be an integer from {} to {}", range.start(), range.end()))
 }
 
-fn choice<T: Copy>(value: &str, choices: &[(&str, T)]) -> Result<T, String> {
+pub(crate) fn choice<T: Copy>(value: &str, choices: &[(&str, T)]) -> Result<T, String> {
     let chosen = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(value)).map(|(_, chosen)| *chosen);
     chosen.ok_or_else(|| {
         format!("must be one of {}", choices.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", "))

@@ -69,7 +69,8 @@ pub use self::connector::{AddressPolicy, Connector, LinkError, Stream, TlsStream
 pub use self::socket::{Event, HUNG_UP, Link};
 #[cfg(not(madsim))]
 pub use self::typed::{
-    Admin, Config, Consumer, Delivery, Error, Message, NewTopic, Producer, ProducerRecord, RecordMetadata,
+    Admin, Config, Consumer, ConsumerEvent, Delivery, Error, Message, NewTopic, Producer, ProducerRecord,
+    RecordMetadata, SeekTo,
 };
 
 /// Capacity of the queue of connection events; when it is full, sockets are not read.
@@ -205,11 +206,8 @@ impl Session {
     /// Every bootstrap address has failed before any connection succeeded, or authentication failed.
     pub async fn next_event(&mut self) -> Result<ClientEvent, SessionError> {
         loop {
-            if let Some(event) = self.pending.pop_front() {
-                if let ClientEvent::Completion(completion) = &event {
-                    self.watch_bootstrap(completion)?;
-                }
-                return Ok(event);
+            if let Some(event) = self.try_next_event() {
+                return event;
             }
             let timeout = self.client.poll_timeout().map(|at| self.clock.deadline(at));
             let input = tokio::select! {
@@ -251,6 +249,13 @@ impl Session {
         others.append(&mut self.pending);
         self.pending = others;
         Ok(response?.decode::<R>()?)
+    }
+
+    /// What [`next_event`](Self::next_event) would return without waiting.
+    fn try_next_event(&mut self) -> Option<Result<ClientEvent, SessionError>> {
+        let event = self.pending.pop_front()?;
+        let ClientEvent::Completion(completion) = &event else { return Some(Ok(event)) };
+        Some(self.watch_bootstrap(completion).map(|()| event))
     }
 
     fn input_of(&mut self, connection: ConnectionId, event: Event) -> Input {

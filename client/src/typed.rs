@@ -1,9 +1,11 @@
 //! [`Producer`], [`Consumer`] and [`Admin`]: typed clients with `async` methods, configured by Kafka's keys.
 
+mod aborts;
 mod admin;
 mod config;
 mod consumer;
 mod producer;
+mod spellings;
 
 use std::fmt;
 
@@ -12,7 +14,7 @@ use highwater_wire::ErrorCode;
 
 pub use self::admin::{Admin, NewTopic};
 pub use self::config::Config;
-pub use self::consumer::{Consumer, Message};
+pub use self::consumer::{Consumer, ConsumerEvent, Message, SeekTo};
 pub use self::producer::{Delivery, Producer, ProducerRecord, RecordMetadata};
 use crate::SessionError;
 
@@ -37,6 +39,14 @@ pub enum Error {
     /// The transaction was aborted instead. The producer can go on with the next one.
     #[error("the transaction was aborted: {0}")]
     Aborted(String),
+    /// The group has not assigned this partition to the consumer, or has moved it since.
+    #[error("{topic}-{partition} is not assigned to this consumer")]
+    NotAssigned {
+        /// The topic.
+        topic: String,
+        /// The partition.
+        partition: i32,
+    },
     /// There was no response, or the client cannot go on. The request may have had its effect.
     #[error("{0}")]
     Unavailable(String),

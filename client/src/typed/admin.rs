@@ -69,7 +69,8 @@ impl NewTopic {
 impl Admin {
     /// Creates a client, which needs a Tokio runtime. It connects with its first call.
     pub fn new(config: &Config) -> Result<Self, Error> {
-        let (session, config) = config.session(|config| config.create_topics = false)?;
+        let (config, connector) = config.translated()?.resolve()?;
+        let session = Session::with_connector(&config, connector);
         Ok(Self { session, timeout: config.call_timeout })
     }
 

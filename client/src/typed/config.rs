@@ -9,11 +9,12 @@ use highwater_security::sasl::{Login, Mechanism};
 use ring::rand::{SystemRandom, generate};
 
 use super::Error;
+use crate::Connector;
 use crate::keys::{self, Sasl, Security, TOKEN_URL};
-use crate::{Connector, Session};
 
 /// Keys such as `bootstrap.servers`, `security.protocol`, `ssl.*` and `sasl.*`, in Java's spelling or librdkafka's. Those
-/// that a client does not have are ignored, so one configuration serves all.
+/// that a client does not have are ignored, so one configuration serves all, unless they would change the delivery or
+/// placement of its records.
 #[derive(Clone, Default)]
 pub struct Config(BTreeMap<String, String>);
 
@@ -35,7 +36,7 @@ impl Config {
         &self.0
     }
 
-    /// What a [`Session`] is made from. It reads the files that the keys name.
+    /// What a [`Session`](crate::Session) is made from. It reads the files that the keys name.
     ///
     /// # Errors
     /// A key is missing or invalid.
@@ -45,16 +46,13 @@ impl Config {
         let connector =
             tls.as_ref().map(Connector::tls).transpose().map_err(|error| Error::Config(error.to_string()))?;
         config.login = sasl.map(login).transpose()?;
-        let seed =
-            generate(&SystemRandom::new()).map_err(|_| Error::Unavailable("there are no random bytes".to_owned()))?;
-        config.seed = u64::from_le_bytes(seed.expose());
+        config.seed = random_seed()?;
         Ok((config, connector.unwrap_or_default()))
     }
 
-    pub(super) fn session(&self, change: impl FnOnce(&mut ClientConfig)) -> Result<(Session, ClientConfig), Error> {
-        let (mut config, connector) = self.resolve()?;
-        change(&mut config);
-        Ok((Session::with_connector(&config, connector), config))
+    /// The same keys in Java's spelling.
+    pub(super) fn translated(&self) -> Result<Self, Error> {
+        super::spellings::translate(&self.0).map(Self)
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
@@ -62,11 +60,32 @@ impl Config {
     }
 
     pub(super) fn duration(&self, key: &str, default_ms: u32) -> Result<Duration, Error> {
-        let ms = self
-            .get(key)
-            .map_or(Some(default_ms), |ms| ms.parse().ok().filter(|ms| (1..=i32::MAX as u32).contains(ms)));
-        ms.map(|ms| Duration::from_millis(ms.into()))
-            .ok_or_else(|| Error::Config(format!("{key} must be a positive number")))
+        Ok(Duration::from_millis(self.positive(key)?.unwrap_or(default_ms).into()))
+    }
+
+    pub(super) fn positive(&self, key: &str) -> Result<Option<u32>, Error> {
+        let Some(value) = self.get(key) else { return Ok(None) };
+        let number = value.parse().ok().filter(|number| (1..=i32::MAX as u32).contains(number));
+        number.map(Some).ok_or_else(|| Error::Config(format!("{key} must be a positive number")))
+    }
+
+    pub(super) fn flag(&self, key: &str, default: bool) -> Result<bool, Error> {
+        Ok(self.choice(key, &[("true", true), ("false", false)])?.unwrap_or(default))
+    }
+
+    pub(super) fn choice<T: Copy>(&self, key: &str, choices: &[(&str, T)]) -> Result<Option<T>, Error> {
+        let chosen = self.get(key).map(|value| keys::choice(value, choices)).transpose();
+        chosen.map_err(|reason| Error::Config(format!("{key} {reason}")))
+    }
+
+    /// Fails for a key that would change delivery or placement, unless its value is what this client does anyway.
+    pub(super) fn refuse(&self, key: &str, accepted: &[&str], advice: &str) -> Result<(), Error> {
+        match self.get(key) {
+            Some(value) if !accepted.iter().any(|accepted| accepted.eq_ignore_ascii_case(value)) => {
+                Err(Error::Config(format!("this value of {key} is not supported: {advice}")))
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 }
 
@@ -81,6 +100,12 @@ impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()
     }
+}
+
+pub(super) fn random_seed() -> Result<u64, Error> {
+    let bytes =
+        generate(&SystemRandom::new()).map_err(|_| Error::Unavailable("there are no random bytes".to_owned()))?;
+    Ok(u64::from_le_bytes(bytes.expose()))
 }
 
 /// This crate has no HTTP client, so a bearer token must be in a file.

@@ -1,51 +1,51 @@
 //! The typed consumer. A background task drives its session, so heartbeats go on while the application works.
 //!
-//! The task only passes events on. All decisions are made when the application calls, so a partition is never given up
-//! between the return of a record and the next call.
+//! Every call changes the shared `state` at once and then only waits, so any of them can be cancelled.
 
-use std::collections::{BTreeMap, VecDeque};
+mod commits;
+mod driver;
+mod membership;
+mod partition;
+mod positions;
+mod settings;
+mod state;
+#[cfg(test)]
+mod tests;
+mod transaction;
+
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::ids::{CommandId, Offset, PartitionIndex};
-use highwater_client_machine::{
-    Command, Completion, Event, GroupConfig, GroupOffsets, MemberError, Operation, OutOfRange, Position,
-    TopicPartition, Topics,
-};
+use highwater_base::ids::{Offset, PartitionIndex};
+use highwater_client_machine::{MemberError, OutOfRange, Position, TopicPartition, Topics};
 use highwater_serdes::{Data, SerdeError, Topic};
-use highwater_wire::records::Record;
-use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use highwater_wire::ErrorCode;
+use tokio::time::{Instant, timeout};
 
+use self::commits::Response;
+use self::driver::{Driver, Shared};
+use self::settings::Settings;
+use self::state::State;
+pub(super) use self::transaction::{Outcome, TransactionInput};
+use super::aborts::TransactionStatus;
 use super::{Config, Error};
-use crate::Session;
 
-/// Reads records, alone or as a member of a group with the `cooperative-sticky` assignor.
+/// Reads records, alone or as a member of a group. It is also an endless [`Stream`](futures_core::Stream) of them.
 ///
-/// With `enable.auto.commit`, the default, it commits the records that earlier calls of [`recv`](Self::recv) have returned:
-/// every `auto.commit.interval.ms`, before a partition moves, and on [`close`](Self::close). Each is then processed at least
-/// once. `auto.offset.reset` is `earliest` unless it is set.
+/// With a `group.id` and `enable.auto.commit`, the default, it commits the records that earlier calls of
+/// [`recv`](Self::recv) have returned: every `auto.commit.interval.ms`, before a partition moves, and on
+/// [`close`](Self::close). Each is then processed at least once. `auto.offset.reset` is `earliest` unless it is set.
+///
+/// It leaves its group when it is dropped, and while it is not polled for `max.poll.interval.ms`. All calls are
+/// cancel-safe.
 #[derive(Debug)]
 pub struct Consumer {
-    requests: mpsc::UnboundedSender<Request>,
-    events: mpsc::UnboundedReceiver<Result<Event, Error>>,
-    /// Events that arrived while another was waited for.
-    deferred: VecDeque<Event>,
-    group: Option<GroupConfig>,
-    is_subscribed: bool,
-    /// Where a partition without a committed offset starts. `None` is an error.
-    start: Option<Position>,
-    auto_commit: Option<(Duration, Instant)>,
-    last_id: u64,
-    /// What is left of the last fetch.
-    batch: Option<(Arc<str>, TopicPartition, std::vec::IntoIter<Record>)>,
-    /// For each partition with records since the last commit: the first of them, and the offset after the last.
-    uncommitted: BTreeMap<TopicPartition, (Offset, Offset)>,
-    /// Whether such a partition has gone to another member.
-    has_lost_records: bool,
-    /// The seeks that the task has not confirmed. Records that arrive before are of the old position.
-    seeks: BTreeMap<TopicPartition, CommandId>,
+    shared: Arc<Shared>,
+    call_timeout: Duration,
 }
 
 /// A record that was read.
@@ -68,14 +68,43 @@ pub struct Message {
     pub headers: Vec<(String, Option<Bytes>)>,
 }
 
-#[derive(Debug)]
-enum Request {
-    Operate(Operation),
-    /// The application has taken the records of one event.
-    Took,
-    /// Is confirmed by an `OffsetsCommitted` with this id, between the records of the old position and those of the new.
-    Seek(CommandId, TopicPartition, Position),
-    GroupOffsets(oneshot::Sender<Option<GroupOffsets>>),
+/// A record, or a change of the consumer's partitions, each of which is a topic and a number.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ConsumerEvent {
+    /// A record.
+    Message(Message),
+    /// The group has added these partitions. None of their records was returned yet, so a seek decides the first.
+    Assigned(Vec<(String, i32)>),
+    /// These partitions are given up at the next poll. Until then the consumer can commit for them.
+    Revoking(Vec<(String, i32)>),
+    /// These partitions may have other owners already, so nothing can be committed for them.
+    Lost(Vec<(String, i32)>),
+    /// With `enable.partition.eof`: all records that a partition has at present were returned.
+    EndOfPartition {
+        /// The topic.
+        topic: String,
+        /// The partition.
+        partition: i32,
+        /// Its end offset.
+        offset: i64,
+    },
+}
+
+/// A place in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SeekTo {
+    /// The oldest record.
+    Beginning,
+    /// The next record that is written.
+    End,
+    /// This offset.
+    Offset(i64),
+    /// The first record with at least this timestamp, in milliseconds since the Unix epoch; the end if there is none.
+    Timestamp(i64),
+    /// The group's committed offset, or without one as `auto.offset.reset` says.
+    Committed,
 }
 
 impl Message {
@@ -95,301 +124,239 @@ impl Consumer {
     /// # Errors
     /// A key is invalid.
     pub fn new(config: &Config) -> Result<Self, Error> {
-        let (session, resolved) = config.session(|_| {})?;
-        let mut group = config.get("group.id").map(GroupConfig::new);
-        if let Some(group) = &mut group {
-            group.session_timeout = config.duration("session.timeout.ms", 45_000)?;
-            group.heartbeat_interval = config.duration("heartbeat.interval.ms", 3_000)?;
-            group.rebalance_timeout = config.duration("max.poll.interval.ms", 300_000)?;
-        }
-        let interval = config.duration("auto.commit.interval.ms", 5_000)?;
-        let auto_commit = match config.get("enable.auto.commit").map(str::to_ascii_lowercase).as_deref() {
-            None | Some("true") => Some((interval, Instant::now() + interval)),
-            Some("false") => None,
-            Some(_) => return Err(Error::Config("enable.auto.commit must be true or false".to_owned())),
-        };
-        let start = match resolved.consumer.out_of_range {
-            OutOfRange::Earliest => Some(Position::Earliest),
-            OutOfRange::Latest => Some(Position::Latest),
-            OutOfRange::Fail => None,
-        };
-        let ((requests, received), (sender, events)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        tokio::spawn(drive(session, received, sender));
-        let (deferred, uncommitted, seeks) = Default::default();
-        let (is_subscribed, has_lost_records) = (false, false);
-        Ok(Self {
-            requests,
-            events,
-            deferred,
-            group,
-            is_subscribed,
-            start,
-            auto_commit,
-            last_id: 0,
-            batch: None,
-            uncommitted,
-            has_lost_records,
-            seeks,
-        })
+        let config = config.translated()?;
+        let (mut client, connector) = config.resolve()?;
+        let call_timeout = client.call_timeout;
+        let reset = std::mem::replace(&mut client.consumer.out_of_range, OutOfRange::Fail);
+
+        let shared = Shared::new(State::new(Settings::parse(&config, reset)?, Instant::now()));
+        tokio::spawn(Driver::new(Arc::clone(&shared), client, connector).run());
+        Ok(Self { shared, call_timeout })
     }
 
     /// Joins the group of `group.id`, which shares the partitions of these topics.
     ///
     /// # Errors
-    /// There is no `group.id`, or it has subscribed already.
+    /// There is no `group.id`, it has subscribed already, or a name is a pattern of librdkafka.
     pub fn subscribe(&mut self, topics: &[&str]) -> Result<(), Error> {
-        self.join(Topics::Named(topics.iter().map(|topic| (*topic).to_owned()).collect()))
+        if let Some(pattern) = topics.iter().find(|topic| topic.starts_with('^')) {
+            return Err(Error::Config(format!("{pattern} is not a topic name: use subscribe_matching for a pattern")));
+        }
+        let topics = Topics::Named(topics.iter().map(|topic| (*topic).to_owned()).collect());
+        self.shared.update(|state| state.subscribe(topics, Instant::now()))
     }
 
     /// Like [`subscribe`](Self::subscribe), for all present and future topics whose name passes a test.
     ///
     /// # Errors
-    /// The same.
+    /// There is no `group.id`, or it has subscribed already.
     pub fn subscribe_matching(&mut self, test: impl Fn(&str) -> bool + Send + Sync + 'static) -> Result<(), Error> {
-        self.join(Topics::Matching(Arc::new(test)))
+        self.shared.update(|state| state.subscribe(Topics::Matching(Arc::new(test)), Instant::now()))
     }
 
-    /// Reads a partition from an offset on, or with `None` as `auto.offset.reset` says. In a group this is a seek, and the
-    /// partition must be the member's own.
+    /// Reads a partition from an offset on, or with `None` as `auto.offset.reset` says. It is a [`seek`](Self::seek) that
+    /// logs its error.
     pub fn assign(&mut self, topic: &str, partition: i32, offset: Option<i64>) {
-        let from = offset.map(|offset| Position::Offset(Offset(offset))).or(self.start).unwrap_or(Position::Earliest);
-        self.seek(TopicPartition::new(topic, PartitionIndex(partition)), from);
-    }
-
-    /// Waits for the next record. Cancel-safe.
-    ///
-    /// # Errors
-    /// No broker could ever be reached, the group rejects the member, or a partition cannot be read and is given up.
-    pub async fn recv(&mut self) -> Result<Message, Error> {
-        loop {
-            if let Some((interval, _)) = self.auto_commit.filter(|(_, due)| *due <= Instant::now()) {
-                self.auto_commit = Some((interval, Instant::now() + interval));
-                self.begin_commit();
-            }
-            if let Some(message) = self.take() {
-                return Ok(message);
-            }
-            let event = match (self.deferred.pop_front(), self.auto_commit) {
-                (Some(event), _) => event,
-                (None, Some((_, due))) => match timeout_at(due, self.next()).await {
-                    Ok(event) => event?,
-                    Err(_) => continue,
-                },
-                (None, None) => self.next().await?,
-            };
-            self.handle(event)?;
+        let resets_to_end = self.shared.lock().settings.reset == Some(Position::Latest);
+        let reset = if resets_to_end { SeekTo::End } else { SeekTo::Beginning };
+        if let Err(error) = self.seek(topic, partition, offset.map_or(reset, SeekTo::Offset)) {
+            log::warn!("cannot seek: {error}");
         }
     }
 
-    /// Commits the positions after the records that [`recv`](Self::recv) has returned.
+    /// Reads a partition from a place on, whether or not it was read before. A partition of a subscribed topic must be the
+    /// member's own; before the first assignment, the seek waits for that.
     ///
     /// # Errors
-    /// The group has not stored them, so those records may be read again.
-    pub async fn commit(&mut self) -> Result<(), Error> {
-        let Some(id) = self.begin_commit() else { return Ok(()) };
-        let outcome = self.wait_for(|event| match event {
-            Event::OffsetsCommitted { id: other, outcome } if *other == id => Some(outcome.clone()),
-            _ => None,
-        });
-        outcome.await?.map_err(member_error)
+    /// The partition is another member's, or [`SeekTo::Committed`] lacks a `group.id`.
+    pub fn seek(&mut self, topic: &str, partition: i32, to: SeekTo) -> Result<(), Error> {
+        self.shared.update(|state| state.seek(named(topic, partition), to))
     }
 
-    /// Commits if `enable.auto.commit` is on, and leaves the group, so that its partitions move at once.
+    /// Returns no records of a partition until [`resume`](Self::resume), across seeks and rebalances. A member must still
+    /// be polled.
+    pub fn pause(&mut self, topic: &str, partition: i32) {
+        self.shared.update(|state| state.pause(&named(topic, partition)));
+    }
+
+    /// Goes on with a paused partition, after the last record that was returned.
+    pub fn resume(&mut self, topic: &str, partition: i32) {
+        self.shared.update(|state| state.resume(named(topic, partition)));
+    }
+
+    /// The partitions that the consumer has, in order.
+    pub fn assignment(&self) -> Vec<(String, i32)> {
+        self.shared.lock().partitions.keys().map(pair).collect()
+    }
+
+    /// The offset at which a partition goes on. `None` while it is looked up, and for a partition that is not assigned.
+    pub fn position(&self, topic: &str, partition: i32) -> Option<i64> {
+        Some(self.shared.lock().partitions.get(&named(topic, partition))?.position?.0)
+    }
+
+    /// Waits for the next record.
+    ///
+    /// # Errors
+    /// * No broker could be reached yet, or a partition does not exist. The consumer keeps trying.
+    /// * A partition cannot be read. It stops until a seek.
+    /// * The group rejects the member, which is then no longer subscribed.
+    pub async fn recv(&mut self) -> Result<Message, Error> {
+        poll_fn(|context| self.poll_message(context)).await
+    }
+
+    /// Like [`recv`](Self::recv), and also returns the changes of the assignment.
+    ///
+    /// # Errors
+    /// As for [`recv`](Self::recv).
+    pub async fn next_event(&mut self) -> Result<ConsumerEvent, Error> {
+        poll_fn(|context| self.poll_event(context)).await
+    }
+
+    /// With `enable.auto.offset.store=false`: marks a record and all before it as processed, for the next commit.
+    ///
+    /// # Errors
+    /// That key is not set, or the consumer no longer has the partition.
+    pub fn store_offset(&mut self, message: &Message) -> Result<(), Error> {
+        let name = named(&message.topic, message.partition);
+        self.shared.update(|state| state.store_offset(&name, Offset(message.offset).advanced(1)))
+    }
+
+    /// Commits the positions of the consumer's partitions, or with `enable.auto.offset.store=false` the stored offsets.
+    ///
+    /// # Errors
+    /// There is no `group.id`, or the group may not have stored them. The next commit tries them again.
+    pub async fn commit(&mut self) -> Result<(), Error> {
+        self.wait_for_positions().await?;
+        let response = self.shared.update(|state| state.check_commit().map(|()| state.commit_stored()))?;
+        receive(response).await
+    }
+
+    /// Commits chosen offsets: each is a topic, a partition and its first unprocessed offset. Positions stay as they are.
+    ///
+    /// # Errors
+    /// There is no `group.id`, a partition is not this member's, or the group may not have stored them.
+    pub async fn commit_offsets(&mut self, offsets: &[(&str, i32, i64)]) -> Result<(), Error> {
+        let offsets =
+            offsets.iter().map(|(topic, partition, offset)| (named(topic, *partition), Offset(*offset))).collect();
+        let response = self.shared.update(|state| state.commit_chosen(offsets))?;
+        receive(response).await
+    }
+
+    /// Commits the offset after a record.
+    ///
+    /// # Errors
+    /// As for [`commit_offsets`](Self::commit_offsets).
+    pub async fn commit_message(&mut self, message: &Message) -> Result<(), Error> {
+        self.commit_offsets(&[(&message.topic, message.partition, message.offset + 1)]).await
+    }
+
+    /// The group's committed offset of a partition, if it has one.
+    ///
+    /// # Errors
+    /// There is no `group.id`, or no response within `default.api.timeout.ms`.
+    pub async fn committed(&mut self, topic: &str, partition: i32) -> Result<Option<i64>, Error> {
+        let response = self.shared.update(|state| state.fetch_committed(named(topic, partition)))?;
+        Ok(receive(response).await?.into_values().next().map(|offset| offset.0))
+    }
+
+    /// Commits if `enable.auto.commit` is on, and leaves the group, so that its partitions move at once. Those of a static
+    /// member wait for its successor until the session expires.
     ///
     /// # Errors
     /// One of the two has failed.
-    pub async fn close(mut self) -> Result<(), Error> {
-        if !self.is_subscribed {
+    pub async fn close(self) -> Result<(), Error> {
+        let committed = self.commit_before_close().await;
+        let left = receive(self.shared.update(State::close)).await;
+        committed.and(left)
+    }
+
+    /// What the consumer has returned since its last commit, for a producer that ends its transaction.
+    pub(super) async fn transaction_input(
+        &mut self,
+        producer: &Arc<TransactionStatus>,
+    ) -> Result<TransactionInput, Error> {
+        self.wait_for_positions().await?;
+        TransactionInput::new(&self.shared, producer)
+    }
+
+    /// Notes that the application has got the outcome of the last transaction.
+    pub(super) fn note_outcome_reported(&mut self) {
+        self.shared.lock().transactions.has_unreported_failure = false;
+    }
+
+    /// Waits for the outcome of a cancelled `commit_with`, and for the offsets of seeks.
+    async fn wait_for_positions(&self) -> Result<(), Error> {
+        self.wait_while(|state| state.transactions.is_ending).await?;
+        let sought = timeout(self.call_timeout, self.wait_while(State::has_pending_seek)).await;
+        sought.map_err(|_| Error::Unavailable("no leader has returned the offset of a seek in time".to_owned()))?
+    }
+
+    async fn wait_while(&self, test: fn(&State) -> bool) -> Result<(), Error> {
+        poll_fn(|context| self.shared.poll(context, |state| (!test(state)).then_some(Ok(())))).await
+    }
+
+    async fn commit_before_close(&self) -> Result<(), Error> {
+        if self.shared.lock().settings.auto_commit_interval.is_none() {
             return Ok(());
         }
-        let committed = if self.auto_commit.is_some() { self.commit().await } else { Ok(()) };
-        self.operate(Operation::Leave);
-        let left =
-            self.wait_for(|event| if let Event::Left(outcome) = event { Some(outcome.clone()) } else { None }).await?;
-        committed.and(left.map_err(member_error))
-    }
-
-    /// `None` if the transaction has records of a partition that is no longer this member's.
-    pub(super) async fn offsets_for_transaction(&mut self) -> Result<Option<GroupOffsets>, Error> {
-        if !self.is_subscribed || self.auto_commit.is_some() {
-            return Err(Error::Config(
-                "a transaction needs a subscribed consumer with enable.auto.commit=false".to_owned(),
-            ));
-        }
-        let (reply, identity) = oneshot::channel();
-        _ = self.requests.send(Request::GroupOffsets(reply));
-        let identity = identity.await.ok().flatten();
-        // A member that has lost its partitions and joined again has a valid generation.
-        while let Ok(event) = self.events.try_recv() {
-            self.deferred.push_back(event?);
-        }
-        let is_lost = self.has_lost_records || self.deferred.iter().any(|event| matches!(event, Event::Lost { .. }));
-        let offsets = self.uncommitted.iter().map(|(partition, (_, next))| (partition.clone(), *next)).collect();
-        Ok(identity.filter(|_| !is_lost).map(|identity| GroupOffsets { offsets, ..identity }))
-    }
-
-    pub(super) fn end_transaction(&mut self, has_committed: bool) {
-        self.has_lost_records = false;
-        let is_lost = self.deferred.iter().any(|event| matches!(event, Event::Lost { .. }));
-        for (partition, (first, _)) in
-            std::mem::take(&mut self.uncommitted).into_iter().filter(|_| !has_committed && !is_lost)
-        {
-            self.seek(partition, Position::Offset(first));
-        }
-        self.batch.take_if(|_| is_lost);
-    }
-
-    fn join(&mut self, topics: Topics) -> Result<(), Error> {
-        let group = self
-            .group
-            .take()
-            .ok_or_else(|| Error::Config("a consumer needs a group.id, and subscribes once".to_owned()))?;
-        self.is_subscribed = true;
-        self.operate(Operation::Subscribe { group, topics });
-        Ok(())
-    }
-
-    fn take(&mut self) -> Option<Message> {
-        let (topic, partition, records) = self.batch.as_mut()?;
-        let Record { offset, timestamp, key, value, headers } = records.next()?;
-        match self.uncommitted.get_mut(partition) {
-            Some((_, next)) => *next = Offset(offset + 1),
-            None => _ = self.uncommitted.insert(partition.clone(), (Offset(offset), Offset(offset + 1))),
-        }
-        Some(Message { topic: Arc::clone(topic), partition: partition.index.0, offset, timestamp, key, value, headers })
-    }
-
-    fn handle(&mut self, event: Event) -> Result<(), Error> {
-        match event {
-            Event::Completion(Completion::Fetched { partition, records, .. }) => {
-                _ = self.requests.send(Request::Took);
-                let is_current = !self.seeks.contains_key(&partition);
-                self.batch = is_current.then(|| (partition.topic.as_str().into(), partition, records.into_iter()));
+        match self.shared.update(State::commit_stored).await.map_err(|_| ended())? {
+            Ok(()) if self.shared.lock().membership.has_unseen_loss => Err(member_error(MemberError::NotCommitted)),
+            // The topic was deleted, or the consumer only reads beside the members of its group.
+            Err(MemberError::Refused(
+                code @ (ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownMemberId),
+            )) => {
+                log::warn!("cannot commit offsets: {code}");
+                Ok(())
             }
-            Event::Completion(Completion::ConsumeFailed { partition, error }) => {
-                return Err(Error::Unavailable(format!("cannot read {partition}: {error}")));
-            }
-            Event::OffsetsCommitted { id, .. } => self.seeks.retain(|_, mark| *mark != id),
-            Event::Assigned { partitions } => {
-                let mut outcome = Ok(());
-                for (partition, offset) in partitions {
-                    match offset.map(Position::Offset).or(self.start) {
-                        Some(from) => self.seek(partition, from),
-                        None => {
-                            outcome = Err(Error::Config(format!(
-                                "{partition} has no committed offset, and auto.offset.reset is none"
-                            )))
-                        }
-                    }
-                }
-                return outcome;
-            }
-            Event::Revoking { partitions } => {
-                if self.auto_commit.is_some() {
-                    self.begin_commit();
-                }
-                partitions
-                    .iter()
-                    .for_each(|partition| self.has_lost_records |= self.uncommitted.remove(partition).is_some());
-                self.operate(Operation::Release);
-            }
-            Event::Lost { .. } => self.has_lost_records |= !std::mem::take(&mut self.uncommitted).is_empty(),
-            Event::Left(outcome) => {
-                self.is_subscribed = false;
-                return outcome.map_err(member_error);
-            }
-            _ => {}
+            outcome => outcome.map_err(member_error),
         }
-        Ok(())
     }
 
-    fn seek(&mut self, partition: TopicPartition, from: Position) {
-        let mark = self.next_id();
-        self.batch.take_if(|(_, current, _)| *current == partition);
-        self.seeks.insert(partition.clone(), mark);
-        _ = self.requests.send(Request::Seek(mark, partition, from));
+    fn poll_event(&self, context: &Context<'_>) -> Poll<Result<ConsumerEvent, Error>> {
+        self.shared.poll(context, |state| state.poll(Instant::now()))
     }
 
-    fn begin_commit(&mut self) -> Option<CommandId> {
-        if !self.is_subscribed || self.uncommitted.is_empty() {
-            return None;
-        }
-        let id = self.next_id();
-        let offsets =
-            std::mem::take(&mut self.uncommitted).into_iter().map(|(partition, (_, next))| (partition, next)).collect();
-        self.operate(Operation::CommitOffsets { id, offsets });
-        Some(id)
-    }
-
-    async fn wait_for<T>(&mut self, pick: impl Fn(&Event) -> Option<T>) -> Result<T, Error> {
+    fn poll_message(&self, context: &Context<'_>) -> Poll<Result<Message, Error>> {
         loop {
-            let event = self.next().await?;
-            match pick(&event) {
-                Some(picked) => return Ok(picked),
-                None => self.deferred.push_back(event),
+            if let ConsumerEvent::Message(message) = ready!(self.poll_event(context))? {
+                return Poll::Ready(Ok(message));
             }
         }
-    }
-
-    async fn next(&mut self) -> Result<Event, Error> {
-        self.events
-            .recv()
-            .await
-            .unwrap_or_else(|| Err(Error::Unavailable("the consumer's runtime has shut down".to_owned())))
-    }
-
-    fn next_id(&mut self) -> CommandId {
-        self.last_id += 1;
-        CommandId(self.last_id)
-    }
-
-    fn operate(&self, operation: Operation) {
-        // If the task has ended, the next event says so.
-        _ = self.requests.send(Request::Operate(operation));
     }
 }
 
-/// Fetches only while the application has taken all records, which bounds the events. Only the first of a run of errors is
-/// passed on.
-async fn drive(
-    mut session: Session,
-    mut requests: mpsc::UnboundedReceiver<Request>,
-    events: mpsc::UnboundedSender<Result<Event, Error>>,
-) {
-    let (mut untaken, mut has_failed) = (0_usize, false);
-    let forward = |event, untaken: &mut usize| match event {
-        Event::Completion(Completion::Unreachable { .. } | Completion::ReachedEnd { .. }) => {}
-        event => {
-            *untaken += usize::from(matches!(event, Event::Completion(Completion::Fetched { .. })));
-            _ = events.send(Ok(event));
-        }
-    };
-    loop {
-        let was_suspended = untaken > 0;
-        tokio::select! {
-            request = requests.recv() => {
-                std::iter::from_fn(|| session.take_event()).for_each(|event| forward(event, &mut untaken));
-                match request {
-                    Some(Request::Operate(operation)) => session.operate([operation]),
-                    Some(Request::Took) => untaken -= 1,
-                    Some(Request::Seek(id, partition, from)) => {
-                        forward(Event::OffsetsCommitted { id, outcome: Ok(()) }, &mut untaken);
-                        session.command(Command::Assign { partition, from });
-                    }
-                    Some(Request::GroupOffsets(reply)) => _ = reply.send(session.client.group_offsets()),
-                    None => return,
-                }
-            }
-            event = session.next_event() => match event {
-                Ok(event) => forward(event, &mut untaken),
-                Err(error) if !std::mem::replace(&mut has_failed, true) => _ = events.send(Err(error.into())),
-                Err(_) => {}
-            },
-        }
-        if was_suspended != (untaken > 0) {
-            session.operate([Operation::SuspendFetching(untaken > 0)]);
-        }
+impl futures_core::Stream for Consumer {
+    type Item = Result<Message, Error>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.poll_message(context).map(Some)
     }
+}
+
+impl Drop for Consumer {
+    fn drop(&mut self) {
+        self.shared.update(State::handle_drop);
+    }
+}
+
+async fn receive<T>(response: Response<T>) -> Result<T, Error> {
+    response.await.map_err(|_| ended())?.map_err(member_error)
+}
+
+fn named(topic: &str, partition: i32) -> TopicPartition {
+    TopicPartition::new(topic, PartitionIndex(partition))
+}
+
+fn pair(name: &TopicPartition) -> (String, i32) {
+    (name.topic.clone(), name.index.0)
+}
+
+fn not_assigned(name: &TopicPartition) -> Error {
+    Error::NotAssigned { topic: name.topic.clone(), partition: name.index.0 }
+}
+
+fn ended() -> Error {
+    Error::Unavailable("the consumer's runtime has shut down".to_owned())
 }
 
 fn member_error(error: MemberError) -> Error {

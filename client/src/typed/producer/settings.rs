@@ -1,0 +1,95 @@
+//! The keys of a producer.
+
+use std::time::Duration;
+
+use highwater_client_machine::{Acks, ClientConfig, Operation, Partitioner, TransactionalConfig};
+
+use crate::{Config, Connector, Error, Session};
+
+const PARTITIONERS: &[(&str, Partitioner)] = &[
+    ("murmur2_random", Partitioner::Murmur2Random),
+    ("murmur2", Partitioner::Murmur2),
+    ("consistent_random", Partitioner::ConsistentRandom),
+    ("consistent", Partitioner::Consistent),
+    ("fnv1a_random", Partitioner::Fnv1aRandom),
+    ("fnv1a", Partitioner::Fnv1a),
+    ("random", Partitioner::Random),
+];
+
+#[derive(Debug)]
+pub(super) struct Settings {
+    client: ClientConfig,
+    connector: Connector,
+    partitioner: Partitioner,
+    /// `buffer.memory`, which the producer enforces before its session.
+    pub buffer_bytes: u32,
+    /// `message.max.bytes`.
+    pub record_bytes_max: usize,
+    /// How long to wait for the first connection. `None` leaves it to the records' own timeouts.
+    pub startup_timeout: Option<Duration>,
+}
+
+impl Settings {
+    pub fn parse(config: &Config) -> Result<Self, Error> {
+        let config = config.translated()?;
+        let default_class = "org.apache.kafka.clients.producer.internals.DefaultPartitioner";
+        config.refuse("partitioner.class", &[default_class], "set partitioner, or each record's partition")?;
+        config.refuse("enable.gapless.guarantee", &["false"], "use a transaction")?;
+        config.refuse("queuing.strategy", &["fifo"], "records are sent in order")?;
+
+        let (mut client, connector) = config.resolve()?;
+        let producer = &mut client.producer;
+        let timeout = config.duration("transaction.timeout.ms", 60_000)?;
+        if let Some(id) = config.get("transactional.id") {
+            producer.acks = Acks::All;
+            producer.idempotent = true;
+            producer.transactional = Some(TransactionalConfig { id: id.to_owned(), timeout, bumps_epochs: true });
+        }
+        if config.flag("enable.idempotence", false)? && !producer.idempotent {
+            return Err(Error::Config("enable.idempotence=true needs acks=all".to_owned()));
+        }
+
+        let ignores_keys = config.flag("partitioner.ignore.keys", false)?;
+        let partitioner = config.choice("partitioner", PARTITIONERS)?.unwrap_or_default();
+        let buffer_bytes = std::mem::replace(&mut producer.buffer_bytes_max, usize::MAX / 2);
+        Ok(Self {
+            partitioner: if ignores_keys { Partitioner::Random } else { partitioner },
+            buffer_bytes: buffer_bytes.min(i32::MAX as usize) as u32,
+            record_bytes_max: config.positive("message.max.bytes")?.map_or(usize::MAX, |bytes| bytes as usize),
+            startup_timeout: config.get("delivery.timeout.ms").is_none().then_some(client.connect_timeout),
+            client,
+            connector,
+        })
+    }
+
+    pub fn is_transactional(&self) -> bool {
+        self.client.producer.transactional.is_some()
+    }
+
+    pub fn new_session(&mut self) -> Result<Session, Error> {
+        // SASL nonces are derived from the seed.
+        self.client.seed = crate::typed::config::random_seed()?;
+        let mut session = Session::with_connector(&self.client, self.connector.clone());
+        session.operate([Operation::SetPartitioner(self.partitioner)]);
+        Ok(session)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_that_cannot_be_obeyed_are_refused_by_name() {
+        for (key, value) in [
+            ("partitioner", "sticky"),
+            ("partitioner.class", "com.example.ByRegion"),
+            ("enable.gapless.guarantee", "true"),
+            ("queuing.strategy", "lifo"),
+            ("enable.idempotence", "true"),
+        ] {
+            let error = Settings::parse(&Config::new("broker").set("acks", 1).set(key, value)).unwrap_err();
+            assert!(matches!(&error, Error::Config(text) if text.contains(key)), "{error}");
+        }
+    }
+}
