@@ -13,7 +13,6 @@ use highwater_client_machine::{
 };
 use highwater_wire::ErrorCode;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
-use tokio::time::Instant;
 
 use super::RecordMetadata;
 use super::settings::Settings;
@@ -40,8 +39,6 @@ pub(super) struct Driver {
     step: Option<Step>,
     /// The first error since the last flush.
     failure: Option<Error>,
-    /// When the session first reported that it has never reached a broker.
-    unreachable_since: Option<Instant>,
 }
 
 /// The step of a transaction that is in progress.
@@ -63,7 +60,6 @@ impl Driver {
             flushes: VecDeque::new(),
             step: None,
             failure: None,
-            unreachable_since: None,
         })
     }
 
@@ -176,13 +172,10 @@ impl Driver {
         _ = reply.send(outcome);
     }
 
-    /// Waits for brokers that may be starting. Otherwise it fails all that is pending, and starts over.
+    /// Fails all that is pending and starts over, unless the producer waits for its brokers.
     fn handle_session_error(&mut self, error: SessionError) -> Result<(), Error> {
-        if matches!(error, SessionError::NoBroker(_)) {
-            let since = self.unreachable_since.get_or_insert_with(Instant::now);
-            if self.settings.startup_timeout.is_none_or(|timeout| since.elapsed() < timeout) {
-                return Ok(());
-            }
+        if matches!(error, SessionError::NoBroker(_)) && self.settings.waits_for_brokers {
+            return Ok(());
         }
 
         let error = Error::from(error);
@@ -199,7 +192,6 @@ impl Driver {
         if self.settings.is_transactional() {
             return Err(error);
         }
-        self.unreachable_since = None;
         self.session = self.settings.new_session()?;
         Ok(())
     }

@@ -1,7 +1,5 @@
 //! The keys of a producer.
 
-use std::time::Duration;
-
 use highwater_client_machine::{Acks, ClientConfig, Operation, Partitioner, TransactionalConfig};
 
 use crate::{Config, Connector, Error, Session};
@@ -25,8 +23,8 @@ pub(super) struct Settings {
     pub buffer_bytes: u32,
     /// `message.max.bytes`.
     pub record_bytes_max: usize,
-    /// How long to wait for the first connection. `None` leaves it to the records' own timeouts.
-    pub startup_timeout: Option<Duration>,
+    /// Whether records wait for the first connection, rather than fail when no broker accepts one.
+    pub waits_for_brokers: bool,
 }
 
 impl Settings {
@@ -56,7 +54,7 @@ impl Settings {
             partitioner: if ignores_keys { Partitioner::Random } else { partitioner },
             buffer_bytes: buffer_bytes.min(i32::MAX as usize) as u32,
             record_bytes_max: config.positive("message.max.bytes")?.map_or(usize::MAX, |bytes| bytes as usize),
-            startup_timeout: config.get("delivery.timeout.ms").is_none().then_some(client.connect_timeout),
+            waits_for_brokers: config.get("delivery.timeout.ms").is_some(),
             client,
             connector,
         })
