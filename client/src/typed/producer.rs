@@ -11,7 +11,7 @@ use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
 use highwater_base::time::WallMs;
 use highwater_client_machine::{NewRecord, TransactionStep};
-use highwater_serdes::{Data, Topic};
+use highwater_serdes::{Topic, Writable};
 use highwater_wire::ErrorCode;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -105,7 +105,7 @@ impl Producer {
     ///
     /// # Errors
     /// The key or the value has no encoding, or the record exceeds `message.max.bytes`.
-    pub async fn send<K: Data, V: Data>(
+    pub async fn send<K: Writable + ?Sized, V: Writable + ?Sized>(
         &self,
         topic: impl Into<Topic<K, V>>,
         key: &K,
@@ -118,7 +118,7 @@ impl Producer {
     ///
     /// # Errors
     /// The key or the value has no encoding, or the record exceeds `message.max.bytes`.
-    pub async fn send_record<K: Data, V: Data>(
+    pub async fn send_record<K: Writable + ?Sized, V: Writable + ?Sized>(
         &self,
         topic: impl Into<Topic<K, V>>,
         record: ProducerRecord<'_, K, V>,
