@@ -111,6 +111,17 @@ def changelog_deleted_while_running(app: Application) -> None:
 
 
 @case
+def input_recreated_while_running(app: Application) -> None:
+    app.write("a:x")
+    instance = app.start("count")
+    app.expect("a:1")
+    app.recreate_input()
+    app.write("a:x b:x")
+    instance.expect_failure("was deleted while it was in use", "start the application again")
+    app.run("count", "c:x", "a:1 a:2 b:1 c:1")
+
+
+@case
 def input_recreated_while_stopped(app: Application) -> None:
     app.run("count", "a:x a:x", "a:1 a:2")
     app.recreate_input()

@@ -14,7 +14,8 @@ use std::time::Duration;
 use highwater_base::ids::{BrokerId, CommandId};
 use highwater_base::time::Instant;
 use highwater_client_machine::{
-    Acks, Answer, Operation, OutgoingRecord, ProduceError, ProduceErrorReason, ProducerConfig, ProducerHandle, Target,
+    Acks, Answer, Client, Operation, OutgoingRecord, ProduceError, ProduceErrorReason, ProducerConfig, ProducerHandle,
+    Target,
 };
 use highwater_wire::create_partitions::CreatePartitionsRequest;
 use highwater_wire::create_topics::CreateTopicsRequest;
@@ -31,7 +32,7 @@ use crate::description::check_store;
 use crate::error::fail;
 use crate::layout::Layout;
 use crate::topology::{Graph, TopicId, TopicRole};
-use crate::{Error, Fault, Remedy, Result, Settings};
+use crate::{Bug, Error, Fault, Remedy, Result, Settings};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
@@ -89,6 +90,18 @@ impl Topics {
     /// For how long a local copy may not have followed a topic, and still get all its tombstones.
     pub fn copy_age_max_ms(&self, topic: TopicId) -> i64 {
         self.configs.copy_ages_max_ms[topic]
+    }
+
+    /// Fails as soon as the client would fetch from or produce to another topic than the layout has under that name.
+    /// The watch would notice only after records of the new topic were committed.
+    pub fn check_ids(&self, client: &Client, graph: &Graph, settings: &Settings) -> Result<()> {
+        let Some(layout) = self.layout.as_ref().filter(|_| !settings.has(Bug::OffsetsByName)) else { return Ok(()) };
+        for (name, id) in layout.names.iter().zip(&layout.ids) {
+            if client.topic_id(name).is_some_and(|current| current.0 != *id) {
+                return Err(replaced(name, graph, settings));
+            }
+        }
+        Ok(())
     }
 
     pub fn maybe_send(&mut self, now: Instant, requests: &mut Requests) {
