@@ -303,17 +303,19 @@ impl Member {
             self.review_destinations(now.mono);
             self.review_group(now.mono);
             self.review_offsets(now);
-            self.review_fetching();
+            self.review_fetching(now);
         }
         Ok(())
     }
 
     /// Fetches only while there is room for what arrives, and not far ahead of the tasks.
-    fn review_fetching(&mut self) {
+    fn review_fetching(&mut self, now: Now) {
         let is_busy = self.work_at.is_some_and(|at| at <= self.pacing.paused_until);
         let buffered: usize = self.replicas.values().map(Replica::buffered_bytes).sum();
         let is_far_ahead = is_busy && buffered > self.settings.memory_bytes / 16;
-        let is_fetching = !self.is_full() && !is_far_ahead;
+        // Without work it always fetches, since the tasks may be waiting for an input.
+        let is_over_budget = self.work_at.is_some_and(|at| at <= now.mono) && buffered > self.settings.memory_bytes / 4;
+        let is_fetching = !self.is_full() && !is_far_ahead && !is_over_budget;
         if std::mem::replace(&mut self.is_fetching, is_fetching) != is_fetching {
             self.requests.operations.push(Operation::SuspendFetching(!is_fetching));
         }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use highwater_base::time::WallMs;
 use highwater_client_machine::TopicPartition;
 use highwater_wire::records::Record as Fetched;
@@ -15,6 +15,8 @@ use crate::topology::{Decoded, Graph, NodeId, TopicId, TopicRole};
 
 /// Roughly the memory of a header besides its name and value.
 const HEADER_BYTES: usize = 64;
+/// Fewer records than this are copied, since they would keep the records of all partitions of their fetch in memory.
+const SHARED_BYTES_MIN: usize = 512 << 10;
 
 pub(crate) struct Input {
     pub topic: TopicId,
@@ -72,10 +74,13 @@ impl Input {
         }
     }
 
-    pub fn extend(&mut self, records: Vec<Fetched>) {
+    pub fn extend(&mut self, mut records: Vec<Fetched>) {
         self.position = self.position.or(records.first().map(|record| record.offset));
         self.fetched = records.last().map(|record| record.offset + 1).or(self.fetched);
         let added: usize = records.iter().map(memory_of).sum();
+        if added < SHARED_BYTES_MIN {
+            detach(&mut records);
+        }
         self.bytes += added;
         self.pinned_bytes += added;
         self.is_at_end = false;
@@ -142,9 +147,10 @@ impl Input {
         while let Some(record) = rest.pop_front_if(|next| self.bytes == 0 || self.bytes + memory_of(next) <= bytes_max)
         {
             self.bytes += memory_of(&record);
-            self.queue.push_back(detach(record));
+            self.queue.push_back(record);
         }
         self.queue.shrink_to_fit();
+        detach(self.queue.make_contiguous());
         self.pinned_bytes = self.bytes;
 
         self.fetched = Some(rest.front()?.offset);
@@ -195,13 +201,18 @@ impl Input {
     }
 }
 
-/// Copies a record's bytes out of its fetch.
-fn detach(mut record: Fetched) -> Fetched {
-    let headers = record.headers.iter_mut().map(|(_, value)| value);
-    for bytes in [&mut record.key, &mut record.value].into_iter().chain(headers).flatten() {
-        *bytes = Bytes::copy_from_slice(bytes);
+/// Copies the bytes of records out of their fetch.
+fn detach(records: &mut [Fetched]) {
+    fn parts(record: &mut Fetched) -> impl Iterator<Item = &mut Bytes> {
+        let headers = record.headers.iter_mut().map(|(_, value)| value);
+        [&mut record.key, &mut record.value].into_iter().chain(headers).flatten()
     }
-    record
+
+    let mut copy = BytesMut::with_capacity(records.iter_mut().flat_map(parts).map(|part| part.len()).sum());
+    for part in records.iter_mut().flat_map(parts) {
+        copy.extend_from_slice(part);
+        *part = copy.split().freeze();
+    }
 }
 
 fn memory_of(record: &Fetched) -> usize {
