@@ -96,7 +96,7 @@ impl Member {
             }
             return Ok(());
         };
-        if is_fatal(&error) {
+        if self.client.transaction_rejection(producer).is_some_and(|code| FATAL_CODES.contains(&code)) {
             fail!(Topic, "the brokers reject the transactions of {}: {error}", self.settings.application);
         }
 
@@ -330,10 +330,4 @@ fn complete_checkpoint(
 
 fn is_dirty(role: &Role) -> bool {
     matches!(role, Role::Running(task) if task.is_dirty)
-}
-
-/// A [`TransactionError`] has the coordinator's code only in printed form.
-fn is_fatal(error: &TransactionError) -> bool {
-    let (TransactionError::Aborted(reason) | TransactionError::Failed(reason)) = error;
-    FATAL_CODES.iter().any(|code| *reason == code.to_string())
 }
