@@ -104,7 +104,17 @@ impl Member {
             return culprit.map_or(Ok(()), |culprit| self.handle_culprit(culprit, code, error.to_string()));
         }
         if matches!(self.writer.phase, Phase::Committing(_)) {
-            fail!(Topic, "the brokers reject the application's records for a progress topic: {error}");
+            if code != ErrorCode::InvalidRecord {
+                fail!(Topic, "the brokers reject the application's records for a progress topic: {error}");
+            }
+            // The commit fails, and the next check of the topics' configurations names the cause.
+            self.stats.note_retry(
+                now.mono,
+                "rejection",
+                &format_args!("a progress topic rejects records: {error}"),
+                out,
+            );
+            return Ok(());
         }
 
         let copies = std::mem::take(&mut self.writer.transaction.copies);

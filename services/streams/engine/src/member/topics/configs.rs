@@ -90,6 +90,9 @@ impl TopicConfig<'_> {
             let problem = format!("topic {name} is compacted, and may have lost records that were not read");
             return Err(Error::diagnosed(Fault::RepartitionLost, Remedy::Reset, problem));
         }
+        if has_no_keys(role) && self.has_policy("compact") {
+            return Err(self.misconfigured(POLICY, "delete", "rejects its records, since they have no keys"));
+        }
         if matches!(role, TopicRole::Changelog | TopicRole::CheckpointLog) && self.expires() {
             return Err(self.misconfigured(POLICY, "compact", "deletes state by age or size"));
         }
@@ -122,10 +125,15 @@ impl TopicConfig<'_> {
     }
 }
 
-/// The request for changelogs, global tables, repartitions and the checkpoint log, if the topology has any.
+fn has_no_keys(role: TopicRole) -> bool {
+    matches!(role, TopicRole::Progress | TopicRole::SharedProgress | TopicRole::Ticks)
+}
+
+/// The request for the internal topics and the global tables, if the topology has any.
 pub(super) fn request(graph: &Graph, layout: &Layout, settings: &Settings) -> Option<DescribeConfigsRequest> {
     let stores = graph.stores.iter().map(|store| store.topic).filter(|_| !settings.has(Bug::NoChangelogChecks));
-    let repartitions = (0..graph.topics.len()).filter(|topic| graph.is_repartition(*topic));
+    let is_queue = |topic: &TopicId| graph.is_repartition(*topic) || has_no_keys(graph.topics[*topic].role);
+    let queues = (0..graph.topics.len()).filter(is_queue);
     let keys = [POLICY, TOMBSTONE_RETENTION, TIMESTAMP_TYPE].into_iter().chain(RETENTION_LIMITS);
 
     let resource = |topic: TopicId| DescribeConfigsResource {
@@ -133,7 +141,7 @@ pub(super) fn request(graph: &Graph, layout: &Layout, settings: &Settings) -> Op
         resource_name: layout.names[topic].to_string(),
         configuration_keys: Some(keys.clone().map(str::to_owned).collect()),
     };
-    let resources: Vec<_> = stores.chain(repartitions).chain(graph.checkpoint_log).map(resource).collect();
+    let resources: Vec<_> = stores.chain(queues).chain(graph.checkpoint_log).map(resource).collect();
     (!resources.is_empty()).then(|| DescribeConfigsRequest { resources, ..Default::default() })
 }
 
@@ -155,6 +163,7 @@ mod tests {
         check(TopicRole::Repartition(None), "cleanup.policy=delete retention.ms=1", None);
         check(TopicRole::Repartition(None), "cleanup.policy=compact", Some(Fault::RepartitionLost));
         check(TopicRole::Repartition(None), "message.timestamp.type=LogAppendTime", misconfigured);
+        check(TopicRole::Progress, "cleanup.policy=compact", misconfigured);
         check(TopicRole::External, "cleanup.policy=delete retention.ms=1", None);
     }
 }
