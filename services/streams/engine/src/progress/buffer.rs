@@ -4,6 +4,8 @@
 //! kept in memory, so a long wait costs disk and not memory. A chunk that comes and goes within one transaction never
 //! reaches the changelog.
 
+use std::slice::Chunks;
+
 use bytes::{Buf, BufMut, Bytes};
 use highwater_wire::records::Record as Fetched;
 use serde::{Deserialize, Serialize};
@@ -45,9 +47,9 @@ impl Buffer {
         self.head.as_ref().map(|(record, _)| record)
     }
 
-    /// Appends `count` records that [`encode`] has written.
-    pub fn push(&mut self, encoded: &[u8], count: u64, store: StoreId, state: &mut State) -> Result<()> {
-        let mut chunks = encoded.chunks(CHUNK_BYTES_MAX).peekable();
+    /// Appends the chunks of `count` records that [`encode`] has written.
+    pub fn push(&mut self, chunks: Chunks<'_, u8>, count: u64, store: StoreId, state: &mut State) -> Result<()> {
+        let mut chunks = chunks.peekable();
         while let Some(chunk) = chunks.next() {
             let is_continued = u8::from(chunks.peek().is_some());
             state.put(store, self.key(self.end_chunk), Some(join(&[&NO_STAMP, &[is_continued], chunk])))?;

@@ -172,9 +172,10 @@ impl Merge {
         self.stored.lanes.iter().all(|lane| lane.buffer.len == 0)
     }
 
-    /// The time of the fastest lane.
-    pub fn highest_time(&self) -> i64 {
-        self.stored.lanes.iter().map(|lane| lane.time).max().unwrap_or(-1)
+    /// The time of the fastest lane, unless no writer is left.
+    pub fn highest_time(&self) -> Option<i64> {
+        self.awaited().next()?;
+        self.stored.lanes.iter().map(|lane| lane.time).max()
     }
 
     /// The time of the slowest lane, if any counts. `idle_time` gives the time that an idle lane follows.
@@ -289,7 +290,7 @@ impl Merge {
             lane.time = lane.time.max(record.timestamp.min(TIME_MAX));
             count += 1;
         }
-        lane.buffer.push(&encoded, count, store, state)?;
+        lane.buffer.push(encoded.chunks(CHUNK_BYTES_MAX.min(shared.settings.record_bytes_max)), count, store, state)?;
         Ok(true)
     }
 

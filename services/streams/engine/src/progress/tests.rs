@@ -319,3 +319,22 @@ fn records_that_were_given_up_are_fetched_again() {
     assert_eq!(task.inputs[0].truncate(0), Some(1));
     assert_eq!(app.run(&[FAST, SLOW, READER]), [10, 20, 30, 30]);
 }
+
+/// The task in the middle had reported that it was caught up while its window was about to close.
+#[test]
+fn a_task_is_not_idle_before_its_windows_have_followed_its_own_idle_writers() {
+    let mut app = Application::new(|builder| {
+        let early = builder.stream::<String, i64>("in").filter(|_, time| *time < 10).repartition("first", Some(1));
+        let counts = early.group_by_key().windowed_by(Windows::tumbling(WINDOW)).final_results().count("first");
+        gather(&counts.to_stream().map(|window, count| (window.key, count.unwrap())));
+    });
+    let last = TaskId { part: 2, partition: 0 };
+    app.write("in", 0, &[1, 50]);
+    app.write("in", 1, &[1]);
+    app.run(&[FAST, SLOW, READER, last]);
+    app.wait(IDLE);
+
+    assert_eq!(app.run(&[last]), NOTHING);
+    assert!(!app.tasks[&last].0.is_drained());
+    assert_eq!(app.run(&[READER, last]), [2]);
+}

@@ -115,15 +115,9 @@ impl Task {
 
     /// Finds an operator whose clock is behind the progress of its inputs, and the time to advance it to.
     pub(super) fn take_due_clock(&mut self, shared: Shared<'_>, state: &mut State) -> Result<Option<(NodeId, i64)>> {
-        for place in 0..self.event_time.clocks.len() {
-            let (node, given) = self.event_time.clocks[place];
-            let time = self.time_behind(&shared.graph.lineages[node], state)?;
-            if time > given {
-                self.event_time.clocks[place].1 = time;
-                return Ok(Some((node, time)));
-            }
-        }
-        Ok(None)
+        let Some((place, time)) = self.due_clock(shared, state)? else { return Ok(None) };
+        self.event_time.clocks[place].1 = time;
+        Ok(Some(self.event_time.clocks[place]))
     }
 
     /// The time that the task has reached in each channel that it writes.
@@ -258,12 +252,42 @@ impl Task {
     fn reports(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<Vec<Report>> {
         let lineage = outlet.lineage(shared.graph);
         let mut caught_up = self.caught_up(lineage);
+        if caught_up.is_some() && self.may_emit_without_input(lineage, shared, state)? {
+            caught_up = None;
+        }
 
         // Only its records show the time of such a writer, so it would hold its readers back for as long as it filters.
         if lineage.is_retimed && outlet.is_silent(self.active_at, shared.settings.partition_idle.unwrap_or_default()) {
             caught_up = caught_up.map(|_| Positions::default());
         }
         Ok(outlet.reports(self.output_time(outlet, shared, state)?, caught_up))
+    }
+
+    /// Whether held results may still become due, when the task finds its own writers idle and follows the fastest.
+    fn may_emit_without_input(&self, lineage: &Lineage, shared: Shared<'_>, state: &mut State) -> Result<bool> {
+        if lineage.holds.is_empty() || self.event_time.clocks.is_empty() {
+            return Ok(false);
+        }
+        let time = self.input_time(lineage);
+        let is_behind = self.inputs_of(lineage).any(|(place, _)| time < self.highest_time(place));
+        Ok(is_behind || self.due_clock(shared, state)?.is_some())
+    }
+
+    /// The place of a clock that is behind the progress of its inputs, and that progress.
+    fn due_clock(&self, shared: Shared<'_>, state: &mut State) -> Result<Option<(usize, i64)>> {
+        for (place, (node, given)) in self.event_time.clocks.iter().enumerate() {
+            let time = self.time_behind(&shared.graph.lineages[*node], state)?;
+            if time > *given {
+                return Ok(Some((place, time)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The time that an idle partition follows for the sake of an input.
+    fn highest_time(&self, input: usize) -> i64 {
+        let of_writers = self.merge_of(input).and_then(Merge::highest_time);
+        of_writers.unwrap_or_else(|| self.inputs[input].next_time())
     }
 
     fn output_time(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<i64> {
@@ -350,7 +374,7 @@ impl Task {
             let fetched = input.fetched.unwrap_or(0);
             horizon.fetched.push(fetched);
             horizon.log_ends.push(fetched.saturating_add_unsigned(input.lag.unwrap_or(0)));
-            horizon.times.push(self.merge_of(place).map_or(input.next_time(), Merge::highest_time));
+            horizon.times.push(self.highest_time(place));
         }
         horizon
     }
