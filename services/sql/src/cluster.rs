@@ -3,11 +3,12 @@
 mod worker;
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, mpsc};
 use std::time::{Duration, Instant};
 
 use highwater_environment::http;
-use highwater_sql_cluster::{Decision, Node, application};
+use highwater_sql_cluster::{Decision, Node, application, progress_topic};
 use highwater_sql_engine::{Access, Catalog, Change, Error, LogEntry, Platform as _, QueryStatus, Result};
 use highwater_sql_syntax::fail;
 use highwater_streams::internal::Request;
@@ -189,19 +190,28 @@ impl Workers {
         result.recv().map_err(|_| unavailable("the server is stopping"))
     }
 
-    fn clean_up(self: Arc<Self>, queries: Vec<String>) {
+    /// Deletes the internal topics of what a statement has removed from the catalog.
+    fn clean_up(self: Arc<Self>, before: &Catalog, queries: &[String]) {
         std::thread::sleep(CLEANUP_DELAY);
         let brokers = Brokers::new(&self.context, self.clone(), self.context.own.clone());
         let prefixes: Vec<_> = queries.iter().map(|id| application(&self.service_id, id) + "-").collect();
-        let deleted = brokers.topics(None).and_then(|topics| {
-            topics
-                .keys()
-                .filter(|name| prefixes.iter().any(|it| name.starts_with(it)))
-                .try_for_each(|name| brokers.delete_topic(name))
-        });
-        deleted.unwrap_or_else(|error| {
-            warn!(self.log, "the internal topics of {} are left: {}", queries.join(", "), error)
-        });
+        let progress = &self.progress_topics(before) - &self.progress_topics(&self.catalog());
+        let is_unused =
+            |name: &&String| progress.contains(*name) || prefixes.iter().any(|prefix| name.starts_with(prefix));
+
+        let topics = brokers.topics(None);
+        let deleted =
+            topics.and_then(|topics| topics.keys().filter(is_unused).try_for_each(|name| brokers.delete_topic(name)));
+        if let Err(error) = deleted {
+            let left: Vec<_> = prefixes.iter().map(|prefix| format!("{prefix}*")).chain(progress).collect();
+            warn!(self.log, "the internal topics {} are left: {}", left.join(", "), error);
+        }
+    }
+
+    /// Progress stays for as long as its stream or table, since a later query may read that from its start.
+    fn progress_topics(&self, catalog: &Catalog) -> BTreeSet<String> {
+        let sinks = catalog.sinks.iter().filter_map(|name| catalog.sources.get(name));
+        sinks.map(|sink| progress_topic(&self.service_id, &sink.topic)).collect()
     }
 }
 
@@ -215,10 +225,14 @@ impl Cluster for Workers {
             .iter()
             .filter_map(|it| if let Change::DropQuery(id) = it { Some(id.clone()) } else { None })
             .collect();
+        let before = self.catalog();
+        let drops_sink =
+            changes.iter().any(|change| matches!(change, Change::DropSource(name) if before.sinks.contains(name)));
+
         match self.send(0, move |worker, reply| worker.submit(sequence, &changes, reply)).map_err(Error::new)? {
             Decision::Applied => {
-                if let Some(own) = self.own.upgrade().filter(|_| !dropped.is_empty()) {
-                    std::thread::Builder::new().spawn(|| own.clean_up(dropped)).map_err(Error::new)?;
+                if let Some(own) = self.own.upgrade().filter(|_| drops_sink || !dropped.is_empty()) {
+                    std::thread::Builder::new().spawn(move || own.clean_up(&before, &dropped)).map_err(Error::new)?;
                 }
                 Ok(true)
             }

@@ -70,12 +70,22 @@ def the_advice_for_a_deleted_topic_works(broker: Broker, admin: AdminClient, ser
     server.wait_for_rows("SELECT n FROM sums;", [[13]])
 
 
+def a_dropped_table_leaves_no_internal_topic(admin: AdminClient, server: SqlServer) -> None:
+    def internal() -> list[str]:
+        return [name for name in admin.list_topics(timeout=30).topics if name.startswith("_") and "SUMS" in name]
+
+    assert "_highwater-sql-default_progress_SUMS" in internal()
+    server.run("DROP TABLE sums;")
+    wait_for(lambda: f"the deletion of {internal()}", lambda: not internal())
+
+
 def main() -> None:
     with Broker() as broker, SqlServer(broker) as server:
         admin = AdminClient({"bootstrap.servers": broker.bootstrap})
         push_queries_follow_new_partitions(broker, admin, server)
         dropped_records_are_reported(broker, server)
         the_advice_for_a_deleted_topic_works(broker, admin, server)
+        a_dropped_table_leaves_no_internal_topic(admin, server)
     print("queries followed their topics")
 
 
