@@ -165,10 +165,10 @@ def closed_windows_stay_closed(app: Application) -> None:
     app.run("minutes", "a:1 a:2 a:60000", "0:2")
     cli("group", "delete", app.name)
     cli("streams", "reset", app.name, "--keep-state")
-    cli("topic", "delete", f"{app.name}-shuffle-repartition-progress")
     app.run("minutes", "a:3 a:120000", "0:2 60000:1")
 
-    cli("streams", "reset", app.name)
+    cli("topic", "delete", f"{app.name}-shuffle-repartition-progress")
+    follow_advice(app.start("minutes"), "shuffle-repartition-progress was deleted")
     assert {topic for topic in topics() if topic.startswith(app.name)} == {f"{app.name}-in", f"{app.name}-out"}
 
 

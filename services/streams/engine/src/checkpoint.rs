@@ -37,7 +37,7 @@ pub(crate) struct Checkpoint {
     /// The time that the other tasks of its sub-topology should not run far ahead of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pace: Option<i64>,
-    /// The short ids of the task's inputs, and of the repartitions that it writes.
+    /// The short ids of the task's inputs, and of the repartitions and progress topics that it writes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub topics: BTreeMap<String, u32>,
     /// Whether its buffers have records that are not processed yet.
@@ -87,8 +87,7 @@ impl Checkpoint {
             checkpoint.stores.insert(spec.name.clone(), mark);
         }
 
-        let written = graph.sinks(&graph.parts[task.part]).filter(|topic| graph.is_repartition(*topic));
-        for topic in layout.inputs(graph, task).chain(written) {
+        for topic in layout.inputs(graph, task).chain(graph.queues_of(&graph.parts[task.part])) {
             checkpoint.topics.insert(layout.names[topic].to_string(), layout.short_id(topic));
         }
         checkpoint

@@ -63,7 +63,12 @@ impl Resumption<'_> {
     pub fn decide(&self, warnings: &mut Vec<String>) -> Result<Committed> {
         if self.starts_over() {
             warnings.push(format!("task {} starts over, since its offsets and its state were reset", self.task));
-            let positions = self.offsets.iter().map(|(topic, found)| (*topic, found.offset)).collect();
+            let mut positions: BTreeMap<_, _> =
+                self.offsets.iter().map(|(topic, found)| (*topic, found.offset)).collect();
+            // A reset by hand may leave a progress topic, whose start is purged.
+            for topic in self.part().progress.iter().filter(|topic| self.shared.graph.is_queue(**topic)) {
+                positions.extend(self.time_position(*topic).map(|offset| (*topic, offset)));
+            }
             return Ok(Committed { positions, checkpoint: None });
         }
 
@@ -146,8 +151,8 @@ impl Resumption<'_> {
     /// The writer checks a repartition too, since its reader may never have committed.
     fn check_repartitions(&self, checkpoint: &Checkpoint) -> Result<()> {
         let Shared { graph, layout, .. } = self.shared;
-        for topic in graph.inputs(self.part()).chain(graph.sinks(self.part())) {
-            if graph.is_repartition(topic) && self.is_recreated(topic, checkpoint) {
+        for topic in graph.queues_of(self.part()) {
+            if self.is_recreated(topic, checkpoint) {
                 let problem = format!("topic {} was deleted, with any records that were not read", layout.names[topic]);
                 return Err(Error::diagnosed(Fault::RepartitionLost, Remedy::Reset, problem));
             }
@@ -192,6 +197,7 @@ impl Resumption<'_> {
     /// The position in ticks or progress, which decide only when a record is processed.
     fn time_position(&self, topic: TopicId) -> Option<i64> {
         match self.change(topic) {
+            Change::Set { logged, .. } if self.shared.graph.is_queue(topic) => Some(logged),
             Change::Intact | Change::Unknown | Change::Set { .. } => self.offsets.get(&topic).map(|found| found.offset),
             Change::Lost { logged } => Some(logged),
             Change::Recreated => None,

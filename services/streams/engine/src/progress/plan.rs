@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::context::Shared;
 use crate::state::Shape;
-use crate::topology::{Graph, Node, StoreId, StoreSpec, TopicId, TopicRole};
+use crate::topology::{Graph, Node, StoreId, StoreSpec, SubTopology, TopicId, TopicRole};
 use crate::{Schedule, Topology};
 
 pub(crate) type ChannelId = usize;
@@ -139,6 +139,21 @@ impl Graph {
         self.channels.iter().any(|channel| {
             channel.progress == topic || channel.reader.is_some_and(|(_, buffer)| self.stores[buffer].topic == topic)
         })
+    }
+
+    /// Whether a topic is a repartition or its progress topic. A record that is lost there changes the results.
+    pub fn is_queue(&self, topic: TopicId) -> bool {
+        matches!(self.topics[topic].role, TopicRole::Repartition(_) | TopicRole::Progress)
+    }
+
+    /// The repartitions that a sub-topology reads or writes, and their progress topics.
+    pub fn queues_of(&self, part: &SubTopology) -> Vec<TopicId> {
+        let mut queues = Vec::new();
+        for topic in self.inputs(part).chain(self.sinks(part)).filter(|topic| self.is_repartition(*topic)) {
+            queues.push(topic);
+            queues.extend(self.channels.iter().find(|channel| channel.topic == topic).map(|channel| channel.progress));
+        }
+        queues
     }
 
     /// Whether an input of a sub-topology depends on that sub-topology's own output.

@@ -134,8 +134,8 @@ impl Replica {
         let Role::Running(task) = &mut self.role else { return self.handle_feed_gap(partition, *offset, graph) };
 
         let input = find_input(&mut task.inputs, partition);
-        if input.is_progress {
-            // Progress may expire. Its records are then read in the order of their offsets.
+        if input.is_progress && !graph.is_queue(input.topic) {
+            // The progress of an external topic may expire. Its records are then read in the order of their offsets.
             input.fetched = None;
         } else if is_lasting {
             return Err(deleted_records(input, error, graph));
@@ -190,7 +190,7 @@ fn feed_position(feed: &Feed, shared: Shared<'_>) -> Position {
 fn input_position(input: &Input, shared: Shared<'_>) -> Position {
     match input.fetched {
         Some(offset) => Position::Offset(Offset(offset)),
-        None if shared.graph.is_repartition(input.topic) => Position::Offset(Offset(0)),
+        None if shared.graph.is_queue(input.topic) => Position::Offset(Offset(0)),
         None if shared.settings.starts_at_end && input.is_stream(shared.graph) => Position::Latest,
         None => Position::Earliest,
     }
@@ -199,7 +199,7 @@ fn input_position(input: &Input, shared: Shared<'_>) -> Position {
 fn deleted_records(input: &Input, error: &ConsumeError, graph: &Graph) -> Error {
     let partition = &input.partition;
     let problem = format!("cannot read {partition}: {error}, so records were deleted before they were processed");
-    if graph.is_repartition(input.topic) {
+    if graph.is_queue(input.topic) {
         return Error::diagnosed(Fault::RepartitionLost, Remedy::Reset, problem);
     }
     let remedy = Remedy::SkipDeleted { topic: partition.topic.clone(), partition: partition.index.0 };

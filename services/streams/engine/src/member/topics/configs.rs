@@ -65,7 +65,7 @@ impl Configs {
             if let Some(age_ms) = config.copy_age_max_ms() {
                 self.copy_ages_max_ms[topic] = age_ms;
             }
-            if config.expires() {
+            if config.expires() && graph.topics[topic].role != TopicRole::SharedProgress {
                 self.warn_once(topic, format!("topic {name} deletes old records, which may still be needed"), out);
             }
         }
@@ -132,8 +132,8 @@ fn has_no_keys(role: TopicRole) -> bool {
 /// The request for the internal topics and the global tables, if the topology has any.
 pub(super) fn request(graph: &Graph, layout: &Layout, settings: &Settings) -> Option<DescribeConfigsRequest> {
     let stores = graph.stores.iter().map(|store| store.topic).filter(|_| !settings.has(Bug::NoChangelogChecks));
-    let is_queue = |topic: &TopicId| graph.is_repartition(*topic) || has_no_keys(graph.topics[*topic].role);
-    let queues = (0..graph.topics.len()).filter(is_queue);
+    let is_checked = |topic: &TopicId| graph.is_repartition(*topic) || has_no_keys(graph.topics[*topic].role);
+    let others = (0..graph.topics.len()).filter(is_checked);
     let keys = [POLICY, TOMBSTONE_RETENTION, TIMESTAMP_TYPE].into_iter().chain(RETENTION_LIMITS);
 
     let resource = |topic: TopicId| DescribeConfigsResource {
@@ -141,7 +141,7 @@ pub(super) fn request(graph: &Graph, layout: &Layout, settings: &Settings) -> Op
         resource_name: layout.names[topic].to_string(),
         configuration_keys: Some(keys.clone().map(str::to_owned).collect()),
     };
-    let resources: Vec<_> = stores.chain(queues).chain(graph.checkpoint_log).map(resource).collect();
+    let resources: Vec<_> = stores.chain(others).chain(graph.checkpoint_log).map(resource).collect();
     (!resources.is_empty()).then(|| DescribeConfigsRequest { resources, ..Default::default() })
 }
 
