@@ -381,10 +381,13 @@ fn heap_bytes(blob: &Blob) -> usize {
     if blob.spilled() { blob.len() } else { 0 }
 }
 
+#[inline]
 pub(crate) fn join(parts: &[&[u8]]) -> Blob {
-    let mut blob = Blob::with_capacity(parts.iter().map(|part| part.len()).sum());
+    // `SmallVec::extend_from_slice` is slow for short parts, since it also moves an empty tail.
+    let mut blob = Blob::from_elem(0, parts.iter().map(|part| part.len()).sum());
+    let mut rest = &mut blob[..];
     for part in parts {
-        blob.extend_from_slice(part);
+        rest.split_off_mut(..part.len()).expect("it has the length of all parts").copy_from_slice(part);
     }
     blob
 }

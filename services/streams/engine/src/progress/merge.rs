@@ -48,6 +48,8 @@ pub(crate) struct Merge {
     writers: BTreeSet<u32>,
     /// Whether each of them has said how many tasks it has.
     knows_lanes: bool,
+    /// The records before this offset are those of the only lane, and are taken straight from the input.
+    bypass_end: i64,
 }
 
 /// What is committed with the buffered records.
@@ -86,6 +88,7 @@ impl Merge {
             is_strict: false,
             writers: BTreeSet::new(),
             knows_lanes: false,
+            bypass_end: 0,
         };
         merge.adopt_neighbours(channel, shared);
         Ok(merge)
@@ -110,6 +113,12 @@ impl Merge {
             BTreeSet::from([writer_id(&shared.settings.application)])
         };
         self.update_awaited();
+    }
+
+    /// Whether the input's first record is the next one, without being buffered.
+    #[inline]
+    pub fn is_bypassed(&self, records: &Input) -> bool {
+        records.front().is_some_and(|record| record.offset < self.bypass_end)
     }
 
     /// The earliest of the lanes' first records.
@@ -276,6 +285,11 @@ impl Merge {
             self.stored.has_reported_records = true;
         }
 
+        if self.knows_lanes && key.is_some() && self.stored.lanes.len() == 1 && self.is_empty() {
+            self.bypass_end = end;
+            return Ok(true);
+        }
+
         // Each lane of each task keeps one chunk in memory.
         let lanes = self.stored.lanes.len().max(1) * shared.layout.partitions[records.topic] as usize;
         let chunk_bytes = (shared.settings.memory_bytes / 32 / lanes).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX / 2);
@@ -337,6 +351,8 @@ impl Merge {
     }
 
     fn update_awaited(&mut self) {
+        self.bypass_end = 0;
+
         // A new writer may report before this reader learns of it, so its lanes stay when it is taken for a former one.
         for (writer, id) in self.stored.lanes.iter().rev().filter_map(|lane| lane.key) {
             if self.writers.contains(&writer) {

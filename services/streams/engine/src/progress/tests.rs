@@ -338,3 +338,21 @@ fn a_task_is_not_idle_before_its_windows_have_followed_its_own_idle_writers() {
     assert!(!app.tasks[&last].0.is_drained());
     assert_eq!(app.run(&[READER, last]), [2]);
 }
+
+#[test]
+fn the_records_of_a_single_lane_are_not_buffered() {
+    let mut app = Application::new(|builder| gather(&builder.stream("in").repartition("first", Some(1))));
+    let last = TaskId { part: 2, partition: 0 };
+    app.write("in", 0, &[10, 30]);
+    app.write("in", 1, &[20, 30]);
+    app.run(&[FAST, SLOW, READER]);
+
+    let shared = Shared { graph: &app.topology.0, layout: &app.layout, settings: &app.settings, globals: None };
+    let (task, state) = app.tasks.get_mut(&last).unwrap();
+    fetch(task, &app.logs, "");
+    let mut out = Output::default();
+    while task.step(shared, state, &mut out, app.now).unwrap() {
+        assert_eq!(task.held_records(), 0);
+    }
+    assert_eq!(out.processed, 4);
+}

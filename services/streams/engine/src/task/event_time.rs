@@ -309,7 +309,8 @@ impl Task {
         let inputs = || self.inputs_of(lineage);
         let idle_time = |horizon: &Horizon| inputs().map(|(place, _)| horizon.times[place]).max().unwrap_or(-1);
         let awaited_time = |(place, input): (usize, &Input)| {
-            if let Some(lowest) = self.merge_of(place).and_then(|merge| merge.lowest_time(idle_time)) {
+            let merge = self.merge_of(place).filter(|merge| !merge.is_bypassed(input));
+            if let Some(lowest) = merge.and_then(|merge| merge.lowest_time(idle_time)) {
                 return Some(lowest);
             }
             if !input.is_drained() {

@@ -130,6 +130,7 @@ impl Input {
     pub fn pop(&mut self) -> Fetched {
         let record = self.queue.pop_front().expect("it was chosen for its first record");
         self.bytes -= memory_of(&record);
+        self.head = None;
         self.position = Some(record.offset + 1);
         if self.queue.is_empty() {
             self.position = self.fetched;
@@ -161,7 +162,8 @@ impl Input {
     /// Takes the first record, after [`first_time`](Self::first_time) has read it.
     #[inline]
     pub(super) fn pop_decoded(&mut self) -> (Fetched, Result<Decoded>) {
-        (self.pop(), self.head.take().expect("its time was read"))
+        let decoded = self.head.take().expect("its time was read");
+        (self.pop(), decoded)
     }
 
     /// The time of the first record. An unreadable one comes before all others.

@@ -34,10 +34,33 @@ struct Heads {
 }
 
 impl Task {
+    #[inline]
     pub(super) fn choose(&mut self, shared: Shared<'_>, state: &mut State, now: Now) -> Result<Choice> {
         self.event_time.held = None;
+        if let Some(candidate) = self.sole_candidate(shared, now) {
+            return Ok(Choice::Record(candidate));
+        }
+        self.choose_among_inputs(shared, state, now)
+    }
+
+    /// The usual case: the next record of a task's only source, if no other lane competes with it.
+    #[inline]
+    fn sole_candidate(&mut self, shared: Shared<'_>, now: Now) -> Option<Candidate> {
+        let input = match (&mut self.inputs[..], &self.merges[..]) {
+            ([input], []) => input,
+            ([input, _progress], [merge]) if merge.is_bypassed(input) => input,
+            _ => return None,
+        };
+        let time = input.first_time(shared, now.wall)?;
+        Some(Candidate { time, input: 0, offset: input.next_offset(), lane: None })
+    }
+
+    #[inline(never)]
+    fn choose_among_inputs(&mut self, shared: Shared<'_>, state: &mut State, now: Now) -> Result<Choice> {
         for place in 0..self.merges.len() {
-            if self.merges[place].is_empty() && self.read_on(place, shared, state, now.mono)? {
+            let merge = &self.merges[place];
+            let has_record = !merge.is_empty() || merge.is_bypassed(&self.inputs[merge.input]);
+            if !has_record && self.read_on(place, shared, state, now.mono)? {
                 return Ok(Choice::Buffered);
             }
         }
@@ -87,7 +110,7 @@ impl Task {
         for (place, input) in self.inputs.iter_mut().enumerate().filter(|(_, input)| !input.is_progress) {
             let merge = self.merges.iter().find(|merge| merge.input == place);
             let offset = input.next_offset();
-            let first = match merge {
+            let first = match merge.filter(|merge| !merge.is_bypassed(input)) {
                 Some(merge) => merge.first(),
                 None => {
                     input.first_time(shared, now.wall).map(|time| Candidate { time, input: place, offset, lane: None })
@@ -132,7 +155,7 @@ impl Task {
         let merge = self.merges.iter().find(|merge| {
             let is_own_cycle = self.inputs[merge.input].is_feedback && self.inputs[candidate.input].feeds_cycle;
             let is_awaited = merge.input == candidate.input || shared.settings.task_idle.is_some() && !is_own_cycle;
-            is_awaited && !merge.allows(candidate)
+            is_awaited && !merge.is_bypassed(&self.inputs[merge.input]) && !merge.allows(candidate)
         });
         let mut confirmations = self.event_time.confirmations.iter();
         let unconfirmed = confirmations.find(|other| !other.allows(candidate, &self.inputs[other.input]));
