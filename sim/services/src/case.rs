@@ -209,8 +209,8 @@ mod tests {
     /// Seed 7 is headless. `tests/run sql-sim` runs more, and searches for the planted bugs.
     #[test]
     fn sql_seeds_hold_and_repeat() {
-        // In seed 94 a progress topic is deleted before it is read.
-        for seed in [1, 2, 7, 94] {
+        // In seed 94 a progress topic is deleted before it is read. Seed 43 has sixteen tasks with large checkpoints.
+        for seed in [1, 2, 7, 43, 94] {
             let case = ServiceCase::of_seed(Service::Sql, seed, None);
             let outcome = case.run(None);
             assert!(

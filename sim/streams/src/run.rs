@@ -246,8 +246,9 @@ impl<W: Workload> Tenant for Run<W> {
         &[
             // The timestamps of an application's records are not those of the simulated clocks.
             ("log.retention.ms", "-1"),
-            // A segment must hold the record of a group, also while that has the members of killed instances.
-            ("internal.log.segment.bytes", "16384"),
+            // A segment must hold the record of a group, also while that has the members of killed instances,
+            // and the offsets of all tasks.
+            ("internal.log.segment.bytes", "49152"),
             // The brokers' own seeds poll as often as every millisecond, which a client cannot observe.
             ("log.cleaner.backoff.ms", "500"),
             ("log.retention.check.interval.ms", "1000"),

@@ -112,6 +112,12 @@ impl Checkpoint {
         serde_json::to_string(&brief).expect("its keys are strings")
     }
 
+    /// The metadata of an offset in a progress topic: only that topic's id. All offsets of a commit must fit one batch.
+    pub fn print_id_of(&self, topic: &str) -> String {
+        let id = self.topics.get(topic).map(|id| (topic.to_owned(), *id));
+        Self { time: self.time, topics: id.into_iter().collect(), ..Self::default() }.print()
+    }
+
     /// Adds what another checkpoint knows. A task has several if its inputs were in different sub-topologies before.
     fn absorb(&mut self, other: &Self) {
         self.time = self.time.max(other.time);

@@ -54,9 +54,13 @@ impl Resumption<'_> {
             let has_store = |store: &usize| checkpoint.stores.contains_key(&graph.stores[*store].name);
             !checkpoint.topics.is_empty() && self.part().stores.iter().all(has_store)
         };
+        let is_known = |topic| {
+            let is_progress = self.part().progress.contains(&topic);
+            self.own_checkpoint(topic).is_some_and(|checkpoint| is_progress || is_complete(checkpoint))
+        };
         graph.checkpoint_log.is_some()
             && !settings.has(Bug::NoCheckpointLog)
-            && !layout.inputs(graph, self.task).all(|topic| self.own_checkpoint(topic).is_some_and(is_complete))
+            && !layout.inputs(graph, self.task).all(is_known)
     }
 
     /// The commit to continue from. Adds a warning for each change from outside that it accepts.

@@ -17,7 +17,7 @@ use highwater_wire::ErrorCode;
 use super::replica::Role;
 use super::writer::{Phase, Sealed};
 use super::{GLOBALS, Member, Outbox, RETRY_PAUSE};
-use crate::checkpoint::LoggedCommit;
+use crate::checkpoint::{Checkpoint, LoggedCommit};
 use crate::context::{Output, Shared};
 use crate::error::fail;
 use crate::state::{State, split_stamp};
@@ -250,10 +250,14 @@ impl Member {
         let mut metadata = BTreeMap::new();
         for sealed in sealed.iter_mut() {
             let checkpoint = complete_checkpoint(sealed, &self.writer.transaction.ends, shared)?;
+            let printed = checkpoint.print();
             for (topic, position) in &sealed.committed.positions {
                 let partition = layout.partition(*topic, sealed.task.partition);
                 offsets.offsets.insert(partition.clone(), Offset(*position));
-                metadata.insert(partition, checkpoint.clone());
+
+                let is_progress = shared.graph.parts[sealed.task.part].progress.contains(topic);
+                let text = if is_progress { checkpoint.print_id_of(&partition.topic) } else { printed.clone() };
+                metadata.insert(partition, text);
             }
         }
         let progress = std::mem::take(&mut self.writer.transaction.ledger).into_records(shared)?;
@@ -314,18 +318,18 @@ pub(crate) fn log_changes(shared: Shared<'_>, task: &Task, state: &mut State, ou
     changed
 }
 
-/// Enters the new ends of a task's changelogs into its checkpoint, and prints that.
+/// Enters the new ends of a task's changelogs into its checkpoint, and returns that.
 fn complete_checkpoint(
     sealed: &mut Sealed,
     ends: &BTreeMap<TopicPartition, Offset>,
     shared: Shared<'_>,
-) -> Option<String> {
+) -> Option<Checkpoint> {
     let checkpoint = sealed.committed.checkpoint.as_mut().expect("it was sealed with one");
     for spec in sealed.changed.iter().map(|store| &shared.graph.stores[*store]) {
         let end = ends.get(&shared.layout.partition(spec.topic, sealed.task.partition))?;
         checkpoint.stores.get_mut(&spec.name).expect("it has a mark for each store").end = end.0;
     }
-    Some(checkpoint.print())
+    Some(checkpoint.clone())
 }
 
 fn is_dirty(role: &Role) -> bool {
