@@ -210,8 +210,7 @@ impl Workers {
 
     /// Progress stays for as long as its stream or table, since a later query may read that from its start.
     fn progress_topics(&self, catalog: &Catalog) -> BTreeSet<String> {
-        let sinks = catalog.sinks.iter().filter_map(|name| catalog.sources.get(name));
-        sinks.map(|sink| progress_topic(&self.service_id, &sink.topic)).collect()
+        catalog.written_topics.iter().map(|topic| progress_topic(&self.service_id, topic)).collect()
     }
 }
 
@@ -226,8 +225,9 @@ impl Cluster for Workers {
             .filter_map(|it| if let Change::DropQuery(id) = it { Some(id.clone()) } else { None })
             .collect();
         let before = self.catalog();
-        let drops_sink =
-            changes.iter().any(|change| matches!(change, Change::DropSource(name) if before.sinks.contains(name)));
+        let is_written =
+            |name| before.sources.get(name).is_some_and(|source| before.written_topics.contains(&source.topic));
+        let drops_sink = changes.iter().any(|change| matches!(change, Change::DropSource(name) if is_written(name)));
 
         match self.send(0, move |worker, reply| worker.submit(sequence, &changes, reply)).map_err(Error::new)? {
             Decision::Applied => {

@@ -24,6 +24,7 @@ pub(crate) fn links(service_id: &str, chain: &Chain) -> Links {
     Links {
         inputs: chain.inputs.keys().map(link).collect(),
         outputs: chain.output.iter().map(link).collect(),
+        retimes_inputs: chain.retimes_input,
         retimes_outputs: chain.retimes_output,
     }
 }

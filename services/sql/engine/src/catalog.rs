@@ -29,8 +29,10 @@ pub struct Catalog {
     pub queries: BTreeMap<String, Arc<PersistentQuery>>,
     /// By name.
     pub types: BTreeMap<String, Type>,
-    /// The names of the sources that a query has ever written. Their topics have progress.
+    /// The names of the sources that a query has ever written.
     pub sinks: BTreeSet<String>,
+    /// Their topics, for as long as any source has them. These topics have progress.
+    pub written_topics: BTreeSet<String>,
 }
 
 /// A query that writes to a stream or a table until it is terminated.
@@ -99,10 +101,15 @@ impl Catalog {
                 Change::PutSource(source) => _ = self.sources.insert(source.name.clone(), Arc::new(source)),
                 Change::DropSource(name) => {
                     self.sinks.remove(&name);
-                    self.sources.remove(&name);
+                    if let Some(dropped) = self.sources.remove(&name)
+                        && self.sources.values().all(|source| source.topic != dropped.topic)
+                    {
+                        self.written_topics.remove(&dropped.topic);
+                    }
                 }
                 Change::PutQuery(query) => {
                     self.sinks.insert(query.sink.clone());
+                    self.written_topics.extend(self.sources.get(&query.sink).map(|sink| sink.topic.clone()));
                     self.queries.insert(query.id.clone(), Arc::new(query));
                 }
                 Change::DropQuery(id) => _ = self.queries.remove(&id),

@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_sql_syntax::ast::SourceKind;
 
 use crate::plan::{Operation, Step};
-use crate::{Catalog, PersistentQuery};
+use crate::{Catalog, PersistentQuery, Source};
 
 /// The place of a persistent query among the others.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Chain {
     /// Each input topic that a query has ever written, with the ids of the queries to wait for.
     pub inputs: BTreeMap<String, BTreeSet<String>>,
+    /// Whether its only input takes its time from a column that the writers do not go by.
+    pub retimes_input: bool,
     /// The topic of its sink.
     pub output: Option<String>,
     /// Whether the sink takes its timestamps from a column.
@@ -26,8 +28,8 @@ impl Catalog {
         let mut readers = BTreeMap::<&str, Vec<&PersistentQuery>>::new();
         let mut ordered = BTreeSet::new();
         for query in self.queries.values() {
-            for source in query.sources.iter().filter(|source| self.sinks.contains(*source)) {
-                readers.entry(source).or_default().push(query);
+            for source in self.followed_sources(query) {
+                readers.entry(&source.topic).or_default().push(query);
                 if query.plan().is_ok_and(|plan| plan.root.steps().into_iter().any(needs_order)) {
                     ordered.insert(query.id.as_str());
                 }
@@ -36,10 +38,12 @@ impl Catalog {
 
         let mut chains = BTreeMap::new();
         for query in self.queries.values() {
-            let downstream = downstream_of(query, &readers);
+            let downstream = self.downstream_of(query, &readers);
             let sink = self.sources.get(&query.sink);
+            let with_writers = |source: &Source| (source.topic.clone(), self.writers_of(&source.topic, &downstream));
             let chain = Chain {
-                inputs: self.written_inputs(query, &downstream),
+                inputs: self.followed_sources(query).map(with_writers).collect(),
+                retimes_input: self.followed_sources(query).any(|source| self.has_own_time(source)),
                 output: sink.map(|sink| sink.topic.clone()),
                 retimes_output: sink.is_some_and(|sink| sink.timestamp.is_some()),
                 readers_need_order: !downstream.is_disjoint(&ordered),
@@ -49,41 +53,95 @@ impl Catalog {
         chains
     }
 
-    /// A query does not wait for a writer that is also `downstream`, since that one waits for it.
-    fn written_inputs(
-        &self,
-        query: &PersistentQuery,
-        downstream: &BTreeSet<&str>,
-    ) -> BTreeMap<String, BTreeSet<String>> {
-        let mut inputs = BTreeMap::new();
-        for name in query.sources.iter().filter(|name| self.sinks.contains(*name)) {
-            let Some(source) = self.sources.get(name) else { continue };
-            let writers = self.queries.values().filter(|writer| writer.sink == *name).map(|writer| &writer.id);
-            inputs.insert(
-                source.topic.clone(),
-                writers.filter(|id| !downstream.contains(id.as_str())).cloned().collect(),
-            );
-        }
-        inputs
+    /// The sources whose writers a query goes by. A join cannot compare their progress with times from the payload.
+    fn followed_sources<'a>(&'a self, query: &'a PersistentQuery) -> impl Iterator<Item = &'a Source> {
+        let sources = query.sources.iter().filter_map(|name| self.sources.get(name)).map(|source| &**source);
+        let written = sources.filter(|source| self.written_topics.contains(&source.topic));
+        written.filter(|source| query.sources.len() == 1 || !self.has_own_time(source))
     }
-}
 
-/// The ids of the queries that a query's rows reach.
-fn downstream_of<'a>(query: &PersistentQuery, readers: &BTreeMap<&str, Vec<&'a PersistentQuery>>) -> BTreeSet<&'a str> {
-    let mut reached = BTreeSet::new();
-    let mut unvisited = vec![query.sink.as_str()];
-    while let Some(source) = unvisited.pop() {
-        for reader in readers.get(source).into_iter().flatten() {
-            if reached.insert(reader.id.as_str()) {
-                unvisited.push(&reader.sink);
+    /// Whether a source's time may differ from its records' timestamps. A query writes its sink's time there.
+    fn has_own_time(&self, source: &Source) -> bool {
+        source.timestamp.is_some() && !self.sinks.contains(&source.name)
+    }
+
+    fn sink_topic(&self, query: &PersistentQuery) -> Option<&str> {
+        self.sources.get(&query.sink).map(|sink| sink.topic.as_str())
+    }
+
+    /// The ids of a topic's writers, except for those `downstream` of the reader, since they wait for it.
+    fn writers_of(&self, topic: &str, downstream: &BTreeSet<&str>) -> BTreeSet<String> {
+        let writers = self.queries.values().filter(|writer| self.sink_topic(writer) == Some(topic));
+        writers.map(|writer| writer.id.clone()).filter(|id| !downstream.contains(id.as_str())).collect()
+    }
+
+    /// The ids of the queries that a query's rows reach, given the readers of each topic.
+    fn downstream_of<'a>(
+        &self,
+        query: &'a PersistentQuery,
+        readers: &BTreeMap<&str, Vec<&'a PersistentQuery>>,
+    ) -> BTreeSet<&'a str> {
+        let mut reached = BTreeSet::new();
+        let mut unvisited = vec![query];
+        while let Some(writer) = unvisited.pop() {
+            for reader in self.sink_topic(writer).and_then(|topic| readers.get(topic)).into_iter().flatten() {
+                if reached.insert(reader.id.as_str()) {
+                    unvisited.push(reader);
+                }
             }
         }
+        reached
     }
-    reached
 }
 
 fn needs_order(step: &Step) -> bool {
     let has_stream = || step.sources().iter().any(|source| source.kind == SourceKind::Stream);
     matches!(&step.operation, Operation::Aggregate(aggregation) if aggregation.window.is_some())
         || matches!(step.operation, Operation::Join(_)) && has_stream()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Change;
+
+    /// The source ALIAS is a second name for the topic of B. Each query is named after its source and its sink.
+    fn catalog(queries: &[(&str, &str)]) -> Catalog {
+        let mut catalog = Catalog::default();
+        let sources = [("A", "a"), ("B", "b"), ("ALIAS", "b"), ("C", "c")];
+        catalog.apply(sources.map(|(name, topic)| Change::PutSource(Source::new(name, topic, 1))));
+        for &(source, sink) in queries {
+            catalog.apply([Change::PutQuery(PersistentQuery {
+                id: format!("{source}_{sink}"),
+                statement: String::new(),
+                sources: vec![source.to_owned()],
+                sink: sink.to_owned(),
+                owns_sink: false,
+                is_paused: false,
+                properties: BTreeMap::new(),
+                plan_version: 0,
+                plan: serde_json::Value::Null,
+            })]);
+        }
+        catalog
+    }
+
+    fn inputs(catalog: &Catalog, query: &str) -> String {
+        format!("{:?}", catalog.chains()[query].inputs)
+    }
+
+    #[test]
+    fn a_query_follows_the_writers_of_its_topic_under_any_name() {
+        let mut catalog = catalog(&[("A", "B"), ("ALIAS", "C")]);
+        assert_eq!(inputs(&catalog, "A_B"), "{}");
+        assert_eq!(inputs(&catalog, "ALIAS_C"), r#"{"b": {"A_B"}}"#);
+
+        catalog.apply([Change::DropQuery("A_B".to_owned()), Change::DropSource("B".to_owned())]);
+        assert_eq!(inputs(&catalog, "ALIAS_C"), r#"{"b": {}}"#, "its buffer may still have records");
+    }
+
+    #[test]
+    fn queries_in_a_cycle_do_not_wait_for_each_other() {
+        assert_eq!(inputs(&catalog(&[("A", "B"), ("B", "C"), ("C", "B")]), "B_C"), r#"{"b": {"A_B"}}"#);
+    }
 }

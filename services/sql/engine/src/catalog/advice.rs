@@ -39,8 +39,8 @@ impl PersistentQuery {
             None => format!("TERMINATE {}", Quoted(&self.id)),
         };
         format!(
-            "to write all its results again, run {statement}; and then the query's statement. In a queries file, \
-             give the query another name"
+            "to write all its results again, run {statement}; and then the query's statement. Queries that read a \
+             dropped sink must be dropped first. In a queries file, give the query another name"
         )
     }
 

@@ -54,6 +54,8 @@ pub struct Links {
     pub inputs: BTreeMap<String, String>,
     /// Outputs that other applications may read.
     pub outputs: BTreeMap<String, String>,
+    /// Whether the inputs take their times from the payload, of which the writers know nothing.
+    pub retimes_inputs: bool,
     /// Whether the outputs get other timestamps than the inputs have. No other operator may change timestamps.
     pub retimes_outputs: bool,
 }
@@ -77,8 +79,10 @@ impl Topology {
     pub fn with_links(mut self, links: &Links) -> Self {
         let graph = Arc::get_mut(&mut self.0).expect("a topology is linked before it is shared");
         for node in &mut graph.nodes {
-            let is_output = node.sink.is_some_and(|topic| graph.topics[topic].role == TopicRole::External);
-            node.timing.retimes = is_output && links.retimes_outputs;
+            let is_external = |topic: TopicId| graph.topics[topic].role == TopicRole::External;
+            let is_input = node.source.as_ref().is_some_and(|source| is_external(source.topic));
+            let is_output = node.sink.is_some_and(is_external);
+            node.timing.retimes = is_input && links.retimes_inputs || is_output && links.retimes_outputs;
         }
         graph.plan_progress(links);
         graph.plan_checkpoint_log();
