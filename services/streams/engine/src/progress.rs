@@ -22,6 +22,7 @@ mod merge;
 mod outlet;
 mod plan;
 mod report;
+mod skipping;
 #[cfg(test)]
 mod tests;
 mod throttle;

@@ -1,6 +1,6 @@
 //! An application's configuration keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,6 +68,8 @@ pub struct Settings {
     /// `None` if records do not wait for the progress of other partitions.
     pub partition_idle: Option<Duration>,
     pub neighbours: Neighbours,
+    /// The linked inputs with `LogAppendTime`, as the brokers have last described them.
+    pub append_time_topics: BTreeSet<usize>,
     pub starts_at_end: bool,
     pub timestamp_after_max_ms: i64,
     pub record_bytes_max: usize,
@@ -125,6 +127,7 @@ impl Settings {
             task_idle: u64::try_from(idle_ms).ok().map(Duration::from_millis),
             partition_idle: u64::try_from(partition_idle_ms).ok().map(Duration::from_millis),
             neighbours: Neighbours::default(),
+            append_time_topics: BTreeSet::new(),
             starts_at_end: keys.choice("auto.offset.reset", &["earliest", "latest"])? == "latest",
             timestamp_after_max_ms: keys.integer("timestamp.after.max.ms", 0..=i64::MAX)?,
             record_bytes_max: keys.integer("max.record.bytes", 1..=INT_MAX)? as usize,

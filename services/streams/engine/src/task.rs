@@ -272,6 +272,7 @@ impl Task {
         }
 
         input.time = input.time.max(time);
+        input.processed += 1;
         self.has_backlog = cx.has_backlog;
         self.move_stream_time(&mut cx, time)
     }

@@ -45,7 +45,10 @@ impl Member {
             return;
         }
         self.settings.neighbours = neighbours.clone();
+        self.update_links();
+    }
 
+    fn update_links(&mut self) {
         let Some(layout) = &self.layout else { return };
         let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals: None };
         for (task, _) in running(&mut self.replicas) {
@@ -54,6 +57,11 @@ impl Member {
     }
 
     pub(super) fn review_progress(&mut self, now: Now) -> Result<()> {
+        if self.settings.append_time_topics != *self.topics.append_time_topics() {
+            self.settings.append_time_topics = self.topics.append_time_topics().clone();
+            self.update_links();
+        }
+
         let Some(layout) = &self.layout else { return Ok(()) };
         let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals: None };
         if let Some(probe) = self.inquiries.probe.take_if(|probe| probe.is_over(now.mono)) {

@@ -7,7 +7,7 @@
 mod configs;
 mod create;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -90,6 +90,11 @@ impl Topics {
     /// For how long a local copy may not have followed a topic, and still get all its tombstones.
     pub fn copy_age_max_ms(&self, topic: TopicId) -> i64 {
         self.configs.copy_ages_max_ms[topic]
+    }
+
+    /// The linked inputs whose timestamps the brokers overwrite.
+    pub fn append_time_topics(&self) -> &BTreeSet<TopicId> {
+        &self.configs.append_time_topics
     }
 
     /// Fails as soon as the client would fetch from or produce to another topic than the layout has under that name.

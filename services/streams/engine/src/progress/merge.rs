@@ -44,6 +44,8 @@ pub(crate) struct Merge {
     attribution: Attribution,
     is_external: bool,
     is_strict: bool,
+    /// Whether the brokers set the timestamps. They then ascend with the offsets, and the writers' times do not apply.
+    has_append_time: bool,
     /// The applications to wait for.
     writers: BTreeSet<u32>,
     /// Whether each of them has said how many tasks it has.
@@ -86,6 +88,7 @@ impl Merge {
             attribution: Attribution::new(shared.layout.ids[channel.topic] as u32),
             is_external: shared.graph.topics[channel.topic].role == TopicRole::External,
             is_strict: false,
+            has_append_time: false,
             writers: BTreeSet::new(),
             knows_lanes: false,
             bypass_end: 0,
@@ -106,7 +109,11 @@ impl Merge {
     /// Takes from the settings which applications to wait for.
     pub fn adopt_neighbours(&mut self, channel: &Channel, shared: Shared<'_>) {
         self.is_strict = channel.is_strict(shared);
-        self.writers = if self.is_external {
+        self.has_append_time = shared.settings.append_time_topics.contains(&channel.topic);
+        self.writers = if self.has_append_time {
+            self.stored.tasks.clear();
+            BTreeSet::new()
+        } else if self.is_external {
             let writers = shared.settings.neighbours.writers.get(&*shared.layout.names[channel.topic]);
             writers.into_iter().flatten().map(|application| writer_id(application)).collect()
         } else {
@@ -277,6 +284,10 @@ impl Merge {
         state: &mut State,
     ) -> Result<bool> {
         let Some(first) = records.front() else { return Ok(false) };
+        if self.has_append_time && self.is_empty() {
+            self.bypass_end = i64::MAX;
+            return Ok(true);
+        }
         let Some((mut key, end)) = self.attribution.find(first.offset, progress.next_offset()) else {
             return Ok(false);
         };
@@ -315,7 +326,7 @@ impl Merge {
         }
         let record = progress.pop();
         let entry = record.value.as_deref().and_then(Entry::decode);
-        if let Some(entry) = entry.filter(|entry| entry.topic == self.attribution.topic) {
+        if let Some(entry) = entry.filter(|entry| entry.topic == self.attribution.topic && !self.has_append_time) {
             self.add_lanes(&entry);
             self.attribution.add(record.offset, entry, records.next_offset());
         }

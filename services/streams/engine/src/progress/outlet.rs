@@ -6,6 +6,7 @@ use std::time::Duration;
 use highwater_base::time::Instant;
 
 use super::report::LaneId;
+use super::skipping::Skipping;
 use super::{ChannelId, Ledger, Lineage, Positions, Report};
 use crate::context::{Output, Shared};
 use crate::topology::Graph;
@@ -22,6 +23,7 @@ pub(crate) struct Outlet {
     /// The highest timestamp that it has written, or -1.
     pub written_time: i64,
     pub written_at: Instant,
+    pub skipping: Skipping,
     has_unreported_records: bool,
     reported: Vec<Report>,
     reported_at: Instant,
@@ -37,6 +39,7 @@ impl Outlet {
             has_overtaken_lane: has_overtaken && spec.is_parallel(shared),
             written_time: -1,
             written_at: now,
+            skipping: Skipping::default(),
             has_unreported_records: false,
             reported: Vec::new(),
             reported_at: now,

@@ -45,9 +45,10 @@ impl Application {
         let existing: Vec<_> =
             graph.topics.iter().map(|topic| (topic.role == TopicRole::External).then_some(2)).collect();
 
+        let keys = [("application.id", "app"), ("deserialization.exception.handler", "skip")];
         let mut application = Self {
             layout: Layout::plan(graph, Layout::names(graph, "app"), &existing).unwrap(),
-            settings: Settings::parse(&[("application.id".to_owned(), "app".to_owned())].into()).unwrap(),
+            settings: Settings::parse(&keys.map(|(key, value)| (key.to_owned(), value.to_owned())).into()).unwrap(),
             topology: topology.clone(),
             tasks: BTreeMap::new(),
             logs: Logs::new(),
@@ -67,7 +68,7 @@ impl Application {
         let (old, state) = self.tasks.remove(&id).unzip();
         let state = state.unwrap_or_else(|| State::new(graph, &graph.parts[id.part].stores));
         let inputs = old.iter().flat_map(|task| &task.inputs);
-        let positions = inputs.map(|input| (input.topic, input.offset_to_commit().unwrap())).collect();
+        let positions = inputs.filter_map(|input| Some((input.topic, input.offset_to_commit()?))).collect();
 
         let mut task = Task::new(shared, id, &positions, -1, self.now);
         task.follow_progress(shared, &state, self.now.mono).unwrap();
@@ -355,4 +356,26 @@ fn the_records_of_a_single_lane_are_not_buffered() {
         assert_eq!(task.held_records(), 0);
     }
     assert_eq!(out.processed, 4);
+}
+
+#[test]
+fn a_partition_with_only_unreadable_records_does_not_hold_back_for_good() {
+    let mut app = gathering();
+    app.write("in", 0, &[10]);
+    let mut round = || {
+        app.write("in", 1, &[-5]);
+        app.wait(IDLE / 2);
+        app.run(&[FAST, SLOW, READER])
+    };
+    assert!((0..20).all(|_| round().is_empty()));
+    assert!((0..4).any(|_| round() == [10]));
+}
+
+#[test]
+fn a_topic_with_append_times_is_read_in_the_order_of_its_offsets() {
+    let mut app = gathering();
+    app.settings.append_time_topics.insert(app.topology.0.channels[0].topic);
+    app.start(READER);
+    app.write("in", 0, &[10, 20]);
+    assert_eq!(app.run(&[FAST, READER]), [10, 20]);
 }

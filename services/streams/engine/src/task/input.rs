@@ -38,6 +38,8 @@ pub(crate) struct Input {
     head: Option<Result<Decoded>>,
     /// The highest timestamp that was processed since the task has started, or -1.
     pub time: i64,
+    /// The records that were processed since then, and not skipped.
+    pub processed: u64,
     /// The offset after the records that were taken, once it is known.
     pub position: Option<i64>,
     /// The first record that was taken, and is needed again after a restart.
@@ -66,6 +68,7 @@ impl Input {
             pinned_bytes: 0,
             head: None,
             time: -1,
+            processed: 0,
             position,
             retained: None,
             fetched: position,

@@ -22,6 +22,8 @@ const COPY_AGE_MIN_MS: i64 = 500;
 pub(super) struct Configs {
     /// By [`TopicId`]: for how long a local copy may not have followed the topic.
     pub copy_ages_max_ms: Vec<i64>,
+    /// The linked inputs whose timestamps the brokers overwrite.
+    pub append_time_topics: BTreeSet<TopicId>,
     /// The topics that a warning has named.
     warned: BTreeSet<TopicId>,
 }
@@ -34,7 +36,11 @@ struct TopicConfig<'a> {
 
 impl Configs {
     pub fn new(graph: &Graph, settings: &Settings) -> Self {
-        Self { copy_ages_max_ms: vec![settings.state_age_max_ms(); graph.topics.len()], warned: BTreeSet::new() }
+        Self {
+            copy_ages_max_ms: vec![settings.state_age_max_ms(); graph.topics.len()],
+            append_time_topics: BTreeSet::new(),
+            warned: BTreeSet::new(),
+        }
     }
 
     /// Returns false if the request must be repeated, as for a broker that does not know a new topic yet.
@@ -61,6 +67,11 @@ impl Configs {
 
             let keys = result.configs.iter().filter_map(|key| Some((key.name.as_str(), key.value.as_deref()?)));
             let config = TopicConfig { name, keys: keys.collect() };
+            if is_linked_input(graph, topic) {
+                self.append_time_topics.remove(&topic);
+                self.append_time_topics.extend(config.has_append_time().then_some(topic));
+                continue;
+            }
             config.check(graph.topics[topic].role)?;
             if let Some(age_ms) = config.copy_age_max_ms() {
                 self.copy_ages_max_ms[topic] = age_ms;
@@ -83,7 +94,6 @@ impl TopicConfig<'_> {
     /// A repartition may have a retention: unlike compaction, its reader notices what that deletes.
     fn check(&self, role: TopicRole) -> Result<()> {
         let name = self.name;
-        let has_append_time = self.keys.get(TIMESTAMP_TYPE) == Some(&"LogAppendTime");
         let is_repartition = matches!(role, TopicRole::Repartition(_));
 
         if is_repartition && self.has_policy("compact") {
@@ -96,7 +106,7 @@ impl TopicConfig<'_> {
         if matches!(role, TopicRole::Changelog | TopicRole::CheckpointLog) && self.expires() {
             return Err(self.misconfigured(POLICY, "compact", "deletes state by age or size"));
         }
-        if (is_repartition || role == TopicRole::Changelog) && has_append_time {
+        if (is_repartition || role == TopicRole::Changelog) && self.has_append_time() {
             return Err(self.misconfigured(TIMESTAMP_TYPE, "CreateTime", "overwrites the times of events"));
         }
         Ok(())
@@ -114,6 +124,10 @@ impl TopicConfig<'_> {
         self.has_policy("delete") && RETENTION_LIMITS.into_iter().any(is_limited)
     }
 
+    fn has_append_time(&self) -> bool {
+        self.keys.get(TIMESTAMP_TYPE) == Some(&"LogAppendTime")
+    }
+
     fn has_policy(&self, policy: &str) -> bool {
         self.keys.get(POLICY).is_some_and(|list| list.split(',').any(|listed| listed.trim() == policy))
     }
@@ -125,14 +139,21 @@ impl TopicConfig<'_> {
     }
 }
 
+fn is_linked_input(graph: &Graph, topic: TopicId) -> bool {
+    let has_progress = graph.channels.iter().any(|channel| channel.topic == topic && channel.reader.is_some());
+    has_progress && graph.topics[topic].role == TopicRole::External
+}
+
 fn has_no_keys(role: TopicRole) -> bool {
     matches!(role, TopicRole::Progress | TopicRole::SharedProgress | TopicRole::Ticks)
 }
 
-/// The request for the internal topics and the global tables, if the topology has any.
+/// The request for the internal topics, the global tables and the linked inputs, if the topology has any.
 pub(super) fn request(graph: &Graph, layout: &Layout, settings: &Settings) -> Option<DescribeConfigsRequest> {
     let stores = graph.stores.iter().map(|store| store.topic).filter(|_| !settings.has(Bug::NoChangelogChecks));
-    let is_checked = |topic: &TopicId| graph.is_repartition(*topic) || has_no_keys(graph.topics[*topic].role);
+    let is_checked = |topic: &TopicId| {
+        graph.is_repartition(*topic) || is_linked_input(graph, *topic) || has_no_keys(graph.topics[*topic].role)
+    };
     let others = (0..graph.topics.len()).filter(is_checked);
     let keys = [POLICY, TOMBSTONE_RETENTION, TIMESTAMP_TYPE].into_iter().chain(RETENTION_LIMITS);
 
