@@ -6,7 +6,7 @@
 //! * Equal keys have equal bytes, whatever the order of their hash maps and sets.
 //! * Users' topics only get standard JSON.
 //!
-//! An internal value that JSON cannot express starts with [`EXTENDED`], and has *marks*: strings that start with an
+//! An internal value that JSON cannot express starts with the byte 1, and has *marks*: strings that start with an
 //! escaped slash, which `serde_json` never writes.
 //!
 //! | | In a user's topic, and in a key | In an internal value |
