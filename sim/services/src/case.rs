@@ -197,7 +197,8 @@ mod tests {
     /// `tests/run streams-sim` runs more, and searches for the planted bugs.
     #[test]
     fn streams_seeds_hold_and_repeat() {
-        for seed in [1, 4, 5, 6, 7] {
+        // In seed 468 the topic of the dropped records is replaced before its reader has committed.
+        for seed in [1, 4, 5, 6, 7, 468] {
             let case = ServiceCase::of_seed(Service::Streams, seed, None);
             let outcome = case.run(None);
             let replay = format!("sim-services replay {seed} --service streams");

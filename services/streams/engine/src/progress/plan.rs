@@ -152,7 +152,8 @@ impl Graph {
 
     /// The repartitions that a sub-topology reads or writes, and their progress topics.
     pub fn queues_of(&self, part: &SubTopology) -> Vec<TopicId> {
-        let mut queues = Vec::new();
+        // Any operator may report a dropped record, without a sink.
+        let mut queues = Vec::from_iter(self.dropped);
         for topic in self.inputs(part).chain(self.sinks(part)).filter(|topic| self.is_repartition(*topic)) {
             queues.push(topic);
             queues.extend(self.channels.iter().find(|channel| channel.topic == topic).map(|channel| channel.progress));
