@@ -116,7 +116,8 @@ impl Log {
         now: Now,
     ) -> Result<(Self, Recovery), OpenLogError> {
         let opening = Opening::begin(disk, dir, config, recovery_point)?;
-        let (dir, has_end_file) = (opening.dir.clone(), opening.end.is_some());
+        let dir = opening.dir.clone();
+        let has_end_file = opening.end.is_some();
         let (mut log, recovery) = opening.run(disk)?;
         log.silence_seen_at = Some(now.mono);
         if planted::is(Bug::ProducersExpireByTimestamp) {
