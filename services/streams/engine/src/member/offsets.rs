@@ -18,7 +18,7 @@ use super::{Level, Member, Outbox, permanent};
 use crate::checkpoint::{Checkpoint, GroupOffset, Resumption};
 use crate::context::Shared;
 use crate::layout::TaskId;
-use crate::topology::{TopicId, TopicRole};
+use crate::topology::TopicId;
 use crate::{Bug, Result};
 
 /// The wait for a transaction of a task's last owner to end.
@@ -198,8 +198,7 @@ impl Member {
             replica.purge_at = now.mono + PURGE_INTERVAL;
 
             for (topic, offset) in &replica.committed.positions {
-                let role = self.topology.0.topics[*topic].role;
-                if *offset == 0 || !matches!(role, TopicRole::Repartition(_) | TopicRole::Progress) {
+                if *offset == 0 || !self.topology.0.is_queue(*topic) {
                     continue;
                 }
                 let partition = layout.partition(*topic, task.partition);

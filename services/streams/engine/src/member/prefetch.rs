@@ -11,7 +11,7 @@ use super::progress::running;
 
 impl Member {
     pub(super) fn limit_prefetch(&mut self) {
-        let waiting: Vec<_> = running(&mut self.replicas).filter(|(task, _)| task.is_waiting()).collect();
+        let waiting: Vec<_> = running(&mut self.replicas).filter(|(task, _)| task.is_blocked()).collect();
         // A single task needs its records next, however large they are.
         if waiting.len() < 2 {
             return;

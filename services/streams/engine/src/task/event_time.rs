@@ -10,7 +10,8 @@ use super::{Input, Task};
 use crate::context::{Output, Shared};
 use crate::layout::TaskId;
 use crate::progress::{
-    Candidate, Channel, Confirmation, Horizon, Ledger, Lineage, LogEnds, Merge, Outlet, Positions, Report, Throttle,
+    Candidate, Channel, ChannelId, Confirmation, Horizon, Ledger, Lineage, LogEnds, Merge, Outlet, Positions, Report,
+    Throttle,
 };
 use crate::state::State;
 use crate::topology::NodeId;
@@ -121,7 +122,7 @@ impl Task {
     }
 
     /// The time that the task has reached in each channel that it writes.
-    pub fn output_times(&self, shared: Shared<'_>, state: &mut State) -> Result<Vec<(usize, i64)>> {
+    pub fn output_times(&self, shared: Shared<'_>, state: &mut State) -> Result<Vec<(ChannelId, i64)>> {
         let time = |outlet: &Outlet| Ok((outlet.channel, self.output_time(outlet, shared, state)?));
         self.event_time.outlets.iter().map(time).collect()
     }
@@ -220,7 +221,7 @@ impl Task {
     }
 
     /// Whether it cannot go on before another task has, or before another input is fetched.
-    pub fn is_waiting(&self) -> bool {
+    pub fn is_blocked(&self) -> bool {
         let is_missing = |input: &Input| input.buffered() == 0 && !input.is_drained();
         self.event_time.held.is_some() || self.event_time.is_throttled() || self.inputs.iter().any(is_missing)
     }

@@ -17,7 +17,7 @@ pub(super) type LaneKey = Option<(u32, LaneId)>;
 pub(super) struct Lane {
     pub key: LaneKey,
     pub buffer: Buffer,
-    /// The highest of its reported times and of its records' timestamps, or -1.
+    /// The highest of its reported times and of the timestamps that it has buffered, or -1.
     pub time: i64,
     /// From its last report.
     pub caught_up: Option<Positions>,
