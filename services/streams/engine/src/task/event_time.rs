@@ -1,7 +1,9 @@
-//! How far event time has got at each operator of a task, and what follows from that: windows close without a record,
-//! the task reports to its readers, and it finds out which of its writers are idle.
+//! How far event time has got at each operator of a task, so that windows close without a record.
 
-use std::collections::{BTreeSet, VecDeque};
+mod idleness;
+mod reporting;
+
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use highwater_base::time::Instant;
@@ -9,16 +11,10 @@ use highwater_base::time::Instant;
 use super::{Input, Task};
 use crate::context::{Output, Shared};
 use crate::layout::TaskId;
-use crate::progress::{
-    Candidate, Channel, ChannelId, Confirmation, Horizon, Ledger, Lineage, LogEnds, Merge, Outlet, Positions, Report,
-    Throttle,
-};
+use crate::progress::{Candidate, Channel, Confirmation, Horizon, Lineage, Merge, Outlet, Throttle};
 use crate::state::State;
 use crate::topology::NodeId;
 use crate::{Bug, Result};
-
-/// How many horizons are taken within one idle time.
-const HORIZONS_PER_IDLE_TIME: u32 = 10;
 
 #[derive(Default)]
 pub(super) struct EventTime {
@@ -121,100 +117,6 @@ impl Task {
         Ok(Some(self.event_time.clocks[place]))
     }
 
-    /// The time that the task has reached in each channel that it writes.
-    pub fn output_times(&self, shared: Shared<'_>, state: &mut State) -> Result<Vec<(ChannelId, i64)>> {
-        let time = |outlet: &Outlet| Ok((outlet.channel, self.output_time(outlet, shared, state)?));
-        self.event_time.outlets.iter().map(time).collect()
-    }
-
-    /// Asks for a commit if the task has news for its readers or its peers, although it has taken no step.
-    pub fn review_progress(&mut self, shared: Shared<'_>, state: &mut State, now: Instant) -> Result<()> {
-        self.age_horizons(shared, now);
-        self.observe_skipping(shared, now);
-        if self.is_dirty || self.inputs.iter().any(|input| input.position.is_none()) {
-            return Ok(());
-        }
-        self.is_dirty = self.pace(shared, now) != self.event_time.pace;
-        for outlet in &self.event_time.outlets {
-            self.is_dirty |= outlet.is_news(&self.reports(outlet, shared, state)?, now);
-        }
-        Ok(())
-    }
-
-    /// Adds its lanes and its reports to the transaction that is about to commit. Returns its pace.
-    pub fn seal_progress(
-        &mut self,
-        shared: Shared<'_>,
-        state: &mut State,
-        ledger: &mut Ledger,
-        now: Instant,
-    ) -> Result<Option<i64>> {
-        for merge in &mut self.merges {
-            merge.check();
-            merge.save(state)?;
-        }
-        self.observe_skipping(shared, now);
-        for place in 0..self.event_time.outlets.len() {
-            let reports = self.reports(&self.event_time.outlets[place], shared, state)?;
-            self.event_time.outlets[place].publish(reports, ledger, now);
-        }
-
-        self.event_time.committed_time = self.time_for_peers(shared);
-        if let Some(throttle) = &mut self.event_time.throttle {
-            throttle.mark(self.event_time.committed_time);
-        }
-        self.event_time.pace = self.pace(shared, now);
-        Ok(self.event_time.pace)
-    }
-
-    pub fn throttle_mut(&mut self) -> Option<&mut Throttle> {
-        self.event_time.throttle.as_mut()
-    }
-
-    /// Adds the topics whose ends it needs to know. Returns whether it takes part in the probe.
-    pub fn begin_probe(&mut self, shared: Shared<'_>, now: Instant, topics: &mut BTreeSet<String>) -> bool {
-        if self.merges.is_empty() && self.event_time.confirmations.is_empty() {
-            return false;
-        }
-        let current = self.horizon(now);
-        let tick_at = self.tick_at(shared).filter(|at| *at <= now).unwrap_or_default();
-        let is_recent = |horizon: &Horizon| horizon.covers(&current) && tick_at <= horizon.at;
-        let idle = shared.settings.partition_idle.unwrap_or_default();
-
-        let mut is_needed = false;
-        for merge in &self.merges {
-            is_needed |= merge.add_topics_to_probe(&self.inputs, is_recent, (now, idle), topics);
-        }
-        for confirmation in &self.event_time.confirmations {
-            let input = &self.inputs[confirmation.input];
-            let is_confirmed = confirmation.horizon(input).is_some_and(|horizon| horizon.covers(&current));
-            if input.is_drained() && !is_confirmed && !confirmation.is_pending(input) {
-                topics.insert(input.partition.topic.clone());
-                is_needed = true;
-            }
-        }
-        self.event_time.probed = is_needed.then(|| Arc::new(current));
-        is_needed
-    }
-
-    pub fn handle_log_ends(&mut self, ends: &LogEnds, shared: Shared<'_>) {
-        let Some(horizon) = self.event_time.probed.take() else { return };
-        for merge in &mut self.merges {
-            merge.handle_log_ends(&self.inputs, ends, &horizon, shared);
-        }
-        for confirmation in &mut self.event_time.confirmations {
-            confirmation.handle_log_ends(&self.inputs[confirmation.input], ends, &horizon);
-        }
-    }
-
-    /// Whether all its writers were found idle at or after a moment, and nothing has come since.
-    pub(super) fn are_writers_idle(&self, since: Instant) -> bool {
-        self.merges.iter().all(|merge| {
-            let current = self.horizon(since);
-            merge.is_idle(|horizon| since <= horizon.at && horizon.covers(&current))
-        })
-    }
-
     /// The records that it has read, and that wait for a slower writer.
     pub fn held_records(&self) -> u64 {
         self.merges.iter().map(Merge::len).sum()
@@ -252,32 +154,6 @@ impl Task {
         })
     }
 
-    fn reports(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<Vec<Report>> {
-        let lineage = outlet.lineage(shared.graph);
-        let mut caught_up = self.caught_up(lineage);
-        if caught_up.is_some() && self.may_emit_without_input(lineage, shared, state)? {
-            caught_up = None;
-        }
-
-        // Only its records show the time of such a writer, so it would hold its readers back for as long as it filters.
-        let idle = shared.settings.partition_idle.unwrap_or_default();
-        let is_silent = lineage.is_retimed && outlet.is_silent(self.active_at, idle);
-        if is_silent || outlet.skipping.is_lasting() {
-            caught_up = caught_up.map(|_| Positions::default());
-        }
-        Ok(outlet.reports(self.output_time(outlet, shared, state)?, caught_up))
-    }
-
-    /// Whether held results may still become due, when the task finds its own writers idle and follows the fastest.
-    fn may_emit_without_input(&self, lineage: &Lineage, shared: Shared<'_>, state: &mut State) -> Result<bool> {
-        if lineage.holds.is_empty() || self.event_time.clocks.is_empty() {
-            return Ok(false);
-        }
-        let time = self.input_time(lineage);
-        let is_behind = self.inputs_of(lineage).any(|(place, _)| time < self.highest_time(place));
-        Ok(is_behind || self.due_clock(shared, state)?.is_some())
-    }
-
     /// The place of a clock that is behind the progress of its inputs, and that progress.
     fn due_clock(&self, shared: Shared<'_>, state: &mut State) -> Result<Option<(usize, i64)>> {
         for (place, (node, given)) in self.event_time.clocks.iter().enumerate() {
@@ -293,11 +169,6 @@ impl Task {
     fn highest_time(&self, input: usize) -> i64 {
         let of_writers = self.merge_of(input).and_then(Merge::highest_time);
         of_writers.unwrap_or_else(|| self.inputs[input].next_time())
-    }
-
-    fn output_time(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<i64> {
-        let lineage = outlet.lineage(shared.graph);
-        if lineage.is_retimed { Ok(outlet.written_time) } else { self.time_behind(lineage, state) }
     }
 
     /// The time of the inputs of a lineage, but not beyond a result that one of its operators still holds.
@@ -326,76 +197,6 @@ impl Task {
         };
         let fastest = || inputs().map(|(_, input)| input.time).max();
         inputs().filter_map(awaited_time).min().or_else(fastest).unwrap_or(-1)
-    }
-
-    /// The positions in all source partitions of a lineage, if the task has processed all that it knows of them.
-    fn caught_up(&self, lineage: &Lineage) -> Option<Positions> {
-        let mut positions = Positions::default();
-        for (place, input) in self.inputs_of(lineage) {
-            if self.has_unfinished_work() || !input.is_drained() {
-                return None;
-            }
-            let lanes = self.merge_of(place).map_or(Some(Vec::new()), Merge::caught_up)?;
-            if lanes.is_empty() {
-                positions.add(&input.partition.topic, Some(self.id.partition), input.position?);
-            }
-            positions.add_lanes(&lanes);
-        }
-        Some(positions)
-    }
-
-    /// Its time, if its peers should not run far ahead of it.
-    fn pace(&self, shared: Shared<'_>, now: Instant) -> Option<i64> {
-        self.event_time.throttle.as_ref()?;
-        let mut inputs = self.event_time.outlets.iter().flat_map(|outlet| self.inputs_of(outlet.lineage(shared.graph)));
-        let has_backlog = inputs.any(|(_, input)| !input.is_drained());
-        let is_awaited = self.written_channels(shared).any(|channel| channel.is_strict(shared))
-            && now < self.wrote_at() + shared.settings.partition_idle?;
-        (self.event_time.held.is_none() && (has_backlog || is_awaited)).then(|| self.time_for_peers(shared))
-    }
-
-    fn wrote_at(&self) -> Instant {
-        self.event_time.outlets.iter().map(|outlet| outlet.written_at).max().unwrap_or_default()
-    }
-
-    fn time_for_peers(&self, shared: Shared<'_>) -> i64 {
-        let times = self.event_time.outlets.iter().map(|outlet| self.input_time(outlet.lineage(shared.graph)));
-        times.fold(self.event_time.committed_time, i64::max)
-    }
-
-    /// An input with a progress topic needs no such care, since its writers' time advances all the same.
-    fn observe_skipping(&mut self, shared: Shared<'_>, now: Instant) {
-        let idle = shared.settings.partition_idle.unwrap_or_default();
-        for place in 0..self.event_time.outlets.len() {
-            let inputs = || self.inputs_of(self.event_time.outlets[place].lineage(shared.graph));
-            if inputs().all(|(input, _)| self.merge_of(input).is_none()) {
-                let position = inputs().filter_map(|(_, input)| input.position).fold(0, i64::wrapping_add);
-                let processed = inputs().map(|(_, input)| input.processed).sum();
-                self.event_time.outlets[place].skipping.observe(position, processed, idle, now);
-            }
-        }
-    }
-
-    /// Keeps track of where the inputs were one idle time ago.
-    fn age_horizons(&mut self, shared: Shared<'_>, now: Instant) {
-        let Some(idle) = shared.settings.partition_idle.filter(|_| !self.merges.is_empty()) else { return };
-        if self.event_time.recent.back().is_none_or(|last| last.at + idle / HORIZONS_PER_IDLE_TIME <= now) {
-            self.event_time.recent.push_back(Arc::new(self.horizon(now)));
-        }
-        while let Some(aged) = self.event_time.recent.pop_front_if(|horizon| horizon.at + idle <= now) {
-            self.event_time.overdue = Some(aged);
-        }
-    }
-
-    fn horizon(&self, at: Instant) -> Horizon {
-        let mut horizon = Horizon { at, fetched: Vec::new(), log_ends: Vec::new(), times: Vec::new() };
-        for (place, input) in self.inputs.iter().enumerate().take_while(|(_, input)| input.source.is_some()) {
-            let fetched = input.fetched.unwrap_or(0);
-            horizon.fetched.push(fetched);
-            horizon.log_ends.push(fetched.saturating_add_unsigned(input.lag.unwrap_or(0)));
-            horizon.times.push(self.highest_time(place));
-        }
-        horizon
     }
 
     fn inputs_of<'a>(&'a self, lineage: &'a Lineage) -> impl Iterator<Item = (usize, &'a Input)> {

@@ -1,0 +1,140 @@
+//! What a task reports: its progress to its readers, and its pace to its peers.
+
+use highwater_base::time::Instant;
+
+use crate::Result;
+use crate::context::Shared;
+use crate::progress::{ChannelId, Ledger, Lineage, Merge, Outlet, Positions, Report, Throttle};
+use crate::state::State;
+use crate::task::Task;
+
+impl Task {
+    /// The time that the task has reached in each channel that it writes.
+    pub fn output_times(&self, shared: Shared<'_>, state: &mut State) -> Result<Vec<(ChannelId, i64)>> {
+        let time = |outlet: &Outlet| Ok((outlet.channel, self.output_time(outlet, shared, state)?));
+        self.event_time.outlets.iter().map(time).collect()
+    }
+
+    /// Asks for a commit if the task has news for its readers or its peers, although it has taken no step.
+    pub fn review_progress(&mut self, shared: Shared<'_>, state: &mut State, now: Instant) -> Result<()> {
+        self.age_horizons(shared, now);
+        self.observe_skipping(shared, now);
+        if self.is_dirty || self.inputs.iter().any(|input| input.position.is_none()) {
+            return Ok(());
+        }
+        self.is_dirty = self.pace(shared, now) != self.event_time.pace;
+        for outlet in &self.event_time.outlets {
+            self.is_dirty |= outlet.is_news(&self.reports(outlet, shared, state)?, now);
+        }
+        Ok(())
+    }
+
+    /// Adds its lanes and its reports to the transaction that is about to commit. Returns its pace.
+    pub fn seal_progress(
+        &mut self,
+        shared: Shared<'_>,
+        state: &mut State,
+        ledger: &mut Ledger,
+        now: Instant,
+    ) -> Result<Option<i64>> {
+        for merge in &mut self.merges {
+            merge.check();
+            merge.save(state)?;
+        }
+        self.observe_skipping(shared, now);
+        for place in 0..self.event_time.outlets.len() {
+            let reports = self.reports(&self.event_time.outlets[place], shared, state)?;
+            self.event_time.outlets[place].publish(reports, ledger, now);
+        }
+
+        self.event_time.committed_time = self.time_for_peers(shared);
+        if let Some(throttle) = &mut self.event_time.throttle {
+            throttle.mark(self.event_time.committed_time);
+        }
+        self.event_time.pace = self.pace(shared, now);
+        Ok(self.event_time.pace)
+    }
+
+    pub fn throttle_mut(&mut self) -> Option<&mut Throttle> {
+        self.event_time.throttle.as_mut()
+    }
+
+    fn reports(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<Vec<Report>> {
+        let lineage = outlet.lineage(shared.graph);
+        let mut caught_up = self.caught_up(lineage);
+        if caught_up.is_some() && self.may_emit_without_input(lineage, shared, state)? {
+            caught_up = None;
+        }
+
+        // Only its records show the time of such a writer, so it would hold its readers back for as long as it filters.
+        let idle = shared.settings.partition_idle.unwrap_or_default();
+        let is_silent = lineage.is_retimed && outlet.is_silent(self.active_at, idle);
+        if is_silent || outlet.skipping.is_lasting() {
+            caught_up = caught_up.map(|_| Positions::default());
+        }
+        Ok(outlet.reports(self.output_time(outlet, shared, state)?, caught_up))
+    }
+
+    /// Whether held results may still become due, when the task finds its own writers idle and follows the fastest.
+    fn may_emit_without_input(&self, lineage: &Lineage, shared: Shared<'_>, state: &mut State) -> Result<bool> {
+        if lineage.holds.is_empty() || self.event_time.clocks.is_empty() {
+            return Ok(false);
+        }
+        let time = self.input_time(lineage);
+        let is_behind = self.inputs_of(lineage).any(|(place, _)| time < self.highest_time(place));
+        Ok(is_behind || self.due_clock(shared, state)?.is_some())
+    }
+
+    fn output_time(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<i64> {
+        let lineage = outlet.lineage(shared.graph);
+        if lineage.is_retimed { Ok(outlet.written_time) } else { self.time_behind(lineage, state) }
+    }
+
+    /// The positions in all source partitions of a lineage, if the task has processed all that it knows of them.
+    fn caught_up(&self, lineage: &Lineage) -> Option<Positions> {
+        let mut positions = Positions::default();
+        for (place, input) in self.inputs_of(lineage) {
+            if self.has_unfinished_work() || !input.is_drained() {
+                return None;
+            }
+            let lanes = self.merge_of(place).map_or(Some(Vec::new()), Merge::caught_up)?;
+            if lanes.is_empty() {
+                positions.add(&input.partition.topic, Some(self.id.partition), input.position?);
+            }
+            positions.add_lanes(&lanes);
+        }
+        Some(positions)
+    }
+
+    /// Its time, if its peers should not run far ahead of it.
+    fn pace(&self, shared: Shared<'_>, now: Instant) -> Option<i64> {
+        self.event_time.throttle.as_ref()?;
+        let mut inputs = self.event_time.outlets.iter().flat_map(|outlet| self.inputs_of(outlet.lineage(shared.graph)));
+        let has_backlog = inputs.any(|(_, input)| !input.is_drained());
+        let is_awaited = self.written_channels(shared).any(|channel| channel.is_strict(shared))
+            && now < self.wrote_at() + shared.settings.partition_idle?;
+        (self.event_time.held.is_none() && (has_backlog || is_awaited)).then(|| self.time_for_peers(shared))
+    }
+
+    fn wrote_at(&self) -> Instant {
+        self.event_time.outlets.iter().map(|outlet| outlet.written_at).max().unwrap_or_default()
+    }
+
+    fn time_for_peers(&self, shared: Shared<'_>) -> i64 {
+        let times = self.event_time.outlets.iter().map(|outlet| self.input_time(outlet.lineage(shared.graph)));
+        times.fold(self.event_time.committed_time, i64::max)
+    }
+
+    /// An input with a progress topic needs no such care, since its writers' time advances all the same.
+    fn observe_skipping(&mut self, shared: Shared<'_>, now: Instant) {
+        let idle = shared.settings.partition_idle.unwrap_or_default();
+        for place in 0..self.event_time.outlets.len() {
+            let inputs = || self.inputs_of(self.event_time.outlets[place].lineage(shared.graph));
+            if inputs().all(|(input, _)| self.merge_of(input).is_none()) {
+                let position = inputs().filter_map(|(_, input)| input.position).fold(0, i64::wrapping_add);
+                let processed = inputs().map(|(_, input)| input.processed).sum();
+                self.event_time.outlets[place].skipping.observe(position, processed, idle, now);
+            }
+        }
+    }
+}
