@@ -48,7 +48,10 @@ impl Member {
         let share = self.settings.memory_bytes / 8;
         let committed_bytes: usize = self.replicas.values().map(|replica| replica.state.bytes()[2]).sum();
         let must_flush = committed_bytes > share || self.ending.is_some();
-        let inputs: usize = self.replicas.values().filter_map(Replica::task).map(|task| task.inputs.len()).sum();
+
+        // Progress topics are small. A share for them would pause the others early, and each resume waits for a fetch.
+        let inputs = self.replicas.values().filter_map(Replica::task).flat_map(|task| &task.inputs);
+        let input_share = share / inputs.filter(|input| !input.is_progress).count().max(1);
 
         for replica in self.replicas.values_mut() {
             if replica.task().is_some() || replica.lag(&self.client).is_some() || replica.position() == 0 {
@@ -58,7 +61,7 @@ impl Member {
             // An old copy reads nothing before the checkpoint shows whether it has missed anything.
             let is_pending = matches!(replica.role, Role::Pending);
             if !is_pending || replica.old_feeds(now, graph, &self.topics).next().is_none() {
-                replica.review_partitions(now.mono, shared, share / inputs.max(1), &mut self.requests);
+                replica.review_partitions(now.mono, shared, input_share, &mut self.requests);
             }
 
             replica.maybe_flush(now.mono, must_flush || matches!(replica.role, Role::Dormant), &self.settings, out);
