@@ -51,8 +51,10 @@ pub(super) struct Run {
 }
 
 /// Offsets in the source partitions, by topic and partition. Without a partition, it is the sum over all of them.
+///
+/// It is a sorted list, since each lane of each task has one, mostly with a single entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Positions(BTreeMap<(String, Option<i32>), i64>);
+pub(crate) struct Positions(Vec<((String, Option<i32>), i64)>);
 
 /// The high watermark of each partition of some topics, as far as the brokers have given it.
 #[derive(Default)]
@@ -80,30 +82,30 @@ impl Run {
 impl Positions {
     /// Adds a position. If the partition is reached on two paths, the slower one counts.
     pub fn add(&mut self, topic: &str, partition: Option<i32>, offset: i64) {
-        let known = self.0.entry((topic.to_owned(), partition)).or_insert(offset);
-        *known = offset.min(*known);
+        match self.0.binary_search_by_key(&(topic, partition), |((topic, partition), _)| (topic, *partition)) {
+            Ok(place) => self.0[place].1 = offset.min(self.0[place].1),
+            Err(place) => self.0.insert(place, ((topic.to_owned(), partition), offset)),
+        }
     }
 
     /// Adds the positions of all the lanes of a topic. They are summed up by topic, so that a report does not grow with
     /// the partitions upstream.
     pub fn add_lanes(&mut self, lanes: &[&Self]) {
-        let mut lowest = BTreeMap::new();
-        for (partition, offset) in lanes.iter().flat_map(|lane| &lane.0) {
-            let known = lowest.entry(partition).or_insert(*offset);
-            *known = (*offset).min(*known);
-        }
+        let mut lowest: Vec<_> = lanes.iter().flat_map(|lane| &lane.0).collect();
+        lowest.sort_unstable();
+        lowest.dedup_by(|(later, _), (first, _)| later == first);
 
         // A lane without positions is idle whatever its sources get, so the sums would lack its partitions.
         if lanes.iter().any(|lane| lane.0.is_empty()) {
-            lowest.retain(|(_, partition), _| partition.is_none());
+            lowest.retain(|((_, partition), _)| partition.is_none());
         }
         let mut sums = BTreeMap::<&str, i64>::new();
         for ((topic, partition), offset) in lowest {
             if partition.is_some() {
                 let sum = sums.entry(topic).or_default();
-                *sum = sum.saturating_add(offset);
+                *sum = sum.saturating_add(*offset);
             } else {
-                self.add(topic, None, offset);
+                self.add(topic, None, *offset);
             }
         }
         for (topic, sum) in sums {
@@ -112,7 +114,7 @@ impl Positions {
     }
 
     pub fn topics(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(|(topic, _)| topic.as_str())
+        self.0.iter().map(|((topic, _), _)| topic.as_str())
     }
 
     /// Whether all partitions end at these positions. `None` if a broker has not said, or is behind.
