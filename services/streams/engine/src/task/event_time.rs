@@ -36,6 +36,8 @@ pub(super) struct EventTime {
     committed_time: i64,
     /// What the last commit has told the peers.
     pace: Option<i64>,
+    /// When the reports were last worked out, and how many inputs were drained. `None` after anything else has changed.
+    reviewed: Option<(Instant, usize)>,
 }
 
 impl EventTime {
@@ -102,6 +104,7 @@ impl Task {
         for (merge, channel) in self.merges.iter_mut().zip(channels_of(&self.inputs, shared)) {
             merge.adopt_neighbours(channel, shared);
         }
+        self.event_time.reviewed = None;
 
         let tasks = shared.layout.tasks_of(shared.graph, &shared.graph.parts[self.id.part]) as usize;
         let is_buffered =

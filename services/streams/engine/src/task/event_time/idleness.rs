@@ -41,6 +41,8 @@ impl Task {
 
     pub fn handle_log_ends(&mut self, ends: &LogEnds, shared: Shared<'_>) {
         let Some(horizon) = self.event_time.probed.take() else { return };
+        self.event_time.reviewed = None;
+
         for merge in &mut self.merges {
             merge.handle_log_ends(&self.inputs, ends, &horizon, shared);
         }

@@ -1,5 +1,7 @@
 //! What a task reports: its progress to its readers, and its pace to its peers.
 
+use std::time::Duration;
+
 use highwater_base::time::Instant;
 
 use crate::Result;
@@ -7,6 +9,9 @@ use crate::context::Shared;
 use crate::progress::{ChannelId, Ledger, Lineage, Merge, Outlet, Positions, Report, Throttle};
 use crate::state::State;
 use crate::task::Task;
+
+/// How often a task without any event works its reports out again, since they also change with time.
+const QUIET_REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Task {
     /// The time that the task has reached in each channel that it writes.
@@ -23,6 +28,13 @@ impl Task {
             return Ok(());
         }
         self.is_dirty = self.pace(shared, now) != self.event_time.pace;
+
+        // A report takes time in proportion to the lanes, in each of as many tasks.
+        let drained = self.inputs.iter().filter(|input| input.is_drained()).count();
+        if self.event_time.reviewed.is_some_and(|(at, before)| before == drained && now < at + QUIET_REVIEW_INTERVAL) {
+            return Ok(());
+        }
+        self.event_time.reviewed = Some((now, drained));
         for outlet in &self.event_time.outlets {
             self.is_dirty |= outlet.is_news(&self.reports(outlet, shared, state)?, now);
         }
@@ -46,6 +58,7 @@ impl Task {
             let reports = self.reports(&self.event_time.outlets[place], shared, state)?;
             self.event_time.outlets[place].publish(reports, ledger, now);
         }
+        self.event_time.reviewed = None;
 
         self.event_time.committed_time = self.time_for_peers(shared);
         if let Some(throttle) = &mut self.event_time.throttle {
