@@ -73,11 +73,27 @@ pub fn cast(value: Value, from: &Type, to: &Type) -> Result<Value> {
 }
 
 /// The field of this name, or else of this name in another case.
+#[inline]
 pub(crate) fn position(fields: &[(String, Type)], name: &str) -> Option<usize> {
-    let is_alike = |other: &str| {
-        other.eq_ignore_ascii_case(name) || !name.is_ascii() && other.to_uppercase() == name.to_uppercase()
-    };
-    fields.iter().position(|(other, _)| other == name).or_else(|| fields.iter().position(|(other, _)| is_alike(other)))
+    let uppercase = (!name.is_ascii()).then(|| name.to_uppercase());
+    let mut alike = None;
+    for (at, (other, _)) in fields.iter().enumerate() {
+        let is_alike = match &uppercase {
+            Some(uppercase) => other.to_uppercase() == *uppercase,
+            None => other.eq_ignore_ascii_case(name),
+        };
+        if is_alike && is_same_name(other, name) {
+            return Some(at);
+        }
+        alike = alike.or(is_alike.then_some(at));
+    }
+    alike
+}
+
+/// Like `==`, without a call of `memcmp` for the usual names, which differ in the case of their first letter.
+#[inline]
+pub(crate) fn is_same_name(one: &str, other: &str) -> bool {
+    one.as_bytes().first() == other.as_bytes().first() && one == other
 }
 
 /// Between numbers and times.

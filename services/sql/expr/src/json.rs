@@ -145,6 +145,20 @@ impl<'a> Typed<'a> {
         Self { ty, schema: self.schema.and_then(|schema| schema.items.as_deref()), ..self }
     }
 
+    /// The usual cases of [`read_scalar`](Self::read_scalar): an integer in range, and a string without escapes.
+    #[inline]
+    fn read_plain(self, json: &str) -> Option<Value> {
+        match self.ty {
+            _ if self.schema.is_some() => None,
+            Type::Int => json.parse().ok().map(Value::Int32),
+            Type::BigInt => json.parse().ok().map(Value::Int64),
+            Type::String if !json.contains('\\') => {
+                Some(Value::String(json.strip_prefix('"')?.strip_suffix('"')?.to_owned()))
+            }
+            _ => None,
+        }
+    }
+
     fn read_scalar(self, raw: &RawValue) -> Result<Value> {
         let json = raw.get();
         if let Some(outcome) = self.schema.and_then(|schema| schema.read(json, self.ty)) {
@@ -167,7 +181,7 @@ impl<'a> Typed<'a> {
         fields: &'a [(String, Type)],
         mut entries: A,
     ) -> Result<Value, A::Error> {
-        let mut values = vec![Value::Null; fields.len()];
+        let mut values: Vec<_> = fields.iter().map(|_| Value::Null).collect();
         // A field with the very name of a column takes precedence over one in another case, in either order.
         let mut settled = SmallVec::<[usize; 16]>::new();
 
@@ -183,7 +197,7 @@ impl<'a> Typed<'a> {
             };
 
             let (column, ty) = &fields[at];
-            if self.is_exact || *column == name {
+            if self.is_exact || cast::is_same_name(column, &name) {
                 settled.push(at);
             }
             let schema = self.schema.and_then(|schema| schema.field(&name));
@@ -218,7 +232,11 @@ impl<'de> DeserializeSeed<'de> for Typed<'_> {
         if self.ty.is_nested() {
             return reader.deserialize_any(self);
         }
-        self.read_scalar(<&RawValue>::deserialize(reader)?).map_err(de::Error::custom)
+        let raw = <&RawValue>::deserialize(reader)?;
+        match self.read_plain(raw.get()) {
+            Some(value) => Ok(value),
+            None => self.read_scalar(raw).map_err(de::Error::custom),
+        }
     }
 }
 
