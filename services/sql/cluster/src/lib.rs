@@ -234,7 +234,8 @@ impl Node {
             runner.link(chains::links(service_id, &chain), chains::neighbours(service_id, &chain));
         }
 
-        let share = (self.config.memory_bytes / catalog.queries.len().max(4)).max(MEMORY_BYTES_MIN);
+        // Half is left for what a query does not count: spare capacity, its tasks, and the allocator's fragments.
+        let share = (self.config.memory_bytes / 2 / catalog.queries.len().max(2)).max(MEMORY_BYTES_MIN);
         for (id, runner) in &mut self.runners {
             let wanted = catalog.queries.get(id).filter(|query| !query.is_paused && !self.is_stopping);
             if wanted.is_some() || self.is_stopping || self.config.bug != Some(Bug::TerminatedRunsOn) {
