@@ -12,7 +12,8 @@ use crate::explain::list;
 use crate::source::Part;
 use crate::{Access, Change, Entity, PersistentQuery, Source};
 
-const ATTEMPTS_MAX: usize = 20;
+/// An attempt is lost only to a statement that has succeeded, so this many can be sent at once.
+const ATTEMPTS_MAX: usize = 200;
 
 /// What a statement does.
 #[derive(Default)]
