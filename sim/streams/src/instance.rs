@@ -125,6 +125,17 @@ impl<W: Workload> Instance<W> {
         host.log(self.index, || what.to_owned());
     }
 
+    /// Kills it while all is quiet. It is back with damaged state, before or after its session has expired.
+    pub fn inject_lone_fault(&mut self, host: &mut Host<'_>) {
+        let pause = Duration::from_millis(self.rng.skewed(50, 2_500));
+        self.kill(host.now() + pause, false, host);
+        self.disk.damage(&mut self.rng);
+
+        let what = "streams: an idle instance is killed";
+        host.count(what);
+        host.log(self.index, || what.to_owned());
+    }
+
     /// Ends its faults, and lets it work at full speed.
     pub fn heal(&mut self, now: SimTime) {
         self.disk.set_full(false);

@@ -19,6 +19,8 @@ pub(crate) struct Producer {
     pub link: Link,
     /// How many more bursts it may send. The backlog is the first.
     pub allowance: usize,
+    /// How many of the last bursts it holds back.
+    pub reserve: usize,
     /// Whether it leaves out the pauses.
     pub is_hurried: bool,
     pub acknowledged: Vec<InputRecord>,
@@ -35,6 +37,7 @@ impl Producer {
         Self {
             link: Link::new(Owner::Producer),
             allowance: 0,
+            reserve: 0,
             is_hurried: false,
             acknowledged: Vec::new(),
             unsent,
@@ -66,7 +69,8 @@ impl Producer {
     }
 
     fn due_at(&self) -> Option<SimTime> {
-        let next = self.unsent.front().filter(|_| self.allowance > 0 && self.in_flight.is_empty())?;
+        let may_send = self.allowance > 0 && self.unsent.len() > self.reserve;
+        let next = self.unsent.front().filter(|_| may_send && self.in_flight.is_empty())?;
         Some(if self.is_hurried { self.completed_at } else { self.completed_at + next.pause })
     }
 

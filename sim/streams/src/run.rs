@@ -65,10 +65,16 @@ impl<W: Workload> Run<W> {
         scenario.keys.clone_from(&keys);
         let instance = |index| Instance::new(index, keys.clone(), settings.clone(), stream(1 + index));
 
+        // Amid faults an application seldom catches up, so some input waits until it has.
+        let mut producer = Producer::new(&scenario);
+        if scenario.intervention.is_none() && stream(2 + INSTANCES).chance(500) {
+            producer.reserve = scenario.live.len() / 3;
+        }
+
         Self {
             instances: (0..INSTANCES).map(instance).collect(),
             administrator: Administrator::new(&scenario, stream(1 + INSTANCES)),
-            producer: Producer::new(&scenario),
+            producer,
             consumer: Consumer::new(),
             scenario,
             workload,
@@ -117,6 +123,11 @@ impl<W: Workload> Run<W> {
                 self.instances[INSTANCES - 1].start_at = host.now() + Duration::from_millis(self.rng.skewed(1, 4_000));
                 self.fault_at = host.now() + Duration::from_millis(700);
                 self.phase = Phase::Processing;
+            }
+            Phase::Processing if is_quiet && self.producer.reserve > 0 => {
+                self.instances[self.rng.index(INSTANCES)].inject_lone_fault(host);
+                self.producer.reserve = 0;
+                self.busy_at = host.now();
             }
             Phase::Processing if is_quiet => {
                 self.consumer.start(&self.scenario, host);
