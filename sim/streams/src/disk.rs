@@ -82,6 +82,15 @@ impl Disk {
         }
     }
 
+    /// Flips a bit of some bytes in each sector that has them. Unlike most damage, this leaves the files' structure valid.
+    pub(crate) fn damage_bytes(&self, bytes: &[u8], rng: &mut Stream) {
+        for sector in self.lock().files.iter_mut().flat_map(|file| file.sectors.values_mut()) {
+            if let Some(start) = sector.windows(bytes.len()).position(|window| window == bytes) {
+                sector[start + rng.index(bytes.len())] ^= 1 << rng.below(8);
+            }
+        }
+    }
+
     pub(crate) fn wipe(&self) {
         self.lock().names.clear();
     }

@@ -125,11 +125,13 @@ impl<W: Workload> Instance<W> {
         host.log(self.index, || what.to_owned());
     }
 
-    /// Kills it while all is quiet. It is back with damaged state, before or after its session has expired.
-    pub fn inject_lone_fault(&mut self, host: &mut Host<'_>) {
+    /// Kills it while all is quiet. It is back before or after its session has expired, with a key damaged in its state.
+    pub fn inject_lone_fault(&mut self, key: Option<&[u8]>, host: &mut Host<'_>) {
         let pause = Duration::from_millis(self.rng.skewed(50, 2_500));
         self.kill(host.now() + pause, false, host);
-        self.disk.damage(&mut self.rng);
+        if let Some(key) = key.filter(|key| !key.is_empty()) {
+            self.disk.damage_bytes(key, &mut self.rng);
+        }
 
         let what = "streams: an idle instance is killed";
         host.count(what);

@@ -125,7 +125,8 @@ impl<W: Workload> Run<W> {
                 self.phase = Phase::Processing;
             }
             Phase::Processing if is_quiet && self.producer.reserve > 0 => {
-                self.instances[self.rng.index(INSTANCES)].inject_lone_fault(host);
+                let key = self.producer.acknowledged.last().and_then(|input| input.record.key.as_deref());
+                self.instances[self.rng.index(INSTANCES)].inject_lone_fault(key, host);
                 self.producer.reserve = 0;
                 self.busy_at = host.now();
             }
