@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_client_machine::{Position, Target};
+use highwater_client_machine::Target;
 use highwater_wire::delete_groups::DeleteGroupsRequest;
 use highwater_wire::describe_cluster::DescribeClusterRequest;
 use highwater_wire::find_coordinator::FindCoordinatorRequest;
@@ -20,7 +20,6 @@ use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
 use super::configs::{ChangedRow, Changes, Resource};
-use super::consume::parse_position;
 use super::coordinator::{self, RETRY_AFTER};
 use super::error::{CliError, error_of};
 use super::json;
@@ -64,9 +63,10 @@ pub enum Command {
         #[arg(long, short, required = true, value_name = "TOPIC[:N,...]", value_parser = reset::parse_scope)]
         topic: Vec<reset::Scope>,
         /// New position: `earliest`, `latest`, an offset, or `@` followed by a time, as milliseconds since 1970 or like
-        /// 2026-01-31T12:00:00Z. An offset outside the log is clamped to its start or end.
-        #[arg(long, value_name = "WHERE", value_parser = parse_position)]
-        to: Position,
+        /// 2026-01-31T12:00:00Z. An offset outside the log is clamped to its start or end. `available` moves only the
+        /// committed offsets that are outside their logs, to the start.
+        #[arg(long, value_name = "WHERE", value_parser = reset::parse_destination)]
+        to: reset::Destination,
         /// Show the new offsets without committing them.
         #[arg(long)]
         dry_run: bool,

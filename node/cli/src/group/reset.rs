@@ -9,6 +9,7 @@ use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
 use super::{committed, find_coordinator, partitions_of, rejected};
+use crate::consume::parse_position;
 use crate::error::{CliError, error_of};
 use crate::json;
 use crate::offsets::{EARLIEST, LATEST, offsets};
@@ -37,6 +38,19 @@ pub fn parse_scope(text: &str) -> Result<Scope, String> {
     Ok(Scope { topic: topic.to_owned(), partitions })
 }
 
+/// Where offsets go.
+#[derive(Clone, Copy, Debug)]
+pub enum Destination {
+    Position(Position),
+    /// To the log's start if they are outside the log, and else nowhere.
+    Available,
+}
+
+/// `available`, or a position.
+pub fn parse_destination(text: &str) -> Result<Destination, String> {
+    if text == "available" { Ok(Destination::Available) } else { parse_position(text).map(Destination::Position) }
+}
+
 #[derive(Serialize)]
 struct ResetRow {
     topic: String,
@@ -50,17 +64,29 @@ pub async fn run(
     options: &ClientOptions,
     group: &str,
     scopes: Vec<Scope>,
-    to: Position,
+    to: Destination,
     dry_run: bool,
 ) -> Result<(), CliError> {
     let mut session = options.session();
-    let (ids, targets) = targets(&mut session, scopes, to).await?;
+    let position = match to {
+        Destination::Position(position) => position,
+        Destination::Available => Position::Earliest,
+    };
+    let (ids, mut new) = targets(&mut session, scopes.clone(), position).await?;
     let coordinator = find_coordinator(&mut session, options, group).await?;
     let old = committed(&mut session, options, &coordinator, group).await?;
-    if !dry_run {
-        commit(&mut session, &coordinator, group, &ids, &targets).await?;
+
+    if let Destination::Available = to {
+        let (_, ends) = targets(&mut session, scopes, Position::Latest).await?;
+        new.retain(|partition, start| {
+            old.get(partition).zip(ends.get(partition)).is_some_and(|(offset, end)| !(*start..=*end).contains(offset))
+        });
     }
-    report(options, group, &old, targets, dry_run)
+
+    if !dry_run {
+        commit(&mut session, &coordinator, group, &ids, &new).await?;
+    }
+    report(options, group, &old, new, dry_run)
 }
 
 /// Prints the old and the new offsets.

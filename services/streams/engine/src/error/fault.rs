@@ -97,9 +97,9 @@ impl Remedy {
             Self::Configure { topic, key, value } => {
                 format!("run `highwater topic alter {topic} --config {key}={value}`")
             }
-            Self::SkipDeleted { topic, partition } => format!(
-                "stop all instances and run `highwater group reset-offsets {application} --topic {topic}:{partition} \
-                 --to earliest` to continue with the first record that the partition has"
+            Self::SkipDeleted { topic, .. } => format!(
+                "stop all instances and run `highwater group reset-offsets {application} --topic {topic} \
+                 --to available` to continue with the records that are left"
             ),
             Self::RestoreOffsets => format!(
                 "stop all instances and run `highwater streams reset {application} --keep-state` to continue at the \
