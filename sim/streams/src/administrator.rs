@@ -270,14 +270,14 @@ impl Administrator {
             Remedy::Configure { topic, key, value } => {
                 ("streams: advice to configure a topic is followed", Step::Call(Call::Configure { topic, key, value }))
             }
-            _ if self.scenario.can_drop_queries => {
-                host.count("sql: advice to drop a query and create it again is followed");
-                return Some(vec![Step::StartOver]);
-            }
             Remedy::SkipDeleted { topic, partition } => (
                 "streams: advice to skip deleted records is followed",
                 Step::SkipDeleted(group, TopicPartition::new(&topic, PartitionIndex(partition))),
             ),
+            _ if self.scenario.can_drop_queries => {
+                host.count("sql: advice to drop a query and create it again is followed");
+                return Some(vec![Step::StartOver]);
+            }
             // A deposed coordinator may have reported old offsets. The advice also offers a reset.
             Remedy::RestoreOffsets if let Some(offsets) = self.saved.remove(application) => {
                 ("streams: advice to restore offsets is followed", Step::Call(Call::CommitOffsets(group, offsets)))

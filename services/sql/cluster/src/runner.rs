@@ -47,6 +47,7 @@ struct Failure {
 
 struct Running {
     query: Arc<PersistentQuery>,
+    application: String,
     links: Links,
     topology: Topology,
     observer: Arc<Observer>,
@@ -108,7 +109,7 @@ impl Runner {
             Some(Ok(ended)) => {
                 ended.observer.summarize(&ended.member.stats());
                 entries = ended.observer.take_entries();
-                self.error.as_ref().map(|error| ended.query.explain_failure(error))
+                self.error.as_ref().map(|error| ended.query.explain_failure(error, &ended.application))
             }
         };
 
@@ -196,6 +197,7 @@ impl Running {
         );
         Ok(Self {
             query,
+            application,
             links: runner.links.clone(),
             topology,
             observer,

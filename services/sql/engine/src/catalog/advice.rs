@@ -7,14 +7,15 @@ use super::PersistentQuery;
 
 impl PersistentQuery {
     /// The message for an error that has ended this query, with what a user of SQL can do about it.
-    pub fn explain_failure(&self, error: &Error) -> String {
+    /// `group` is the query's consumer group.
+    pub fn explain_failure(&self, error: &Error, group: &str) -> String {
         match error.fault().zip(error.remedy()) {
-            Some((fault, remedy)) => format!("{}: {}", error.problem(), self.advice(fault, remedy)),
+            Some((fault, remedy)) => format!("{}: {}", error.problem(), self.advice(fault, remedy, group)),
             None => error.to_string(),
         }
     }
 
-    fn advice(&self, fault: Fault, remedy: &Remedy) -> String {
+    fn advice(&self, fault: Fault, remedy: &Remedy, group: &str) -> String {
         match remedy {
             Remedy::Restart => "the query starts again by itself".to_owned(),
             // An empty topic would lack the rows that the query has written.
@@ -25,8 +26,25 @@ impl PersistentQuery {
             Remedy::Configure { topic, key, value } => {
                 format!("run `highwater topic alter {topic} --config {key}={value}`")
             }
+            // Starting over would lose the results of all records that the topic no longer has.
+            Remedy::SkipDeleted { topic, .. } => {
+                let command = format!("highwater group reset-offsets {group} --topic {topic} --to available");
+                format!("to continue with the records that are left, {}", self.while_paused(&command))
+            }
+            Remedy::RestoreOffsets => {
+                let command = format!("highwater streams reset {group} --keep-state");
+                format!(
+                    "to continue at its last commit, {}. Or, {}",
+                    self.while_paused(&command),
+                    self.how_to_start_over()
+                )
+            }
             _ => self.how_to_start_over(),
         }
+    }
+
+    fn while_paused(&self, command: &str) -> String {
+        format!("run `{command}` between PAUSE {0}; and RESUME {0};, or while no server runs", Quoted(&self.id))
     }
 
     /// A new query has a new id, and so new offsets and internal topics.
@@ -68,12 +86,16 @@ mod tests {
         );
         let query = fixture.query_of("the sums");
 
-        let advice = query.advice(Fault::ChangelogLost, &Remedy::Reset);
+        let advice = query.advice(Fault::ChangelogLost, &Remedy::Reset, "g");
         fixture.run(&advice[advice.find("DROP").unwrap()..=advice.find(';').unwrap()]);
         assert_eq!(fixture.run(&query.statement)["warnings"], serde_json::json!([]));
         assert_eq!(fixture.rows("SELECT * FROM `the sums`;"), ["x|2"]);
 
-        let advice = query.advice(Fault::InputMissing, &Remedy::CreateTopic { topic: "A".to_owned() });
+        let advice = query.advice(Fault::InputMissing, &Remedy::CreateTopic { topic: "A".to_owned() }, "g");
         assert_eq!(advice, "create it with `highwater topic create A --partitions 3`");
+
+        let advice =
+            query.advice(Fault::RecordsDeleted, &Remedy::SkipDeleted { topic: "A".to_owned(), partition: 1 }, "g");
+        assert!(advice.contains("reset-offsets g --topic A --to available") && !advice.contains("DROP"), "{advice}");
     }
 }
