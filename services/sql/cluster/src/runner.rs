@@ -35,7 +35,6 @@ pub(crate) struct Runner {
     memory_bytes: usize,
     /// An error if the query could not start.
     running: Option<Result<Running, String>>,
-    /// A member that has all its tasks hides it.
     failure: Option<Failure>,
 }
 
@@ -43,6 +42,8 @@ struct Failure {
     why: String,
     restart_at: Instant,
     pause: Duration,
+    /// Whether a later member has had all its tasks, and could read their inputs.
+    is_over: bool,
 }
 
 struct Running {
@@ -97,6 +98,10 @@ impl Runner {
                 running.member.handle(now, Input::Stop, out);
             }
             self.due = Some(running.member.poll_timeout());
+            if let Some(failure) = self.failure.as_mut().filter(|failure| !failure.is_over) {
+                let stats = running.member.stats();
+                failure.is_over = stats.is_ready && stats.unfetched == 0;
+            }
 
             let Some(outcome) = running.member.outcome() else { return Vec::new() };
             self.error = outcome.clone().err();
@@ -138,7 +143,7 @@ impl Runner {
     pub fn status(&self) -> QueryStatus {
         let stats = self.member().map(|(_, member)| member.stats()).unwrap_or_default();
         let state = match &self.failure {
-            Some(failure) if !stats.is_ready => QueryState::Failed(failure.why.clone()),
+            Some(failure) if !failure.is_over => QueryState::Failed(failure.why.clone()),
             _ if self.wanted.is_some() => QueryState::Running,
             _ => QueryState::Stopped,
         };
@@ -157,7 +162,7 @@ impl Runner {
         out.lines.push((Level::Warn, line));
 
         self.due = self.due.map(|at| at + pause);
-        self.failure = Some(Failure { why, restart_at: now + pause, pause });
+        self.failure = Some(Failure { why, restart_at: now + pause, pause, is_over: false });
     }
 
     fn running(&self) -> Option<&Running> {

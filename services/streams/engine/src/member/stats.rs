@@ -48,6 +48,8 @@ pub struct Stats {
     pub held: u64,
     /// Of those, the records in asynchronous operators.
     pub in_calls: u64,
+    /// The input partitions whose last fetch has failed, or that have had none.
+    pub unfetched: usize,
     /// The tasks without progress.
     pub stalled: Vec<Stall>,
     /// The tasks that wait for another task, with the reasons.
@@ -81,6 +83,8 @@ impl Member {
                     let lag = task.lag(&self.client);
                     stats.running.push(id.to_string());
                     stats.lag += lag;
+                    stats.unfetched +=
+                        task.inputs.iter().filter(|input| self.client.lag(&input.partition).is_none()).count();
                     stats.in_calls += task.records_in_calls();
                     stats.held += task.held_records();
                     stats.waiting.extend(task.awaited_task().map(|reason| (id.to_string(), reason)));
