@@ -14,6 +14,7 @@ use highwater_client_machine::{
 };
 use highwater_wire::ErrorCode;
 
+use super::diagnosis::is_searchable;
 use super::replica::Role;
 use super::writer::{Phase, Sealed};
 use super::{GLOBALS, Member, Outbox, RETRY_PAUSE};
@@ -142,7 +143,7 @@ impl Member {
         };
 
         match code {
-            Some(code) if self.may_be_about_one_record(code) => return self.handle_rejection(now, code, error, out),
+            Some(code) if is_searchable(code) => return self.handle_rejection(now, code, error, out),
             Some(code) if FATAL_CODES.contains(&code) => {
                 fail!(Topic, "the brokers reject the application's records: {error}")
             }

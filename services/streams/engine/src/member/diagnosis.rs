@@ -73,13 +73,6 @@ impl Diagnosis {
 }
 
 impl Member {
-    pub(super) fn may_be_about_one_record(&self, code: ErrorCode) -> bool {
-        let has_destinations = !self.writer.transaction.destinations.is_empty();
-        is_about_size(code)
-            || is_about_topic(code) && (has_destinations || code == ErrorCode::InvalidTopicException)
-            || matches!(code, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp | ErrorCode::PolicyViolation)
-    }
-
     pub(super) fn steps_left_in_transaction(&self) -> usize {
         if self.diagnosis.is_searching() {
             0
@@ -266,6 +259,13 @@ impl Member {
         }
         fail!(Topic, "the brokers reject the application's records for topic {}: {why}", culprit.topic)
     }
+}
+
+/// Whether a search can find the record or the topic that a rejection is about.
+pub(super) fn is_searchable(code: ErrorCode) -> bool {
+    is_about_size(code)
+        || is_about_topic(code)
+        || matches!(code, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp | ErrorCode::PolicyViolation)
 }
 
 fn is_about_size(code: ErrorCode) -> bool {
