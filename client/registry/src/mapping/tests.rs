@@ -126,6 +126,7 @@ fn numbers_keep_their_values() {
     avro(r#""double""#).check(0.1_f32, "0.1");
     avro(r#""double""#).check(f64::NAN, r#""NaN""#);
     avro(r#"["null","double"]"#).check(Some(f32::NEG_INFINITY), r#""-Infinity""#);
+    avro(r#"["float","double"]"#).check(0.123_456_789_012_f64, r#"{"double":0.123456789012}"#);
     protobuf("uint64").check(u64::MAX, "18446744073709551615");
     protobuf("optional bool").check(None::<bool>, "null");
 }

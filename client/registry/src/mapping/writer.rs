@@ -156,7 +156,9 @@ impl<'a> Writer<'a> {
 
         let suitability = |position: &usize| Suitability::of(&branches[*position].ty.kind, shape);
         let mut candidates: Vec<usize> = (0..branches.len()).collect();
-        candidates.sort_by_key(suitability);
+        let may_round =
+            |position: usize| branches[position].ty.kind == Kind::Float32 && !matches!(datum, Datum::Float32 { .. });
+        candidates.sort_by_key(|position| (suitability(position), may_round(*position)));
 
         let mut first_error = None;
         for (rank, position) in candidates.iter().enumerate() {
