@@ -6,8 +6,8 @@ use std::time::Duration;
 use highwater_base::time::Instant;
 
 /// For how long a task must have read without processing a record. Its readers then pass it without asking the brokers,
-/// so a few bad records must not suffice.
-const DURATION_MIN: Duration = Duration::from_secs(10);
+/// so a few bad records must not suffice. It is less than the time after which rejected results cause another rollback.
+const DURATION_MIN: Duration = Duration::from_secs(7);
 
 #[derive(Default)]
 pub(crate) struct Skipping {

@@ -367,7 +367,7 @@ fn a_partition_with_only_unreadable_records_does_not_hold_back_for_good() {
         app.wait(IDLE / 2);
         app.run(&[FAST, SLOW, READER])
     };
-    assert!((0..20).all(|_| round().is_empty()));
+    assert!((0..14).all(|_| round().is_empty()));
     assert!((0..4).any(|_| round() == [10]));
 }
 
