@@ -70,6 +70,35 @@ def the_advice_for_a_deleted_topic_works(broker: Broker, admin: AdminClient, ser
     server.wait_for_rows("SELECT n FROM sums;", [[13]])
 
 
+def the_advice_for_a_trimmed_input_keeps_the_results(broker: Broker, server: SqlServer) -> None:
+    created = server.run(declare("sales", "g INT, n INT", 3) +
+                         "CREATE TABLE sold AS SELECT g, SUM(n) n FROM sales GROUP BY g;")
+    query = created[-1]["commandStatus"]["queryId"]
+
+    def sell(partitions: range, amount: int) -> None:
+        for partition in partitions:
+            write(broker, "sales", partition, [{"g": 1, "n": amount}])
+
+    def succeeds(command: str) -> bool:
+        words = [os.environ["HIGHWATER"], *command.split(), "-b", broker.bootstrap]
+        return subprocess.run(words, check=False, timeout=60).returncode == 0
+
+    sell(range(3), 1)
+    server.wait_for_rows("SELECT n FROM sold;", [[3]])
+    assert server.stop() == 0
+    sell(range(2), 100)
+    for partition in range(2):
+        assert succeeds(f"topic delete-records sales --partition {partition} --before latest")
+    sell(range(3), 10)
+    server.start()
+
+    command = advice_for(server, "SOLD", "`highwater (group [^`]*)`")
+    server.run(f"PAUSE {query};")
+    wait_for("a group without members", lambda: succeeds(command))
+    server.run(f"RESUME {query};")
+    server.wait_for_rows("SELECT n FROM sold;", [[33]])
+
+
 def a_dropped_table_leaves_no_internal_topic(admin: AdminClient, server: SqlServer) -> None:
     def internal() -> list[str]:
         return [name for name in admin.list_topics(timeout=30).topics if name.startswith("_") and "SUMS" in name]
@@ -85,6 +114,7 @@ def main() -> None:
         push_queries_follow_new_partitions(broker, admin, server)
         dropped_records_are_reported(broker, server)
         the_advice_for_a_deleted_topic_works(broker, admin, server)
+        the_advice_for_a_trimmed_input_keeps_the_results(broker, server)
         a_dropped_table_leaves_no_internal_topic(admin, server)
     print("queries followed their topics")
 
