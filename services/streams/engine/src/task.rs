@@ -72,7 +72,7 @@ impl Task {
             id,
             inputs: shared.layout.inputs(graph, id).map(input).collect(),
             merges: Vec::new(),
-            event_time: EventTime::new(id, shared, now.mono),
+            event_time: EventTime::new(id, stream_time, shared, now.mono),
             calls: Calls::new(graph, part),
             stream_time,
             is_dirty: false,

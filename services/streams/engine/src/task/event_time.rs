@@ -32,6 +32,8 @@ pub(super) struct EventTime {
     pub overdue: Option<Arc<Horizon>>,
     /// `None` if no reader buffers what the task writes ahead of its peers.
     throttle: Option<Throttle>,
+    /// The stream time with which the task has started. Its last report may have been held below that.
+    restored_time: i64,
     /// The highest time of a commit.
     committed_time: i64,
     /// What the last commit has told the peers.
@@ -41,11 +43,11 @@ pub(super) struct EventTime {
 }
 
 impl EventTime {
-    pub fn new(id: TaskId, shared: Shared<'_>, now: Instant) -> Self {
+    pub fn new(id: TaskId, restored_time: i64, shared: Shared<'_>, now: Instant) -> Self {
         let is_written = |channel: &Channel| channel.writer.as_ref().is_some_and(|(part, _)| *part == id.part);
         let channels = shared.graph.channels.iter().enumerate().filter(|(_, channel)| is_written(channel));
         let outlets = channels.map(|(channel, _)| Outlet::new(channel, id.partition, shared, now)).collect();
-        Self { outlets, committed_time: -1, ..Self::default() }
+        Self { outlets, restored_time, committed_time: -1, ..Self::default() }
     }
 
     /// Notes what a step has added to the output, from the index `first` on.
@@ -196,10 +198,18 @@ impl Task {
                 return Some(input.next_time());
             }
             let confirmation = self.event_time.confirmations.iter().find(|confirmation| confirmation.input == place)?;
-            Some(input.time.max(confirmation.horizon(input).map_or(-1, |horizon| idle_time(horizon))))
+            let followed =
+                confirmation.horizon(input).map(|horizon| idle_time(horizon).max(self.restored_time(lineage)));
+            Some(input.time.max(followed.unwrap_or(-1)))
         };
-        let fastest = || inputs().map(|(_, input)| input.time).max();
-        inputs().filter_map(awaited_time).min().or_else(fastest).unwrap_or(-1)
+        let fastest = || inputs().map(|(_, input)| input.time).fold(self.restored_time(lineage), i64::max);
+        inputs().filter_map(awaited_time).min().unwrap_or_else(fastest)
+    }
+
+    /// The time that the fastest input of a lineage had before the task started, or -1 if another input may have set it.
+    fn restored_time(&self, lineage: &Lineage) -> i64 {
+        let mut sources = self.inputs.iter().filter(|input| input.source.is_some());
+        if sources.all(|input| lineage.sources.contains(&input.topic)) { self.event_time.restored_time } else { -1 }
     }
 
     fn inputs_of<'a>(&'a self, lineage: &'a Lineage) -> impl Iterator<Item = (usize, &'a Input)> {

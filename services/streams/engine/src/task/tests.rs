@@ -82,7 +82,7 @@ impl Fixture {
         let layout = Layout::plan(graph, Layout::names(graph, "app"), &vec![Some(1); graph.topics.len()]).unwrap();
         let keys = [("application.id".to_owned(), "app".to_owned())].into();
         let settings = Settings { driver: clock, ..Settings::parse(&keys).unwrap() };
-        let task = start(Shared { graph, layout: &layout, settings: &settings, globals: None });
+        let task = start(Shared { graph, layout: &layout, settings: &settings, globals: None }, -1);
         let state = State::new(graph, &graph.parts[0].stores);
         Self { topology, layout, settings, task, state, now: Now::default() }
     }
@@ -117,8 +117,8 @@ impl Fixture {
 
     /// Starts the task again with its state, and without the records that it has not taken.
     fn restart(&mut self) {
-        self.task =
-            start(Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals: None });
+        let shared = Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals: None };
+        self.task = start(shared, self.task.stream_time);
     }
 
     fn reported_time(&mut self) -> i64 {
@@ -127,8 +127,8 @@ impl Fixture {
     }
 }
 
-fn start(shared: Shared<'_>) -> Task {
-    let mut task = Task::new(shared, ID, &BTreeMap::new(), -1, Now::default());
+fn start(shared: Shared<'_>, stream_time: i64) -> Task {
+    let mut task = Task::new(shared, ID, &BTreeMap::new(), stream_time, Now::default());
     for input in &mut task.inputs {
         input.reach_end(0);
         input.lag = Some(0);
@@ -222,4 +222,20 @@ fn slow_unmatched_records_take_several_steps() {
     });
     fixture.write("in", [1, 2, 3, 900]);
     assert_eq!(fixture.run(), [vec![1, 2], vec![3]]);
+}
+
+/// The last record was in a call when its task moved. Its time was never reported, so the last windows of the other
+/// partitions stayed open.
+#[test]
+fn the_next_owner_reports_the_time_of_the_records_in_flight() {
+    let mut fixture =
+        Fixture::new(|builder, _| final_keys(&looked_up(builder).map(|key, value| (value, key))).to("out"));
+    fixture.write("in", [10, 500]);
+    fixture.run();
+    assert_eq!(fixture.reported_time(), 10);
+
+    fixture.restart();
+    fixture.run();
+    fixture.run();
+    assert_eq!(fixture.reported_time(), 500);
 }
