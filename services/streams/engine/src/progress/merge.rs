@@ -188,10 +188,15 @@ impl Merge {
         self.stored.lanes.iter().all(|lane| lane.buffer.len == 0)
     }
 
-    /// The time of the fastest lane, unless no writer is left.
+    /// The time of the fastest lane, unless no writer is left. A lane does not count beyond a result that another lane
+    /// of its writer holds.
     pub fn highest_time(&self) -> Option<i64> {
         self.awaited().next()?;
-        self.stored.lanes.iter().map(|lane| lane.time).max()
+        let time_of_writer = |lanes: &[Lane]| {
+            let held = lanes.iter().filter(|lane| lane.is_held && lane.is_awaited).map(|lane| lane.time).min();
+            held.or_else(|| lanes.iter().map(|lane| lane.time).max())
+        };
+        self.stored.lanes.chunk_by(|one, next| one.writer() == next.writer()).filter_map(time_of_writer).max()
     }
 
     /// The time of the slowest lane, if any counts. `idle_time` gives the time that an idle lane follows.

@@ -69,12 +69,13 @@ impl Outlet {
     }
 
     /// The reports of its lanes at a time.
-    pub fn reports(&self, time: i64, caught_up: Option<Positions>) -> Vec<Report> {
+    pub fn reports(&self, time: i64, caught_up: Option<Positions>, is_held: bool) -> Vec<Report> {
         let kinds: &[bool] = if self.has_overtaken_lane { &[false, true] } else { &[false] };
         let report = |&is_overtaken| Report {
             lane: LaneId { task: self.task, is_overtaken },
             time,
             caught_up: caught_up.clone(),
+            is_held,
         };
         kinds.iter().map(report).collect()
     }

@@ -32,6 +32,8 @@ pub(crate) struct Report {
     pub time: i64,
     /// How far the task has read, if it has processed all that it knows of.
     pub caught_up: Option<Positions>,
+    /// Whether `time` is that of a pending result, which a later record in any source partition will release.
+    pub is_held: bool,
 }
 
 /// A sequence of records that is in the order of time if its source partitions are.
@@ -113,6 +115,11 @@ impl Positions {
         }
     }
 
+    /// Whether they cover all partitions of their topics, as they do behind a repartition.
+    pub fn are_sums(&self) -> bool {
+        !self.0.is_empty() && self.0.iter().all(|((_, partition), _)| partition.is_none())
+    }
+
     pub fn topics(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|((topic, _), _)| topic.as_str())
     }
@@ -156,9 +163,14 @@ mod tests {
 
     #[test]
     fn an_entry_keeps_its_bytes() {
-        let report = Report { lane: LaneId { task: 1, is_overtaken: false }, time: 5, caught_up: Some(at(1, 9)) };
+        let report = Report {
+            lane: LaneId { task: 1, is_overtaken: false },
+            time: 5,
+            caught_up: Some(at(1, 9)),
+            is_held: false,
+        };
         let entry = Entry { writer: 7, tasks: 2, topic: 3, reports: vec![(report, vec![Run { start: 4, count: 2 }])] };
-        let bytes = [0, 7, 2, 3, 1, 1, 0, 10, 1, 1, 2, b'i', b'n', 1, 2, 18, 1, 8, 2];
+        let bytes = [0, 7, 2, 3, 1, 1, 0, 10, 1, 1, 2, b'i', b'n', 1, 2, 18, 0, 1, 8, 2];
 
         assert_eq!(entry.encode()[..], bytes);
         assert_eq!(Entry::decode(&bytes), Some(entry));

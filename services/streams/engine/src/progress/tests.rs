@@ -379,3 +379,26 @@ fn a_topic_with_append_times_is_read_in_the_order_of_its_offsets() {
     app.write("in", 0, &[10, 20]);
     assert_eq!(app.run(&[FAST, READER]), [10, 20]);
 }
+
+/// All partitions were idle, and the reader followed the writer that had no result pending. The other's came late.
+#[test]
+fn an_idle_reader_does_not_pass_a_result_that_is_pending_behind_a_repartition() {
+    let mut app = Application::new(|builder| {
+        let early = builder.stream::<String, i64>("in").filter(|_, time| *time < 10).repartition("first", Some(2));
+        let windows = Windows::tumbling(WINDOW);
+        let counts = early.group_by_key().windowed_by(windows.grace(WINDOW)).final_results().count("first");
+        let results = counts.to_stream().map(|window, count| (window.key, count)).repartition("all", Some(1));
+        results.group_by_key().windowed_by(windows).count("second").to("out");
+    });
+    let all: Vec<_> = app.tasks.keys().copied().collect();
+
+    let mut counted = Vec::new();
+    for times in [[1, 15], [20, 20]] {
+        app.write("in", 0, &times);
+        for _ in 0..6 {
+            counted.extend(app.run(&all));
+            app.wait(IDLE);
+        }
+    }
+    assert_eq!(counted, [1]);
+}

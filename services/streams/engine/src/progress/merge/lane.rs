@@ -21,6 +21,7 @@ pub(super) struct Lane {
     pub time: i64,
     /// From its last report.
     pub caught_up: Option<Positions>,
+    pub is_held: bool,
     /// Since when its sources may have ended at `caught_up`. `None` once they are known to have grown.
     #[serde(skip)]
     pub caught_up_at: Option<Instant>,
@@ -35,12 +36,26 @@ pub(super) struct Lane {
 impl Lane {
     pub fn new(key: LaneKey, buffer_id: u32) -> Self {
         let buffer = Buffer::new(buffer_id);
-        Self { key, buffer, time: -1, caught_up: None, caught_up_at: None, is_awaited: false, horizon: None }
+        Self {
+            key,
+            buffer,
+            time: -1,
+            caught_up: None,
+            is_held: false,
+            caught_up_at: None,
+            is_awaited: false,
+            horizon: None,
+        }
+    }
+
+    pub fn writer(&self) -> Option<u32> {
+        self.key.map(|(writer, _)| writer)
     }
 
     /// Takes a report whose records are buffered. If the writer has no backlog, what is `overdue` may pass.
     pub fn apply(&mut self, report: Report, overdue: Option<&Arc<Horizon>>, now: Instant) {
         self.time = self.time.max(report.time);
+        self.is_held = report.is_held;
         if self.caught_up != report.caught_up || self.caught_up_at.is_none() {
             self.horizon = overdue.filter(|_| report.caught_up.is_some()).cloned();
             self.caught_up = report.caught_up;

@@ -85,7 +85,11 @@ impl Task {
         if is_silent || outlet.skipping.is_lasting() {
             caught_up = caught_up.map(|_| Positions::default());
         }
-        Ok(outlet.reports(self.output_time(outlet, shared, state)?, caught_up))
+
+        let time = self.output_time(outlet, shared, state)?;
+        let follows_all_sources = !lineage.is_retimed && caught_up.as_ref().is_some_and(Positions::are_sums);
+        let is_held = follows_all_sources && time < self.input_time(lineage);
+        Ok(outlet.reports(time, caught_up, is_held))
     }
 
     /// Whether held results may still become due, when the task finds its own writers idle and follows the fastest.
