@@ -123,7 +123,12 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
                 aggregation.add(cx, node, record)?;
                 aggregation.close(cx, node, time)
             });
-        self.grouped.builder.edit(changes.node, |node| node.timing.holds = self.is_final.then_some(store));
+        if self.is_final {
+            self.grouped.builder.edit(changes.node, |node| {
+                node.timing.holds = Some(store);
+                node.timing.grace = self.sessions.grace;
+            });
+        }
         self.grouped.builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
 
         let lookup: Lookup<Session<K>, A> = Arc::new(move |cx, session, _| {

@@ -190,7 +190,10 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
                 aggregation.add(cx, node, &record)?;
                 aggregation.close(cx, node, record.timestamp)
             });
-        builder.edit(changes.node, |node| node.timing.holds = pending);
+        builder.edit(changes.node, |node| {
+            node.timing.holds = pending;
+            node.timing.grace = pending.map_or(0, |_| windows.grace);
+        });
         builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
 
         let lookup: Lookup<Windowed<K>, A> = Arc::new(move |cx, window, _| {

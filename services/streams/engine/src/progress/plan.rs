@@ -29,6 +29,8 @@ pub(crate) struct Timing {
     pub needs_order: bool,
     /// The store of the results that it emits later, with their earlier timestamps.
     pub holds: Option<StoreId>,
+    /// The grace period of its final results. A record that is this far behind can still start one.
+    pub grace: i64,
     /// Its other results overtake those that it holds.
     pub overtakes: bool,
     /// It may forward records with timestamps of its own choice.
@@ -42,6 +44,8 @@ pub(crate) struct Timing {
 pub(crate) struct Lineage {
     pub sources: BTreeSet<TopicId>,
     pub holds: BTreeSet<StoreId>,
+    /// The sum of the grace periods of final results.
+    pub grace: i64,
     /// Whether results that were overtaken arrive, and no state has made their order matter since.
     pub has_overtaken: bool,
     pub is_retimed: bool,
@@ -280,6 +284,7 @@ impl Lineage {
         Self {
             sources: self.sources.clone(),
             holds: self.holds.iter().copied().chain(node.timing.holds).collect(),
+            grace: self.grace.saturating_add(node.timing.grace),
             has_overtaken: node.timing.overtakes || self.has_overtaken && node.stores.is_empty(),
             is_retimed: self.is_retimed || node.timing.retimes,
         }
@@ -291,6 +296,7 @@ impl Lineage {
         self.has_overtaken = (self.has_overtaken || other.has_overtaken) && !forbids(self) && !forbids(other);
         self.sources.extend(&other.sources);
         self.holds.extend(&other.holds);
+        self.grace = self.grace.max(other.grace);
         self.is_retimed |= other.is_retimed;
     }
 }

@@ -381,8 +381,15 @@ fn a_topic_with_append_times_is_read_in_the_order_of_its_offsets() {
 }
 
 /// All partitions were idle, and the reader followed the writer that had no result pending. The other's came late.
+/// So did the result of a record that arrived within the grace period, when no writer had one pending.
 #[test]
 fn an_idle_reader_does_not_pass_a_result_that_is_pending_behind_a_repartition() {
+    check_rollup([[1, 15], [20, 20]]);
+    check_rollup([[15, 15], [9, 20]]);
+}
+
+/// Counts the final results of the records before 10, with a pause after each burst.
+fn check_rollup(bursts: [[i64; 2]; 2]) {
     let mut app = Application::new(|builder| {
         let early = builder.stream::<String, i64>("in").filter(|_, time| *time < 10).repartition("first", Some(2));
         let windows = Windows::tumbling(WINDOW);
@@ -393,7 +400,7 @@ fn an_idle_reader_does_not_pass_a_result_that_is_pending_behind_a_repartition() 
     let all: Vec<_> = app.tasks.keys().copied().collect();
 
     let mut counted = Vec::new();
-    for times in [[1, 15], [20, 20]] {
+    for times in bursts {
         app.write("in", 0, &times);
         for _ in 0..6 {
             counted.extend(app.run(&all));

@@ -176,9 +176,10 @@ impl Task {
         of_writers.unwrap_or_else(|| self.inputs[input].next_time())
     }
 
-    /// The time of the inputs of a lineage, but not beyond a result that one of its operators still holds.
+    /// The time of the inputs of a lineage, but not beyond a result that one of its operators holds or may yet start.
     fn time_behind(&self, lineage: &Lineage, state: &mut State) -> Result<i64> {
-        let mut time = self.input_time(lineage).min(self.calls.earliest_time());
+        let reached = self.input_time(lineage).min(self.calls.earliest_time());
+        let mut time = reached.saturating_sub(lineage.grace).max(-1);
         for store in &lineage.holds {
             time = state.oldest(*store, time, 1)?.first().map_or(time, |entry| entry.time);
         }
