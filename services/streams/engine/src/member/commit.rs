@@ -203,6 +203,7 @@ impl Member {
         self.writer.send(&mut self.output, &mut self.requests);
 
         self.writer.phase = Phase::Draining(sealed);
+        self.writer.sealed_at = now.mono;
         self.writer.dirty_since = None;
         self.writer.steps = 0;
         self.work_at = Some(now.mono);
@@ -272,6 +273,7 @@ impl Member {
     fn finish_commit(&mut self, now: Now, sealed: Vec<Sealed>, out: &mut Outbox) {
         let transaction = std::mem::take(&mut self.writer.transaction);
         self.stats.note_commit(now.mono, &self.topology.0, &transaction.dropped, out);
+        self.pace_commits(now.mono);
 
         if sealed.iter().any(|sealed| sealed.has_advanced) {
             self.relax_diagnosis(now.mono);

@@ -20,6 +20,9 @@ use crate::{Bug, ErrorKind, Result};
 const SLICES_PER_TIMEOUT_MIN: u32 = 40;
 /// For how many times the duration of a slow slice a member stays slow.
 const SLOW_PERIOD_FACTOR: u32 = 10;
+/// A slow member works this many times as long as its last commit took, up to [`COMMIT_DEFERRAL_MAX`].
+const WORK_PER_COMMIT: u32 = 4;
+const COMMIT_DEFERRAL_MAX: Duration = Duration::from_secs(2);
 /// The number of steps between two looks at the memory of the state.
 const MEMORY_CHECK_STEPS: usize = 16;
 
@@ -90,6 +93,14 @@ impl Member {
                 Ok(())
             }
             outcome => outcome,
+        }
+    }
+
+    /// Follows a commit. A slow member takes no step during one, so distant brokers would leave it no time to work.
+    pub(super) fn pace_commits(&mut self, now: Instant) {
+        if self.is_slow(self.writer.sealed_at) {
+            let duration = now - self.writer.sealed_at;
+            self.writer.deferred_until = now + (WORK_PER_COMMIT * duration).min(COMMIT_DEFERRAL_MAX);
         }
     }
 

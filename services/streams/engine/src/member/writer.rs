@@ -30,6 +30,10 @@ pub(super) struct Writer {
     pub transaction: Transaction,
     /// When the first step since the last commit began was noticed.
     pub dirty_since: Option<Instant>,
+    /// When the last commit began.
+    pub sealed_at: Instant,
+    /// The commit interval does not end before.
+    pub deferred_until: Instant,
     /// The steps since the last commit began.
     pub steps: usize,
 }
@@ -78,6 +82,8 @@ impl Writer {
             phase: Phase::Absent(Instant(0)),
             transaction: Transaction::default(),
             dirty_since: None,
+            sealed_at: Instant(0),
+            deferred_until: Instant(0),
             steps: 0,
         }
     }
@@ -102,7 +108,8 @@ impl Writer {
 
     /// When the next commit begins.
     pub fn due_at(&self, settings: &Settings) -> Option<Instant> {
-        self.dirty_since.filter(|_| matches!(self.phase, Phase::Open)).map(|since| since + settings.commit_interval)
+        let since = self.dirty_since.filter(|_| matches!(self.phase, Phase::Open))?;
+        Some(self.deferred_until.max(since + settings.commit_interval))
     }
 
     /// The tasks of the commit in progress.
