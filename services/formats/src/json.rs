@@ -29,7 +29,8 @@ pub(crate) const NEVER_NULL: &str = "json.never_null";
 /// * Bytes are base64. Dates and times are written in ISO 8601, and read from that or from numbers.
 /// * A map is an object, so its keys must be values without parts.
 /// * A union's value is written bare unless two branches look alike in JSON, and then as `{"branch": value}`. Both
-///   forms are read: a bare value goes to the first branch that fits, a bare array or object to the only one.
+///   forms are read: a bare value goes to the first branch that keeps it unchanged, or else to the one that rounds
+///   it least, and a bare array or object to the only one that fits.
 #[derive(Clone, Debug)]
 pub struct JsonCodec {
     schema: Schema,

@@ -15,6 +15,7 @@ const MESSAGES_MAX: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JsonForm {
     /// That of [`JsonCodec`], which is the same for both. A document of a JSON Schema is not validated when it is read.
+    /// A text that does not fit is encoded from the standard form, unless that could change a value.
     Plain,
     /// Avro's JSON encoding, and the proto3 JSON mapping.
     Standard,
@@ -54,7 +55,25 @@ impl Transcoder {
     /// A key or value that names this schema, as one line of JSON.
     pub fn decode(&mut self, framed: &Framed<'_>) -> Result<String, CodecError> {
         let (indexes, payload) = framed.payload(self.schema.kind())?;
-        self.conversion(indexes)?.decode(payload, self.form)
+        if self.schema.kind() == SchemaType::Json && self.form == JsonForm::Plain {
+            return Ok(Json::parse(json::utf8(payload)?)?.to_string());
+        }
+        self.conversion(indexes)?.decode(payload)
+    }
+
+    /// Like [`decode`](Self::decode), for people: Avro's decimals are numbers, its dates and times are ISO 8601, and a
+    /// document of a JSON Schema is not validated. An encoder accepts the result.
+    pub fn display(&mut self, framed: &Framed<'_>) -> Result<String, CodecError> {
+        let (indexes, payload) = framed.payload(self.schema.kind())?;
+        if self.schema.kind() == SchemaType::Json {
+            return json::one_line(payload);
+        }
+        let conversion = self.conversion(indexes)?;
+        if let Conversion::Avro(encoding) = &*conversion {
+            encoding.display(payload)
+        } else {
+            conversion.decode(payload)
+        }
     }
 
     fn conversion(&mut self, indexes: Vec<usize>) -> Result<Arc<Conversion>, CodecError> {
@@ -87,10 +106,16 @@ impl FramingEncoder {
 
 #[derive(Debug)]
 enum Conversion {
-    /// By way of a value of the model.
-    Plain {
-        payload: Box<dyn Codec>,
-        json: JsonCodec,
+    PlainAvro {
+        plain: Plain,
+        standard: avro::JsonEncoding,
+    },
+    PlainProtobuf {
+        /// Reads timestamps from numbers too.
+        plain: Plain,
+        /// Keeps the nanoseconds of timestamps.
+        exact: Box<Plain>,
+        standard: protobuf::JsonMapping,
     },
     Avro(avro::JsonEncoding),
     Protobuf(protobuf::JsonMapping),
@@ -102,10 +127,15 @@ impl Conversion {
     fn new(schema: &ParsedSchema, indexes: &[usize], form: JsonForm) -> Result<Self, CodecError> {
         Ok(match (schema, form) {
             (ParsedSchema::Json(_), _) => Self::Document(schema.codec(indexes)?),
-            (ParsedSchema::Avro(_) | ParsedSchema::Protobuf(_), JsonForm::Plain) => {
-                let payload = schema.codec(indexes)?;
-                Self::Plain { json: JsonCodec::new(payload.schema().clone()), payload }
-            }
+            (ParsedSchema::Avro(schema), JsonForm::Plain) => Self::PlainAvro {
+                plain: Plain::new(avro::AvroCodec::new(schema)),
+                standard: avro::JsonEncoding::new(schema),
+            },
+            (ParsedSchema::Protobuf(schema), JsonForm::Plain) => Self::PlainProtobuf {
+                plain: Plain::new(schema.codec(indexes)?),
+                exact: Box::new(Plain::new(schema.exact_codec(indexes)?)),
+                standard: protobuf::JsonMapping::new(schema, indexes)?,
+            },
             (ParsedSchema::Avro(schema), JsonForm::Standard) => Self::Avro(avro::JsonEncoding::new(schema)),
             (ParsedSchema::Protobuf(schema), JsonForm::Standard) => {
                 Self::Protobuf(protobuf::JsonMapping::new(schema, indexes)?)
@@ -115,31 +145,140 @@ impl Conversion {
 
     fn encode(&self, text: &[u8], out: &mut Vec<u8>) -> Result<(), CodecError> {
         match self {
-            Self::Plain { payload, json } => payload.encode(&json.decode(text)?, out),
+            Self::PlainAvro { plain, standard } => {
+                let Err(error) = plain.encode(text, out) else { return Ok(()) };
+                standard.encode_unambiguous(json::utf8(text)?, out).map_err(|other| in_neither_form(error, &other))
+            }
+            Self::PlainProtobuf { plain, exact, standard } => {
+                let Err(error) = plain.encode(text, out) else { return Ok(()) };
+                let encoded = exact.encode(text, out).or_else(|_| standard.encode(json::utf8(text)?, out));
+                encoded.map_err(|other| in_neither_form(error, &other))
+            }
             Self::Avro(encoding) => encoding.encode(json::utf8(text)?, out),
             Self::Protobuf(mapping) => mapping.encode(json::utf8(text)?, out),
             Self::Document(codec) => codec.validate(text).map(|()| out.extend_from_slice(text)),
         }
     }
 
-    fn decode(&self, bytes: &[u8], form: JsonForm) -> Result<String, CodecError> {
-        match (self, form) {
-            (Self::Plain { payload, json }, _) => {
-                let mut text = Vec::new();
-                json.encode(&payload.decode(bytes)?, &mut text)?;
-                Ok(String::from_utf8(text).expect("JSON is written in UTF-8"))
-            }
-            (Self::Avro(encoding), _) => encoding.decode(bytes),
-            (Self::Protobuf(mapping), _) => mapping.decode(bytes),
-            (Self::Document(_), JsonForm::Plain) => Ok(Json::parse(json::utf8(bytes)?)?.to_string()),
-            (Self::Document(codec), JsonForm::Standard) => codec.validate(bytes).and_then(|()| json::one_line(bytes)),
+    fn decode(&self, bytes: &[u8]) -> Result<String, CodecError> {
+        match self {
+            Self::PlainAvro { plain, .. } => plain.decode(bytes),
+            Self::PlainProtobuf { exact, .. } => exact.decode(bytes),
+            Self::Avro(encoding) => encoding.decode(bytes),
+            Self::Protobuf(mapping) => mapping.decode(bytes),
+            Self::Document(codec) => codec.validate(bytes).and_then(|()| json::one_line(bytes)),
         }
     }
+}
+
+/// A conversion by way of a value of the model.
+#[derive(Debug)]
+struct Plain {
+    payload: Box<dyn Codec>,
+    json: JsonCodec,
+}
+
+impl Plain {
+    fn new(payload: impl Codec + 'static) -> Self {
+        Self { json: JsonCodec::new(payload.schema().clone()), payload: Box::new(payload) }
+    }
+
+    /// Appends nothing if it fails.
+    fn encode(&self, text: &[u8], out: &mut Vec<u8>) -> Result<(), CodecError> {
+        let start = out.len();
+        self.payload.encode(&self.json.decode(text)?, out).inspect_err(|_| out.truncate(start))
+    }
+
+    fn decode(&self, bytes: &[u8]) -> Result<String, CodecError> {
+        let mut text = Vec::new();
+        self.json.encode(&self.payload.decode(bytes)?, &mut text)?;
+        Ok(String::from_utf8(text).expect("JSON is written in UTF-8"))
+    }
+}
+
+/// Which form was meant is unknown, so errors at different places are both reported.
+fn in_neither_form(plain: CodecError, standard: &CodecError) -> CodecError {
+    if plain.path == standard.path { plain } else { CodecError::new(format!("{plain}; as standard JSON: {standard}")) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const MONEY: &str = r#"{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}"#;
+
+    fn logical(base: &str, name: &str) -> String {
+        format!(r#"{{"type":"{base}","logicalType":"{name}"}}"#)
+    }
+
+    fn transcoder(schema: &str, form: JsonForm) -> Transcoder {
+        let language = if schema.starts_with("syntax") { SchemaType::Protobuf } else { SchemaType::Avro };
+        Transcoder::new(ParsedSchema::parse(language, schema, &[]).unwrap(), form)
+    }
+
+    fn convert(schema: &str, from: JsonForm, to: JsonForm, text: &str) -> Option<String> {
+        let bytes = transcoder(schema, from).encoder(1, &[0]).unwrap().encode(text.as_bytes()).ok()?;
+        Some(transcoder(schema, to).decode(&Framed::with_header(None, &bytes).unwrap()).unwrap())
+    }
+
+    #[test]
+    fn plain_json_is_stored_as_it_was_meant_or_rejected() {
+        for (schema, text, stored) in [
+            (r#"["float","int"]"#, "123456790", Some(r#"{"int":123456790}"#)),
+            (r#"["double","long"]"#, "-9007199254740995", Some(r#"{"long":-9007199254740995}"#)),
+            (r#"["float","double"]"#, "0.5", Some(r#"{"float":0.5}"#)),
+            (r#"["float","double"]"#, "0.1000000000000000000001", Some(r#"{"double":0.1}"#)),
+            (r#"["bytes","string"]"#, r#""Oslo""#, Some(r#"{"string":"Oslo"}"#)),
+            (r#"["null","int"]"#, r#"{"int":4}"#, Some(r#"{"int":4}"#)),
+            (r#"["null","bytes"]"#, r#"{"bytes":"\u0001"}"#, Some(r#"{"bytes":"\u0001"}"#)),
+            (r#"["null","bytes"]"#, r#"{"bytes":"Oslo"}"#, None),
+            (MONEY, r#""1.005""#, None),
+            (MONEY, "100", None),
+            (&logical("int", "date"), r#""19991231""#, None),
+            (&logical("int", "time-millis"), r#""235959""#, None),
+            (&logical("int", "time-millis"), "86400000", None),
+            (&logical("long", "timestamp-millis"), r#""1700000000000""#, Some("1700000000000")),
+            (&logical("long", "timestamp-micros"), r#""1970-01-01T01:30:00.000002+0130""#, Some("2")),
+            (&logical("long", "timestamp-micros"), r#""1970-01-01T00:00:00.0000002Z""#, None),
+            (&logical("long", "local-timestamp-millis"), r#""1970-01-01T00:00:00+02""#, None),
+        ] {
+            assert_eq!(convert(schema, JsonForm::Plain, JsonForm::Standard, text).as_deref(), stored, "{text}");
+        }
+    }
+
+    #[test]
+    fn protobuf_is_read_in_both_forms_and_keeps_nanoseconds() {
+        let schema = "syntax = 'proto3'; import 'google/protobuf/timestamp.proto';
+            message M { google.protobuf.Timestamp sent_at = 1; oneof size { int64 grams = 2; } }";
+        let plain = r#"{"sent_at":"1969-12-31T23:59:59.000000100Z","size":5}"#;
+        for text in [plain, r#"{"sentAt":"1969-12-31T23:59:59.0000001Z","grams":"5"}"#] {
+            assert_eq!(convert(schema, JsonForm::Plain, JsonForm::Plain, text).as_deref(), Some(plain));
+        }
+    }
+
+    #[test]
+    fn a_value_beyond_its_logical_type_is_readable() {
+        let read = |schema, text| convert(schema, JsonForm::Standard, JsonForm::Plain, text).unwrap();
+        assert_eq!(read(MONEY, r#""\u0001\u0000\u0000""#), "655.36");
+        assert_eq!(read(r#"{"type":"int","logicalType":"time-millis"}"#, "-1"), "-1");
+    }
+
+    #[test]
+    fn logical_types_are_displayed_as_values_that_encode_to_the_same_bytes() {
+        for (schema, standard, shown) in [
+            (MONEY, r#""1""#, "0.49"),
+            (&logical("int", "date"), "1", r#""1970-01-02""#),
+            (&logical("long", "time-micros"), "1001", r#""00:00:00.001001""#),
+            (&logical("long", "timestamp-micros"), "-1", r#""1969-12-31T23:59:59.999999Z""#),
+            (&logical("long", "local-timestamp-millis"), "1", r#""1970-01-01T00:00:00.001""#),
+        ] {
+            let mut transcoder = transcoder(schema, JsonForm::Standard);
+            let encoder = transcoder.encoder(1, &[]).unwrap();
+            let bytes = encoder.encode(standard.as_bytes()).unwrap();
+            assert_eq!(transcoder.display(&Framed::with_header(None, &bytes).unwrap()).unwrap(), shown);
+            assert_eq!(encoder.encode(shown.as_bytes()).unwrap(), bytes);
+        }
+    }
 
     #[test]
     fn json_becomes_a_framed_payload_and_the_same_json_again() {

@@ -7,7 +7,11 @@ use crate::{DEPTH_MAX, zigzag};
 type Encoded = Result<(), CodecError>;
 
 pub(super) fn write(graph: &Graph, value: &Value, out: &mut Vec<u8>) -> Encoded {
-    Encoder { graph, out }.value(graph.root, value, 0)
+    write_part(graph, graph.root, value, out)
+}
+
+pub(super) fn write_part(graph: &Graph, id: NodeId, value: &Value, out: &mut Vec<u8>) -> Encoded {
+    Encoder { graph, out }.value(id, value, 0)
 }
 
 struct Encoder<'a> {

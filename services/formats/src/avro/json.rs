@@ -5,8 +5,10 @@
 //! * Logical types have the form of their underlying types.
 //!
 //! Beyond the specification, a bare value is read for a union if it fits only one branch, a missing field has its
-//! default, and floats that are not finite are `"NaN"`, `"Infinity"` and `"-Infinity"`.
+//! default, and floats that are not finite are `"NaN"`, `"Infinity"` and `"-Infinity"`. The form of [`logical`] is
+//! read too.
 
+mod logical;
 mod print;
 mod read;
 #[cfg(test)]
@@ -48,11 +50,22 @@ impl JsonEncoding {
 
     /// Appends the payload for a JSON text.
     pub(crate) fn encode(&self, text: &str, out: &mut Vec<u8>) -> Result<(), CodecError> {
-        read::read(self, &Json::parse(text)?, text.len(), out)
+        read::read(self, &Json::parse(text)?, text.len(), false, out)
+    }
+
+    /// Like [`encode`](Self::encode), for a text that may have been meant as plain JSON. It rejects bytes that could be
+    /// Base64 or the digits of a decimal, and a time that is not within a day.
+    pub(crate) fn encode_unambiguous(&self, text: &str, out: &mut Vec<u8>) -> Result<(), CodecError> {
+        read::read(self, &Json::parse(text)?, text.len(), true, out)
     }
 
     /// A payload as one line of JSON.
     pub(crate) fn decode(&self, payload: &[u8]) -> Result<String, CodecError> {
-        print::print(&self.graph, payload)
+        print::print(&self.graph, payload, false)
+    }
+
+    /// Like [`decode`](Self::decode), with logical types as their values.
+    pub(crate) fn display(&self, payload: &[u8]) -> Result<String, CodecError> {
+        print::print(&self.graph, payload, true)
     }
 }

@@ -62,11 +62,66 @@ pub fn parse_timestamp(text: &str) -> Option<i64> {
     let (time, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-']).unwrap_or(rest.len()));
     let offset = match zone.split_at_checked(1) {
         None | Some(("Z" | "z", "")) => 0,
-        Some(("+", offset)) => parse_minutes(offset)?,
-        Some(("-", offset)) => -parse_minutes(offset)?,
+        Some(("+", offset)) => parse_offset(offset)?,
+        Some(("-", offset)) => -parse_offset(offset)?,
         Some(_) => return None,
     };
     (i128::from(parse_date(date)?) * i128::from(DAY_MS) + i128::from(parse_time(time)? - offset)).try_into().ok()
+}
+
+/// Splits a time or a timestamp into its text in whole milliseconds, and the nanoseconds beyond those.
+pub(crate) fn split_nanos(text: &str) -> Option<(String, i64)> {
+    let Some((whole, rest)) = text.split_once('.') else { return Some((text.to_owned(), 0)) };
+    let (fraction, zone) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
+    if !(1..=9).contains(&fraction.len()) {
+        return None;
+    }
+    let digits = format!("{fraction:0<9}");
+    Some((format!("{whole}.{}{zone}", &digits[..3]), digits[3..].parse().ok()?))
+}
+
+/// The inverse of [`split_nanos`], for a printed time or timestamp. It adds 0, 3 or 6 digits.
+pub(crate) fn with_nanos(mut text: String, nanos: i64) -> String {
+    text.insert_str(text.trim_end_matches('Z').len(), format!("{nanos:06}").trim_end_matches("000"));
+    text
+}
+
+/// The value of one of Avro's logical types of `long` for which the model has no kind.
+pub(crate) fn parse_logical(logical_type: &str, text: &str) -> Option<i64> {
+    let (text, nanos) = split_nanos(text)?;
+    let (kind, unit) = logical_type.rsplit_once('-')?;
+    let ms = match kind {
+        "time" => parse_time(&text)?,
+        "timestamp" => parse_timestamp(&text)?,
+        // This rejects an offset, which a local timestamp would lose.
+        "local-timestamp" => parse_timestamp(&format!("{text}Z"))?,
+        _ => return None,
+    };
+    match unit {
+        "millis" if nanos == 0 => Some(ms),
+        "micros" if nanos % 1000 == 0 => (i128::from(ms) * 1000 + i128::from(nanos / 1000)).try_into().ok(),
+        _ => None,
+    }
+}
+
+/// The inverse of [`parse_logical`].
+pub(crate) fn print_logical(logical_type: &str, number: i64) -> Option<String> {
+    let (kind, unit) = logical_type.rsplit_once('-')?;
+    let (ms, micros) = if unit == "micros" { (number.div_euclid(1000), number.rem_euclid(1000)) } else { (number, 0) };
+    let text = match kind {
+        "time" if (0..DAY_MS).contains(&ms) => print_time(ms),
+        "timestamp" => print_timestamp(ms),
+        "local-timestamp" => print_timestamp(ms).replace('Z', ""),
+        _ => return None,
+    };
+    Some(with_nanos(text, micros * 1000))
+}
+
+/// `HH:MM`, `HHMM` or `HH` in milliseconds.
+fn parse_offset(text: &str) -> Option<i64> {
+    let (hours, rest) = text.split_at_checked(2)?;
+    let minutes = if rest.is_empty() { 0 } else { two_digits(rest.strip_prefix(':').unwrap_or(rest), 60)? };
+    Some((two_digits(hours, 24)? * 60 + minutes) * 60_000)
 }
 
 /// `HH:MM` in milliseconds.

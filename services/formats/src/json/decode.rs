@@ -9,7 +9,7 @@ use serde::de::{self, Deserialize, DeserializeSeed, IgnoredAny, MapAccess, SeqAc
 use serde_json::value::RawValue;
 
 use super::shape::Shape;
-use super::{Dialect, Json, excerpt, scalar, utf8};
+use super::{Dialect, Json, calendar, excerpt, scalar, utf8};
 use crate::DEPTH_MAX;
 use crate::model::{CodecError, Decimal, Field, Kind, Schema, Struct, Type, Value};
 
@@ -65,7 +65,7 @@ impl Decoder<'_> {
         match (&ty.kind, Shape::of(text)) {
             (Kind::Any, _) => untyped(&Json::parse(text)?, depth),
             _ if text == "null" && ty.optional => Ok(Value::Null),
-            (kind, shape) if text == "null" || !shape.is_accepted_for(kind) => Err(scalar::unexpected(kind, text)),
+            (kind, shape) if text == "null" || !accepts(ty, shape) => Err(scalar::unexpected(kind, text)),
             (Kind::Union(branches), _) => self.union(branches, text, depth),
             (Kind::Decimal { scale, .. }, Shape::String) if self.dialect == Dialect::Connect => {
                 match self.token(&Kind::Bytes.into(), text, depth)? {
@@ -73,12 +73,23 @@ impl Decoder<'_> {
                     _ => Err(scalar::unexpected(&ty.kind, text)),
                 }
             }
-            (kind, Shape::String) if text.contains('\\') => {
+            (_, Shape::String) if text.contains('\\') => {
                 let unescaped: String = serde_json::from_str(text).map_err(super::JsonError::from)?;
-                scalar::parse(kind, &unescaped)
+                self.string(ty, &unescaped)
             }
-            (kind, Shape::String) => scalar::parse(kind, &text[1..text.len() - 1]),
+            (_, Shape::String) => self.string(ty, &text[1..text.len() - 1]),
             (kind, Shape::Boolean | Shape::Number | Shape::Array | Shape::Object) => scalar::parse(kind, text),
+        }
+    }
+
+    fn string(&self, ty: &Type, text: &str) -> Result<Value, CodecError> {
+        match (logical_time(ty), self.dialect) {
+            (Some(name), _) => {
+                let unexpected = || CodecError::new(format!("expected a {name}, found `{}`", excerpt(text)));
+                calendar::parse_logical(name, text).map(Value::Int64).ok_or_else(unexpected)
+            }
+            (None, Dialect::Plain) => scalar::parse_string(&ty.kind, text),
+            (None, Dialect::Connect) => scalar::parse(&ty.kind, text),
         }
     }
 
@@ -93,12 +104,11 @@ impl Decoder<'_> {
         self.branch(branches, position, inner.get(), depth)
     }
 
-    /// The first branch that fits, and for an array or object the only one.
+    /// The first of the branches that fit best, and for an array or object the only one that fits.
     fn bare(&mut self, branches: &[Field], text: &str, depth: usize) -> Result<Value, CodecError> {
         self.charge(branches.len())?;
         let shape = Shape::of(text);
-        let mut candidates: Vec<usize> =
-            (0..branches.len()).filter(|&at| shape.is_accepted_for(&branches[at].ty.kind)).collect();
+        let mut candidates: Vec<usize> = (0..branches.len()).filter(|&at| accepts(&branches[at].ty, shape)).collect();
         candidates.sort_by_key(|&position| !shape.is_usual_for(&branches[position].ty.kind));
         if let [only] = candidates[..] {
             return self.branch(branches, only, text, depth);
@@ -109,9 +119,14 @@ impl Decoder<'_> {
             self.charge(WORK_PER_DEFAULT)?;
             let Ok(value) = attempt else { continue };
             if !matches!(shape, Shape::Array | Shape::Object) {
-                return Ok(value);
-            }
-            if found.replace(value).is_some() {
+                let fit = Fit::of(&value, text);
+                if fit == Fit::Exact {
+                    return Ok(value);
+                }
+                if found.as_ref().is_none_or(|best| fit < Fit::of(best, text)) {
+                    found = Some(value);
+                }
+            } else if found.replace(value).is_some() {
                 let name = excerpt(&branches[position].name);
                 return Err(CodecError::new(format!(
                     "several branches of the union fit: name one, as in {{{name:?}: ...}}"
@@ -135,6 +150,37 @@ impl Decoder<'_> {
         };
         fields.iter().zip(values).map(complete).collect::<Result<_, _>>().map(Value::Struct)
     }
+}
+
+/// How well a branch of a union keeps a bare value, best first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    Exact,
+    /// Many words happen to be valid Base64.
+    Base64,
+    RoundedTo64Bits,
+    RoundedTo32Bits,
+}
+
+impl Fit {
+    fn of(value: &Value, text: &str) -> Self {
+        match *value {
+            Value::Union(_, ref inner) => Self::of(inner, text),
+            Value::Bytes(_) => Self::Base64,
+            Value::Float64(float) if !scalar::is_exact(float, text) => Self::RoundedTo64Bits,
+            Value::Float32(float) if !scalar::is_exact(float.into(), text) => Self::RoundedTo32Bits,
+            _ => Self::Exact,
+        }
+    }
+}
+
+fn accepts(ty: &Type, shape: Shape) -> bool {
+    shape.is_accepted_for(&ty.kind) || (shape == Shape::String && logical_time(ty).is_some())
+}
+
+/// The name of a logical type such as `timestamp-micros`.
+fn logical_time(ty: &Type) -> Option<&str> {
+    ty.name.as_deref().filter(|name| ty.kind == Kind::Int64 && (name.ends_with("-micros") || name.ends_with("-millis")))
 }
 
 /// The branch and its value, if the object `text` is `{"branch": value}`.

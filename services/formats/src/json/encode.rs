@@ -1,5 +1,6 @@
 //! Values to JSON text.
 
+use super::calendar::DAY_MS;
 use super::scalar::{self, Times};
 use super::shape::Shape;
 use super::{Dialect, NEVER_NULL, excerpt};
@@ -31,6 +32,13 @@ impl Encoder<'_> {
             (Kind::Struct(id), Value::Struct(values)) => self.fields(self.schema[*id].fields(), values, depth + 1)?,
             (Kind::Union(branches), Value::Union(position, value)) if *position < branches.len() => {
                 self.union(branches, &branches[*position], value, depth)?;
+            }
+            // A payload may break the bounds of its logical type, and must be readable all the same.
+            (Kind::Decimal { scale, .. }, Value::Decimal(number)) if self.times == Times::Iso8601 => {
+                self.out.extend(number.fit(None, *scale).as_ref().unwrap_or(number).to_string().bytes());
+            }
+            (Kind::Time, &Value::Time(ms)) if self.times == Times::Iso8601 && !(0..DAY_MS).contains(&ms.into()) => {
+                self.out.extend(ms.to_string().bytes());
             }
             (kind, value) => match scalar::print(kind, value, self.times)? {
                 printed if printed.is_string => self.string(&printed.text),

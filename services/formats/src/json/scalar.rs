@@ -74,6 +74,31 @@ pub fn parse(kind: &Kind, text: &str) -> Result<Value, CodecError> {
     value.ok_or_else(|| unexpected(kind, text))
 }
 
+/// The value of `kind` that the content of a JSON string stands for.
+///
+/// Digits that may be ISO 8601 without separators, such as `20260131`, are not taken for a count since the epoch.
+pub(crate) fn parse_string(kind: &Kind, text: &str) -> Result<Value, CodecError> {
+    let iso_lengths: &[usize] = match kind {
+        Kind::Date => &[4, 6, 7, 8],
+        Kind::Time => &[2, 3, 4, 6],
+        Kind::Timestamp => &[4, 6, 7, 8, 10, 12, 14, 17],
+        _ => return parse(kind, text),
+    };
+    let whole = text.split_once('.').map_or(text, |(whole, _)| whole);
+    if iso_lengths.contains(&whole.len()) && whole.bytes().all(|byte| byte.is_ascii_digit()) {
+        let advice = "write ISO 8601 with its separators, or a number without quotes";
+        return Err(CodecError::new(format!("{:?} is ambiguous as {}: {advice}", excerpt(text), describe(kind))));
+    }
+    parse(kind, text)
+}
+
+/// Whether `float` has every digit of the number that `text` is. It does if `text` is no number, such as `"NaN"`.
+pub(super) fn is_exact(float: f64, text: &str) -> bool {
+    let Ok(written) = text.trim_matches('"').parse::<Decimal>() else { return true };
+    let printed = if float.fract() == 0.0 { format!("{float:.0}") } else { float.to_string() };
+    printed.parse::<Decimal>().and_then(|kept| kept.fit(None, written.scale())).is_ok_and(|kept| kept == written)
+}
+
 /// Also `1.0` and `1e3`.
 fn integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
     let exact = || text.parse::<Decimal>().ok()?.fit(None, 0).ok()?.unscaled();

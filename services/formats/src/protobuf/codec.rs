@@ -27,7 +27,13 @@ pub struct MessageCodec {
 impl Schema {
     /// The codec of the message at these indexes: that of a top-level message, then those of nested ones.
     pub fn codec(&self, indexes: &[usize]) -> Result<MessageCodec, CodecError> {
-        let (schema, messages) = plan::compile(&self.message(indexes)?);
+        let (schema, messages) = plan::compile(&self.message(indexes)?, false);
+        Ok(MessageCodec { schema, messages })
+    }
+
+    /// Like [`codec`](Self::codec), but a timestamp is a string in ISO 8601, which keeps its nanoseconds.
+    pub(crate) fn exact_codec(&self, indexes: &[usize]) -> Result<MessageCodec, CodecError> {
+        let (schema, messages) = plan::compile(&self.message(indexes)?, true);
         Ok(MessageCodec { schema, messages })
     }
 

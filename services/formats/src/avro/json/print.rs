@@ -1,22 +1,24 @@
 //! From the binary encoding to JSON.
 
+use super::logical;
 use crate::DEPTH_MAX;
 use crate::avro::decode::Decoder;
-use crate::avro::graph::{Graph, NodeId, Primitive, Record, Shape, Union};
+use crate::avro::graph::{Graph, Node, NodeId, Primitive, Record, Shape, Union};
 use crate::json::Printer;
 use crate::model::{CodecError, Value};
 
 type Printed = Result<(), CodecError>;
 type Input<'a> = Decoder<'a, false>;
 
-pub(super) fn print(graph: &Graph, payload: &[u8]) -> Result<String, CodecError> {
-    let mut walk = Walk { graph, out: Printer::for_payload(payload) };
+pub(super) fn print(graph: &Graph, payload: &[u8], shows_logical: bool) -> Result<String, CodecError> {
+    let mut walk = Walk { graph, shows_logical, out: Printer::for_payload(payload) };
     Input::whole(graph, payload, |input| walk.value(graph.root, input, 0))?;
     Ok(walk.out.finish())
 }
 
 struct Walk<'a> {
     graph: &'a Graph,
+    shows_logical: bool,
     out: Printer,
 }
 
@@ -26,9 +28,11 @@ impl Walk<'_> {
         match &node.shape {
             Shape::Primitive(Primitive::Null) => self.out.raw("null"),
             Shape::Primitive(Primitive::String) => self.out.string(input.string()?),
-            Shape::Primitive(Primitive::Bytes) => input.length().and_then(|length| self.binary(length, input)),
-            Shape::Primitive(primitive) => input.primitive(*primitive, node).and_then(|value| self.number(&value)),
-            Shape::Fixed(size) => self.binary(*size, input),
+            Shape::Primitive(Primitive::Bytes) => input.length().and_then(|length| self.binary(node, length, input)),
+            Shape::Primitive(primitive) => {
+                input.primitive(*primitive, node).and_then(|value| self.number(node, &value))
+            }
+            Shape::Fixed(size) => self.binary(node, *size, input),
             Shape::Enum { symbols, .. } => self.out.string(&symbols[input.position("symbol", symbols.len())?]),
             Shape::Union(union) => self.union(union, input, depth),
             Shape::Array(_) | Shape::Map(_) | Shape::Record(_) if depth == DEPTH_MAX => Err(CodecError::too_deep()),
@@ -38,7 +42,12 @@ impl Walk<'_> {
         }
     }
 
-    fn number(&mut self, value: &Value) -> Printed {
+    fn number(&mut self, node: &Node, value: &Value) -> Printed {
+        if self.shows_logical
+            && let Some(time) = logical::print_time(node, value)
+        {
+            return self.out.string(&time);
+        }
         match *value {
             // The model's time is within a day, but the underlying int need not be.
             Value::Time(ms) => self.out.scalar(&Value::Int32(ms)),
@@ -46,8 +55,12 @@ impl Walk<'_> {
         }
     }
 
-    fn binary(&mut self, length: usize, input: &mut Input<'_>) -> Printed {
-        self.out.string(&input.take(length)?.iter().copied().map(char::from).collect::<String>())
+    fn binary(&mut self, node: &Node, length: usize, input: &mut Input<'_>) -> Printed {
+        let bytes = input.take(length)?;
+        if self.shows_logical && node.decimal().is_some() {
+            return self.out.scalar(&node.binary(bytes)?);
+        }
+        self.out.string(&bytes.iter().copied().map(char::from).collect::<String>())
     }
 
     fn union(&mut self, union: &Union, input: &mut Input<'_>, depth: usize) -> Printed {

@@ -1,7 +1,8 @@
 //! From JSON to the binary encoding.
 
-use super::JsonEncoding;
-use crate::avro::graph::{NodeId, Primitive, Record, Shape, Union};
+use super::{JsonEncoding, logical};
+use crate::avro::encode;
+use crate::avro::graph::{Logical, Node, NodeId, Primitive, Record, Shape, Union};
 use crate::json::{Budget, Json, Object, excerpt, scalar, unexpected};
 use crate::model::{CodecError, Kind, Value};
 use crate::{DEPTH_MAX, zigzag};
@@ -11,8 +12,14 @@ const VALUE_COST: usize = 8;
 
 type Written = Result<(), CodecError>;
 
-pub(super) fn read(encoding: &JsonEncoding, json: &Json, text_bytes: usize, out: &mut Vec<u8>) -> Written {
-    let mut walk = Walk { encoding, out, budget: Budget::for_input(text_bytes) };
+pub(super) fn read(
+    encoding: &JsonEncoding,
+    json: &Json,
+    text_bytes: usize,
+    may_be_plain: bool,
+    out: &mut Vec<u8>,
+) -> Written {
+    let mut walk = Walk { encoding, may_be_plain, out, budget: Budget::for_input(text_bytes) };
     walk.value(encoding.graph.root, json, Place { depth: 0, is_default: false })
 }
 
@@ -25,6 +32,7 @@ struct Place {
 
 struct Walk<'a> {
     encoding: &'a JsonEncoding,
+    may_be_plain: bool,
     out: &'a mut Vec<u8>,
     budget: Budget,
 }
@@ -46,8 +54,21 @@ impl Walk<'_> {
             (Shape::Array(items), Json::Array(elements)) => self.array(*items, elements, inner),
             (Shape::Map(values), Json::Object(object)) => self.map(*values, object, inner),
             (Shape::Record(record), Json::Object(object)) => self.record(record, object, inner),
-            _ => self.scalar(id, json).ok_or_else(|| self.mismatch(id, json)),
+            _ => self.leaf(id, json, place),
         }
+    }
+
+    fn leaf(&mut self, id: NodeId, json: &Json, place: Place) -> Written {
+        let graph = &self.encoding.graph;
+        if !place.is_default {
+            if let Some(value) = logical::read(&graph[id], json) {
+                return encode::write_part(graph, id, &value?, self.out);
+            }
+            if self.may_be_plain {
+                check_unambiguous(&graph[id], json)?;
+            }
+        }
+        self.scalar(id, json).ok_or_else(|| self.mismatch(id, json))
     }
 
     fn spend(&mut self, json: &Json) -> Written {
@@ -115,6 +136,8 @@ impl Walk<'_> {
                 return Err(CodecError::new(format!("the value may be {first} or {second}: {advice}")));
             }
         }
+        let is_logical = |&branch: &NodeId| matches!(logical::read(&self.encoding.graph[branch], json), Some(Ok(_)));
+        let found = found.or_else(|| union.branches.iter().position(is_logical));
         found.map(|position| (position, json)).ok_or_else(|| self.mismatch(id, json))
     }
 
@@ -216,5 +239,18 @@ impl Walk<'_> {
             }
         };
         unexpected(expected, json)
+    }
+}
+
+fn check_unambiguous(node: &Node, json: &Json) -> Written {
+    let is_printable = |text: &str| !text.is_empty() && text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    match (&node.shape, json) {
+        (Shape::Primitive(Primitive::Bytes) | Shape::Fixed(_), Json::String(text)) if is_printable(text) => {
+            Err(CodecError::new("bytes in printable characters are ambiguous unless standard JSON is selected"))
+        }
+        (_, Json::Number(ms)) if node.logical == Some(Logical::TimeMillis) => {
+            scalar::parse(&Kind::Time, ms.as_str()).map(drop)
+        }
+        _ => Ok(()),
     }
 }

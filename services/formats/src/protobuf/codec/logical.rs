@@ -2,12 +2,15 @@
 
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
+use crate::json::calendar;
 use crate::model::{self, CodecError, Decimal, Value};
 use crate::protobuf::to_connect::params;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Logical {
     Timestamp,
+    /// A timestamp as a string in ISO 8601.
+    TimestampText,
     Decimal,
     Wrapper,
 }
@@ -38,11 +41,20 @@ impl Logical {
     /// The value that the fields of the message stand for.
     pub(super) fn value(self, mut fields: Vec<Value>) -> Result<Value, CodecError> {
         match (self, fields.as_slice()) {
-            (Self::Timestamp, &[Value::Int64(seconds), Value::Int32(nanos @ 0..1_000_000_000)]) => {
+            (
+                Self::Timestamp | Self::TimestampText,
+                &[Value::Int64(seconds), Value::Int32(nanos @ 0..1_000_000_000)],
+            ) => {
                 let millis = i64::try_from(i128::from(seconds) * 1000 + i128::from(nanos / 1_000_000));
-                millis.map(Value::Timestamp).map_err(|_| CodecError::new("the timestamp is out of range"))
+                let millis = millis.map_err(|_| CodecError::new("the timestamp is out of range"))?;
+                if self == Self::Timestamp {
+                    return Ok(Value::Timestamp(millis));
+                }
+                Ok(Value::String(calendar::with_nanos(calendar::print_timestamp(millis), (nanos % 1_000_000).into())))
             }
-            (Self::Timestamp, _) => Err(CodecError::new("the nanoseconds of the timestamp are out of range")),
+            (Self::Timestamp | Self::TimestampText, _) => {
+                Err(CodecError::new("the nanoseconds of the timestamp are out of range"))
+            }
             (Self::Decimal, [Value::Bytes(unscaled), _, Value::Int32(scale)]) => {
                 Decimal::from_be_bytes(unscaled, *scale).map(Value::Decimal)
             }
@@ -54,19 +66,25 @@ impl Logical {
     /// The fields of the message that stands for `value`.
     pub(super) fn fields(self, value: &Value) -> Result<Vec<Value>, CodecError> {
         match (self, value) {
-            (Self::Timestamp, Value::Timestamp(millis)) => Ok(vec![
-                Value::Int64(millis.div_euclid(1000)),
-                Value::Int32(millis.rem_euclid(1000) as i32 * 1_000_000),
-            ]),
+            (Self::Timestamp, Value::Timestamp(millis)) => Ok(timestamp_fields(*millis, 0)),
+            (Self::TimestampText, Value::String(text)) => {
+                let mismatch = || CodecError::mismatch("timestamp", value);
+                let (whole, nanos) = calendar::split_nanos(text).ok_or_else(mismatch)?;
+                Ok(timestamp_fields(calendar::parse_timestamp(&whole).ok_or_else(mismatch)?, nanos))
+            }
             (Self::Decimal, Value::Decimal(decimal)) => {
                 let unscaled = Value::Bytes(decimal.to_be_bytes().into());
                 Ok(vec![unscaled, Value::Int64(decimal.precision().into()), Value::Int32(decimal.scale())])
             }
             (Self::Wrapper, _) => Ok(vec![value.clone()]),
-            (Self::Timestamp, _) => Err(CodecError::mismatch("timestamp", value)),
+            (Self::Timestamp | Self::TimestampText, _) => Err(CodecError::mismatch("timestamp", value)),
             (Self::Decimal, _) => Err(CodecError::mismatch("decimal", value)),
         }
     }
+}
+
+fn timestamp_fields(millis: i64, nanos: i64) -> Vec<Value> {
+    vec![Value::Int64(millis.div_euclid(1000)), Value::Int32((millis.rem_euclid(1000) * 1_000_000 + nanos) as i32)]
 }
 
 /// The type of a decimal field. Confluent's converters give its precision and scale as `params` of `field_meta`.

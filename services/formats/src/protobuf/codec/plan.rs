@@ -50,8 +50,8 @@ pub(super) enum Element {
     Group(usize),
 }
 
-pub(super) fn compile(root: &MessageDescriptor) -> (model::Schema, Vec<Message>) {
-    let mut compiler = Compiler::default();
+pub(super) fn compile(root: &MessageDescriptor, keeps_nanos: bool) -> (model::Schema, Vec<Message>) {
+    let mut compiler = Compiler { keeps_nanos, ..Compiler::default() };
     let root = compiler.declare(root);
     let mut messages = Vec::new();
     while let Some((id, descriptor)) = compiler.declared.get(messages.len()).cloned() {
@@ -62,6 +62,7 @@ pub(super) fn compile(root: &MessageDescriptor) -> (model::Schema, Vec<Message>)
 
 #[derive(Default)]
 struct Compiler {
+    keeps_nanos: bool,
     builder: SchemaBuilder,
     declared: Vec<(StructId, MessageDescriptor)>,
     ids: BTreeMap<String, StructId>,
@@ -78,7 +79,7 @@ impl Compiler {
     }
 
     fn define(&mut self, id: StructId, descriptor: &MessageDescriptor) -> Message {
-        let mut message = Message { logical: Logical::of(descriptor), ..Message::default() };
+        let mut message = Message { logical: self.logical(descriptor), ..Message::default() };
         let mut columns: Vec<model::Field> = Vec::new();
         let mut oneofs: BTreeMap<String, (usize, Vec<model::Field>)> = BTreeMap::new();
         let mut fields: Vec<_> = descriptor.fields().collect();
@@ -114,6 +115,11 @@ impl Compiler {
         message.fields.sort_by_key(|field| field.number);
         self.builder.define(id, columns);
         message
+    }
+
+    fn logical(&self, message: &MessageDescriptor) -> Option<Logical> {
+        let logical = Logical::of(message)?;
+        Some(if self.keeps_nanos && logical == Logical::Timestamp { Logical::TimestampText } else { logical })
     }
 
     fn element(&mut self, field: &FieldDescriptor) -> Element {
@@ -153,8 +159,9 @@ impl Compiler {
 
     fn element_kind(&mut self, field: &FieldDescriptor) -> model::Kind {
         let Kind::Message(message) = field.kind() else { return self.scalar(field.kind()).model() };
-        match (Logical::of(&message), message.fields().next()) {
+        match (self.logical(&message), message.fields().next()) {
             (Some(Logical::Timestamp), _) => model::Kind::Timestamp,
+            (Some(Logical::TimestampText), _) => model::Kind::String,
             (Some(Logical::Decimal), _) => decimal_kind(field),
             (Some(Logical::Wrapper), Some(wrapped)) => self.scalar(wrapped.kind()).model(),
             (Some(Logical::Wrapper) | None, _) => model::Kind::Struct(self.declare(&message)),
