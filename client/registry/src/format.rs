@@ -119,8 +119,7 @@ impl Format {
     }
 
     fn fetch(&self, schema: SchemaRef) -> Result<ParsedSchema, SerdeError> {
-        let client = &self.registry.client;
-        let error = match client.schema(schema).and_then(|definition| client.resolve(definition)) {
+        let error = match self.registry.client.closure(schema, &self.subject) {
             Ok(closure) => return closure.parse().map_err(SerdeError::new),
             Err(error) => error,
         };

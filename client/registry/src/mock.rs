@@ -45,7 +45,8 @@ impl Transport for Mock {
 impl Versions {
     fn handle_request(&mut self, method: Method, target: &str, body: &[u8]) -> Result<Value, Rejection> {
         let decode = |subject| percent::decode(subject).map_err(invalid);
-        let segments: Vec<&str> = target.split('/').skip(1).collect();
+        let path = target.split_once('?').map_or(target, |(path, _)| path);
+        let segments: Vec<&str> = path.split('/').skip(1).collect();
         match (method, &segments[..]) {
             (Method::Post, ["subjects", subject, "versions"]) => self.register(decode(subject)?, canonical(body)?),
             (Method::Post, ["subjects", subject]) => self.look_up(&decode(subject)?, &canonical(body)?),

@@ -167,8 +167,14 @@ impl Producing<'_> {
     }
 
     fn submit(&mut self, line: Bytes) {
-        self.submitted += 1;
+        let is_blank = !self.args.whole_files && line.trim_ascii().is_empty();
         let mut record = self.args.record(line);
+        // A blank line has no JSON value, but it may stand for a tombstone.
+        if is_blank && record.value.is_some() && self.encoder.encodes_values() {
+            return;
+        }
+
+        self.submitted += 1;
         if let Err(reason) = self.encoder.encode(&mut record.key, &mut record.value) {
             return self.fail(&format!("record {}: {reason}", self.submitted));
         }

@@ -110,7 +110,7 @@ pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Fail
     let (filter, left) = (Filter::new(&query.texts)?, query.ranges(call).await?);
     let mut search = Search {
         total: left.values().map(|it| it.end - it.start).fold(0, i64::saturating_add),
-        decoder: Decoder::new(&call.request.caller),
+        decoder: Decoder::for_display(&call.request.caller, &query.topic),
         report_at: call.host().now().mono + PROGRESS_INTERVAL,
         call,
         query,

@@ -5,6 +5,7 @@
 
 mod cache;
 mod call;
+mod context;
 mod error;
 mod references;
 #[cfg(test)]
@@ -19,6 +20,7 @@ use serde_json::{Value, json};
 
 pub use self::cache::SchemaCache;
 pub use self::call::Call;
+pub use self::context::Location;
 pub use self::error::{ErrorCode, RegistryError};
 pub use self::references::{Closure, Resolver};
 pub use self::types::{Definition, Reference, Registered, SubjectVersion, Usage, Verdict, Version};
@@ -61,7 +63,16 @@ impl<T: Transport> RegistryClient<T> {
         self.send(&Call::version(subject, version, deleted))
     }
 
-    /// The schema with an id or a GUID.
+    /// The schema that a record of `subject` names, with its references. The subject selects the context of an id.
+    pub fn closure(&self, schema: SchemaRef, subject: &str) -> Result<Closure, RegistryError> {
+        let mut definition = self.send(&Call::schema_in(schema, subject))?;
+        if definition.has_relative_references() {
+            definition = definition.located(&self.send(&Call::locations(schema, subject))?);
+        }
+        self.resolve(definition)
+    }
+
+    /// The schema with a GUID, or with an id of the default context. Records need [`closure`](Self::closure).
     pub fn schema(&self, schema: SchemaRef) -> Result<Definition, RegistryError> {
         self.send(&Call::schema(schema))
     }

@@ -160,7 +160,9 @@ impl Encoder {
 /// Turns the keys and values of records into their JSON form. It remembers the schemas that it has met.
 pub struct Decoder {
     caller: Caller,
-    lookups: BTreeMap<SchemaRef, Lookup>,
+    topic: Rc<str>,
+    is_for_display: bool,
+    lookups: BTreeMap<(SchemaRef, Part, Rc<str>), Lookup>,
 }
 
 /// What the registry has responded for a schema. Failures count too, or every record would repeat the request.
@@ -173,7 +175,19 @@ struct Lookup {
 impl Decoder {
     /// A decoder that looks schemas up with the caller's permissions.
     pub fn new(caller: &Caller) -> Self {
-        Self { caller: caller.clone(), lookups: BTreeMap::new() }
+        Self { caller: caller.clone(), topic: Rc::default(), is_for_display: false, lookups: BTreeMap::new() }
+    }
+
+    /// A decoder for the records of `topic` that writes values as [`Transcoder::display`] does.
+    pub fn for_display(caller: &Caller, topic: &str) -> Self {
+        Self { topic: topic.into(), is_for_display: true, ..Self::new(caller) }
+    }
+
+    /// Names the topic of the next records. Its subjects select the context of their schema ids.
+    pub(crate) fn set_topic(&mut self, topic: &str) {
+        if *self.topic != *topic {
+            self.topic = topic.into();
+        }
     }
 
     /// The key or value in this format, without line breaks; `None` if it is null.
@@ -219,30 +233,37 @@ impl Decoder {
         let header = if part == Part::Key { KEY_HEADER } else { VALUE_HEADER };
         let framed = Framed::new(&record.headers, header, bytes)
             .map_err(|error| Failure::new(CONVERSION_FAILED, format_args!("The {part} names no schema: {error}")))?;
-        let transcoder = self.transcoder(proxy, framed.schema).await?;
+        let transcoder = self.transcoder(proxy, framed.schema, part).await?;
         let mut transcoder = transcoder.borrow_mut();
         let kind = transcoder.schema().kind();
         if let Some(wanted) = wanted.filter(|&wanted| wanted != kind) {
             let message = format!("The {part} has schema {}, whose type is {kind} and not {wanted}", framed.schema);
             return Err(Failure::new(CONVERSION_FAILED, message));
         }
-        let json = transcoder.decode(&framed).map_err(|error| does_not_fit(part, framed.schema, error))?;
+        let json = if self.is_for_display { transcoder.display(&framed) } else { transcoder.decode(&framed) };
+        let json = json.map_err(|error| does_not_fit(part, framed.schema, error))?;
         Ok((kind, raw(json)))
     }
 
-    async fn transcoder(&mut self, proxy: &Proxy, schema: SchemaRef) -> Result<Rc<RefCell<Transcoder>>, Failure> {
-        if let Some(lookup) = self.lookups.get(&schema).filter(|lookup| proxy.host.now().mono < lookup.expiry)
+    async fn transcoder(
+        &mut self,
+        proxy: &Proxy,
+        schema: SchemaRef,
+        part: Part,
+    ) -> Result<Rc<RefCell<Transcoder>>, Failure> {
+        let key = (schema, part, Rc::clone(&self.topic));
+        if let Some(lookup) = self.lookups.get(&key).filter(|lookup| proxy.host.now().mono < lookup.expiry)
             && let Some(transcoder) = lookup.result.clone()?.upgrade()
         {
             return Ok(transcoder);
         }
-        let found = Registry { proxy, caller: &self.caller }.find(schema).await;
+        let found = Registry { proxy, caller: &self.caller }.find(schema, &format!("{}-{part}", self.topic)).await;
         let found = found.map_err(|error| schemas::failure(&error, CONVERSION_FAILED));
         if self.lookups.len() == LOOKUPS_MAX {
             self.lookups.clear();
         }
         let result = found.as_ref().map(Rc::downgrade).map_err(Failure::clone);
-        self.lookups.insert(schema, Lookup { result, expiry: proxy.host.now().mono + LOOKUP_AGE_MAX });
+        self.lookups.insert(key, Lookup { result, expiry: proxy.host.now().mono + LOOKUP_AGE_MAX });
         found
     }
 }

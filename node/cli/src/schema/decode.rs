@@ -26,6 +26,9 @@ pub struct DecodeOptions {
     /// The same for keys.
     #[arg(long)]
     pub decode_keys: bool,
+    /// Print Avro's JSON encoding or the proto3 JSON mapping, and not plain JSON.
+    #[arg(long)]
+    standard_json: bool,
     #[command(flatten)]
     registry: RegistryOption,
 }
@@ -52,7 +55,8 @@ impl<'a> RecordDecoder<'a> {
             ("value", self.options.decode, VALUE_HEADER, &mut decoded.value),
         ] {
             if let Some(bytes) = bytes.as_mut().filter(|_| is_wanted) {
-                *bytes = self.decode_part(record, header, bytes).map_err(|error| {
+                let subject = format!("{}-{part}", partition.topic);
+                *bytes = self.decode_part(record, &subject, header, bytes).map_err(|error| {
                     let (TopicPartition { topic, index }, offset) = (partition, record.offset);
                     error.within(&format!("cannot decode the {part} at offset {offset} of {topic}-{index}"))
                 })?;
@@ -61,10 +65,11 @@ impl<'a> RecordDecoder<'a> {
         Ok(decoded)
     }
 
-    fn decode_part(&mut self, record: &Record, header: &str, bytes: &[u8]) -> Result<Bytes, CliError> {
+    fn decode_part(&mut self, record: &Record, subject: &str, header: &str, bytes: &[u8]) -> Result<Bytes, CliError> {
         let damaged = |error: CodecError| CliError::Damaged(printable(&error.to_string()));
         let framed = Framed::new(&record.headers, header, bytes).map_err(damaged)?;
-        let build = |closure: &Closure| Ok(Transcoder::new(closure.parse()?, JsonForm::Plain));
-        Ok(self.schemas.get(&self.registry, framed.schema, build)?.decode(&framed).map_err(damaged)?.into())
+        let form = if self.options.standard_json { JsonForm::Standard } else { JsonForm::Plain };
+        let build = |closure: &Closure| Ok(Transcoder::new(closure.parse()?, form));
+        Ok(self.schemas.get(&self.registry, framed.schema, subject, build)?.decode(&framed).map_err(damaged)?.into())
     }
 }

@@ -32,7 +32,7 @@ pub fn run(args: &Args, registry: &Registry) -> Result<Output, CliError> {
     let subject = &args.subject;
     let (new, label, from) = match &args.file {
         Some(file) => {
-            let new = canonical(args.source.read(file, registry)?, registry)?;
+            let new = canonical(args.source.read(file, registry)?, subject, registry)?;
             (new, file.display().to_string(), args.from.unwrap_or(Version::Latest))
         }
         None => {
@@ -62,9 +62,9 @@ fn version_before(subject: &str, version: i32, registry: &Registry) -> Result<Ve
 }
 
 /// A file's schema as a registry would store it, so that comments and spelling do not show as changes.
-fn canonical(schema: Definition, registry: &Registry) -> Result<Definition, RegistryError> {
-    let closure = registry.resolve(schema)?;
-    Ok(Definition { text: closure.parse()?.canonical(), ..closure.definition })
+fn canonical(schema: Definition, subject: &str, registry: &Registry) -> Result<Definition, RegistryError> {
+    let closure = registry.resolve(schema.clone().in_context_of(subject))?;
+    Ok(Definition { text: closure.parse()?.canonical(), ..schema })
 }
 
 fn with_references(schema: &Definition) -> String {

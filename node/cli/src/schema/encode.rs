@@ -6,7 +6,7 @@ use bytes::Bytes;
 use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::model::CodecError;
-use highwater_formats::registry_client::{RegistryError, Version};
+use highwater_formats::registry_client::{Closure, RegistryError, Version};
 use highwater_formats::transcoder::{FramingEncoder, JsonForm, Transcoder};
 
 use super::source::SourceOptions;
@@ -33,6 +33,9 @@ pub struct EncodeOptions {
     /// The Protobuf message of the keys [default: the first in the schema].
     #[arg(long, value_name = "NAME", requires = "key_schema")]
     key_message: Option<String>,
+    /// Read only Avro's JSON encoding or the proto3 JSON mapping. Avro's bytes are then not base64.
+    #[arg(long)]
+    standard_json: bool,
     #[command(flatten)]
     registry: RegistryOption,
 }
@@ -57,14 +60,18 @@ impl Source {
         }
     }
 
-    /// The id of the schema. `subject` is the topic's.
-    fn id(&self, subject: &str, registry: &Registry) -> Result<i32, CliError> {
-        Ok(match self {
-            Self::Latest => registry.version(subject, Version::Latest, false)?.id,
-            Self::Subject(subject) => registry.version(subject, Version::Latest, false)?.id,
+    /// The schema and its id. `subject` is the topic's.
+    fn fetch(&self, subject: &str, registry: &Registry) -> Result<(i32, Closure), CliError> {
+        let subject = if let Self::Subject(named) = self { named } else { subject };
+        let id = match self {
+            Self::Latest | Self::Subject(_) => {
+                let latest = registry.version(subject, Version::Latest, false)?;
+                return Ok((latest.id, registry.resolve(latest.definition.in_context_of(&latest.subject))?));
+            }
             Self::Id(id) => *id,
             Self::File(path) => registry.register(subject, &SourceOptions::default().read(path, registry)?, false)?,
-        })
+        };
+        Ok((id, registry.closure(SchemaRef::Id(id), subject)?))
     }
 }
 
@@ -77,15 +84,22 @@ pub struct RecordEncoder {
 impl RecordEncoder {
     /// Fetches the schemas. Without a schema flag, the registry is not used.
     pub fn new(options: &EncodeOptions, topic: &str, client: &ClientOptions) -> Result<Self, CliError> {
+        let form = if options.standard_json { JsonForm::Standard } else { JsonForm::Plain };
         let encoder = |part: &str, source: &Source, message: &Option<String>| {
             let registry = client.registry(&options.registry)?;
-            framing_encoder(source.id(&format!("{topic}-{part}"), &registry)?, message.as_deref(), &registry)
+            let (id, closure) = source.fetch(&format!("{topic}-{part}"), &registry)?;
+            framing_encoder(id, &closure, message.as_deref(), form)
         };
         let value = options.value_schema.as_ref().or(options.schema.then_some(&Source::Latest));
         Ok(Self {
             key: options.key_schema.as_ref().map(|source| encoder("key", source, &options.key_message)).transpose()?,
             value: value.map(|source| encoder("value", source, &options.value_message)).transpose()?,
         })
+    }
+
+    /// Whether values are read as JSON.
+    pub fn encodes_values(&self) -> bool {
+        self.value.is_some()
     }
 
     /// Replaces a key and a value by their payloads. Null stays null.
@@ -100,9 +114,14 @@ impl RecordEncoder {
     }
 }
 
-fn framing_encoder(id: i32, message: Option<&str>, registry: &Registry) -> Result<FramingEncoder, CliError> {
+fn framing_encoder(
+    id: i32,
+    closure: &Closure,
+    message: Option<&str>,
+    form: JsonForm,
+) -> Result<FramingEncoder, CliError> {
     let unusable = |error: CodecError| usage(format!("cannot encode with schema {id}: {error}"));
-    let schema = registry.resolve(registry.schema(SchemaRef::Id(id))?)?.parse().map_err(RegistryError::from)?;
+    let schema = closure.parse().map_err(RegistryError::from)?;
     let indexes = match (&schema, message) {
         (_, None) => vec![0],
         (ParsedSchema::Protobuf(schema), Some(name)) => schema.message_indexes(name).map_err(unusable)?,
@@ -110,5 +129,5 @@ fn framing_encoder(id: i32, message: Option<&str>, registry: &Registry) -> Resul
             return Err(usage(format!("schema {id} is not Protobuf, so it has no messages")));
         }
     };
-    Transcoder::new(schema, JsonForm::Plain).encoder(id, &indexes).map_err(unusable)
+    Transcoder::new(schema, form).encoder(id, &indexes).map_err(unusable)
 }

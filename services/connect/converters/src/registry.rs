@@ -3,7 +3,7 @@
 //! Invariants:
 //! * Only what the registry says about a record or its schema is a data error. An outage or a denial is not, so that
 //!   `errors.tolerance` never skips a record for one.
-//! * The registry is asked once for each schema and topic that is written, and once for each id that is read.
+//! * The registry is asked once for each schema and topic that is written, and once for each id and topic that is read.
 
 mod client;
 mod keys;
@@ -11,7 +11,7 @@ mod keys;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{Config, Converter, Data, Error, ErrorKind, Pending, Plugin, Result, Setup, Side};
 use highwater_formats::connect::{Decoding, Encoding, Options};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
-use highwater_formats::registry_client::{self, Call, Definition, Version};
+use highwater_formats::registry_client::{self, Call, Closure, Definition, Version};
 use highwater_formats::{ParsedSchema, SchemaType};
 
 use self::client::Registry;
@@ -28,6 +28,8 @@ use crate::SchemaCache;
 
 /// The most topics for which a schema's id is remembered.
 const TOPICS_MAX: usize = 4096;
+/// The most pairs of a topic and an id whose schema is remembered for reading.
+const READ_IDS_MAX: usize = 65_536;
 /// The most text of the schemas that are kept for reading.
 const READ_SCHEMA_BYTES_MAX: usize = 16 << 20;
 
@@ -41,18 +43,21 @@ struct RegistryConverter {
     language: SchemaType,
     options: Options,
     registry: Registry,
+    side: Side,
     subjects: Subjects,
     choice: Choice,
     /// The schemas of data without one: those of the scalars, and last that of anything.
     implied: Vec<Arc<Schema>>,
     writers: SchemaCache<Writers>,
-    readers: registry_client::SchemaCache<Rc<Reader>, (SchemaRef, Vec<usize>)>,
+    readers: registry_client::SchemaCache<Rc<Reader>, (Closure, Vec<usize>)>,
+    /// By topic too, since topics in different contexts use one id for different schemas.
+    readers_by_id: BTreeMap<(SchemaRef, String, Vec<usize>), Weak<Reader>>,
 }
 
 /// How a subject is named.
 #[derive(Clone, Copy)]
 enum Subjects {
-    Topic(Side),
+    Topic,
     Record,
     TopicRecord,
 }
@@ -101,11 +106,13 @@ impl RegistryConverter {
             language,
             options: keys::options(language, &setup.config)?,
             registry: Registry::new(setup)?,
+            side: setup.side,
             subjects: Subjects::of(setup)?,
             choice: Choice::of(&setup.config, setup.is_trial),
             implied: kinds.map(|kind| Arc::new(Schema::new(kind))).collect(),
             writers: SchemaCache::default(),
             readers: registry_client::SchemaCache::new(READ_SCHEMA_BYTES_MAX),
+            readers_by_id: BTreeMap::new(),
         }))
     }
 
@@ -143,18 +150,22 @@ impl RegistryConverter {
                 (found.map_err(|error| error.about(format_args!("looking up the schema in {subject}")))?.id, None, None)
             }
             Choice::Id(id) => {
-                (id, Some(self.registry.send(&Call::schema(SchemaRef::Id(id))).await.map_err(unusable)?), None)
+                let subject = self.topic_subject(topic);
+                (id, Some(self.registry.schema(SchemaRef::Id(id), &subject).await.map_err(unusable)?), None)
             }
             Choice::Latest { lifetime } => {
                 let subject = self.subject(topic, schema)?;
                 let latest =
                     self.registry.send(&Call::version(&subject, Version::Latest, false)).await.map_err(unusable)?;
-                (latest.id, Some(latest.definition), lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime)))
+                let expires = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
+                (latest.id, Some(latest.definition.in_context_of(&latest.subject)), expires)
             }
         };
         let encoding = match target {
             Some(target) => {
-                Rc::new(Encoding::with_target(schema, self.parse(target).await.map_err(unusable)?.0, self.options)?)
+                let closure = self.resolve(target).await.map_err(unusable)?;
+                let target = closure.parse().map_err(Error::data).map_err(unusable)?;
+                Rc::new(Encoding::with_target(schema, target, self.options)?)
             }
             None => self.derived(schema)?,
         };
@@ -182,8 +193,7 @@ impl RegistryConverter {
 
     fn subject(&mut self, topic: &str, schema: &Arc<Schema>) -> Result<String> {
         let prefix = match self.subjects {
-            Subjects::Topic(Side::Key) => return Ok(format!("{topic}-key")),
-            Subjects::Topic(Side::Value) => return Ok(format!("{topic}-value")),
+            Subjects::Topic => return Ok(self.topic_subject(topic)),
             Subjects::Record => String::new(),
             Subjects::TopicRecord => format!("{topic}-"),
         };
@@ -194,36 +204,53 @@ impl RegistryConverter {
         Ok(prefix + &name)
     }
 
-    async fn read(&mut self, bytes: Option<&Bytes>) -> Result<Data> {
+    fn topic_subject(&self, topic: &str) -> String {
+        match self.side {
+            Side::Key => format!("{topic}-key"),
+            Side::Value => format!("{topic}-value"),
+        }
+    }
+
+    async fn read(&mut self, topic: &str, bytes: Option<&Bytes>) -> Result<Data> {
         let Some(bytes) = bytes else { return Ok(Data::NULL) };
         let framed = Framed::with_header(None, bytes).map_err(|error| {
             Error::data(error).with_remedy("Choose the converter that matches the topic's serializer.")
         })?;
         let (indexes, payload) = framed.payload(self.language)?;
-        let Reader { decoding, is_raw } = &*self.reader(framed.schema, indexes).await?;
+        let Reader { decoding, is_raw } = &*self.reader(topic, framed.schema, indexes).await?;
         let value = if *is_raw { Value::Bytes(bytes.slice_ref(payload)) } else { decoding.decode(payload)? };
         Ok(Data::new(decoding.schema(), value))
     }
 
-    async fn reader(&mut self, id: SchemaRef, indexes: Vec<usize>) -> Result<Rc<Reader>> {
-        if let Ok(known) = self.readers.get_or_build((id, indexes.clone()), |_| Err(())) {
-            return Ok(Rc::clone(known));
+    async fn reader(&mut self, topic: &str, id: SchemaRef, indexes: Vec<usize>) -> Result<Rc<Reader>> {
+        let key = (id, topic.to_owned(), indexes.clone());
+        if let Some(known) = self.readers_by_id.get(&key).and_then(Weak::upgrade) {
+            return Ok(known);
         }
+
         let about = |error: Error| error.about(format_args!("the schema {id}"));
-        let definition = self.registry.send(&Call::schema(id)).await.map_err(about)?;
-        let (source, bytes) = self.parse(definition).await.map_err(about)?;
-        let reader = Reader { decoding: Decoding::new(&source, &indexes, self.options)?, is_raw: is_raw(&source) };
-        self.readers.get_or_build((id, indexes), |_| Ok((Rc::new(reader), bytes))).cloned()
+        let subject = self.topic_subject(topic);
+        let definition = self.registry.schema(id, &subject).await.map_err(about)?;
+        let closure = self.resolve(definition).await.map_err(about)?;
+        let reader = self.readers.get_or_build((closure, indexes), |(closure, indexes)| -> Result<_> {
+            let source = closure.parse().map_err(Error::data).map_err(about)?;
+            let reader = Reader { decoding: Decoding::new(&source, indexes, self.options)?, is_raw: is_raw(&source) };
+            Ok((Rc::new(reader), closure.bytes()))
+        })?;
+
+        if self.readers_by_id.len() == READ_IDS_MAX {
+            self.readers_by_id.clear();
+        }
+        self.readers_by_id.insert(key, Rc::downgrade(reader));
+        Ok(Rc::clone(reader))
     }
 
-    /// With the size of its text and that of its references.
-    async fn parse(&mut self, definition: Definition) -> Result<(ParsedSchema, usize)> {
+    async fn resolve(&mut self, definition: Definition) -> Result<Closure> {
         if definition.schema_type != self.language {
             return Err(Error::data(format_args!("its language is {}, not {}", definition.schema_type, self.language))
                 .with_remedy("Choose the converter of that language."));
         }
-        let closure = self.registry.resolve(definition).await?;
-        Ok((closure.parse().map_err(Error::data)?, closure.bytes()))
+        self.registry.resolve(definition).await
     }
 }
 
@@ -232,8 +259,8 @@ impl Converter for RegistryConverter {
         Box::pin(self.write(topic, data))
     }
 
-    fn decode<'a>(&'a mut self, _: &'a str, bytes: Option<&'a Bytes>) -> Pending<'a, Result<Data>> {
-        Box::pin(self.read(bytes))
+    fn decode<'a>(&'a mut self, topic: &'a str, bytes: Option<&'a Bytes>) -> Pending<'a, Result<Data>> {
+        Box::pin(self.read(topic, bytes))
     }
 }
 
@@ -241,7 +268,7 @@ impl Subjects {
     fn of(Setup { config, side, .. }: &Setup) -> Result<Self> {
         let key = if *side == Side::Key { "key.subject.name.strategy" } else { "value.subject.name.strategy" };
         match config.string(key).trim_start_matches("io.confluent.kafka.serializers.subject.") {
-            "TopicNameStrategy" => Ok(Self::Topic(*side)),
+            "TopicNameStrategy" => Ok(Self::Topic),
             "RecordNameStrategy" => Ok(Self::Record),
             "TopicRecordNameStrategy" => Ok(Self::TopicRecord),
             _ => Err(Error::config(format_args!(

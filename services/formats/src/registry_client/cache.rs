@@ -9,10 +9,10 @@ use crate::framing::SchemaRef;
 /// The least that an entry counts, so that the size limits the number of entries too.
 const ENTRY_BYTES_MIN: usize = 4096;
 
-/// Parsed schemas or codecs, by id unless another key is named. An id never changes its schema, so entries do not
-/// expire. The least recently used ones are evicted.
+/// Parsed schemas or codecs, by id and subject unless another key is named. An id never changes its schema, so
+/// entries do not expire. The least recently used ones are evicted.
 #[derive(Debug)]
-pub struct SchemaCache<V, K = SchemaRef> {
+pub struct SchemaCache<V, K = (SchemaRef, String)> {
     entries: BTreeMap<K, Entry<V>>,
     bytes: usize,
     bytes_max: usize,
@@ -63,10 +63,11 @@ impl<V> SchemaCache<V> {
         &mut self,
         client: &RegistryClient<impl Transport>,
         schema: SchemaRef,
+        subject: &str,
         build: impl FnOnce(&Closure) -> Result<V, SchemaError>,
     ) -> Result<&mut V, RegistryError> {
-        self.get_or_build(schema, |&schema| {
-            let closure = client.resolve(client.schema(schema)?)?;
+        self.get_or_build((schema, subject.to_owned()), |_| {
+            let closure = client.closure(schema, subject)?;
             Ok((build(&closure)?, closure.bytes()))
         })
     }

@@ -1,13 +1,11 @@
 //! A request to a registry as a value, for callers that cannot block on a [`Transport`](super::Transport).
 
-use std::marker::PhantomData;
-
 use highwater_http::percent::encode;
 use highwater_http::{Method, Response};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Definition, Registered, RegistryError, SubjectVersion, Usage, Version, normalizing};
+use super::{Definition, Location, Registered, RegistryError, SubjectVersion, Usage, Version, context, normalizing};
 use crate::framing::SchemaRef;
 
 /// A request whose response is an `R`.
@@ -19,19 +17,21 @@ pub struct Call<R> {
     pub target: String,
     /// The body, of the type [`MEDIA_TYPE`](super::MEDIA_TYPE).
     pub body: Option<Vec<u8>>,
-    result: PhantomData<fn() -> R>,
+    /// The result that an error stands for, if any.
+    recover: fn(&RegistryError) -> Option<R>,
 }
 
 impl<R: DeserializeOwned> Call<R> {
     pub(super) fn new(method: Method, target: &str, body: Option<Value>) -> Self {
         let body = body.map(|body| body.to_string().into_bytes());
-        Self { method, target: target.to_owned(), body, result: PhantomData }
+        Self { method, target: target.to_owned(), body, recover: |_| None }
     }
 
     /// The result that a response to this request stands for.
     pub fn read(&self, response: &Response) -> Result<R, RegistryError> {
         if !response.is_success() {
-            return Err(RegistryError::of(response));
+            let error = RegistryError::of(response);
+            return (self.recover)(&error).ok_or(error);
         }
         serde_json::from_slice(&response.body)
             .map_err(|error| RegistryError::Malformed(format!("{} {}: {error}", self.method, self.target)))
@@ -52,7 +52,7 @@ impl Call<SubjectVersion> {
 }
 
 impl Call<Definition> {
-    /// The schema with an id or a GUID.
+    /// The schema with a GUID, or with an id of the default context.
     pub fn schema(schema: SchemaRef) -> Self {
         let target = match schema {
             SchemaRef::Id(_) => format!("/schemas/ids/{schema}"),
@@ -61,9 +61,25 @@ impl Call<Definition> {
         Self::new(Method::Get, &target, None)
     }
 
-    /// The schema with an id. `subject` selects the context.
-    pub fn schema_for(id: i32, subject: Option<&str>) -> Self {
-        Self::new(Method::Get, &format!("/schemas/ids/{id}{}", context_query(subject)), None)
+    /// The schema that a record of `subject` names. The subject selects the context of an id.
+    pub fn schema_in(schema: SchemaRef, subject: &str) -> Self {
+        match schema {
+            SchemaRef::Id(id) => {
+                Self::new(Method::Get, &format!("/schemas/ids/{id}?subject={}", encode(subject)), None)
+            }
+            SchemaRef::Guid(_) => Self::schema(schema),
+        }
+    }
+}
+
+impl Call<Vec<Location>> {
+    /// Where the result of [`Call::schema_in`] is registered.
+    pub fn locations(schema: SchemaRef, subject: &str) -> Self {
+        let target = match schema {
+            SchemaRef::Id(id) => format!("/schemas/ids/{id}/versions?subject={}&deleted=true", encode(subject)),
+            SchemaRef::Guid(_) => format!("/schemas/guids/{schema}/ids"),
+        };
+        Self { recover: context::none_if_unsupported, ..Self::new(Method::Get, &target, None) }
     }
 }
 
@@ -77,11 +93,7 @@ impl Call<Registered> {
 
 impl Call<Vec<Usage>> {
     /// The live versions that have the schema with this id. `subject` selects the context.
-    pub fn usages(id: i32, subject: Option<&str>) -> Self {
-        Self::new(Method::Get, &format!("/schemas/ids/{id}/versions{}", context_query(subject)), None)
+    pub fn usages(id: i32, subject: &str) -> Self {
+        Self::new(Method::Get, &format!("/schemas/ids/{id}/versions?subject={}", encode(subject)), None)
     }
-}
-
-fn context_query(subject: Option<&str>) -> String {
-    subject.map(|subject| format!("?subject={}", encode(subject))).unwrap_or_default()
 }

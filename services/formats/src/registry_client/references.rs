@@ -54,7 +54,8 @@ pub struct Resolver {
     rest: std::vec::IntoIter<Reference>,
     /// The references from the schema to the one being visited.
     path: Vec<Visit>,
-    seen: BTreeSet<Reference>,
+    /// A name is resolved once, by the first reference that has it, as in the registry.
+    seen: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -83,7 +84,7 @@ impl Resolver {
             if self.path.iter().any(|visit| visit.reference == reference) {
                 return Err(failure("the references are circular", &reference));
             }
-            if !self.seen.insert(reference.clone()) {
+            if !self.seen.insert(reference.name.clone()) {
                 continue;
             }
             if self.path.len() >= DEPTH_MAX || self.seen.len() > REFERENCES_MAX {
@@ -100,7 +101,7 @@ impl Resolver {
     /// Takes the result of the last call.
     pub fn handle_response(&mut self, version: SubjectVersion) -> Result<(), RegistryError> {
         let visit = self.path.last_mut().expect("a response follows a call");
-        let Definition { text, references, .. } = version.definition;
+        let Definition { text, references, .. } = version.definition.in_context_of(&visit.reference.subject);
         let names: usize = references.iter().map(|next| next.name.len() + next.subject.len()).sum();
         self.closure.bytes += text.len() + names;
         if self.closure.bytes > CLOSURE_BYTES_MAX {

@@ -78,8 +78,36 @@ fn the_cache_evicts_the_least_recently_used_schema() {
     let client = client(|target| (200, json!({ "schema": target })));
     let mut cache = SchemaCache::new(2 * 4096);
     for id in [1, 2, 1, 3, 1, 2] {
-        let text = cache.get(&client, SchemaRef::Id(id), |closure| Ok(closure.definition.text.clone())).unwrap();
-        assert_eq!(*text, format!("/schemas/ids/{id}"));
+        let text = cache.get(&client, SchemaRef::Id(id), "s", |closure| Ok(closure.definition.text.clone())).unwrap();
+        assert_eq!(*text, format!("/schemas/ids/{id}?subject=s"));
     }
-    assert_eq!(*client.0.1.borrow(), [1, 2, 3, 2].map(|id| format!("GET /schemas/ids/{id}")));
+    assert_eq!(*client.0.1.borrow(), [1, 2, 3, 2].map(|id| format!("GET /schemas/ids/{id}?subject=s")));
+}
+
+#[test]
+fn references_are_fetched_from_the_context_of_their_referrer_and_once_for_each_name() {
+    let referring = |references: &[(&str, &str)]| {
+        let reference = |(name, subject): &(&str, &str)| json!({ "name": name, "subject": subject, "version": 1 });
+        let references: Value = references.iter().map(reference).collect();
+        json!({ "subject": "s", "version": 1, "id": 1, "schema": "", "references": references })
+    };
+    let client = client(|target| {
+        let path = target.split('?').next().unwrap().replace("%3A", ":");
+        let body = match path.split('/').skip(1).collect::<Vec<_>>()[..] {
+            ["schemas", _, _] => referring(&[("Line", "line"), ("Money", "newer")]),
+            ["schemas", "ids", _, "versions"] => json!([{ "subject": ":.eu:t-value", "version": 1 }]),
+            ["schemas", "guids", _, "ids"] => json!([{ "context": ".eu", "id": 1 }]),
+            ["subjects", ":.eu:line", ..] => referring(&[("Money", ":.shared:money")]),
+            ["subjects", ":.shared:money", ..] => referring(&[("Unit", "unit")]),
+            ["subjects", ":.shared:unit", ..] => referring(&[]),
+            _ => panic!("unexpected request for {target}"),
+        };
+        (200, body)
+    });
+
+    for schema in [SchemaRef::Id(1), SchemaRef::Guid([1; 16])] {
+        let closure = client.closure(schema, "t-value").unwrap();
+        let names: Vec<_> = closure.dependencies().iter().map(|dependency| dependency.name).collect();
+        assert_eq!(names, ["Unit", "Money", "Line"]);
+    }
 }

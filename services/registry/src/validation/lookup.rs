@@ -25,13 +25,15 @@ impl<'a> Lookup<'a> {
     pub(super) fn accept(&mut self, field: Field<'_>) -> Result<(Accepted, usize), Problem> {
         let (schema, checks_payload) = (field.framed.schema, self.batch.rules.checks_payload);
         let unknown = || Problem::Invalid(format!("the schema {schema} is not in the registry"));
-        let found @ (_, registration) = self.first_from(schema, &Subject::default()).ok_or_else(unknown)?;
+        let namesake = self.in_other_context(field);
+        let found @ (_, registration) =
+            namesake.or_else(|| self.first_from(schema, &Subject::default())).ok_or_else(unknown)?;
         let kind = registration.schema.kind;
         let is_by_message =
             kind == SchemaType::Protobuf && (checks_payload || field.strategy != SubjectNameStrategy::TopicName);
         let indexes = if is_by_message { field.framed.payload(kind)?.0 } else { Vec::new() };
         let subject = self.subject(field, found, &indexes)?;
-        if self.first_from(schema, &subject).is_none_or(|(at, _)| at.subject != subject) {
+        if namesake.is_none() && self.first_from(schema, &subject).is_none_or(|(at, _)| at.subject != subject) {
             return Err(Problem::Invalid(format!(
                 "the schema {schema} is not registered under the subject '{subject}'"
             )));
@@ -47,6 +49,22 @@ impl<'a> Lookup<'a> {
         let accepted =
             if is_by_message { Accepted::Messages([(indexes, payload)].into()) } else { Accepted::Schema(payload) };
         Ok((accepted, text_bytes))
+    }
+
+    /// The version with the schema in the topic's subject of another context, unless the default context has one.
+    /// Consumers get the same version when they ask for an id with that subject.
+    fn in_other_context(&self, field: Field<'_>) -> Option<Found<'a>> {
+        if field.strategy != SubjectNameStrategy::TopicName {
+            return None;
+        }
+
+        let own = Subject::parse(&format!("{}-{}", self.batch.topic, field.part.name()));
+        let is_namesake = |(at, _): &Found<'_>| at.subject.name == own.name;
+        let first = match field.framed.schema {
+            SchemaRef::Id(id) => self.state.with_id_from(SchemaId(id), &own).find(is_namesake),
+            SchemaRef::Guid(guid) => self.state.with_guid(Guid(guid), &own).find(is_namesake),
+        };
+        first.filter(|(at, _)| at.subject != own)
     }
 
     /// The subject that must have the schema.

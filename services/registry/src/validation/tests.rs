@@ -29,6 +29,7 @@ fn state() -> State {
         (&["t-value", "t-shop.B"], "PROTOBUF", MESSAGES),
         (&["t-value"], "JSON", r#"{"type":"integer"}"#),
         (&["t-value"], "AVRO", "\"long\""),
+        (&[":.eu:abroad-value"], "AVRO", "\"string\""),
     ] {
         for subject in subjects {
             call(Method::Post, &format!("/subjects/{subject}/versions"), json!({"schemaType": kind, "schema": text}));
@@ -81,6 +82,13 @@ fn a_value_needs_a_schema_of_the_topics_subject() {
     check("t", framed(9, b""), "value: the schema 9 is not in the registry");
     check("t", Some("{}".into()), "value: unknown magic byte 123");
     check("t", Some(Bytes::new()), "value: the data ends before");
+}
+
+#[test]
+fn an_id_belongs_to_the_context_of_the_topics_subject() {
+    check("abroad", values(TopicName, true), value(framed(1, b"\x02a")), "");
+    check("abroad", values(TopicName, true), value(framed(1, &[1])), "value: the payload does not fit");
+    check("abroad", values(TopicName, true), value(framed(2, b"\x02a")), "value: the schema 2 is not registered");
 }
 
 #[test]

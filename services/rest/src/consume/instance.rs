@@ -356,6 +356,7 @@ impl Instance {
 
     async fn decode(&mut self, partition: &TopicPartition, record: &Record) -> Result<Row, Failure> {
         let (proxy, format) = (&self.cluster.proxy, self.settings.format);
+        self.decoder.set_topic(&partition.topic);
         Ok(Row {
             topic: partition.topic.clone(),
             key: self.feed.during(self.decoder.decode(proxy, format, record, Part::Key)).await?,

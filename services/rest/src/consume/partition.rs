@@ -302,6 +302,7 @@ impl Reader<'_> {
 
     async fn decode(&mut self, record: &Record, part: Part) -> Result<Option<(Format, Box<RawValue>)>, Failure> {
         let proxy = &self.call.proxy;
+        self.decoder.set_topic(&self.query.partition.topic);
         let Some(format) = self.query.format else { return Ok(self.decoder.detect(proxy, record, part).await) };
         let json = self.decoder.decode(proxy, format, record, part).await;
         let json = json.map_err(|failure| decode_failure(&self.query.partition, record.offset, failure))?;

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use highwater_formats::SchemaType;
+use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{Call, Definition, RegistryError, SubjectVersion, Usage, Version};
 use highwater_formats::transcoder::Transcoder;
 use highwater_metadata::config::SubjectNameStrategy;
@@ -67,12 +68,15 @@ impl Search<'_> {
     /// An id may belong to any subject that the caller can see, unless the request names a subject or a strategy.
     async fn by_id(&self, id: i32) -> Chosen {
         let named = self.choice.subject.as_deref();
-        let definition = self.send(Call::schema_for(id, named)).await?;
+        let hint = named.map_or_else(|| format!("{}-{}", self.topic, self.part), str::to_owned);
+        let definition = self.registry.definition(SchemaRef::Id(id), &hint).await;
+        let definition = definition.map_err(|error| self.failure(&error))?;
         let (kind, transcoder) = (definition.schema_type, self.load(definition).await?);
         let wanted = self.subject(transcoder.borrow().schema().record_name(FIRST_MESSAGE))?;
-        let usages = self.send(Call::usages(id, named)).await?;
+        let usages = self.send(Call::usages(id, &hint)).await?;
+        let is_wanted = |usage: &&Usage| without_context(&usage.subject) == without_context(&wanted);
         let other = usages.first().filter(|_| named.is_none() && self.choice.strategy.is_none());
-        let Some(Usage { subject, version }) = usages.iter().rfind(|it| it.subject == wanted).or(other).cloned() else {
+        let Some(Usage { subject, version }) = usages.iter().rfind(is_wanted).or(other).cloned() else {
             let message = format!("Schema {id} is not a live version of the subject '{wanted}'");
             return Err(Failure::new(self.missing_code(), message));
         };
@@ -82,6 +86,7 @@ impl Search<'_> {
     async fn by_version(&self, version: Version) -> Chosen {
         let call = Call::version(&self.subject(None)?, version, false);
         let SubjectVersion { subject, version, id, definition } = self.send(call).await?;
+        let definition = definition.in_context_of(&subject);
         Ok((ChosenSchema { kind: definition.schema_type, subject, id, version }, self.load(definition).await?))
     }
 
@@ -117,4 +122,8 @@ impl Search<'_> {
             Part::Value => VALUE_SCHEMA_MISSING,
         }
     }
+}
+
+fn without_context(subject: &str) -> &str {
+    subject.strip_prefix(":.").and_then(|qualified| qualified.split_once(':')).map_or(subject, |(_, name)| name)
 }

@@ -44,9 +44,18 @@ impl Registry<'_> {
         call.read(&self.proxy.host.registry(request).await)
     }
 
-    /// The transcoder of the schema with an id or a GUID.
-    pub(super) async fn find(self, schema: SchemaRef) -> Result<Rc<RefCell<Transcoder>>, RegistryError> {
-        self.load(self.send(Call::schema(schema)).await?).await
+    /// The transcoder of the schema that a record of `subject` names.
+    pub(super) async fn find(self, schema: SchemaRef, subject: &str) -> Result<Rc<RefCell<Transcoder>>, RegistryError> {
+        self.load(self.definition(schema, subject).await?).await
+    }
+
+    /// The schema that a record of `subject` names.
+    pub(super) async fn definition(self, schema: SchemaRef, subject: &str) -> Result<Definition, RegistryError> {
+        let definition = self.send(Call::schema_in(schema, subject)).await?;
+        if !definition.has_relative_references() {
+            return Ok(definition);
+        }
+        Ok(definition.located(&self.send(Call::locations(schema, subject)).await?))
     }
 
     /// Fetches the references of a schema, and parses it unless it is cached.

@@ -7,6 +7,7 @@ use highwater_connect_api::{Access, Config, Error, Result, Setup, with_prefix};
 use highwater_connect_net::http::{self, Client, HeaderMap, HeaderValue, Limits, Request, StatusCode, Uri, header};
 use highwater_connect_net::{Authorization, Grant};
 use highwater_formats::CLOSURE_BYTES_MAX;
+use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{Call, Closure, Definition, ErrorCode, MEDIA_TYPE, RegistryError, Resolver};
 use serde::de::DeserializeOwned;
 
@@ -65,6 +66,15 @@ impl Registry {
             resolver.handle_response(self.send(&call).await?).map_err(Error::data)?;
         }
         Ok(resolver.finish())
+    }
+
+    /// The schema that a record of `subject` names.
+    pub(super) async fn schema(&mut self, schema: SchemaRef, subject: &str) -> Result<Definition> {
+        let definition = self.send(&Call::schema_in(schema, subject)).await?;
+        if !definition.has_relative_references() {
+            return Ok(definition);
+        }
+        Ok(definition.located(&self.send(&Call::locations(schema, subject)).await?))
     }
 
     async fn exchange<R>(&mut self, call: &Call<R>) -> Result<http::Response<Bytes>> {

@@ -30,7 +30,7 @@ fn calls(server: &Server) -> Vec<String> {
 }
 
 #[test]
-fn a_schema_is_registered_once_for_each_topic_and_fetched_once() {
+fn a_schema_is_registered_and_fetched_once_for_each_topic_and_parsed_once() {
     for (class, framed) in [
         ("Avro", &b"\0\0\0\0\x07\x06"[..]),
         ("Protobuf", b"\0\0\0\0\x07\0\x08\x03"),
@@ -49,9 +49,15 @@ fn a_schema_is_registered_once_for_each_topic_and_fetched_once() {
             }
             let first = converter.decode("a", Some(&Bytes::from(framed))).await.unwrap();
             let second = converter.decode("b", Some(&Bytes::from(framed))).await.unwrap();
+            converter.decode("a", Some(&Bytes::from(framed))).await.unwrap();
             assert!(first.value == order.value && Arc::ptr_eq(&first.schema.unwrap(), &second.schema.unwrap()));
             assert_eq!(converter.encode("a", &Data::NULL).await, Ok(None));
-            let expected = ["POST /subjects/a-value/versions", "POST /subjects/b-value/versions", "GET /schemas/ids/7"];
+            let expected = [
+                "POST /subjects/a-value/versions",
+                "POST /subjects/b-value/versions",
+                "GET /schemas/ids/7?subject=a-value",
+                "GET /schemas/ids/7?subject=b-value",
+            ];
             assert_eq!(calls(&server), expected);
         });
     }
@@ -74,7 +80,7 @@ fn the_keys_choose_the_subject_and_the_schema() {
                 "GET /subjects/t-value/versions/latest?deleted=false",
                 b"\x01\x06",
             ),
-            (&[manual, ("use.schema.id", "7")], "GET /schemas/ids/7", b"\x01\x06"),
+            (&[manual, ("use.schema.id", "7")], "GET /schemas/ids/7?subject=t-value", b"\x01\x06"),
         ] {
             assert_eq!(avro(&server, keys).encode("t", &order()).await.unwrap().unwrap()[5..], *payload);
             assert_eq!(calls(&server), [call]);
@@ -115,7 +121,7 @@ fn only_what_concerns_the_record_is_a_data_error() {
         let spare = Server::start(|_| response(200, r#"{"schema":"\"int\""}"#)).await;
         let mut converter = create("Avro", &format!("{url},{}/base/", spare.url), &[], false).unwrap();
         assert_eq!(converter.decode("t", Some(&record)).await.unwrap().value, Value::Int32(3));
-        assert_eq!(calls(&spare), ["GET /base/schemas/ids/7"]);
+        assert_eq!(calls(&spare), ["GET /base/schemas/ids/7?subject=t-value"]);
     });
 }
 
