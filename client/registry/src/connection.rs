@@ -1,6 +1,7 @@
 //! The transport to a registry: HTTP, or calls to a mock.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -17,10 +18,18 @@ use crate::mock::Mock;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[doc(hidden)]
-pub struct Connection(Box<dyn Transport + Send + Sync>);
+#[derive(Clone)]
+pub struct Connection(Peer);
 
+#[derive(Clone)]
+enum Peer {
+    Http(Http),
+    Mock(Mock),
+}
+
+#[derive(Clone)]
 struct Http {
-    endpoint: Endpoint,
+    endpoint: Arc<Endpoint>,
     authorization: Option<String>,
 }
 
@@ -30,19 +39,30 @@ impl Connection {
             return Err(Error::Config("schema.registry.url is required".to_owned()));
         };
         match url.strip_prefix("mock://") {
-            Some(name) => Ok(Self(Box::new(Mock::named(name)))),
-            None => Ok(Self(Box::new(Http::new(url, config)?))),
+            Some(name) => Ok(Self(Peer::Mock(Mock::named(name)))),
+            None => Ok(Self(Peer::Http(Http::new(url, config)?))),
         }
     }
 
+    pub(crate) fn with_authorization(&self, header: &str) -> Self {
+        let mut connection = self.clone();
+        if let Peer::Http(http) = &mut connection.0 {
+            http.authorization = http.endpoint.is_private().then(|| header.to_owned());
+        }
+        connection
+    }
+
     pub(crate) fn mock() -> Self {
-        Self(Box::new(Mock::default()))
+        Self(Peer::Mock(Mock::default()))
     }
 }
 
 impl Transport for Connection {
     fn send(&self, method: Method, target: &str, body: Option<&[u8]>) -> Result<Response, String> {
-        self.0.send(method, target, body)
+        match &self.0 {
+            Peer::Http(http) => http.send(method, target, body),
+            Peer::Mock(mock) => mock.send(method, target, body),
+        }
     }
 }
 
@@ -65,7 +85,7 @@ impl Http {
         if authorization.is_some() && !endpoint.is_private() {
             return Err(Error::Config("credentials need a schema.registry.url with https".to_owned()));
         }
-        Ok(Self { endpoint, authorization })
+        Ok(Self { endpoint: Arc::new(endpoint), authorization })
     }
 }
 

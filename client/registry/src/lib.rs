@@ -29,6 +29,7 @@ pub use self::format::Format;
 #[derive(Clone)]
 pub struct Registry {
     client: Arc<RegistryClient<Connection>>,
+    connection: Connection,
     registers: bool,
 }
 
@@ -40,16 +41,15 @@ impl Registry {
     /// # Errors
     /// A key is missing or invalid, or credentials would be sent without TLS beyond this machine.
     pub fn new(config: &Config) -> Result<Self, Error> {
-        let client = Arc::new(RegistryClient::new(Connection::new(config)?));
         let auto_register = config.keys().get("auto.register.schemas");
         let registers = auto_register.is_none_or(|value| !value.trim().eq_ignore_ascii_case("false"));
-        Ok(Self { client, registers })
+        Ok(Self::over(Connection::new(config)?, registers))
     }
 
     /// An empty registry in memory, for tests. Its clones share its schemas. Like a real one by default, it rejects a
     /// schema that is not backward compatible with the latest of its subject.
     pub fn mock() -> Self {
-        Self { client: Arc::new(RegistryClient::new(Connection::mock())), registers: true }
+        Self::over(Connection::mock(), true)
     }
 
     /// Avro. The subject is usually the topic's name with `-key` or `-value`.
@@ -80,5 +80,17 @@ impl Registry {
     #[doc(hidden)]
     pub fn client(&self) -> &RegistryClient<Connection> {
         &self.client
+    }
+
+    /// For SQL: the same registry and sockets with a caller's `Authorization` header. No credentials leave this machine
+    /// without TLS, so such requests are anonymous.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_authorization(&self, header: &str) -> Self {
+        Self::over(self.connection.with_authorization(header), self.registers)
+    }
+
+    fn over(connection: Connection, registers: bool) -> Self {
+        Self { client: Arc::new(RegistryClient::new(connection.clone())), connection, registers }
     }
 }
