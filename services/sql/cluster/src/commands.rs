@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::ids::{CommandId, Offset, PartitionIndex};
+use highwater_base::ids::{CommandId, Offset, PartitionIndex, TopicId};
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{
     self as client, Acks, Client, ClientConfig, Completion, NewRecord, OutOfRange, Position, Target, TopicPartition,
@@ -83,6 +83,8 @@ pub(crate) struct CommandLog {
     start: Option<u64>,
     /// The next offset to read.
     position: Offset,
+    /// The topic that `position` belongs to, from the first record on.
+    topic_id: Option<TopicId>,
     /// When it creates the topics, and then reads.
     connect_at: Option<Instant>,
     has_topics: bool,
@@ -102,7 +104,7 @@ impl CommandLog {
         client.producer.transactional = None;
         client.consumer.out_of_range = OutOfRange::Fail;
 
-        let topic = format!("{}command_topic", crate::prefix(&config.service_id));
+        let topic = crate::command_topic(&config.service_id);
         let log_topic = crate::log_topic(&config.service_id);
         let replication_factor = config.streams.get("replication.factor").and_then(|text| text.trim().parse().ok());
         let mut log = Self {
@@ -114,6 +116,7 @@ impl CommandLog {
             log_topic,
             start: None,
             position: Offset(0),
+            topic_id: None,
             connect_at: Some(Instant(0)),
             has_topics: false,
             pending: BTreeMap::new(),
@@ -199,6 +202,11 @@ impl CommandLog {
         self.has_topics && self.client.buffered_bytes() < BUFFERED_BYTES_MAX
     }
 
+    /// Whether an id is that of a new topic with the command topic's name. Its commands belong to another catalog.
+    fn is_other_topic(&self, id: Option<TopicId>) -> bool {
+        self.topic_id.zip(id).is_some_and(|(own, id)| own != id)
+    }
+
     fn maybe_create_topics(&mut self, now: Instant, commands: &mut Vec<client::Command>) {
         if self.connect_at.take_if(|at| *at <= now).is_none() {
             return;
@@ -229,7 +237,10 @@ impl CommandLog {
 
     /// Sends the commands that are due, and gives up on those that have taken too long.
     fn send_pending(&mut self, now: Instant, commands: &mut Vec<client::Command>) {
-        let partition = self.partition.as_ref().filter(|_| self.can_send());
+        let partition = self
+            .partition
+            .as_ref()
+            .filter(|partition| self.can_send() && !self.is_other_topic(self.client.topic_id(&partition.topic)));
         let mut decided = Vec::new();
 
         for (id, pending) in self.pending.iter_mut().filter(|(_, pending)| pending.send_at <= now) {
@@ -278,11 +289,7 @@ impl CommandLog {
             Completion::Answered { outcome: Err(error), .. } => {
                 self.retry(now, format!("cannot reach the brokers: {error}"), out);
             }
-            Completion::Fetched { records, .. } => {
-                for record in &records {
-                    self.apply(record, out);
-                }
-            }
+            Completion::Fetched { partition, records, .. } => self.handle_fetched(now, &partition, &records, out),
             Completion::ConsumeFailed { partition, error } => {
                 self.retry(now, format!("cannot read {}: {error}", partition.topic), out);
             }
@@ -313,6 +320,18 @@ impl CommandLog {
         }
         if let Some(partition) = self.partition.clone() {
             commands.push(client::Command::Assign { partition, from: Position::Offset(self.position) });
+        }
+    }
+
+    fn handle_fetched(&mut self, now: Instant, partition: &TopicPartition, records: &[RawRecord], out: &mut Outbox) {
+        let topic_id = self.client.position_topic_id(partition);
+        if self.is_other_topic(topic_id) {
+            return self.warn(now, format!("{} is a new topic, whose commands are ignored", partition.topic), out);
+        }
+
+        self.topic_id = self.topic_id.or(topic_id);
+        for record in records {
+            self.apply(record, out);
         }
     }
 

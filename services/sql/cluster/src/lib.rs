@@ -106,6 +106,11 @@ pub fn application(service_id: &str, query: &str) -> String {
     format!("{}query_{query}", prefix(service_id))
 }
 
+/// The topic that stores the catalog.
+pub fn command_topic(service_id: &str) -> String {
+    format!("{}command_topic", prefix(service_id))
+}
+
 /// The topic of the processing log.
 pub fn log_topic(service_id: &str) -> String {
     format!("{service_id}ksql_processing_log")
