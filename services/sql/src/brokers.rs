@@ -5,7 +5,7 @@ mod feed;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use base64::Engine as _;
@@ -19,8 +19,8 @@ use highwater_client_machine::{
 };
 use highwater_environment::failure::{Failure, invalid};
 use highwater_environment::http::Endpoint;
-use highwater_http_access::{Callers, READ, WRITE, may_use};
-use highwater_security::sasl::Mechanism;
+use highwater_http_access::{Callers, DELETE, READ, WRITE, may_use};
+use highwater_security::sasl::{Login, Mechanism};
 use highwater_sql_engine::{
     Access, Catalog, Change, Error, Feed, LogEntry, NewTopic, Platform, QueryStatus, Result, Services, TopicInfo,
 };
@@ -33,8 +33,9 @@ use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 use tokio::runtime::Handle;
 
-use crate::cluster::Cluster;
-use crate::config::Config;
+use crate::cluster::{Cluster, lock};
+use crate::config::{Config, REGISTRY_AS_CALLER};
+use crate::services;
 
 /// How long an error that may pass is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -44,7 +45,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What all statements of a process share.
 pub(crate) struct Context {
+    /// With the service's own credentials, for persistent queries.
     pub services: Services,
+    /// The registry, if it gets the credentials of callers.
+    callers_registry: Option<highwater_registry_serdes::Registry>,
     /// The service's own credentials.
     pub own: Identity,
     pub tls: Option<TlsConfig>,
@@ -56,9 +60,10 @@ pub(crate) struct Context {
 #[derive(Clone)]
 pub(crate) struct Identity {
     client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync>,
-    /// For a caller with Kafka credentials: the `Authorization` header that has them, and the permissions that are
-    /// known.
-    caller: Option<(String, Permissions)>,
+    /// The `Authorization` header with a user's Kafka credentials, for other services.
+    authorization: Option<String>,
+    /// For a server's caller: the topics that lookups have lately been permitted to read.
+    caller: Option<Permissions>,
 }
 
 type Permissions = Arc<Mutex<BTreeMap<String, bool>>>;
@@ -67,6 +72,7 @@ pub(crate) struct Brokers {
     context: Arc<Context>,
     cluster: Arc<dyn Cluster>,
     pub identity: Identity,
+    services: Services,
     /// It connects when it is first needed.
     session: RefCell<Option<Session>>,
     /// The number of partitions that each topic had when it was last described.
@@ -77,22 +83,33 @@ impl Context {
     pub fn new(config: &Config, runtime: Handle) -> Result<Self, Failure> {
         let (keys, tls): (highwater_client::Config, _) = (config.client_keys().into_iter().collect(), config.tls()?);
         keys.resolve().map_err(invalid)?;
-        let own =
-            Identity { client: Arc::new(move || keys.resolve().map_err(|error| error.to_string())), caller: None };
+        let own = Identity {
+            client: Arc::new(move || keys.resolve().map_err(|error| error.to_string())),
+            authorization: None,
+            caller: None,
+        };
         let connect = Endpoint::new(config.text("ksql.connect.url"), tls.as_ref(), CONNECT_TIMEOUT);
         let connect = connect.map_err(|error| invalid(format_args!("ksql.connect.url: {error}")))?;
-        Ok(Self { services: crate::services::of(config)?, own, tls, connect, runtime })
+
+        let registry = services::registry(config)?;
+        let callers_registry = config.parsed::<bool>(REGISTRY_AS_CALLER)?.then(|| registry.clone());
+        Ok(Self { services: services::of(registry), callers_registry, own, tls, connect, runtime })
     }
 }
 
 impl Identity {
     pub fn of(callers: &Callers, caller: &highwater_http_access::Caller) -> Self {
-        let (login, secret) = (&caller.login, caller.login.secret.expose());
-        let header = match login.mechanism {
-            Mechanism::OAuthBearer => format!("Bearer {secret}"),
-            _ => format!("Basic {}", BASE64.encode(format!("{}:{secret}", login.user))),
-        };
-        Self { client: Arc::new(callers.client(login)), caller: Some((header, Arc::clone(&caller.verdicts))) }
+        Self {
+            client: Arc::new(callers.client(&caller.login)),
+            authorization: Some(authorization(&caller.login)),
+            caller: Some(Arc::clone(&caller.verdicts)),
+        }
+    }
+
+    /// The user of a shell, whose Kafka credentials also go to the registry and to Connect.
+    pub fn of_shell(context: &Context) -> Result<Self> {
+        let (client, _) = context.own.client()?;
+        Ok(Self { authorization: client.login.as_ref().map(authorization), ..context.own.clone() })
     }
 
     pub fn client(&self) -> Result<(ClientConfig, Connector)> {
@@ -104,7 +121,8 @@ impl Identity {
         if self.caller.is_some() && !to.is_private() {
             fail!("{} would get the caller's credentials without TLS", to.url());
         }
-        let authorization = self.caller.as_ref().map(|(header, _)| ("Authorization", header.as_str()));
+        let authorization =
+            self.authorization.as_deref().filter(|_| to.is_private()).map(|header| ("Authorization", header));
         let headers: Vec<_> = [("Content-Type", "application/json")].into_iter().chain(authorization).collect();
         to.send(method, path, &headers, body.as_deref())
             .map_err(|error| Error::new(format_args!("cannot reach {}: {error}", to.url())))
@@ -113,10 +131,15 @@ impl Identity {
 
 impl Brokers {
     pub fn new(context: &Arc<Context>, cluster: Arc<dyn Cluster>, identity: Identity) -> Self {
+        let services = match (&context.callers_registry, &identity.authorization) {
+            (Some(registry), Some(header)) => services::of(registry.with_authorization(header)),
+            _ => context.services.clone(),
+        };
         Self {
             context: Arc::clone(context),
             cluster,
             identity,
+            services,
             session: RefCell::default(),
             partition_counts: RefCell::default(),
         }
@@ -124,6 +147,17 @@ impl Brokers {
 
     pub fn cluster_id(&self) -> Result<Option<String>> {
         Ok(self.call(Target::Any, MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?.cluster_id)
+    }
+
+    /// Fails unless the caller may read a topic. A lookup changes nothing and must be fast, so the permission is reused
+    /// for as long as the authentication.
+    pub fn authorize_lookup(&self, topic: &str) -> Result<()> {
+        let Some(permitted) = &self.identity.caller else { return Ok(()) };
+        if !lock(permitted).contains_key(topic) {
+            self.authorize(topic, Access::Read)?;
+            lock(permitted).insert(topic.to_owned(), true);
+        }
+        Ok(())
     }
 
     fn connect(&self) -> Result<Session> {
@@ -151,7 +185,7 @@ impl Brokers {
         }
     }
 
-    fn call<R: RequestMessage + Into<AnyRequest>>(&self, target: Target, request: R) -> Result<R::Response> {
+    pub fn call<R: RequestMessage + Into<AnyRequest>>(&self, target: Target, request: R) -> Result<R::Response> {
         self.with_session(async |session| session.call(target, request).await.map_err(Error::new))
     }
 
@@ -166,6 +200,35 @@ impl Brokers {
                 code => fail!("{about}: {}", message.unwrap_or_else(|| code.to_string())),
             }
         }
+    }
+
+    /// Unless it only validates, it returns when a broker describes the topic.
+    fn request_topic(&self, topic: &NewTopic, validate_only: bool) -> Result<()> {
+        let NewTopic { name, partitions, replicas, configs } = topic;
+        let configs = configs
+            .iter()
+            .map(|(name, value)| CreatableTopicConfig { name: (*name).to_owned(), value: Some(value.clone()) });
+        let topic = CreatableTopic {
+            name: name.clone(),
+            num_partitions: *partitions,
+            replication_factor: replicas.map_or(-1, |count| count.try_into().unwrap_or(i16::MAX)),
+            configs: configs.collect(),
+            ..Default::default()
+        };
+
+        self.retrying(&format!("cannot create the topic {name}"), || {
+            let request =
+                CreateTopicsRequest { topics: vec![topic.clone()], timeout_ms: ADMIN_TIMEOUT_MS, validate_only };
+            Ok(match self.call(Target::Controller, request)?.topics.pop() {
+                Some(result) if ![0, ErrorCode::TopicAlreadyExists.code()].contains(&result.error_code) => {
+                    (result.error_code, result.error_message, ())
+                }
+                _ if !validate_only && self.topics(Some(name))?.is_empty() => {
+                    (ErrorCode::LeaderNotAvailable.code(), None, ())
+                }
+                _ => (0, None, ()),
+            })
+        })
     }
 
     fn offset(&self, topic: &str, partition: i32, timestamp: i64) -> Result<i64> {
@@ -191,11 +254,15 @@ impl Brokers {
 
 impl Platform for Brokers {
     fn services(&self) -> &Services {
-        &self.context.services
+        &self.services
     }
 
     fn catalog(&self) -> Arc<Catalog> {
         self.cluster.catalog()
+    }
+
+    fn check_catalog(&self) -> Result<()> {
+        self.cluster.check_catalog()
     }
 
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool> {
@@ -241,30 +308,12 @@ impl Platform for Brokers {
         .inspect(|topics| self.note_partitions(topics))
     }
 
-    /// It returns when a broker describes the topic.
-    fn create_topic(&self, NewTopic { name, partitions, replicas, configs }: &NewTopic) -> Result<()> {
-        let configs = configs
-            .iter()
-            .map(|(name, value)| CreatableTopicConfig { name: (*name).to_owned(), value: Some(value.clone()) });
-        let replication_factor = replicas.map_or(-1, |it| it.try_into().unwrap_or(i16::MAX));
-        let topic = CreatableTopic {
-            name: name.clone(),
-            num_partitions: *partitions,
-            replication_factor,
-            configs: configs.collect(),
-            ..Default::default()
-        };
-        self.retrying(&format!("cannot create the topic {name}"), || {
-            let request =
-                CreateTopicsRequest { topics: vec![topic.clone()], timeout_ms: ADMIN_TIMEOUT_MS, validate_only: false };
-            Ok(match self.call(Target::Controller, request)?.topics.pop() {
-                Some(it) if it.error_code != 0 && it.error_code != ErrorCode::TopicAlreadyExists.code() => {
-                    (it.error_code, it.error_message, ())
-                }
-                _ if self.topics(Some(name))?.is_empty() => (ErrorCode::LeaderNotAvailable.code(), None, ()),
-                _ => (0, None, ()),
-            })
-        })
+    fn validate_topic(&self, topic: &NewTopic) -> Result<()> {
+        self.request_topic(topic, true)
+    }
+
+    fn create_topic(&self, topic: &NewTopic) -> Result<()> {
+        self.request_topic(topic, false)
     }
 
     fn delete_topic(&self, name: &str) -> Result<()> {
@@ -281,19 +330,20 @@ impl Platform for Brokers {
     }
 
     fn authorize(&self, topic: &str, access: Access) -> Result<()> {
-        let Some((_, verdicts)) = &self.identity.caller else { return Ok(()) };
-        let (verdicts, name) =
-            (|| verdicts.lock().unwrap_or_else(PoisonError::into_inner), format!("{access:?} on the topic {topic}"));
-        if verdicts().contains_key(&name) {
+        // The brokers check the service's own requests, but a deletion only after the catalog has changed.
+        if self.identity.caller.is_none() && access != Access::Delete {
             return Ok(());
         }
-        let operation = if access == Access::Read { READ } else { WRITE };
-        if !self.with_session(async |session| {
-            may_use(session, vec![topic.to_owned()], operation).await.map_err(Error::new)
-        })? {
-            fail!("the statement needs the permission {name}");
+
+        let operation = match access {
+            Access::Read => READ,
+            Access::Write => WRITE,
+            Access::Delete => DELETE,
+        };
+        let topics = vec![topic.to_owned()];
+        if !self.with_session(async |session| may_use(session, topics, operation).await.map_err(Error::new))? {
+            fail!("the statement needs the permission {access:?} on the topic {topic}");
         }
-        verdicts().insert(name, true);
         Ok(())
     }
 
@@ -351,4 +401,13 @@ impl Platform for Brokers {
     fn sleep(&self, ms: u64) {
         std::thread::sleep(Duration::from_millis(ms));
     }
+}
+
+/// The `Authorization` header with Kafka credentials.
+pub(crate) fn authorization(login: &Login) -> String {
+    let secret = login.secret.expose();
+    if login.mechanism == Mechanism::OAuthBearer {
+        return format!("Bearer {secret}");
+    }
+    format!("Basic {}", BASE64.encode(format!("{}:{secret}", login.user)))
 }

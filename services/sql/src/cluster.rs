@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use highwater_environment::http;
 use highwater_sql_cluster::{Decision, Node, application, progress_topic};
-use highwater_sql_engine::{Access, Catalog, Change, Error, LogEntry, Platform as _, QueryStatus, Result};
+use highwater_sql_engine::{Catalog, Change, Error, LogEntry, Platform as _, QueryStatus, Result};
 use highwater_sql_syntax::fail;
 use highwater_streams::internal::Request;
 use highwater_streams_engine::{Endpoint, Error as StreamsError, ErrorKind, Query, Rows};
@@ -36,6 +36,10 @@ const PEERS_MAX: usize = 256;
 pub(crate) trait Cluster: Send + Sync {
     fn catalog(&self) -> Arc<Catalog>;
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool>;
+
+    fn check_catalog(&self) -> Result<()> {
+        Ok(())
+    }
 
     fn status(&self, _query: &str) -> QueryStatus {
         QueryStatus::default()
@@ -110,7 +114,7 @@ impl Workers {
         let Some(sink) = catalog.queries.get(query).and_then(|it| catalog.sources.get(&it.sink)) else {
             fail!("there is no query {query}")
         };
-        caller.authorize(&sink.topic, Access::Read)
+        caller.authorize_lookup(&sink.topic)
     }
 
     /// A key that is not where Java's partitioner puts it is looked for in all partitions, since librdkafka has another

@@ -15,6 +15,11 @@ use highwater_sql_syntax::did_you_mean;
 /// The largest file of configuration or statements.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const STREAMS_PREFIX: &str = "ksql.streams.";
+const BOOTSTRAP: &str = "bootstrap.servers";
+const BOOTSTRAP_VARIABLE: &str = "HIGHWATER_BOOTSTRAP";
+const CONFIG_VARIABLE: &str = "HIGHWATER_CLIENT_CONFIG";
+const CONNECT_VARIABLE: &str = "HIGHWATER_CONNECT";
+pub(crate) const REGISTRY_AS_CALLER: &str = "highwater.registry.as.caller";
 
 /// Each key with its default and its meaning. One that ends in `*` stands for all that start so.
 pub(crate) const KEYS: &[(&str, &str, &str)] = &[
@@ -30,6 +35,11 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("ksql.queries.file", "", "Makes the server headless: it runs these statements, and takes no change over REST."),
     ("ksql.schema.registry.url", "http://127.0.0.1:8081", "The schema registry."),
     ("ksql.schema.registry.*", "", "Its `basic.auth.user.info`, `bearer.auth.token` and `ssl.*`."),
+    (
+        REGISTRY_AS_CALLER,
+        "true",
+        "Statements call the registry with their caller's credentials. `false` is for a registry with users of its own.",
+    ),
     ("ksql.connect.url", "http://127.0.0.1:8083", "Connect's REST API, for the statements about connectors."),
     ("ksql.streams.state.dir", "sql-state", "The folder for local state. Each server needs its own."),
     ("ksql.streams.state.memory.bytes", "268435456", "The memory of all persistent queries, which share it evenly."),
@@ -58,7 +68,7 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
 /// Where the configuration comes from.
 #[derive(clap::Args)]
 pub(crate) struct Sources {
-    /// Bootstrap servers [default: from the configuration, or 127.0.0.1:9092].
+    /// Bootstrap servers [default: from HIGHWATER_BOOTSTRAP or the configuration, or 127.0.0.1:9092].
     #[arg(long, short = 'b', visible_alias = "bootstrap-server", value_name = "HOST:PORT,...")]
     pub bootstrap: Option<String>,
     /// Set a key, which takes precedence over the file; repeatable.
@@ -69,20 +79,65 @@ pub(crate) struct Sources {
 /// With the defaults.
 pub(crate) struct Config(pub BTreeMap<String, String>);
 
+type Keys = BTreeMap<String, String>;
+
+impl Sources {
+    fn keys(&self) -> Result<Keys, Failure> {
+        let mut keys = Keys::new();
+        for pair in &self.set {
+            let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
+            keys.insert(key.trim().to_owned(), value.to_owned());
+        }
+        keys.extend(self.bootstrap.clone().map(|servers| (BOOTSTRAP.to_owned(), servers)));
+        Ok(keys)
+    }
+}
+
 impl Config {
-    pub fn load(file: Option<&PathBuf>, sources: &Sources) -> Result<Self, Failure> {
+    /// The environment counts only if neither the file nor a flag names brokers, so it never moves a configured server.
+    pub fn of_server(file: Option<&Path>, sources: &Sources) -> Result<Self, Failure> {
+        let mut keys = file_keys(file)?;
+        keys.extend(sources.keys()?);
+
+        if !keys.contains_key(BOOTSTRAP) {
+            let has_own_security = keys.contains_key("security.protocol");
+            for (key, value) in keys_with_environment(None)? {
+                if key == BOOTSTRAP || !has_own_security {
+                    keys.entry(key).or_insert(value);
+                }
+            }
+        }
+        Self::with_defaults(keys)
+    }
+
+    /// As in all commands, flags take precedence over the environment, and that over the file.
+    pub fn of_shell(file: Option<&Path>, registry: Option<&str>, sources: &Sources) -> Result<Self, Failure> {
+        let mut keys = keys_with_environment(file)?;
+        keys.extend(registry.map(|url| ("ksql.schema.registry.url".to_owned(), url.to_owned())));
+        keys.extend(variable(CONNECT_VARIABLE).map(|url| ("ksql.connect.url".to_owned(), url)));
+        keys.extend(sources.keys()?);
+
+        // The registry gets the brokers' TLS settings and credentials, unless it has its own.
+        let registry_keys = with_prefix(&keys, "ksql.schema.registry.");
+        if registry.is_some() && !registry_keys.keys().any(|key| key.starts_with("ssl.")) {
+            for (key, value) in with_prefix(&keys, "ssl.") {
+                keys.insert(format!("ksql.schema.registry.ssl.{key}"), value);
+            }
+        }
+        if registry_keys.keys().any(|key| key.contains(".auth.")) {
+            keys.insert(REGISTRY_AS_CALLER.to_owned(), "false".to_owned());
+        }
+        Self::with_defaults(keys)
+    }
+
+    fn with_defaults(keys: Keys) -> Result<Self, Failure> {
         let defaults = KEYS
             .iter()
             .filter(|(key, ..)| !key.ends_with('*'))
             .map(|(key, default, _)| ((*key).to_owned(), (*default).to_owned()));
-        let mut keys: BTreeMap<_, _> = defaults.collect();
-        keys.extend(file.map(|path| read(path)).transpose()?.iter().flat_map(|text| properties::parse(text)));
-        for pair in &sources.set {
-            let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
-            keys.insert(key.trim().to_owned(), value.to_owned());
-        }
-        keys.extend(sources.bootstrap.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
-        let (config, is_valid) = (Self(keys), |it: char| it.is_ascii_alphanumeric() || it == '_' || it == '-');
+        let config = Self(defaults.chain(keys).collect());
+
+        let is_valid = |letter: char| letter.is_ascii_alphanumeric() || letter == '_' || letter == '-';
         if !(1..=20).contains(&config.service_id().len()) || !config.service_id().chars().all(is_valid) {
             return Err(invalid("ksql.service.id must have 1 to 20 letters, digits, '_' and '-'"));
         }
@@ -154,6 +209,27 @@ impl Config {
             format!("unknown key {} is ignored{}", shown_name(key), did_you_mean(key, KEYS.iter().map(|it| it.0)))
         })
     }
+}
+
+/// Whether a variable of the environment says which cluster to use.
+pub(crate) fn environment_names_cluster() -> bool {
+    variable(BOOTSTRAP_VARIABLE).is_some() || variable(CONFIG_VARIABLE).is_some()
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn keys_with_environment(file: Option<&Path>) -> Result<Keys, Failure> {
+    let default_file = variable(CONFIG_VARIABLE).map(PathBuf::from);
+    let mut keys = file_keys(file.or(default_file.as_deref()))?;
+    keys.extend(variable(BOOTSTRAP_VARIABLE).map(|servers| (BOOTSTRAP.to_owned(), servers)));
+    Ok(keys)
+}
+
+fn file_keys(file: Option<&Path>) -> Result<Keys, Failure> {
+    let text = file.map(read).transpose()?.unwrap_or_default();
+    Ok(properties::parse(&text).into_iter().collect())
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, Failure> {

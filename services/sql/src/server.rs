@@ -53,7 +53,7 @@ pub(crate) struct Admission {
 }
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let config = Config::load(args.config.as_ref(), &args.sources)?;
+    let config = Config::of_server(args.config.as_deref(), &args.sources)?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
     let (log, _flushed_when_dropped) = logging::logger(false, slog::Level::Info).map_err(cannot_start)?;
     config.warnings().for_each(|warning| warn!(log, "{}", one_line(&warning)));

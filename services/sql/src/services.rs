@@ -12,7 +12,7 @@ use highwater_formats::registry_client::{Definition, RegistryError, Version};
 use highwater_http_access::with_prefix;
 use highwater_sql_engine::{Environment, Registry, Services};
 
-use crate::config::Config;
+use crate::config::{Config, REGISTRY_AS_CALLER};
 
 /// The registry's codes for a subject, a version and a schema that do not exist.
 const NOT_FOUND: std::ops::RangeInclusive<u32> = 40401..=40403;
@@ -21,13 +21,16 @@ pub(crate) struct System;
 
 struct Remote(highwater_registry_serdes::Registry);
 
-pub(crate) fn of(config: &Config) -> Result<Services, Failure> {
+pub(crate) fn of(registry: highwater_registry_serdes::Registry) -> Services {
+    Services { environment: Arc::new(System), registry: Arc::new(Remote(registry)) }
+}
+
+/// The registry with the credentials of the configuration.
+pub(crate) fn registry(config: &Config) -> Result<highwater_registry_serdes::Registry, Failure> {
     let credentials =
         with_prefix(&config.0, "ksql.schema.registry.").into_iter().filter(|(key, _)| key.contains(".auth."));
     let keys = with_prefix(&config.0, "ksql.").into_iter().chain(credentials).collect();
-    let registry =
-        highwater_registry_serdes::Registry::new(&keys).map_err(|error| invalid(format_args!("ksql.{error}")))?;
-    Ok(Services { environment: Arc::new(System), registry: Arc::new(Remote(registry)) })
+    highwater_registry_serdes::Registry::new(&keys).map_err(|error| invalid(format_args!("ksql.{error}")))
 }
 
 impl Environment for System {
@@ -44,7 +47,7 @@ impl Registry for Remote {
     fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema, SerdeError> {
         let client = self.0.client();
         let closure = client.schema(schema).and_then(|definition| client.resolve(definition)).map_err(|error| {
-            let message = format!("cannot get schema {schema} from the registry: {error}");
+            let message = format!("cannot get schema {schema} from the registry: {}", explain(&error));
             if is_missing(&error) { SerdeError::new(message) } else { SerdeError::transient(message) }
         })?;
         closure.parse().map_err(SerdeError::new)
@@ -54,9 +57,10 @@ impl Registry for Remote {
         match self.0.client().version(subject, Version::Latest, false) {
             Ok(version) => Ok(Some(version.id)),
             Err(error) if is_missing(&error) => Ok(None),
-            Err(error) => {
-                Err(SerdeError::transient(format_args!("cannot get the subject {subject} from the registry: {error}")))
-            }
+            Err(error) => Err(SerdeError::transient(format_args!(
+                "cannot get the subject {subject} from the registry: {}",
+                explain(&error)
+            ))),
         }
     }
 
@@ -65,14 +69,27 @@ impl Registry for Remote {
             return Ok(());
         }
         let deleted = self.0.client().delete(subject, None, false).map(drop);
-        deleted.map_err(|error| SerdeError::transient(format_args!("cannot delete the subject {subject}: {error}")))
+        deleted.map_err(|error| {
+            SerdeError::transient(format_args!("cannot delete the subject {subject}: {}", explain(&error)))
+        })
     }
 
     fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32, SerdeError> {
         let definition = Definition { schema_type: schema.kind(), text: schema.canonical(), references: Vec::new() };
         let id = self.0.client().register(subject, &definition, false);
-        id.map_err(|error| SerdeError::transient(format_args!("cannot register the schema of {subject}: {error}")))
+        id.map_err(|error| {
+            SerdeError::transient(format_args!("cannot register the schema of {subject}: {}", explain(&error)))
+        })
     }
+}
+
+/// An error of the registry, with advice if it has not accepted the credentials.
+fn explain(error: &RegistryError) -> String {
+    if *error == RegistryError::Status(401) || error.code().is_some_and(|code| code.status() == 401) {
+        let advice = "Credentials go only to https or loopback, and a registry with users of its own needs";
+        return format!("{error}. {advice} {REGISTRY_AS_CALLER}=false");
+    }
+    error.to_string()
 }
 
 fn is_missing(error: &RegistryError) -> bool {

@@ -18,7 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use self::printer::{Format, Printer};
 use self::remote::Remote;
-use crate::brokers::{Brokers, Context};
+use crate::brokers::{Brokers, Context, Identity};
 use crate::cluster::Local;
 use crate::config::{self, Config, Sources};
 
@@ -41,15 +41,18 @@ pub(crate) struct Args {
     /// Define a variable; repeatable.
     #[arg(long, short = 'd', value_name = "NAME=VALUE")]
     define: Vec<String>,
-    /// A server's URL [default: the one on 127.0.0.1:8088 if it responds and no brokers are named].
+    /// A server's URL [default: the one on 127.0.0.1:8088 if it serves the cluster, and no flag names brokers].
     #[arg(long, value_name = "URL", env = "HIGHWATER_SQL_SERVER")]
     server: Option<String>,
-    /// The Kafka user to give to the server. The password is in HIGHWATER_PASSWORD.
+    /// The Kafka user to give to the server, instead of that of --config. The password is in HIGHWATER_PASSWORD.
     #[arg(long, short = 'u')]
     user: Option<String>,
-    /// The `.properties` to reach the brokers and the registry with, and the `ssl.*` keys for a server.
+    /// A `client.properties` file for the brokers, the registry and a server [env: HIGHWATER_CLIENT_CONFIG].
     #[arg(long, visible_alias = "command-config", value_name = "FILE")]
     config: Option<PathBuf>,
+    /// The schema registry, for statements that run without a server.
+    #[arg(long, value_name = "URL", env = "HIGHWATER_REGISTRY", hide_env_values = true)]
+    registry: Option<String>,
     #[command(flatten)]
     sources: Sources,
 }
@@ -86,20 +89,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
 
 impl Shell {
     fn new(args: &Args) -> Result<Self, Failure> {
-        let (config, is_interrupted) =
-            (Config::load(args.config.as_ref(), &args.sources)?, Arc::<AtomicBool>::default());
+        let config = Config::of_shell(args.config.as_deref(), args.registry.as_deref(), &args.sources)?;
+        let is_interrupted = Arc::<AtomicBool>::default();
         let runtime = background(Arc::clone(&is_interrupted)).map_err(Failure::failed)?;
-        let remote = |url| Remote::new(url, args.user.as_deref(), &config);
-        let backend = match &args.server {
-            Some(url) => Backend::Remote(remote(url)?),
-            None if args.sources.bootstrap.is_none() && args.config.is_none() && remote(DEFAULT_SERVER)?.responds() => {
-                Backend::Remote(remote(DEFAULT_SERVER)?)
-            }
-            None => {
-                let context = Arc::new(Context::new(&config, runtime)?);
-                Backend::Local(Brokers::new(&context, Arc::new(Local::default()), context.own.clone()).into())
-            }
-        };
+        let backend = Backend::choose(args, &config, runtime)?;
+
         let mut session = Session::new(config.settings(Venue::Shell)?);
         for pair in &args.define {
             let (name, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--define: expected NAME=VALUE"))?;
@@ -136,6 +130,27 @@ impl Shell {
             Backend::Local(brokers) => self.session.execute(&**brokers, piece, &[], output),
             Backend::Remote(remote) => remote.execute(&mut self.session, piece, output),
         }
+    }
+}
+
+impl Backend {
+    fn choose(args: &Args, config: &Config, runtime: tokio::runtime::Handle) -> Result<Self, Failure> {
+        let remote = |url| Remote::new(url, args.user.as_deref(), config);
+        if let Some(url) = &args.server {
+            return remote(url).map(Self::Remote);
+        }
+
+        let context = Arc::new(Context::new(config, runtime)?);
+        let identity = Identity::of_shell(&context).map_err(Failure::usage)?;
+        let brokers = Brokers::new(&context, Arc::new(Local::default()), identity);
+
+        if args.sources.bootstrap.is_none() && args.config.is_none() {
+            let server = remote(DEFAULT_SERVER)?;
+            if server.responds() && (!config::environment_names_cluster() || server.shares_cluster_with(&brokers)) {
+                return Ok(Self::Remote(server));
+            }
+        }
+        Ok(Self::Local(brokers.into()))
     }
 }
 

@@ -24,6 +24,8 @@ pub const UNAUTHENTICATED: &str = "unsafe.allow.unauthenticated.rest";
 pub const READ: i32 = 1 << 3;
 /// That of `Write`.
 pub const WRITE: i32 = 1 << 4;
+/// That of `Delete`.
+pub const DELETE: i32 = 1 << 6;
 
 type Properties = BTreeMap<String, String>;
 
@@ -79,8 +81,8 @@ impl Listeners {
     }
 }
 
-/// Whether the brokers' own authorizer allows a session [`READ`] or [`WRITE`] on all of some topics. It changes
-/// nothing.
+/// Whether the brokers' own authorizer allows a session an operation, such as [`READ`], on all of some topics. It
+/// changes nothing.
 ///
 /// # Errors
 /// The brokers do not respond.

@@ -13,10 +13,14 @@ use crate::{Catalog, Change, Counts, LogEntry, Registry};
 /// Brokers and servers, as one caller may use them.
 #[expect(clippy::missing_errors_doc, reason = "each fails if its peer is unavailable or rejects the caller")]
 pub trait Platform {
-    /// What queries are compiled with.
+    /// What queries are compiled with. Its registry has the caller's permissions.
     fn services(&self) -> &Services;
     /// The latest catalog that this server knows.
     fn catalog(&self) -> Arc<Catalog>;
+    /// Fails if changes to the catalog cannot be stored safely.
+    fn check_catalog(&self) -> Result<()> {
+        Ok(())
+    }
     /// Applies a statement's changes to the catalog of this sequence. Returns false, and has a newer one, if that is
     /// outdated.
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool>;
@@ -29,11 +33,13 @@ pub trait Platform {
 
     /// All topics, or the one of this name if it exists.
     fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>>;
+    /// Fails if [`create_topic`](Self::create_topic) would, and changes nothing.
+    fn validate_topic(&self, topic: &NewTopic) -> Result<()>;
     /// Creates a topic, unless it exists.
     fn create_topic(&self, topic: &NewTopic) -> Result<()>;
     /// Deletes a topic.
     fn delete_topic(&self, name: &str) -> Result<()>;
-    /// Fails unless the caller has a permission, for what the server then does under its own name.
+    /// Fails unless the caller has a permission now. The topic need not exist.
     fn authorize(&self, topic: &str, access: Access) -> Result<()>;
     /// Appends records to partitions, and waits for their acknowledgement.
     fn produce(&self, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()>;
@@ -91,6 +97,8 @@ pub enum Access {
     Read,
     /// To produce.
     Write,
+    /// To delete the topic.
+    Delete,
 }
 
 /// The records of some partitions, which are named by their index in [`Platform::consume`].

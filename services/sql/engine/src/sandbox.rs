@@ -209,6 +209,10 @@ impl Platform for Sandbox {
             .collect())
     }
 
+    fn validate_topic(&self, _: &NewTopic) -> Result<()> {
+        Ok(())
+    }
+
     fn create_topic(&self, topic: &NewTopic) -> Result<()> {
         let partitions = vec![Vec::new(); topic.partitions.clamp(1, 1000) as usize];
         self.state.borrow_mut().topics.entry(topic.name.clone()).or_insert(partitions);

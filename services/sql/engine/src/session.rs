@@ -1,9 +1,13 @@
 //! Executes the statements of one client, with its properties and variables.
+//!
+//! Invariant: a statement checks all permissions before its first effect, so one that is denied changes nothing.
 
 mod assert;
 mod connectors;
 mod declare;
 mod define;
+#[cfg(test)]
+mod denial_tests;
 mod describe;
 mod explain;
 mod insert;

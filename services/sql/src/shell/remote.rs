@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use highwater_environment::failure::Failure;
+use highwater_client::keys::Security;
+use highwater_environment::failure::{Failure, invalid};
 use highwater_environment::http::Endpoint;
+use highwater_environment::login;
 use highwater_sql_engine::{Columns, Entity, Error, Outcome, Output, Piece, Result, Sandbox, Session, Type};
 use highwater_sql_expr::json;
 use highwater_sql_syntax::ast::Statement;
@@ -15,12 +17,14 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use crate::brokers::{self, Brokers};
 use crate::config::Config;
 use crate::rest::PROGRESS_HEADER;
 
 /// A push query has no end.
 const TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const INFO_TIMEOUT: Duration = Duration::from_secs(15);
 const LINE_BYTES_MAX: u64 = 256 << 20;
 
 pub(super) struct Remote {
@@ -48,16 +52,10 @@ impl Remote {
     pub fn new(url: &str, user: Option<&str>, config: &Config) -> Result<Self, Failure> {
         let endpoint = Endpoint::new(url, config.tls()?.as_ref(), TIMEOUT)
             .map_err(|error| Failure::usage(format_args!("--server: {error}")))?;
-        let password = || {
-            std::env::var("HIGHWATER_PASSWORD")
-                .map_err(|_| Failure::usage("--user needs the variable HIGHWATER_PASSWORD"))
+        let authorization = match user {
+            Some(user) => Some(authorization_of_user(user, &endpoint)?),
+            None => authorization_of_config(config, &endpoint)?,
         };
-        let authorization = user
-            .map(|user| password().map(|it| format!("Basic {}", BASE64.encode(format!("{user}:{it}")))))
-            .transpose()?;
-        if authorization.is_some() && !endpoint.is_private() {
-            return Err(Failure::usage("a password needs a --server with https"));
-        }
         Ok(Self { endpoint, authorization, sequence: 0 })
     }
 
@@ -70,6 +68,17 @@ impl Remote {
             Endpoint::new(self.url(), None, PROBE_TIMEOUT).and_then(|it| it.send("GET", "/healthcheck", &[], None));
         health
             .is_ok_and(|(_, body)| serde_json::from_slice::<Value>(&body).is_ok_and(|it| it["isHealthy"].is_boolean()))
+    }
+
+    /// Whether the server accepts the user, and uses the same Kafka cluster as `brokers`.
+    pub fn shares_cluster_with(&self, brokers: &Brokers) -> bool {
+        let headers = self.authorization.as_deref().map(|header| ("Authorization", header));
+        let response = Endpoint::new(self.url(), None, INFO_TIMEOUT)
+            .and_then(|server| server.send("GET", "/info", headers.as_slice(), None));
+        let Ok((200, body)) = response else { return false };
+
+        let info: Value = serde_json::from_slice(&body).unwrap_or_default();
+        matches!(brokers.cluster_id(), Ok(Some(id)) if info["KsqlServerInfo"]["kafkaClusterId"] == id)
     }
 
     pub fn execute(&mut self, session: &mut Session, piece: Piece<'_>, output: &mut dyn Output) -> Result<Outcome> {
@@ -110,6 +119,25 @@ impl Remote {
         self.sequence = entity["commandSequenceNumber"].as_u64().unwrap_or(self.sequence);
         Ok(Outcome::Entity(Entity(entity)))
     }
+}
+
+fn authorization_of_user(user: &str, server: &Endpoint) -> Result<String, Failure> {
+    let password = std::env::var("HIGHWATER_PASSWORD")
+        .map_err(|_| Failure::usage("--user needs the variable HIGHWATER_PASSWORD"))?;
+    if !server.is_private() {
+        return Err(Failure::usage("a password needs a --server with https"));
+    }
+    Ok(format!("Basic {}", BASE64.encode(format!("{user}:{password}"))))
+}
+
+/// Credentials travel without TLS only to loopback, or if the user has chosen `SASL_PLAINTEXT`.
+fn authorization_of_config(config: &Config, server: &Endpoint) -> Result<Option<String>, Failure> {
+    let Security { tls, sasl } = Security::of(&config.client_keys()).map_err(invalid)?;
+    let Some(sasl) = sasl else { return Ok(None) };
+    if tls.is_some() && !server.is_private() {
+        return Err(Failure::usage("credentials for SASL_SSL need a --server with https"));
+    }
+    Ok(Some(brokers::authorization(&login::of(&sasl).map_err(invalid)?)))
 }
 
 fn read_rows(response: impl Read, output: &mut dyn Output) -> Result<()> {

@@ -59,8 +59,27 @@ impl Execution<'_> {
         Writer::new(source, &self.platform.services().registry)
     }
 
-    /// Returns the topic's partitions. It is created if `WITH` or `default` says how many it has.
-    pub(super) fn ensure_topic(&self, source: &Source, with: &With<'_>, default: Option<i32>) -> Result<i32> {
+    /// Fails if the registry denies the caller a schema that a source names by id, since a persistent query would get it
+    /// with the server's credentials.
+    pub(super) fn authorize_schemas(&self, source: &Source) -> Result<()> {
+        for part in [Part::Key, Part::Value] {
+            if let Some(id) = source.format(part).schema_id
+                && let Err(error) = self.platform.services().registry.schema(SchemaRef::Id(id))
+                && error.is_transient()
+            {
+                return Err(Error::new(error));
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets a source's partitions. Returns its topic if that must be created, with as many as `WITH` or `default` says.
+    pub(super) fn plan_topic(
+        &self,
+        source: &mut Source,
+        with: &With<'_>,
+        default: Option<i32>,
+    ) -> Result<Option<NewTopic>> {
         let name = &source.topic;
         let wanted = with.positive("PARTITIONS")?;
         let configs = topic_configs(source, with)?;
@@ -69,7 +88,8 @@ impl Execution<'_> {
             if wanted.is_some_and(|wanted| wanted != found.partitions) {
                 fail!("the topic {name} exists, and has {} partitions", found.partitions);
             }
-            return Ok(found.partitions);
+            source.partitions = found.partitions;
+            return Ok(None);
         }
 
         let Some(partitions) = wanted.or(default) else {
@@ -77,8 +97,10 @@ impl Execution<'_> {
             fail!("the topic {name} does not exist, and WITH has no PARTITIONS to create it with{hint}")
         };
         let replicas = with.positive("REPLICAS")?;
-        self.platform.create_topic(&NewTopic { name: name.clone(), partitions, replicas, configs })?;
-        Ok(partitions)
+        let topic = NewTopic { name: name.clone(), partitions, replicas, configs };
+        self.platform.validate_topic(&topic)?;
+        source.partitions = partitions;
+        Ok(Some(topic))
     }
 
     fn declare(&self, create: &Create, with: &With<'_>) -> Result<Definition> {
@@ -91,11 +113,13 @@ impl Execution<'_> {
         if let Some(old) = self.catalog.sources.get(&name.text) {
             replace::check_source(old, &source)?;
         }
-        source.partitions = self.ensure_topic(&source, with, None)?;
-        self.platform.authorize(&source.topic, Access::Read)?;
+        let new_topic = self.plan_topic(&mut source, with, None)?;
 
         let message = if *kind == SourceKind::Table { "Table created" } else { "Stream created" };
-        Ok(Definition::new((kind.noun(), &name.text, "create"), message, vec![Change::PutSource(source)]))
+        let mut definition =
+            Definition::new((kind.noun(), &name.text, "create"), message, vec![Change::PutSource(source)]);
+        definition.new_topic = new_topic;
+        Ok(definition)
     }
 
     fn declared_source(&self, create: &Create, with: &With<'_>) -> Result<Source> {
@@ -104,6 +128,8 @@ impl Execution<'_> {
         }
         let mut source = self.new_source(create, with);
         with.apply(&mut source)?;
+        self.platform.authorize(&source.topic, Access::Read)?;
+        self.authorize_schemas(&source)?;
 
         source.columns = self.resolve_columns(&create.columns)?;
         for part in [Part::Key, Part::Value] {

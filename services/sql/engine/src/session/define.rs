@@ -1,7 +1,8 @@
 //! The statements that change the catalog.
 //!
 //! A statement is checked against one version of the catalog, and takes effect only on that version. If another has
-//! come first, it is checked again. What it does to topics and schemas before that may be repeated.
+//! come first, it is checked again. Checking has no effect: it yields a [`Definition`], whose schemas and topic are
+//! created before the catalog changes, and may be created repeatedly.
 
 use highwater_sql_syntax::ast::{Control, Name, SourceKind, Statement};
 use highwater_sql_syntax::{Quoted, Result, Type, fail};
@@ -9,8 +10,9 @@ use serde_json::json;
 
 use super::Execution;
 use crate::explain::list;
+use crate::records::Writer;
 use crate::source::Part;
-use crate::{Access, Change, Entity, PersistentQuery, Source};
+use crate::{Access, Change, Entity, NewTopic, PersistentQuery, Source};
 
 /// An attempt is lost only to a statement that has succeeded, so this many can be sent at once.
 const ATTEMPTS_MAX: usize = 200;
@@ -23,6 +25,10 @@ pub(super) struct Definition {
     command_id: String,
     message: String,
     pub warnings: Vec<String>,
+    /// The writer of a query's sink, whose schemas are registered.
+    pub writer: Option<Writer>,
+    /// The topic to create, which the brokers have validated.
+    pub new_topic: Option<NewTopic>,
     /// The source whose topic is deleted once the changes have taken effect.
     deleted: Option<Source>,
 }
@@ -58,6 +64,8 @@ impl Execution<'_> {
             if definition.changes.is_empty() {
                 return Ok(Entity::notice(definition.message));
             }
+
+            self.prepare(&definition)?;
             if !self.platform.submit(catalog.sequence, definition.changes.clone())? {
                 continue;
             }
@@ -77,6 +85,18 @@ impl Execution<'_> {
             fail!(name.span => "{} is a {}, and not a {}", source.name, source.kind.noun(), kind.noun());
         }
         Ok(source)
+    }
+
+    /// The schemas come first, since a registry cannot be asked beforehand whether it permits them.
+    fn prepare(&self, definition: &Definition) -> Result<()> {
+        self.platform.check_catalog()?;
+        if let Some(writer) = &definition.writer {
+            writer.register()?;
+        }
+        if let Some(topic) = &definition.new_topic {
+            self.platform.create_topic(topic)?;
+        }
+        Ok(())
     }
 
     fn definition(&self, statement: &Statement) -> Result<Definition> {
@@ -132,6 +152,9 @@ impl Execution<'_> {
         }
         let owner = self.catalog.owner(name);
         self.platform.authorize(&source.topic, if owner.is_some() { Access::Write } else { Access::Read })?;
+        if deletes_topic {
+            self.platform.authorize(&source.topic, Access::Delete)?;
+        }
 
         let mut changes = Vec::from_iter(owner.map(|owner| Change::DropQuery(owner.id.clone())));
         changes.push(Change::DropSource(name.clone()));
@@ -164,6 +187,11 @@ impl Execution<'_> {
         }
         for sink in queries.iter().filter_map(|query| self.catalog.sources.get(&query.sink)) {
             self.platform.authorize(&sink.topic, Access::Write)?;
+        }
+        if control == Control::Resume {
+            for query in queries.iter().filter(|query| query.is_paused) {
+                self.authorize_sources(&query.plan()?)?;
+            }
         }
 
         let (action, message, change): (_, _, fn(String) -> Change) = match control {

@@ -11,7 +11,7 @@ use crate::planner::{Binder, Mode};
 use crate::records::Writer;
 use crate::source::{ROWTIME, position_of_name};
 use crate::topics::partition_count;
-use crate::{Catalog, Columns, Entity, Platform, Session, Source};
+use crate::{Access, Catalog, Columns, Entity, Platform, Session, Source};
 
 /// Writes rows to a stream or a table.
 pub struct Inserter<'a> {
@@ -42,6 +42,9 @@ impl Session {
 
 impl<'a> Inserter<'a> {
     fn new(platform: &'a dyn Platform, source: &Source) -> Result<Self> {
+        // The brokers would deny the records too, but only after encoding has registered their schema.
+        platform.authorize(&source.topic, Access::Write)?;
+
         let mut columns = source.columns_in(&Role::Key);
         columns.extend(source.columns_in(&Role::Value));
         columns.push((ROWTIME.to_owned(), Type::BigInt));

@@ -48,17 +48,18 @@ impl<'a> Execution<'a> {
         };
         plan.topology(&id, self.platform.services(), None)?;
 
-        let had_topic = !self.platform.topics(Some(&sink.source.topic))?.is_empty();
-        sink.source.partitions = self.ensure_topic(&sink.source, with, Some(plan.root.sources()[0].partitions))?;
+        let new_topic = self.plan_topic(&mut sink.source, with, Some(plan.root.sources()[0].partitions))?;
         plan.sink = Some(sink.clone());
         let query = self.persistent(id, &plan, true)?;
-        let warning = if had_topic { self.reuse_warning(&sink.source, &plan, old_plan.as_ref())? } else { None };
-        writer.register()?;
+        let warning =
+            if new_topic.is_none() { self.reuse_warning(&sink.source, &plan, old_plan.as_ref())? } else { None };
 
         let message = format!("Created query with ID {}", query.id);
         let changes = vec![Change::PutSource(sink.source), Change::PutQuery(query)];
         let mut definition = Definition::new((create.kind.noun(), &name.text, "create"), message, changes);
         definition.warnings.extend(warning);
+        definition.writer = Some(writer);
+        definition.new_topic = new_topic;
         Ok(definition)
     }
 
@@ -79,10 +80,21 @@ impl<'a> Execution<'a> {
         plan.topology(&id, self.platform.services(), None)?;
 
         let query = self.persistent(id, &plan, false)?;
-        self.check_source(source)?.register()?;
+        let writer = self.check_source(source)?;
 
         let message = format!("Created query with ID {}", query.id);
-        Ok(Definition::new(("stream", &source.name, "create"), message, vec![Change::PutQuery(query)]))
+        let mut definition =
+            Definition::new(("stream", &source.name, "create"), message, vec![Change::PutQuery(query)]);
+        definition.writer = Some(writer);
+        Ok(definition)
+    }
+
+    /// Fails unless the caller may read all that a persistent query reads with the server's credentials.
+    pub(super) fn authorize_sources(&self, plan: &Plan) -> Result<()> {
+        for source in plan.root.sources() {
+            self.platform.authorize(&source.topic, Access::Read)?;
+        }
+        Ok(())
     }
 
     /// The planner for a persistent query, which may replace an `old` one.
@@ -108,9 +120,7 @@ impl<'a> Execution<'a> {
         }
 
         let planned = self.persistent_planner(Mode::Persistent, old).streaming(query)?;
-        for source in planned.plan.root.sources() {
-            self.platform.authorize(&source.topic, Access::Read)?;
-        }
+        self.authorize_sources(&planned.plan)?;
         Ok(planned)
     }
 
@@ -184,6 +194,7 @@ impl<'a> Execution<'a> {
             fail!("the query would write to {}, which it reads", sink.topic);
         }
         self.platform.authorize(&sink.topic, Access::Write)?;
+        self.authorize_schemas(sink)?;
 
         let properties =
             PROPERTIES.into_iter().filter_map(|key| Some((key.to_owned(), self.session.property(key)?.clone())));
