@@ -1,5 +1,6 @@
 //! Where a statement finds the catalog and the persistent queries: on the server's threads, or in a shell's own memory.
 
+mod command_topic;
 mod worker;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use highwater_streams_engine::{Endpoint, Error as StreamsError, ErrorKind, Query
 use serde::{Deserialize, Serialize};
 use slog::{Logger, warn};
 
+use self::command_topic::CommandTopic;
 use self::worker::Monitor;
 pub(crate) use self::worker::{Launch, Worker};
 use crate::brokers::{Brokers, Context};
@@ -67,6 +69,8 @@ pub(crate) struct Workers {
     pub catalog: tokio::sync::watch::Receiver<Option<Arc<Catalog>>>,
     /// What each thread has last published, so that a probe need not wait for it.
     monitors: Vec<Monitor>,
+    /// `None` on a headless server.
+    command_topic: Option<Arc<CommandTopic>>,
     /// By URL.
     peers: Mutex<BTreeMap<String, Arc<http::Endpoint>>>,
     log: Logger,
@@ -96,6 +100,11 @@ impl Workers {
     /// A query that makes no progress on this server, and the reason.
     pub fn stalled(&self) -> Option<String> {
         self.monitors.iter().find_map(Monitor::stall)
+    }
+
+    /// Whether the last check has found that the command topic does not keep the catalog.
+    pub fn is_degraded(&self) -> bool {
+        self.command_topic.as_ref().is_some_and(|topic| topic.has_fault())
     }
 
     /// Reads a key that one of this server's threads has, if the caller may read its table.
@@ -221,6 +230,10 @@ impl Workers {
 impl Cluster for Workers {
     fn catalog(&self) -> Arc<Catalog> {
         self.catalog.borrow().clone().unwrap_or_default()
+    }
+
+    fn check_catalog(&self) -> Result<()> {
+        self.command_topic.as_ref().map_or(Ok(()), |topic| topic.require_intact())
     }
 
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool> {

@@ -17,7 +17,7 @@ use slog::{Logger, info, warn};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::Workers;
+use super::{CommandTopic, Workers};
 use crate::brokers::Context;
 use crate::config::Config;
 
@@ -121,6 +121,9 @@ impl Launch<'_> {
             ends.spawn(async { _ = end.await });
             threads.push(sender);
         }
+
+        let command_topic = fixed.is_none().then(|| CommandTopic::watch(&service_id, context, stop, log));
+        let command_topic = command_topic.transpose().map_err(Failure::failed)?;
         let (context, log, peers) = (Arc::clone(context), log.clone(), Default::default());
         Ok((
             Arc::new_cyclic(|own| Workers {
@@ -131,6 +134,7 @@ impl Launch<'_> {
                 threads,
                 catalog,
                 monitors,
+                command_topic,
                 peers,
                 log,
             }),

@@ -64,19 +64,20 @@ pub(super) fn ready(server: &Server, is_open: bool) -> Response {
 pub(super) fn info(server: &Server, brokers: &Brokers) -> Response {
     let info = json!({
         "version": API_VERSION, "highwaterVersion": env!("CARGO_PKG_VERSION"), "kafkaClusterId": brokers.cluster_id().ok(),
-        "ksqlServiceId": server.service_id, "serverStatus": if server.is_ready() { "RUNNING" } else { "DEGRADED" },
+        "ksqlServiceId": server.service_id, "serverStatus": if is_healthy(server) { "RUNNING" } else { "DEGRADED" },
     });
     Response::json(200, JSON, &json!({"KsqlServerInfo": info}))
 }
 
-/// A server is ready once it has written to the brokers and read from them.
+/// A server is ready once it has written to the brokers and read from them. A degraded one keeps the status 200: it may
+/// have the last copy of the catalog, so no probe must restart it.
 pub(super) fn health(server: &Server) -> Response {
-    let (part, status) = (json!({"isHealthy": server.is_ready()}), if server.is_ready() { 200 } else { 503 });
-    Response::json(
-        status,
-        JSON,
-        &json!({"isHealthy": server.is_ready(), "details": {"metastore": part, "kafka": part}}),
-    )
+    let ready = json!({"isHealthy": server.is_ready()});
+    let is_healthy = is_healthy(server);
+    let details = json!({"metastore": ready, "kafka": ready, "commandRunner": {"isHealthy": is_healthy}});
+
+    let status = if server.is_ready() { 200 } else { 503 };
+    Response::json(status, JSON, &json!({"isHealthy": is_healthy, "details": details}))
 }
 
 /// A statement has its effect when it returns, so the status of ``stream/`NAME`/create`` is whether the catalog has
@@ -133,7 +134,15 @@ pub(super) fn metrics(server: &Server) -> Response {
             }
         }
     }
+
+    let name = "highwater_sql_degraded";
+    _ = writeln!(text, "# HELP {name} 1 if the command topic does not keep the catalog.\n# TYPE {name} gauge");
+    _ = writeln!(text, "{name} {}", u8::from(server.workers.is_degraded()));
     Response::new(200, "text/plain; version=0.0.4", text)
+}
+
+fn is_healthy(server: &Server) -> bool {
+    server.is_ready() && !server.workers.is_degraded()
 }
 
 fn statuses(server: &Server) -> Vec<(String, QueryStatus)> {
