@@ -46,6 +46,8 @@ impl Program {
         let (log, mut command) = (logs.join(format!("{name}.log")), Command::new(path));
         let output = || File::options().append(true).create(true).open(&log).map_err(failed("write a log"));
         command.args(flags).current_dir(directory).stdin(Stdio::null()).stdout(output()?).stderr(output()?);
+        // They may name another cluster, or its credentials.
+        command.env_remove("HIGHWATER_BOOTSTRAP").env_remove("HIGHWATER_CLIENT_CONFIG");
         // SAFETY: the closure makes one system call and allocates nothing, as is required between fork and exec.
         unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::TERM))?)) };
         let child = command.process_group(0).spawn().map_err(failed(&format!("start {}", path.display())))?;
