@@ -1,5 +1,6 @@
 """A `text` block of the tutorial is the output of the `sh` block before it, at the latest after some retries."""
 
+import json
 import os
 import re
 import signal
@@ -9,6 +10,7 @@ import sys
 import tempfile
 import time
 from pathlib import Path
+from unittest.mock import patch
 
 PATIENCE_S = 60
 
@@ -65,6 +67,33 @@ def measure():
         process.wait()
 
 
+def run_beside_secured_demo(blocks: list[tuple[str, str]]) -> None:
+    """The tutorial shares no name with the shop, and all its commands take their credentials from the environment."""
+    Path("highwater-dev").rename("first-run")
+    process, _ = start("highwater dev --demo --passwords")
+    try:
+        with patch.dict(os.environ, HIGHWATER_CLIENT_CONFIG="highwater-dev/client.properties"):
+            for block in blocks:
+                run_block(*block)
+    finally:
+        process.terminate()
+        process.wait()
+
+
+def sql_follows_the_environment() -> None:
+    """The shell uses the server on the usual port only for that server's cluster."""
+    show = "HIGHWATER_BOOTSTRAP={} highwater sql -e 'SHOW TOPICS; SHOW QUERIES'"
+    assert "CTAS_SALES" in shell(show.format("localhost:9092")).stdout
+
+    command = ["highwater", "dev", "--any-ports", "--json", "--dir", "other"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as other:
+        try:
+            result = shell(show.format(json.loads(other.stdout.readline())["kafka"]))
+            assert result.returncode == 0 and "SALES" not in result.stdout, result
+        finally:
+            other.terminate()
+
+
 def main():
     blocks = re.findall(r"```sh\n(.*?)```\n(?:\n```text\n(.*?)```)?", Path(sys.argv[1]).read_text(), re.DOTALL)
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
@@ -74,6 +103,7 @@ def main():
     try:
         for block in blocks[1:]:
             run_block(*block)
+        sql_follows_the_environment()
         process.send_signal(signal.SIGINT)
         assert process.wait() == 0 and are_gone(children), "Ctrl-C stops everything"
 
@@ -86,6 +116,7 @@ def main():
     finally:
         process.kill()
     until(lambda: "the programs outlive a killed highwater dev", lambda: are_gone(children))
+    run_beside_secured_demo(blocks[1:])
     print(f"tutorial: {len(blocks)} blocks of commands have run")
     if sys.argv[2:] == ["measure"]:
         measure()
