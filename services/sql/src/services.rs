@@ -44,9 +44,8 @@ impl Environment for System {
 }
 
 impl Registry for Remote {
-    fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema, SerdeError> {
-        let client = self.0.client();
-        let closure = client.schema(schema).and_then(|definition| client.resolve(definition)).map_err(|error| {
+    fn schema(&self, schema: SchemaRef, subject: &str) -> Result<ParsedSchema, SerdeError> {
+        let closure = self.0.client().closure(schema, subject).map_err(|error| {
             let message = format!("cannot get schema {schema} from the registry: {}", explain(&error));
             if is_missing(&error) { SerdeError::new(message) } else { SerdeError::transient(message) }
         })?;

@@ -37,7 +37,8 @@ pub(crate) fn of_topic(platform: &dyn Platform, name: &Name) -> Result<Option<So
         add_columns(&mut source, Part::Key, of_bytes(&keys, Part::Key));
     }
 
-    let structured = of_registered(&*platform.services().registry, &values).or_else(|| of_documents(&values));
+    let subject = source.subject(Part::Value);
+    let structured = of_registered(&*platform.services().registry, &subject, &values).or_else(|| of_documents(&values));
     let (format, mut fields) = structured.unwrap_or_else(|| of_bytes(&values, Part::Value));
     let reserved = [Part::Key.column_name(), ROWTIME, ROWPARTITION, ROWOFFSET];
     fields.retain(|(name, _)| !reserved.contains(&name.to_uppercase().as_str()));
@@ -49,10 +50,11 @@ pub(crate) fn of_topic(platform: &dyn Platform, name: &Name) -> Result<Option<So
 pub(crate) fn of_schema(
     registry: &dyn Registry,
     schema: SchemaRef,
+    subject: &str,
     single_name: &str,
     keeps_case: bool,
 ) -> Result<(Format, Columns)> {
-    let parsed = registry.schema(schema).map_err(Error::new)?;
+    let parsed = registry.schema(schema, subject).map_err(Error::new)?;
     let decoding = Decoding::new(&parsed, &[0], Options::default()).map_err(Error::new)?;
     let (columns, wraps) = codec::columns_of(decoding.schema(), single_name, keeps_case);
     let encoding = match parsed.kind() {
@@ -76,14 +78,14 @@ fn add_columns(source: &mut Source, part: Part, (format, fields): (Format, Colum
 }
 
 /// By the newest schema in the sample, since that can read the records of older ones.
-fn of_registered(registry: &dyn Registry, values: &[&[u8]]) -> Option<(Format, Columns)> {
+fn of_registered(registry: &dyn Registry, subject: &str, values: &[&[u8]]) -> Option<(Format, Columns)> {
     let schema_of = |bytes: &&[u8]| SchemaRef::split(bytes).ok().map(|(schema, _)| schema);
     let last = schema_of(values.last()?)?;
     let newest = values.iter().filter_map(schema_of).max()?;
 
     // A damaged record may seem to name a newer one.
     [newest, last].into_iter().find_map(|schema| {
-        let (mut format, columns) = of_schema(registry, schema, Part::Value.column_name(), true).ok()?;
+        let (mut format, columns) = of_schema(registry, schema, subject, Part::Value.column_name(), true).ok()?;
         if let SchemaRef::Id(id) = schema {
             format.schema_id = Some(id);
         }

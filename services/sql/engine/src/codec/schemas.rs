@@ -23,8 +23,8 @@ const DEFAULT_SCHEMA_NAME: &str = "io.confluent.ksql.avro_schemas.KsqlDataSource
 /// A schema registry. An error is transient unless the schema does not exist, so no record is skipped for an outage.
 #[expect(clippy::missing_errors_doc, reason = "see above")]
 pub trait Registry: Send + Sync {
-    /// The schema that a record names.
-    fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema>;
+    /// The schema that a record of a subject names. The subject selects the context of an id, and may be empty.
+    fn schema(&self, schema: SchemaRef, subject: &str) -> Result<ParsedSchema>;
     /// The id of a subject's latest version.
     fn latest(&self, subject: &str) -> Result<Option<i32>>;
     /// Registers a schema, and returns its id.
@@ -98,7 +98,7 @@ impl Schemas {
         }
         let Ok((schema, _)) = SchemaRef::split(bytes) else { return Ok(None) };
 
-        let fetch = |schema: &SchemaRef| match self.registry.schema(*schema).and_then(|parsed| view_of(&parsed)) {
+        let fetch = |schema: &SchemaRef| match self.fetch(*schema).and_then(|parsed| view_of(&parsed)) {
             Ok(view) => Ok(model::logical_types(&view, view.root(), &self.read)),
             Err(error) if error.is_transient() => Err(error),
             Err(_) => Ok(ConnectSchema::default()),
@@ -116,6 +116,10 @@ impl Schemas {
         self.writer().map(drop)
     }
 
+    fn fetch(&self, schema: SchemaRef) -> Result<ParsedSchema> {
+        self.registry.schema(schema, &self.subject)
+    }
+
     fn writer(&self) -> Result<&Writer> {
         if let Some(writer) = self.writer.get() {
             return Ok(writer);
@@ -128,7 +132,7 @@ impl Schemas {
     }
 
     fn writer_of_id(&self, id: i32) -> Result<Writer> {
-        let target = self.registry.schema(SchemaRef::Id(id))?;
+        let target = self.fetch(SchemaRef::Id(id))?;
         let view = view_of(&target)?;
         let encoding = connect::Encoding::with_target(&view, target, Options::default()).map_err(SerdeError::new)?;
         Ok(Writer { prefix: self.prefix(id), view, encoding })
@@ -172,7 +176,7 @@ impl Schemas {
 
     fn new_reader(&self, (schema, indexes): &WrittenWith) -> Result<Reader> {
         let schema = match schema {
-            Some(schema) => self.registry.schema(*schema)?,
+            Some(schema) => self.fetch(*schema)?,
             None => self.writer()?.encoding.target().clone(),
         };
         let decoding = Decoding::new(&schema, indexes, Options::default()).map_err(SerdeError::new)?;
@@ -190,7 +194,7 @@ impl Schemas {
             Some(id) => Some(id),
             None => self.registry.latest(&self.subject)?,
         };
-        id.map(|id| view_of(&self.registry.schema(SchemaRef::Id(id))?)).transpose()
+        id.map(|id| view_of(&self.fetch(SchemaRef::Id(id))?)).transpose()
     }
 }
 

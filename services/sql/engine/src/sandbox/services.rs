@@ -33,7 +33,7 @@ impl Environment for Memory {
 }
 
 impl Registry for Memory {
-    fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema, SerdeError> {
+    fn schema(&self, schema: SchemaRef, _: &str) -> Result<ParsedSchema, SerdeError> {
         match self.schemas().iter().zip(1..).find(|(_, id)| schema == SchemaRef::Id(*id)) {
             Some(((_, parsed), _)) => Ok(parsed.clone()),
             None => Err(SerdeError::new(format_args!("there is no schema {schema}"))),

@@ -62,7 +62,7 @@ impl Execution<'_> {
         }
 
         let Some(id) = id else { return Ok(true) };
-        match registry.schema(SchemaRef::Id(id.try_into().unwrap_or(-1))) {
+        match registry.schema(SchemaRef::Id(id.try_into().unwrap_or(-1)), subject.unwrap_or_default()) {
             Err(error) if error.is_transient() => Err(Error::new(error)),
             found => Ok(found.is_ok()),
         }

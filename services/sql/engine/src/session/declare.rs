@@ -64,7 +64,7 @@ impl Execution<'_> {
     pub(super) fn authorize_schemas(&self, source: &Source) -> Result<()> {
         for part in [Part::Key, Part::Value] {
             if let Some(id) = source.format(part).schema_id
-                && let Err(error) = self.platform.services().registry.schema(SchemaRef::Id(id))
+                && let Err(error) = self.platform.services().registry.schema(SchemaRef::Id(id), &source.subject(part))
                 && error.is_transient()
             {
                 return Err(Error::new(error));
@@ -169,7 +169,7 @@ impl Execution<'_> {
             (None, Part::Value) => fail!("the registry has no subject {subject}, so the columns must be declared"),
         };
 
-        let (found, mut columns) = inference::of_schema(registry, schema, part.column_name(), keeps_case)?;
+        let (found, mut columns) = inference::of_schema(registry, schema, &subject, part.column_name(), keeps_case)?;
         if found.encoding != format.encoding {
             fail!("the schema of {subject} is {}, and not {}", found.encoding.name(), format.encoding.name());
         }

@@ -175,10 +175,10 @@ impl Guard {
 }
 
 impl Registry for Guard {
-    fn schema(&self, schema: SchemaRef) -> Result<ParsedSchema, SerdeError> {
+    fn schema(&self, schema: SchemaRef, subject: &str) -> Result<ParsedSchema, SerdeError> {
         let SchemaRef::Id(id) = schema else { unreachable!("a sandbox has only ids") };
         self.require("Schema", &id.to_string()).map_err(SerdeError::transient)?;
-        self.registry.schema(schema)
+        self.registry.schema(schema, subject)
     }
 
     fn latest(&self, subject: &str) -> Result<Option<i32>, SerdeError> {

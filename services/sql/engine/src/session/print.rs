@@ -13,6 +13,7 @@ use crate::{Columns, Output, Polled, Registry};
 /// Turns the keys or the values of a topic into text.
 struct Printer<'a> {
     registry: &'a dyn Registry,
+    subject: String,
     /// The last schema, with its transcoder if the registry has it.
     last: Option<(SchemaRef, Option<Transcoder>)>,
 }
@@ -32,8 +33,8 @@ impl Execution<'_> {
         output.begin(&columns(), true)?;
 
         let registry = &*self.platform.services().registry;
-        let mut keys = Printer { registry, last: None };
-        let mut values = Printer { registry, last: None };
+        let mut keys = Printer { registry, subject: format!("{topic}-key"), last: None };
+        let mut values = Printer { registry, subject: format!("{topic}-value"), last: None };
         let mut seen = 0;
         let mut rows_left = limit.unwrap_or(u64::MAX);
 
@@ -76,7 +77,7 @@ impl Printer<'_> {
     fn transcode(&mut self, bytes: &[u8]) -> Option<String> {
         let framed = Framed::with_header(None, bytes).ok().filter(|framed| framed.schema != SchemaRef::Id(0))?;
         if self.last.as_ref().is_none_or(|(schema, _)| *schema != framed.schema) {
-            let parsed = self.registry.schema(framed.schema).ok();
+            let parsed = self.registry.schema(framed.schema, &self.subject).ok();
             self.last = Some((framed.schema, parsed.map(|parsed| Transcoder::new(parsed, JsonForm::Plain))));
         }
 
