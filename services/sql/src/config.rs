@@ -38,7 +38,7 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     (
         REGISTRY_AS_CALLER,
         "true",
-        "Statements call the registry with their caller's credentials. `false` is for a registry with users of its own.",
+        "Statements call the registry with their caller's credentials. `false` is for one with users of its own.",
     ),
     ("ksql.connect.url", "http://127.0.0.1:8083", "Connect's REST API, for the statements about connectors."),
     ("ksql.streams.state.dir", "sql-state", "The folder for local state. Each server needs its own."),

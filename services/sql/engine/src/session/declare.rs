@@ -59,7 +59,7 @@ impl Execution<'_> {
         Writer::new(source, &self.platform.services().registry)
     }
 
-    /// Fails if the registry denies the caller a schema that a source names by id, since a persistent query would get it
+    /// Fails if the registry denies the caller a schema that a source names by id. A persistent query would get it
     /// with the server's credentials.
     pub(super) fn authorize_schemas(&self, source: &Source) -> Result<()> {
         for part in [Part::Key, Part::Value] {
