@@ -34,7 +34,7 @@ use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 use tokio::runtime::Handle;
 
 use crate::cluster::{Cluster, lock};
-use crate::config::{Config, REGISTRY_AS_CALLER};
+use crate::config::Config;
 use crate::services;
 
 /// How long an error that may pass is retried.
@@ -82,7 +82,7 @@ pub(crate) struct Brokers {
 impl Context {
     pub fn new(config: &Config, runtime: Handle) -> Result<Self, Failure> {
         let (keys, tls): (highwater_client::Config, _) = (config.client_keys().into_iter().collect(), config.tls()?);
-        keys.resolve().map_err(invalid)?;
+        let (client, _) = keys.resolve().map_err(invalid)?;
         let own = Identity {
             client: Arc::new(move || keys.resolve().map_err(|error| error.to_string())),
             authorization: None,
@@ -92,8 +92,14 @@ impl Context {
         let connect = connect.map_err(|error| invalid(format_args!("ksql.connect.url: {error}")))?;
 
         let registry = services::registry(config)?;
-        let callers_registry = config.parsed::<bool>(REGISTRY_AS_CALLER)?.then(|| registry.clone());
+        let kafka_user = client.login.as_ref().map(|login| login.user.as_str());
+        let callers_registry = config.calls_registry_as_caller(kafka_user)?.then(|| registry.clone());
         Ok(Self { services: services::of(registry), callers_registry, own, tls, connect, runtime })
+    }
+
+    /// Whether callers' statements reach the registry with the server's permissions.
+    pub fn lends_registry_user(&self) -> bool {
+        self.callers_registry.is_none()
     }
 }
 

@@ -37,8 +37,8 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("ksql.schema.registry.*", "", "Its `basic.auth.user.info`, `bearer.auth.token` and `ssl.*`."),
     (
         REGISTRY_AS_CALLER,
-        "true",
-        "Statements call the registry with their caller's credentials. `false` is for one with users of its own.",
+        "auto",
+        "Whether statements call the registry as their caller. `auto` is `false` if the server is another user there.",
     ),
     ("ksql.connect.url", "http://127.0.0.1:8083", "Connect's REST API, for the statements about connectors."),
     ("ksql.streams.state.dir", "sql-state", "The folder for local state. Each server needs its own."),
@@ -156,6 +156,23 @@ impl Config {
             .map_err(|_| invalid(format_args!("{key} has an invalid value")))
     }
 
+    /// Whether statements call the registry with their caller's credentials, given the server's own Kafka user.
+    pub fn calls_registry_as_caller(&self, kafka_user: Option<&str>) -> Result<bool, Failure> {
+        if !self.text(REGISTRY_AS_CALLER).eq_ignore_ascii_case("auto") {
+            return self.parsed(REGISTRY_AS_CALLER);
+        }
+
+        // A registry with users of its own must not get Kafka's passwords, and would reject them.
+        let own = with_prefix(&self.0, "ksql.schema.registry.");
+        let given = |key: &str| own.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
+        Ok(match (kafka_user, given("basic.auth.user.info")) {
+            (Some(user), Some(credentials)) => credentials.split(':').next() == Some(user),
+            // A server that logs in with a token has no name.
+            (Some(user), None) => user.is_empty() || given("bearer.auth.token").is_none(),
+            (None, _) => true,
+        })
+    }
+
     pub fn list(&self, key: &str) -> Vec<&str> {
         self.text(key).split(',').map(str::trim).filter(|it| !it.is_empty()).collect()
     }
@@ -239,5 +256,25 @@ pub(crate) fn read(path: &Path) -> Result<String, Failure> {
             Err(failed(&"the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8"))
         }
         text => Ok(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_registry_with_users_of_its_own_gets_no_callers_password() {
+        for (key, value, setting, expected) in [
+            ("basic.auth.user.info", "", "auto", true),
+            ("basic.auth.user.info", "sql:secret", "auto", true),
+            ("basic.auth.user.info", "other:secret", "auto", false),
+            ("basic.auth.user.info", "other:secret", "true", true),
+            ("bearer.auth.token", "token", "auto", false),
+        ] {
+            let keys = [(format!("ksql.schema.registry.{key}"), value), (REGISTRY_AS_CALLER.to_owned(), setting)];
+            let config = Config(keys.map(|(key, value)| (key, value.to_owned())).into());
+            assert_eq!(config.calls_registry_as_caller(Some("sql")).unwrap(), expected, "{value} with {setting}");
+        }
     }
 }

@@ -71,6 +71,9 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
 async fn serve(args: &Args, config: &Config, log: &Logger) -> Result<(), Failure> {
     let mut signals = Signals::listen().map_err(Failure::failed)?;
     let context = Arc::new(Context::new(config, tokio::runtime::Handle::current())?);
+    if context.lends_registry_user() {
+        warn!(log, "every caller can read the schemas that this server can; see {}", crate::config::REGISTRY_AS_CALLER);
+    }
     let (mut listeners, postgres) = bind(config, log)?;
     let http: Vec<_> = std::mem::take(&mut listeners.bound).into_iter().flatten().collect();
     let file = args
