@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost_reflect::{Cardinality, FileDescriptor, Kind, MessageDescriptor, OneofDescriptor};
 
+use super::edition::Features;
 use super::field::{Field, type_name};
 use crate::{INCOMPATIBILITIES_MAX, Incompatibility};
 
@@ -177,7 +178,7 @@ fn encoding(field: &Field) -> Encoding {
         Kind::Float => Encoding::Float,
         Kind::Double => Encoding::Double,
         Kind::String | Kind::Bytes => Encoding::Bytes,
-        Kind::Message(_) if field.is_group() => Encoding::Group,
+        Kind::Message(_) if is_delimited(field) => Encoding::Group,
         Kind::Message(_) => Encoding::Message,
     }
 }
@@ -197,6 +198,11 @@ fn key_and_value(entry: &MessageDescriptor) -> [Field; 2] {
 
 fn is_required(field: &Field) -> bool {
     field.cardinality() == Cardinality::Required
+        || matches!(field, Field::Declared(declared) if declared.must_be_present())
+}
+
+fn is_delimited(field: &Field) -> bool {
+    field.is_group() || matches!(field, Field::Declared(declared) if declared.is_delimited())
 }
 
 fn is_repeated(field: &Field) -> bool {
@@ -209,7 +215,7 @@ fn describe(field: &Field) -> String {
         return format!("map<{}, {}>", type_name(&key), type_name(&value));
     }
     let repeated = if is_repeated(field) { "repeated " } else { "" };
-    format!("{repeated}{}{}", if field.is_group() { "group " } else { "" }, type_name(&field.kind()))
+    format!("{repeated}{}{}", if is_delimited(field) { "group " } else { "" }, type_name(&field.kind()))
 }
 
 #[cfg(test)]

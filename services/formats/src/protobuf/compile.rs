@@ -8,7 +8,7 @@ use prost_reflect::{DescriptorPool, FileDescriptor};
 
 use super::guard::Guard;
 use super::source::{Import, ImportKind, Source};
-use super::{builtin, invalid};
+use super::{builtin, edition, invalid};
 use crate::{CLOSURE_BYTES_MAX, DEPTH_MAX, Dependency, SchemaError};
 
 /// The name under which the schema itself is linked. No import has it.
@@ -41,6 +41,9 @@ struct Linker<'a> {
 impl Linker<'_> {
     fn link(&mut self, name: &str, source: &Source) -> Result<(), SchemaError> {
         self.importers.push(name.to_owned());
+        if source.edition.is_some() {
+            self.import(edition::FEATURES_FILE, name)?;
+        }
         let mut seen = BTreeSet::new();
         for import in &source.imports {
             if !seen.insert(&import.name) {
@@ -62,6 +65,9 @@ impl Linker<'_> {
         }
         if self.importers.len() > DEPTH_MAX {
             return Err(fail(&format!("is more than {DEPTH_MAX} imports deep")));
+        }
+        if let Some(text) = edition::builtin_text(name) {
+            return self.link(name, &Source::parse(&text)?);
         }
         // The libraries read options with types of their own, and panic if `descriptor.proto` disagrees with those.
         let referenced = self.texts.get(name).filter(|_| name != builtin::DESCRIPTOR).map(|text| (*text).to_owned());

@@ -7,9 +7,10 @@ use prost::{DecodeError, Message};
 use prost_reflect::{DynamicMessage, FileDescriptor, ReflectMessage, Value};
 use prost_types::FileDescriptorProto;
 
+use super::edition::{self, Edition};
 use super::field::{self, Field};
+use super::invalid;
 use super::source::{Import, ImportKind};
-use super::{invalid, text};
 use crate::SchemaError;
 
 /// The name in a serialized schema. A schema has none of its own, and clients replace it with that of the reference.
@@ -22,9 +23,9 @@ pub(super) fn is_base64(input: &str) -> bool {
 }
 
 /// Returns the descriptor, and the encoding of its declarations: all but its name, imports and source locations.
-pub(super) fn decode(input: &str) -> Result<(FileDescriptorProto, Vec<u8>), SchemaError> {
+pub(super) fn decode(input: &str) -> Result<(FileDescriptorProto, Vec<u8>, Option<Edition>), SchemaError> {
     let encoded: String = input.split_whitespace().collect();
-    let bytes = STANDARD.decode(encoded).map_err(not_a_descriptor)?;
+    let (bytes, edition) = edition::lower_descriptor(STANDARD.decode(encoded).map_err(not_a_descriptor)?)?;
     let (mut imports, mut declarations) = (Vec::new(), Vec::new());
     let mut rest = bytes.as_slice();
     while !rest.is_empty() {
@@ -33,23 +34,22 @@ pub(super) fn decode(input: &str) -> Result<(FileDescriptorProto, Vec<u8>), Sche
             1 | 9 => {}
             3 | 10 | 11 => imports.extend(field),
             2 | 4..=8 | 12 => declarations.extend(field),
-            14 => return Err(invalid("", text::NO_EDITIONS)),
             _ => return Err(not_a_descriptor(format!("unknown field {number}"))),
         }
     }
     let mut proto = FileDescriptorProto::decode(declarations.as_slice()).map_err(not_a_descriptor)?;
     proto.merge(imports.as_slice()).map_err(not_a_descriptor)?;
-    Ok((proto, declarations))
+    Ok((proto, declarations, edition))
 }
 
-fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, &'a [u8]), DecodeError> {
+pub(super) fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, &'a [u8]), DecodeError> {
     let start = *rest;
     let (number, wire_type) = decode_key(rest)?;
     skip_field(wire_type, number, rest, DecodeContext::default())?;
     Ok((number, &start[..start.len() - rest.len()]))
 }
 
-fn not_a_descriptor(reason: impl std::fmt::Display) -> SchemaError {
+pub(super) fn not_a_descriptor(reason: impl std::fmt::Display) -> SchemaError {
     invalid("", format!("the schema is neither .proto text nor a FileDescriptorProto in base64: {reason}"))
 }
 
@@ -61,7 +61,7 @@ pub(super) fn reflect(file: &FileDescriptor) -> Result<DynamicMessage, SchemaErr
     DynamicMessage::decode(descriptor, file.encode_to_vec().as_slice()).map_err(not_a_descriptor)
 }
 
-pub(super) fn serialize(file: &FileDescriptor, imports: &[Import]) -> String {
+pub(super) fn serialize(file: &FileDescriptor, imports: &[Import], edition: Option<Edition>) -> String {
     let mut proto = reflect(file).expect("text within the limits on nesting has a descriptor that can be decoded");
     let indexes = |kind| {
         let of_kind = imports.iter().zip(0..).filter(|(import, _)| import.kind == kind);
@@ -72,7 +72,11 @@ pub(super) fn serialize(file: &FileDescriptor, imports: &[Import]) -> String {
     proto.set_field_by_name("dependency", Value::List(names.collect()));
     proto.set_field_by_name("public_dependency", indexes(ImportKind::Public));
     proto.set_field_by_name("weak_dependency", indexes(ImportKind::Weak));
-    STANDARD.encode(encode(&proto))
+    let encoded = encode(&proto);
+    STANDARD.encode(match edition {
+        Some(edition) => edition::restore_descriptor(&encoded, edition),
+        None => encoded,
+    })
 }
 
 /// Encodes like the library, except that maps are in the order of their keys and not of a hash table.

@@ -9,7 +9,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, UninterpretedOption};
 
 use super::source::Source;
-use super::text::{NAME_BYTES_MAX, NESTING_MAX, NO_EDITIONS, is_word_char};
+use super::text::{NAME_BYTES_MAX, NESTING_MAX, is_word_char};
 use super::{builtin, invalid, qualify};
 use crate::SchemaError;
 
@@ -36,7 +36,7 @@ impl Guard {
         let file = &source.proto;
         match file.syntax.as_deref() {
             None | Some("proto2" | "proto3") => {}
-            Some("editions") => return Err(invalid("", NO_EDITIONS)),
+            Some("editions") => return Err(invalid("", "the descriptor does not name its edition")),
             Some(other) => return Err(invalid("", format!("unknown syntax {other:?}"))),
         }
         let package = file.package();

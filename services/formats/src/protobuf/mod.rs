@@ -1,4 +1,4 @@
-//! Protocol Buffers: schemas in proto2 and proto3, their compatibility, and the binary encoding.
+//! Protocol Buffers: schemas in proto2, proto3 and editions, their compatibility, and the binary encoding.
 //!
 //! `protox` parses text and `prost-reflect` links the result; printing and the rules of compatibility are ours.
 //!
@@ -6,14 +6,13 @@
 //! * Neither library sees input that has not passed `text` and `guard`.
 //! * Every [`Schema`] was compiled from text: a descriptor is printed first, so that what is stored can be read again.
 //! * Printing keeps the index of every message, by which records name their type.
-//!
-//! Deliberately absent: editions, which the libraries lack.
 
 mod builtin;
 mod codec;
 mod compatibility;
 mod compile;
 mod descriptor;
+mod edition;
 mod field;
 mod from_connect;
 mod guard;
@@ -39,6 +38,7 @@ use crate::{Dependency, Incompatibility, SchemaError};
 pub struct Schema {
     file: FileDescriptor,
     imports: Vec<source::Import>,
+    edition: Option<edition::Edition>,
     canonical: String,
     normalized: String,
 }
@@ -55,7 +55,7 @@ impl Schema {
             return Self::parse(&canonical, dependencies).map_err(|error| SchemaError { place, ..error });
         }
         let normalized = print::print(&file, &source, Form::Normalized)?;
-        Ok(Self { file, imports: source.imports, canonical, normalized })
+        Ok(Self { file, imports: source.imports, edition: source.edition, canonical, normalized })
     }
 
     /// The text without comments and in one layout. Declarations keep their order, and type names their spelling.
@@ -70,7 +70,7 @@ impl Schema {
 
     /// The base64-encoded `FileDescriptorProto`, which clients ask for with `format=serialized`.
     pub fn serialized(&self) -> String {
-        descriptor::serialize(&self.file, &self.imports)
+        descriptor::serialize(&self.file, &self.imports, self.edition)
     }
 
     /// The reasons why this schema cannot read what `writer` allows; none if it is backward compatible.

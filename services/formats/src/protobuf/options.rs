@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use prost_reflect::{Cardinality, DescriptorPool, DynamicMessage, EnumDescriptor, Kind, ReflectMessage, Value};
 
+use super::edition::FEATURES_FILE;
 use super::field::{self, Field};
 use super::invalid;
 use super::writer::{Section, Writer, quote};
@@ -78,6 +79,9 @@ impl OptionNames {
 
     fn name(&self, field: &Field) -> String {
         let Field::Extension(extension) = field else { return field.name().to_owned() };
+        if extension.parent_file().name() == FEATURES_FILE {
+            return "features".to_owned();
+        }
         let name = extension.full_name();
         let is_shadowed = name.split('.').next().is_some_and(|first| self.inner.contains(first));
         format!("({}{name})", if is_shadowed { "." } else { "" })

@@ -63,7 +63,8 @@ impl Printer<'_> {
 
     fn header(&self, out: &mut Writer, package: &str) {
         let syntax = if self.syntax == Syntax::Proto3 { "proto3" } else { "proto2" };
-        out.statement(Section::Header, &format!("syntax = \"{syntax}\";"));
+        let (keyword, value) = self.source.edition.map_or(("syntax", syntax), |edition| ("edition", edition.name));
+        out.statement(Section::Header, &format!("{keyword} = \"{value}\";"));
         if !package.is_empty() {
             out.statement(Section::Header, &format!("package {package};"));
         }
@@ -124,7 +125,7 @@ impl Printer<'_> {
         let label = match field.cardinality() {
             Cardinality::Repeated => "repeated ",
             Cardinality::Required => "required ",
-            Cardinality::Optional if field.oneof().is_some() => "",
+            Cardinality::Optional if field.oneof().is_some() || self.source.edition.is_some() => "",
             Cardinality::Optional if self.syntax == Syntax::Proto2 => "optional ",
             Cardinality::Optional if field.field_descriptor_proto().proto3_optional() => "optional ",
             Cardinality::Optional => "",
@@ -265,7 +266,11 @@ impl Printer<'_> {
         let mut names = self.sorted(names.iter().collect(), |name| *name);
         names.dedup();
         for name in names {
-            out.statement(Section::Reserved, &format!("reserved {};", quote(name.as_bytes())));
+            let is_identifier =
+                name.starts_with(|first: char| !first.is_ascii_digit()) && name.chars().all(text::is_word_char);
+            let name =
+                if self.source.edition.is_some() && is_identifier { name.clone() } else { quote(name.as_bytes()) };
+            out.statement(Section::Reserved, &format!("reserved {name};"));
         }
     }
 

@@ -4,6 +4,7 @@ use prost::Message;
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 use prost_types::{SourceCodeInfo, UninterpretedOption};
 
+use super::edition::{self, Edition};
 use super::{builtin, descriptor, invalid, qualify, text};
 use crate::{SCHEMA_BYTES_MAX, SchemaError};
 
@@ -20,6 +21,7 @@ pub(super) struct Source {
     /// The declarations, with type names as they were written. Its name and imports are taken out.
     pub(super) proto: FileDescriptorProto,
     pub(super) imports: Vec<Import>,
+    pub(super) edition: Option<Edition>,
     /// The size of the options that are still to be interpreted.
     pub(super) option_bytes: usize,
     origin: Origin,
@@ -60,7 +62,8 @@ impl Source {
     }
 
     fn from_text(input: &str) -> Result<Self, SchemaError> {
-        let file = protox::file::File::from_source("", &text::screen(input)?).map_err(syntax_error)?;
+        let (lowered, edition) = edition::lower_text(text::screen(input)?)?;
+        let file = protox::file::File::from_source("", &lowered).map_err(syntax_error)?;
         let mut proto = file.file_descriptor_proto().clone();
         let origin = Origin::Text(proto.source_code_info.take().unwrap_or_default());
         let mut imports = take_imports(&mut proto)?;
@@ -72,18 +75,18 @@ impl Source {
         if uses_meta && imports.iter().all(|import| import.name != builtin::META) {
             imports.push(Import { name: builtin::META.to_owned(), kind: ImportKind::Plain });
         }
-        Ok(Self { proto, imports, option_bytes, origin })
+        Ok(Self { proto, imports, edition, option_bytes, origin })
     }
 
     fn from_descriptor(input: &str) -> Result<Self, SchemaError> {
-        let (mut proto, declarations) = descriptor::decode(input)?;
+        let (mut proto, declarations, edition) = descriptor::decode(input)?;
         let imports = take_imports(&mut proto)?;
         // They would reach the parser of option values without having passed `text::screen`.
         if !uninterpreted_options(&mut proto).is_empty() {
             return Err(invalid("", "the descriptor has uninterpreted options"));
         }
         let option_bytes = declarations.len().saturating_sub(proto.encoded_len());
-        Ok(Self { proto, imports, option_bytes, origin: Origin::Descriptor(declarations) })
+        Ok(Self { proto, imports, edition, option_bytes, origin: Origin::Descriptor(declarations) })
     }
 
     pub(super) fn is_descriptor(&self) -> bool {
@@ -91,7 +94,10 @@ impl Source {
     }
 
     /// The file as the linker takes it.
-    pub(super) fn encode(&self, name: &str, dependency: Vec<String>) -> Vec<u8> {
+    pub(super) fn encode(&self, name: &str, mut dependency: Vec<String>) -> Vec<u8> {
+        dependency.retain(|import| import != edition::FEATURES_FILE);
+        dependency.extend(self.edition.map(|_| edition::FEATURES_FILE.to_owned()));
+
         let mut bytes = match &self.origin {
             Origin::Text(_) => self.proto.encode_to_vec(),
             Origin::Descriptor(declarations) => declarations.clone(),

@@ -130,7 +130,7 @@ fn bad_text_is_rejected_with_its_reason() {
     for (text, expected) in [
         (" \n", "empty"),
         ("garbage", "neither .proto text nor"),
-        ("edition = '2023';", "editions are not supported"),
+        ("edition = '2022';", "the edition must be 2023 or 2024"),
         ("import 'Cargo.toml';", "neither a reference nor built in"),
         ("import 'google/type/date.proto'; import 'google/type/date.proto';", "imported twice"),
         ("message M {\n  optional int32 a = ;\n}", "at line 2, column 22"),
@@ -157,7 +157,7 @@ fn bad_text_is_rejected_with_its_reason() {
 fn bad_descriptors_are_rejected_with_their_reason() {
     type Damage = fn(&mut FileDescriptorProto);
     let cases: [(Damage, &str); 9] = [
-        (|file| file.syntax = Some("editions".into()), "editions are not supported"),
+        (|file| file.syntax = Some("editions".into()), "does not name its edition"),
         (|file| file.syntax = Some("proto4".into()), "unknown syntax"),
         (|file| file.public_dependency = vec![3], "no import with the index 3"),
         (|file| file.message_type[0].name = Some("M {} message N".into()), "not a valid name"),

@@ -15,8 +15,6 @@ pub(super) const NAME_BYTES_MAX: usize = 512;
 /// The most ranges in an `extensions` statement with options, which `protox` copies for each.
 const RANGES_WITH_OPTIONS_MAX: usize = 16;
 
-pub(super) const NO_EDITIONS: &str = "editions are not supported: use the syntax proto2 or proto3";
-
 /// Checks the limits, and returns the text with spaces in the place of comments.
 pub(super) fn screen(text: &str) -> Result<String, SchemaError> {
     if text.len() > SCHEMA_BYTES_MAX {
@@ -48,7 +46,7 @@ pub(super) fn place(line: usize, column: usize) -> String {
     format!("line {line}, column {column}")
 }
 
-fn place_after(before: &str) -> String {
+pub(super) fn place_after(before: &str) -> String {
     let column = before.chars().rev().take_while(|&c| c != '\n').count();
     place(before.matches('\n').count() + 1, column + 1)
 }
@@ -58,7 +56,7 @@ pub(super) fn is_word_char(c: char) -> bool {
 }
 
 /// The length of the comment, string, word or single character that `text` starts with.
-fn token_length(text: &str) -> Result<usize, &'static str> {
+pub(super) fn token_length(text: &str) -> Result<usize, &'static str> {
     match text.as_bytes() {
         [b'/', b'/', ..] => Ok(text.find('\n').unwrap_or(text.len())),
         [b'/', b'*', ..] => text[2..].find("*/").map(|end| end + 4).ok_or("the comment is not closed"),
@@ -118,7 +116,6 @@ impl<'a> Limits<'a> {
 
     fn count_statement(&mut self, token: &'a str) -> Result<(), String> {
         match (*self.keyword.get_or_insert(token), token) {
-            ("edition", _) if self.open.is_empty() => return Err(NO_EDITIONS.to_owned()),
             ("extensions", "[") if self.commas >= RANGES_WITH_OPTIONS_MAX => {
                 return Err(format!("more than {RANGES_WITH_OPTIONS_MAX} extension ranges share these options"));
             }

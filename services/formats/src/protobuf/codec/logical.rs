@@ -4,6 +4,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::json::calendar;
 use crate::model::{self, CodecError, Decimal, Value};
+use crate::protobuf::edition::Features;
 use crate::protobuf::to_connect::params;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +35,7 @@ impl Logical {
         };
         let declared =
             message.descriptor_proto().field.iter().filter_map(|field| message.get_field(field.number() as u32));
-        let plain = declared.map(|field| (!field.supports_presence() && !field.is_list()).then(|| field.kind()));
+        let plain = declared.map(|field| (!field.has_presence() && !field.is_list()).then(|| field.kind()));
         plain.eq(kinds.iter().cloned().map(Some)).then_some(logical)
     }
 

@@ -8,6 +8,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use super::logical::{Logical, decimal_kind};
 use super::scalar::{Scalar, Symbols};
 use crate::model::{self, SchemaBuilder, StructId, Type, Value};
+use crate::protobuf::edition::Features;
 
 #[derive(Debug, Default)]
 pub(super) struct Message {
@@ -124,7 +125,7 @@ impl Compiler {
 
     fn element(&mut self, field: &FieldDescriptor) -> Element {
         match field.kind() {
-            Kind::Message(group) if field.is_group() => Element::Group(self.declare(&group).index()),
+            Kind::Message(group) if field.is_delimited() => Element::Group(self.declare(&group).index()),
             Kind::Message(message) => Element::Message(self.declare(&message).index()),
             kind => Element::Scalar(self.scalar(kind)),
         }
@@ -172,10 +173,10 @@ impl Compiler {
 fn shape(field: &FieldDescriptor) -> Shape {
     match field {
         _ if field.is_map() => Shape::Map,
-        _ if field.is_packed() => Shape::Packed,
+        _ if field.is_written_packed() => Shape::Packed,
         _ if field.is_list() => Shape::Repeated,
-        _ if field.is_required() => Shape::Required,
-        _ if field.supports_presence() && !field.parent_message().is_map_entry() => Shape::Optional,
+        _ if field.must_be_present() => Shape::Required,
+        _ if field.has_presence() && !field.parent_message().is_map_entry() => Shape::Optional,
         _ => Shape::Implicit,
     }
 }

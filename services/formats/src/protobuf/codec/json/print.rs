@@ -14,6 +14,7 @@ use crate::json::scalar::{self, Times};
 use crate::json::{Printer, excerpt};
 use crate::model::{self, CodecError, Value};
 use crate::protobuf::codec::scalar::{Scalar, delimited, take, varint};
+use crate::protobuf::edition::Features;
 use crate::protobuf::field::camel_case;
 
 type Printed = Result<(), CodecError>;
@@ -114,8 +115,8 @@ impl Walk {
     fn members(&mut self, message: &MessageDescriptor, fields: &Fields<'_>) -> Printed {
         for field in message.fields() {
             let printed = match fields.of(field.number()) {
-                [] if field.is_required() => Err(CodecError::new("the required field is missing")),
-                [] if field.supports_presence() => Ok(()),
+                [] if field.must_be_present() => Err(CodecError::new("the required field is missing")),
+                [] if field.has_presence() => Ok(()),
                 occurrences => self.out.key(field.json_name()).and_then(|()| self.field(&field, occurrences)),
             };
             printed.map_err(|error| error.in_field(excerpt(field.json_name())))?;
@@ -243,7 +244,7 @@ fn last_scalar(field: &FieldDescriptor, occurrences: &[Occurrence<'_>]) -> Resul
 
 /// The bytes of a message, a group or a string.
 fn contents<'a>(field: &FieldDescriptor, occurrence: &Occurrence<'a>) -> Result<&'a [u8], CodecError> {
-    match (field.is_group(), occurrence.wire_type) {
+    match (field.is_delimited(), occurrence.wire_type) {
         (true, WireType::StartGroup) => Ok(occurrence.bytes),
         (false, WireType::LengthDelimited) => delimited(&mut { occurrence.bytes }),
         _ => Err(wrong_wire_type(occurrence)),

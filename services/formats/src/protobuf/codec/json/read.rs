@@ -13,6 +13,7 @@ use crate::DEPTH_MAX;
 use crate::json::{Budget, Json, Object, excerpt, scalar, unexpected};
 use crate::model::{self, CodecError, Value};
 use crate::protobuf::codec::scalar::Scalar;
+use crate::protobuf::edition::Features;
 use crate::protobuf::field::type_name;
 
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -73,13 +74,13 @@ impl Walk<'_> {
             _ if field.is_map() => Err(unexpected("an object", json)),
             (_, Json::Array(elements)) if field.is_list() => self.list(field, elements),
             _ if field.is_list() => Err(unexpected("an array", json)),
-            _ if field.supports_presence() => self.element(field, json),
+            _ if field.has_presence() => self.element(field, json),
             _ => self.unless_zero(field, &parse(field, json)?),
         }
     }
 
     fn list(&mut self, field: &FieldDescriptor, elements: &[Json]) -> Written {
-        let is_packed = field.is_packed() && !elements.is_empty();
+        let is_packed = field.is_written_packed() && !elements.is_empty();
         let write = |walk: &mut Self| {
             elements.iter().enumerate().try_for_each(|(index, json)| {
                 let written = match is_packed {
@@ -105,7 +106,7 @@ impl Walk<'_> {
 
     fn element(&mut self, field: &FieldDescriptor, json: &Json) -> Written {
         match field.kind() {
-            Kind::Message(group) if field.is_group() => {
+            Kind::Message(group) if field.is_delimited() => {
                 encode_key(field.number(), WireType::StartGroup, self.out);
                 self.message(&group, json)?;
                 encode_key(field.number(), WireType::EndGroup, self.out);
@@ -196,7 +197,7 @@ fn set_fields<'j>(
         }
         set.insert(field.number(), (field, name, json));
     }
-    match message.fields().find(|field| field.is_required() && !set.contains_key(&field.number())) {
+    match message.fields().find(|field| field.must_be_present() && !set.contains_key(&field.number())) {
         Some(field) => Err(CodecError::new("the required field is missing").in_field(excerpt(field.json_name()))),
         None => Ok(set),
     }

@@ -6,6 +6,7 @@ use prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::json::excerpt;
 use crate::model::CodecError;
+use crate::protobuf::edition::Features;
 
 /// The years 1 to 9999.
 const TIMESTAMP_SECONDS: RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
@@ -40,7 +41,7 @@ impl WellKnown {
         };
         let original = DescriptorPool::global().get_message_by_name(message.full_name())?;
         let outline = |field: FieldDescriptor| {
-            (field.number(), field.field_descriptor_proto().r#type, field.is_list(), field.supports_presence())
+            (field.number(), field.field_descriptor_proto().r#type, field.is_list(), field.has_presence())
         };
         message.fields().map(outline).eq(original.fields().map(outline)).then_some(known)
     }
