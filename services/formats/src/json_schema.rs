@@ -4,13 +4,16 @@
 //! between drafts are gone. Compatibility is decided on that graph, and validators are compiled from it, so the two
 //! agree on what a schema means and the `jsonschema` crate never sees a foreign URI.
 
+mod backtracking;
 mod codec;
 mod compatibility;
 mod from_connect;
 mod graph;
 mod keywords;
+mod meta;
 mod normal;
 mod parser;
+mod pattern;
 #[cfg(test)]
 mod tests;
 mod to_connect;
@@ -33,7 +36,7 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// Parses `text`. A `$ref` may name one of `dependencies`, by its name or its `$id`.
+    /// Parses `text`. A `$ref` may name one of `dependencies`, by its name or its `$id`, or a meta-schema.
     ///
     /// # Errors
     /// A text breaks its meta-schema or a limit, a reference has no target, or references form a cycle that consumes
@@ -70,7 +73,13 @@ impl Schema {
 
     /// Why `self` may reject a document that `writer` accepts. Empty only if it is proved that there is none.
     pub fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
-        compatibility::check(&self.graph, &writer.graph)
+        compatibility::check(&self.graph, &writer.graph, false)
+    }
+
+    /// Like [`check_reads`](Self::check_reads), but an object that the writer leaves open is assumed to lack the
+    /// properties that only the reader declares.
+    pub fn check_reads_leniently(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::check(&self.graph, &writer.graph, true)
     }
 }
 

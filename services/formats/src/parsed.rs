@@ -86,6 +86,21 @@ impl ParsedSchema {
         })
     }
 
+    /// Checks what parsing leaves to [`codec`](Self::codec).
+    ///
+    /// # Errors
+    /// A JSON Schema has patterns that cannot be compiled.
+    pub fn check_usable(&self) -> Result<(), SchemaError> {
+        let Self::Json(schema) = self else { return Ok(()) };
+        JsonSchemaCodec::new(schema).map(drop)
+    }
+
+    /// Like [`check_reads`](Self::check_reads), but a JSON Schema may add optional properties to open objects.
+    pub fn check_reads_leniently(&self, writer: &Self) -> Vec<Incompatibility> {
+        let (Self::Json(reader), Self::Json(writer)) = (self, writer) else { return self.check_reads(writer) };
+        reader.check_reads_leniently(writer)
+    }
+
     /// Why this schema cannot read what `writer` allows. Empty if it can.
     pub fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
         match (self, writer) {

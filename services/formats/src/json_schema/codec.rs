@@ -26,9 +26,9 @@ impl JsonSchemaCodec {
     /// Compiles the validator of `schema`.
     ///
     /// # Errors
-    /// A pattern cannot be matched in linear time, or the patterns exceed their limits.
+    /// A pattern is invalid, or the patterns exceed their limits.
     pub fn new(schema: &Schema) -> Result<Self, SchemaError> {
-        let validator = Validator::new(&schema.graph, Graph::ROOT);
+        let validator = Validator::for_payloads(&schema.graph);
         let validator = validator.map_err(|message| SchemaError { place: String::new(), message })?;
         Ok(Self { validator, model: Mapper::map(&schema.graph, false) })
     }

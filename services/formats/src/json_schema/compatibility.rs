@@ -29,10 +29,11 @@ const PATTERN_STEPS: usize = 5000;
 /// The most comparisons within each other.
 const NESTING_MAX: usize = 2 * DEPTH_MAX;
 
-pub(super) fn check(reader: &Graph, writer: &Graph) -> Vec<Incompatibility> {
+pub(super) fn check(reader: &Graph, writer: &Graph, is_lenient: bool) -> Vec<Incompatibility> {
     let mut comparison = Comparison {
         reader,
         writer,
+        is_lenient,
         swapped: false,
         steps: 0,
         nesting: 0,
@@ -93,6 +94,8 @@ type Pair = (bool, NodeId, Written);
 struct Comparison<'a> {
     reader: &'a Graph,
     writer: &'a Graph,
+    /// Whether a property may be added to an open content model. The result is then no proof.
+    is_lenient: bool,
     /// Under a negation the graphs change sides.
     swapped: bool,
     steps: usize,

@@ -6,7 +6,7 @@ use jsonschema::{Draft, Uri, uri};
 use serde_json::Value;
 
 use super::graph::{Edge, Graph, NodeId, Role, pointer_step};
-use super::keywords;
+use super::{keywords, meta, pattern};
 use crate::json::{Json, excerpt};
 use crate::{CLOSURE_BYTES_MAX, DEPTH_MAX, SchemaError};
 
@@ -16,7 +16,24 @@ const SUBSCHEMAS_MAX: usize = 200_000;
 const URI_BYTES_MAX: usize = 2048;
 
 pub(super) fn parse(root: &Json, dependencies: &[(&str, Json)]) -> Result<Graph, SchemaError> {
+    let registered = || dependencies.iter().map(|(name, document)| (*name, document));
     let mut parser = Parser::default();
+    let graph = build(&mut parser, root, registered());
+    if !parser.lacks_meta_schema {
+        return graph;
+    }
+
+    // Few schemas refer to a meta-schema, so only those pay for its nodes.
+    let built_in = meta::documents();
+    let all = registered().chain(built_in.iter().map(|(name, document)| (name.as_str(), document)));
+    build(&mut Parser::default(), root, all)
+}
+
+fn build<'a>(
+    parser: &mut Parser<'a>,
+    root: &'a Json,
+    dependencies: impl Iterator<Item = (&'a str, &'a Json)>,
+) -> Result<Graph, SchemaError> {
     let nowhere = uri::from_str("").expect("the empty reference is valid");
     parser.add_document("", root, nowhere.clone())?;
     for (name, document) in dependencies {
@@ -26,7 +43,7 @@ pub(super) fn parse(root: &Json, dependencies: &[(&str, Json)]) -> Result<Graph,
         parser.add_document(name, document, uri)?;
     }
     let reachable = parser.link()?;
-    let mut graph = parser.graph;
+    let mut graph = std::mem::take(&mut parser.graph);
     let mut measured = BTreeSet::new();
     for id in reachable {
         measure(&mut graph, id, &mut Vec::new(), &mut measured)?;
@@ -58,6 +75,8 @@ struct Parser<'a> {
     dynamic_anchors: BTreeMap<&'a str, BTreeMap<usize, NodeId>>,
     /// The size of the targets of references that had to be checked by themselves.
     rechecked_bytes: usize,
+    /// Whether a reference without a target may be to a meta-schema.
+    lacks_meta_schema: bool,
 }
 
 impl<'a> Parser<'a> {
@@ -189,6 +208,7 @@ impl<'a> Parser<'a> {
     fn look_up(&mut self, from: usize, reference: &str) -> Result<Option<NodeId>, SchemaError> {
         let (address, fragment) = reference.split_once('#').unwrap_or((reference, ""));
         let (Some(resource), Some(fragment)) = (self.resource(from, address), percent_decode(fragment)) else {
+            self.lacks_meta_schema = address.contains("://json-schema.org/");
             return Ok(None);
         };
         if !fragment.is_empty() && !fragment.starts_with('/') {
@@ -269,6 +289,10 @@ fn check_meta_schema(schema: &Json, draft: Draft, place: &str) -> Result<(), Sch
     };
     let mut schema = keywords::to_value(schema);
     clear_references(&mut schema);
+    if meta.is_valid(&schema) {
+        return Ok(());
+    }
+    escape_lax_patterns(&mut schema);
     meta.validate(&schema).map_err(|error| SchemaError {
         place: format!("{place}{}", excerpt(error.instance_path().as_str())),
         message: format!("the meta-schema is violated: {}", excerpt(&error.masked().to_string())),
@@ -284,6 +308,27 @@ fn clear_references(value: &mut Value) {
                 reference.clear();
             }
             members.values_mut().for_each(clear_references);
+        }
+        _ => {}
+    }
+}
+
+/// Replaces each pattern that only a meta-schema would reject by a valid one. Different patterns stay different.
+fn escape_lax_patterns(value: &mut Value) {
+    let escaped = |text: String| {
+        if pattern::is_lax(&text) { text.bytes().map(|byte| format!("%{byte:02x}")).collect() } else { text }
+    };
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(escape_lax_patterns),
+        Value::Object(members) => {
+            if let Some(Value::String(text)) = members.get_mut("pattern") {
+                *text = escaped(std::mem::take(text));
+            }
+            if let Some(Value::Object(by_pattern)) = members.get_mut("patternProperties") {
+                *by_pattern =
+                    std::mem::take(by_pattern).into_iter().map(|(text, schema)| (escaped(text), schema)).collect();
+            }
+            members.values_mut().for_each(escape_lax_patterns);
         }
         _ => {}
     }

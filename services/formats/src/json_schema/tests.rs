@@ -36,7 +36,7 @@ fn from_value(value: &Value) -> Schema {
 
 fn validate(schema: &Schema, document: &str) -> Result<(), String> {
     let document = keywords::to_value(&Json::parse(&quoted(document)).unwrap());
-    Validator::new(&schema.graph, Graph::ROOT)?.validate(&document).map_err(|error| error.to_string())
+    Validator::for_payloads(&schema.graph)?.validate(&document).map_err(|error| error.to_string())
 }
 
 /// Definitions `0` to `length`, each made from a reference to the next. The root is the first.
@@ -193,8 +193,63 @@ fn a_document_may_be_as_deep_as_its_schema_leaves_stack_for() {
 fn patterns_are_matched_in_linear_time_or_refused() {
     let with = |pattern: &str| from_value(&json!({"pattern": pattern}));
     assert!(validate(&with("^(a+)+$"), &format!("{}b", "a".repeat(10_000))).unwrap_err().contains("does not match"));
-    for pattern in [r"^(a+)+\1$", "^(?!a)", "((a{999}){999}){999}b+", &("(".repeat(2000) + &")".repeat(2000))] {
+    for pattern in ["((a{999}){999}){999}b+", &("(".repeat(2000) + &")".repeat(2000))] {
         let error = validate(&with(pattern), "a").unwrap_err();
         assert!(error.starts_with("the pattern"), "{error}");
+    }
+}
+
+#[test]
+fn patterns_mean_what_they_do_in_javascript() {
+    for (pattern, matching, other) in [
+        (r"^(?!tmp\_)\w+$", "a_b", "tmp_a"),
+        (r"(?<!\.bak)$", "a.txt", "a.bak"),
+        (r"^(.)\1$", "aa", "ab"),
+        (r"^(?=.*\d)[\w-+]{2,}$", "a-1", "a-٣"),
+        (r"^\${[^]+}$", "${a}", "$a"),
+        (r"^\p{L}{1,60}-x$", "é-x", "1-x"),
+    ] {
+        let accepts = |schema: Value, documents: [Value; 2]| {
+            let validator = Validator::for_payloads(&from_value(&schema).graph).unwrap();
+            documents.map(|document| validator.validate(&document).is_ok())
+        };
+        assert_eq!(accepts(json!({"pattern": pattern}), [json!(matching), json!(other)]), [true, false], "{pattern}");
+        let objects = [json!({matching: 1}), json!({other: 1})];
+        assert_eq!(accepts(json!({"patternProperties": {pattern: false}}), objects), [false, true], "{pattern}");
+    }
+}
+
+#[test]
+fn a_match_that_reaches_the_step_limit_is_not_a_mismatch() {
+    let pattern = r"^((?!c)a|a|aa)+\1$";
+    let slow = "a".repeat(50) + "b";
+    for (schema, document) in [
+        (json!({"items": {"not": {"pattern": pattern}}}), format!("[{slow}]")),
+        (json!({"patternProperties": {pattern: false}}), format!("{{{slow}:1}}")),
+    ] {
+        assert!(validate(&from_value(&schema), &document).unwrap_err().contains("takes too many steps"));
+    }
+}
+
+#[test]
+fn a_reference_may_name_a_meta_schema() {
+    for draft in ["draft-04", "draft-07", "draft/2019-09", "draft/2020-12"] {
+        let schema = from_value(&json!({"items": {"$ref": format!("https://json-schema.org/{draft}/schema#")}}));
+        assert_eq!(validate(&schema, "[{not:INT}]"), Ok(()));
+        assert!(validate(&schema, "[{not:{type:1}}]").is_err(), "{draft}");
+    }
+}
+
+#[test]
+fn the_lenient_policy_allows_only_optional_properties_in_open_objects() {
+    for (writer, reader, is_compatible) in [
+        ("{items:{properties:{a:INT}}}", "{items:{properties:{b:STR}}}", true),
+        ("{oneOf:[STR,{type:object}]}", "{oneOf:[STR,{type:object,properties:{b:STR}}]}", true),
+        ("{}", "{properties:{b:STR},required:[b]}", false),
+        ("{anyOf:[STR,{properties:{b:INT}}]}", "{properties:{b:STR}}", false),
+        ("{additionalProperties:INT}", "{properties:{b:STR}}", false),
+    ] {
+        assert!(!schema(reader).check_reads(&schema(writer)).is_empty());
+        assert_eq!(schema(reader).check_reads_leniently(&schema(writer)).is_empty(), is_compatible, "{reader}");
     }
 }

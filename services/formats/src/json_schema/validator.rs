@@ -9,52 +9,78 @@ use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Draft, Keyword, PatternOptions, ValidationError};
 use serde_json::{Map, Value, json};
 
+use super::backtracking::{BACKTRACKS_MAX, Backtracking};
 use super::graph::{Edge, Graph, NodeId, Role, Types};
+use super::pattern::{self, PATTERN_BYTES_MAX};
 use crate::json::excerpt;
 use crate::model::CodecError;
 
 /// The most subschemas that may be applied within each other. The crate recurses for each.
 const NESTING_MAX: usize = 500;
-/// The most different patterns of one validator, the longest one, and the memory that one and that all may take.
+/// The most different patterns of one validator, the memory that one is given at first, and that of all.
 const PATTERNS_MAX: usize = 1000;
-const PATTERN_BYTES_MAX: usize = 4096;
 const COMPILED_PATTERN_BYTES_MAX: usize = 1 << 20;
 const COMPILED_PATTERNS_BYTES_MAX: usize = 32 << 20;
 
 #[derive(Debug)]
 pub(super) struct Validator {
     compiled: jsonschema::Validator,
+    backtracking: Option<Backtracking>,
     /// The most arrays and objects that a value may have within each other.
     depth_max: usize,
 }
 
 impl Validator {
+    /// A validator of whole payloads. Fails, with the reason, if a pattern is invalid or the patterns exceed a limit.
+    pub fn for_payloads(graph: &Graph) -> Result<Self, String> {
+        let patterns = patterns(graph, &graph.reachable(Graph::ROOT));
+        check_sizes(&patterns)?;
+        let backtracks = patterns.iter().any(|text| pattern::backtracking_parts(text) > 0);
+        let build = |engine: Engine| {
+            let mut validator = Self::with_engine(graph, Graph::ROOT, engine)?;
+            if backtracks {
+                let compiled = Backtracking::new(graph, Graph::ROOT, &patterns, engine.pattern_bytes_max);
+                validator.backtracking = Some(compiled.ok_or("a pattern that backtracks is too large")?);
+            }
+            Ok(validator)
+        };
+
+        // An equal share of the memory is too little for one large pattern among many small ones.
+        let engine = Engine { backtracks, ..Engine::sharing(patterns.iter().map(|text| automata(text)).sum()) };
+        build(engine).or_else(|_: String| build(engine.fitted_to(&patterns)?))
+    }
+
     /// Fails, with the reason, if the patterns that `root` reaches cannot be matched in linear time within the limits.
     pub fn new(graph: &Graph, root: NodeId) -> Result<Self, String> {
+        let patterns = patterns(graph, &graph.reachable(root));
+        check_sizes(&patterns)?;
+        Self::with_engine(graph, root, Engine::sharing(patterns.len()))
+    }
+
+    fn with_engine(graph: &Graph, root: NodeId, engine: Engine) -> Result<Self, String> {
         let nodes = graph.reachable(root);
-        let patterns = patterns(graph, &nodes);
-        if patterns.len() > PATTERNS_MAX || patterns.iter().any(|pattern| pattern.len() > PATTERN_BYTES_MAX) {
-            return Err(format!("more than {PATTERNS_MAX} patterns, or one of more than {PATTERN_BYTES_MAX} bytes"));
-        }
         let apart = nodes.iter().flat_map(|&id| graph[id].edges.iter().filter(move |edge| !is_inline(graph, id, edge)));
         let apart: BTreeSet<NodeId> = apart.map(|edge| edge.target).chain([root]).collect();
         let definitions: Value = apart.into_iter().map(|id| (id.0.to_string(), define(graph, id))).collect();
         let mut schema = json!({"$ref": pointer(root)});
         schema["$defs"] = definitions;
         let height = nodes.iter().map(|&id| graph[id].height).max().unwrap_or(0);
-        Ok(Self { compiled: compile(&schema, patterns.len())?, depth_max: NESTING_MAX / (height + 1) - 1 })
+        Ok(Self { compiled: engine.compile(&schema)?, backtracking: None, depth_max: NESTING_MAX / (height + 1) - 1 })
     }
 
     /// A validator of the strings that match `pattern`.
     pub fn for_pattern(pattern: &str) -> Option<Self> {
-        let compiled = (pattern.len() <= PATTERN_BYTES_MAX).then(|| compile(&json!({"pattern": pattern}), 1))?;
-        Some(Self { compiled: compiled.ok()?, depth_max: 0 })
+        let compiled = (pattern.len() <= PATTERN_BYTES_MAX).then(|| Engine::sharing(1).compile_pattern(pattern))?;
+        Some(Self { compiled: compiled.ok()?, backtracking: None, depth_max: 0 })
     }
 
     pub fn validate(&self, value: &Value) -> Result<(), CodecError> {
         if depth(value) > self.depth_max {
             let message = format!("nested more than {} levels deep, the limit for this schema", self.depth_max);
             return Err(CodecError::new(message));
+        }
+        if let Some(backtracking) = &self.backtracking {
+            backtracking.check(value)?;
         }
         if self.compiled.is_valid(value) {
             return Ok(());
@@ -70,22 +96,79 @@ pub(super) fn patterns<'a>(graph: &'a Graph, nodes: &BTreeSet<NodeId>) -> BTreeS
     of_values.chain(of_names.map(|edge| edge.name.as_str())).collect()
 }
 
-fn compile(schema: &Value, patterns: usize) -> Result<jsonschema::Validator, String> {
-    let bytes_max = COMPILED_PATTERN_BYTES_MAX.min(COMPILED_PATTERNS_BYTES_MAX / patterns.max(1));
-    jsonschema::options()
-        .offline()
-        .with_draft(Draft::Draft202012)
-        .should_validate_formats(true)
-        .with_pattern_options(PatternOptions::regex().size_limit(bytes_max).dfa_size_limit(bytes_max))
-        .with_keyword("uniqueItems", |_, _, _| Ok(Box::new(UniqueItems)))
-        .build(schema)
-        .map_err(|error| match error.kind() {
+fn check_sizes(patterns: &BTreeSet<&str>) -> Result<(), String> {
+    if patterns.len() > PATTERNS_MAX || patterns.iter().any(|pattern| pattern.len() > PATTERN_BYTES_MAX) {
+        return Err(format!("more than {PATTERNS_MAX} patterns, or one of more than {PATTERN_BYTES_MAX} bytes"));
+    }
+    Ok(())
+}
+
+/// About how many automata a pattern becomes. One that backtracks is compiled four times, in parts.
+fn automata(text: &str) -> usize {
+    1 + 4 * pattern::backtracking_parts(text)
+}
+
+/// How patterns are compiled.
+#[derive(Clone, Copy)]
+struct Engine {
+    backtracks: bool,
+    pattern_bytes_max: usize,
+    cache_bytes_max: usize,
+}
+
+impl Engine {
+    /// Matches in linear time, and gives each of the automata the same memory.
+    fn sharing(automata: usize) -> Self {
+        let share = COMPILED_PATTERN_BYTES_MAX.min(COMPILED_PATTERNS_BYTES_MAX / automata.max(1));
+        Self { backtracks: false, pattern_bytes_max: share, cache_bytes_max: share }
+    }
+
+    /// Allows the size of the largest of `patterns`, if they fit the memory together.
+    fn fitted_to(mut self, patterns: &BTreeSet<&str>) -> Result<Self, String> {
+        let mut bytes_left = COMPILED_PATTERNS_BYTES_MAX;
+        for text in patterns {
+            let available = bytes_left / automata(text);
+            let mut trial = Self { pattern_bytes_max: available.min(4096), ..self };
+            while let Err(error) = trial.compile_pattern(text) {
+                if trial.pattern_bytes_max == available {
+                    return Err(error);
+                }
+                trial.pattern_bytes_max = available.min(2 * trial.pattern_bytes_max);
+            }
+            bytes_left -= trial.pattern_bytes_max * automata(text);
+            self.pattern_bytes_max = self.pattern_bytes_max.max(trial.pattern_bytes_max);
+        }
+        Ok(self)
+    }
+
+    fn compile_pattern(self, text: &str) -> Result<jsonschema::Validator, String> {
+        self.compile(&json!({"pattern": pattern::strict(text)}))
+    }
+
+    fn compile(self, schema: &Value) -> Result<jsonschema::Validator, String> {
+        let Self { backtracks, pattern_bytes_max, cache_bytes_max } = self;
+        let options = jsonschema::options()
+            .offline()
+            .with_draft(Draft::Draft202012)
+            .should_validate_formats(true)
+            .with_keyword("uniqueItems", |_, _, _| Ok(Box::new(UniqueItems)));
+        let options = if backtracks {
+            // The crate may rewrite a pattern, so its limit is above the one that a document has passed.
+            let limits = PatternOptions::fancy_regex().backtrack_limit(4 * BACKTRACKS_MAX);
+            options.with_pattern_options(limits.size_limit(pattern_bytes_max).dfa_size_limit(cache_bytes_max))
+        } else {
+            options.with_pattern_options(
+                PatternOptions::regex().size_limit(pattern_bytes_max).dfa_size_limit(cache_bytes_max),
+            )
+        };
+
+        options.build(schema).map_err(|error| match error.kind() {
             ValidationErrorKind::Format { .. } => {
-                let pattern = excerpt(&error.instance().to_string());
-                format!("the pattern {pattern} is invalid or too large, or has a look-around or a backreference")
+                format!("the pattern {} is invalid or too large", excerpt(&error.instance().to_string()))
             }
             _ => excerpt(&error.to_string()),
         })
+    }
 }
 
 fn pointer(id: NodeId) -> String {
@@ -117,6 +200,9 @@ fn lower(graph: &Graph, id: NodeId) -> Value {
         return Value::Bool(false);
     }
     let mut schema = Value::Object(node.assertions.clone());
+    if let Some(Value::String(text)) = schema.get_mut("pattern") {
+        *text = pattern::strict(text).into_owned();
+    }
     if let Some(values) = &node.values {
         schema["enum"] = values.values().cloned().collect();
     } else if node.types != Types::ALL {
@@ -133,7 +219,10 @@ fn lower(graph: &Graph, id: NodeId) -> Value {
             Role::AllOf => all_of.extend(subschemas),
             Role::AnyOf | Role::OneOf => all_of.extend(lower_union(graph, edges, subschemas.collect())),
             Role::PrefixItems => schema[role.keyword()] = subschemas.collect(),
-            Role::Properties | Role::PatternProperties | Role::DependentSchemas => {
+            Role::PatternProperties => {
+                schema[role.keyword()] = edges.iter().map(|edge| pattern::strict(&edge.name)).zip(subschemas).collect();
+            }
+            Role::Properties | Role::DependentSchemas => {
                 schema[role.keyword()] = edges.iter().map(|edge| edge.name.as_str()).zip(subschemas).collect();
             }
             Role::Not

@@ -58,6 +58,15 @@ impl<'a> Comparison<'a> {
         }
         let declares = |node: &Node| node.named(Role::Properties, name).is_some();
         let (rule, problem) = match (declares(node), written.nodes(writers).any(declares)) {
+            // A branch of the writer's union may still declare the property.
+            (true, false)
+                if self.is_lenient
+                    && !self.swapped
+                    && values.parts.is_empty()
+                    && written.next_union(writers).is_none() =>
+            {
+                return Ok(());
+            }
             (true, false) if !inner.is_empty() && values.parts.is_empty() => {
                 ("PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", "the writer's open content model allows any value for")
             }
