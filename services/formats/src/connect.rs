@@ -27,6 +27,8 @@ use crate::{ParsedSchema, SchemaType, avro, json_schema, protobuf};
 pub struct Options {
     /// Whether a null is written as its type's default, if there is one.
     pub replaces_null_with_default: bool,
+    /// The same, but only where the type is not optional.
+    pub replaces_required_null: bool,
     /// Avro: whether the `connect.*` properties are left out.
     pub omits_metadata: bool,
     /// Avro: whether the field for a union's branch has the type's full name.
@@ -90,6 +92,7 @@ impl Encoding {
         let rules = Rules {
             is_by_name,
             replaces_null_with_default: options.replaces_null_with_default,
+            replaces_required_null: options.replaces_required_null,
             empties_null_collections: target.kind() == SchemaType::Protobuf,
         };
         Ok(Self { projection: Projection::new(schema, codec.schema(), rules), target, codec })

@@ -15,6 +15,7 @@ pub(super) struct Rules {
     /// Whether fields are matched by name. Otherwise one schema was derived from the other, and positions match.
     pub is_by_name: bool,
     pub replaces_null_with_default: bool,
+    pub replaces_required_null: bool,
     /// Protobuf has no null for a repeated field.
     pub empties_null_collections: bool,
 }
@@ -66,10 +67,9 @@ impl Projection {
     }
 
     fn null(&self, from: &Type, to: &Type, depth: usize) -> Converted {
+        let replaces = self.rules.replaces_null_with_default || (self.rules.replaces_required_null && !from.optional);
         match (&from.default, &to.kind) {
-            (Some(default), _) if self.rules.replaces_null_with_default && *default != Value::Null => {
-                self.convert(from, to, default, depth)
-            }
+            (Some(default), _) if replaces && *default != Value::Null => self.convert(from, to, default, depth),
             _ if to.optional || to.kind == Kind::Any => Ok(Value::Null),
             (_, Kind::Array(_)) if self.rules.empties_null_collections => Ok(Value::Array(Vec::new())),
             (_, Kind::Map(..)) if self.rules.empties_null_collections => Ok(Value::Map(Vec::new())),

@@ -48,7 +48,7 @@ macro_rules! keys {
             Boolean,
             "Whether a null stays null. Otherwise it is written as the default of its field, if there is one.",
         )
-        .default("false"),
+        .default("true"),
         Key::new("basic.auth.credentials.source", Choice(&["URL", "USER_INFO"]), "Where the user and password are.")
             .default("URL")
             .aliases(&["schema.registry.basic.auth.credentials.source"]),
@@ -145,7 +145,7 @@ pub(super) fn options(language: SchemaType, config: &Config) -> Result<Options> 
         return Err(Error::config(format_args!("{key}: is not supported")).with_remedy("Remove the key."));
     }
     let replaces_null_with_default = !config.boolean("ignore.default.for.nullables");
-    let common = Options { replaces_null_with_default, ..Options::default() };
+    let common = Options { replaces_null_with_default, replaces_required_null: true, ..Options::default() };
     Ok(match language {
         SchemaType::Avro => Options {
             omits_metadata: !config.boolean("connect.meta.data"),

@@ -168,3 +168,20 @@ fn a_key_that_would_change_the_bytes_is_refused() {
         assert!(error.kind == ErrorKind::Config && error.cause.starts_with(key), "{error}");
     }
 }
+
+#[test]
+fn a_null_becomes_its_default_only_on_request() {
+    let envelope = br#"{"schema":{"type":"struct","fields":[{"field":"n","type":"int32","optional":true,"default":5}]},
+        "payload":{"n":1}}"#;
+    let data =
+        Data { value: Value::Struct(vec![Value::Null]), ..json::Reader::default().read_envelope(envelope).unwrap() };
+    mock::run(async {
+        for (keys, expected) in
+            [(&[][..], r#"{"n":null}"#), (&[("ignore.default.for.nullables", "false")], r#"{"n":5}"#)]
+        {
+            let server = Server::start(|_| response(200, r#"{"id":7}"#)).await;
+            let mut converter = create("JsonSchema", &server.url, keys, false).unwrap();
+            assert_eq!(converter.encode("t", &data).await.unwrap().unwrap().slice(5..), expected);
+        }
+    });
+}
