@@ -7,6 +7,7 @@ import { count, counted, timestamp, UNKNOWN } from "../format.js";
 import { grid, numbers, table } from "../table.js";
 import {
   address,
+  badge,
   banner,
   button,
   card,
@@ -24,7 +25,7 @@ import {
 /**
  * @typedef {{state: string, worker_id: string, trace?: string, failures?: number, last_failure?: string,
  *   restart_at_ms?: number, last_progress_ms?: number, records?: Record<string, number>,
- *   lag?: {records?: number, bytes?: number}}} Job
+ *   lag?: {records?: number, bytes?: number}, warnings?: {message: string}[]}} Job
  * @typedef {{name: string, type: string, delivery?: string, connector: Job, tasks: (Job & {id: number})[]}} Status
  * @typedef {{status: Status, info: {config: Record<string, string>}}} Connector
  */
@@ -92,7 +93,7 @@ export async function connectorsPage(view) {
         none: empty("No connectors", "A connector moves data between topics and another system."),
         columns: [
           { name: "Name", cell: (it) => link("connectors", it.status.name), sort: (it) => it.status.name },
-          { name: "State", cell: (it) => stateBadge(stateOf(it.status)), sort: (it) => stateOf(it.status) },
+          { name: "State", cell: (it) => stateBadges(it.status), sort: (it) => stateOf(it.status) },
           { name: "Type", cell: (it) => it.status.type, sort: (it) => it.status.type },
           { name: "Class", cell: (it) => simpleClass(it.info.config["connector.class"]) },
           { name: "Tasks running", kind: "number", cell: (it) => running(it.status) },
@@ -128,7 +129,7 @@ export async function connectorPage(view, name) {
     return [
       heading(name, {
         parent: ["Connectors", "connectors"],
-        status: stateBadge(stateOf(status)),
+        status: stateBadges(status),
         actions: view.may("AlterConfigs") && [
           isHalted ? change("Resume", "PUT", "/resume") : change("Pause", "PUT", "/pause"),
           change("Restart", "POST", "/restart?includeTasks=true"),
@@ -140,6 +141,7 @@ export async function connectorPage(view, name) {
         "div",
         { class: "page" },
         causes(status).map((it) => banner("bad", h("strong", {}, "Cause of failure"), code(it))),
+        warnings(status).map((message) => banner("warning", message)),
       ),
       stats([
         ["Class", simpleClass(config["connector.class"]), status.type],
@@ -173,6 +175,17 @@ function causes({ connector, tasks }) {
 }
 
 /** @param {Status} status */
+function warnings({ connector, tasks }) {
+  return [...new Set([connector, ...tasks].flatMap((job) => job.warnings ?? []).map(({ message }) => message))];
+}
+
+/** @param {Status} status */
+function stateBadges(status) {
+  const { length } = warnings(status);
+  return [stateBadge(stateOf(status)), length > 0 && badge(counted(length, "warning"), "warning")];
+}
+
+/** @param {Status} status */
 function taskTable({ tasks }) {
   const time = (/** @type {number | undefined} */ ms) => (ms ? timestamp(ms).slice(0, 19) : UNKNOWN);
   return grid(
@@ -188,6 +201,8 @@ function taskTable({ tasks }) {
       },
       { name: "Worker", cell: (it) => it.worker_id },
       numbers("Lag in records", (it) => it.lag?.records),
+      numbers("Skipped", (it) => it.records?.skipped),
+      numbers("Ignored", (it) => it.records?.ignored),
       numbers("Failures", (it) => it.failures ?? 0),
       { name: "Last progress", cell: (it) => time(it.last_progress_ms) },
     ],
