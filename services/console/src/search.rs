@@ -10,6 +10,7 @@
 
 mod filter;
 mod row;
+mod text;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;

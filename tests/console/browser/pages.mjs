@@ -132,6 +132,19 @@ await check(async () => {
       );
     },
 
+    async "an edited copy keeps the bytes of what was not edited"() {
+      platform.cli(["topic", "create", "copies", "--partitions", "1"]);
+      const flags = ["--key-separator", "|", "--header", "lines=a\r\nb", "--header", "number=\x01\n"];
+      platform.cli(["produce", "copies", ...flags], '[1, 2]|"caf\\u00e9"\n');
+      await admin.open("topics/copies/records?record=0:0", "café");
+      await admin.submit("Edit a copy", { Value: "2" }, "Produce", "at offset 1");
+      await admin.click("Close");
+
+      const lines = platform.cli(["consume", "copies", "--json", "--exit-at-end"]).trim().split("\n");
+      const [original, copy] = lines.map((line) => JSON.parse(line));
+      assert.deepEqual([copy.key, copy.headers, copy.value], ["[1, 2]", original.headers, "2"]);
+    },
+
     async "records are found by key, value, header, offset and time, and paged without a gap"() {
       const time = await admin.page.evaluate(() =>
         new Date(Date.now() + 60_000 - new Date().getTimezoneOffset() * 60_000).toISOString().slice(0, 19),

@@ -8,6 +8,8 @@ use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 use serde::Deserialize;
 
+use super::text;
+
 const TEXT_BYTES_MAX: usize = 1000;
 
 /// An empty one is in every record.
@@ -31,12 +33,13 @@ impl Filter {
         Ok(Self { key: compile(&texts.key)?, value: compile(&texts.value)?, header: compile(&texts.header)? })
     }
 
-    /// Only what has a schema is decoded. The rest is searched as it is, which is many times faster.
+    /// Only what has a schema is decoded. The rest is searched without parsing, which is many times faster.
     pub async fn matches(&self, proxy: &Proxy, decoder: &mut Decoder, record: &Record) -> bool {
         let has_header = |wanted: &Regex| {
             let mut headers = record.headers.iter();
             headers.any(|(name, value)| {
-                wanted.is_match(&[name.as_bytes(), b"=", value.as_deref().unwrap_or_default()].concat())
+                let value = value.as_deref().unwrap_or_default();
+                contains(value, wanted) || wanted.is_match(&[name.as_bytes(), b"=", value].concat())
             })
         };
         if !self.header.as_ref().is_none_or(has_header) {
@@ -48,19 +51,40 @@ impl Filter {
             let Some(wanted) = wanted else { continue };
             let Some(bytes) = bytes else { return false };
             let may_have_schema = bytes.first().is_some_and(|magic| *magic <= 1) || !record.headers.is_empty();
-            let is_found = wanted.is_match(&bytes[..])
-                || may_have_schema
-                    && Framed::new(&record.headers, header, bytes).is_ok()
-                    && decoder
-                        .detect(proxy, record, part)
-                        .await
-                        .is_some_and(|(format, json)| format.has_schema() && wanted.is_match(json.get()));
-            if !is_found {
+            let is_framed = may_have_schema && Framed::new(&record.headers, header, bytes).is_ok();
+            let decoded = if is_framed { decoder.detect(proxy, record, part).await } else { None };
+            let decoded = decoded.filter(|(format, _)| format.has_schema());
+            if !contains(decoded.as_ref().map_or(&bytes[..], |(_, json)| json.get().as_bytes()), wanted) {
                 return false;
             }
         }
         true
     }
+}
+
+/// Whether the text is in the bytes, or in the strings of the JSON that they are.
+fn contains(bytes: &[u8], wanted: &Regex) -> bool {
+    if wanted.is_match(bytes) {
+        return true;
+    }
+    let has_escapes = matches!(bytes.trim_ascii_start(), [b'{' | b'[' | b'"', ..]) && bytes.contains(&b'\\');
+    has_escapes
+        && str::from_utf8(bytes)
+            .is_ok_and(|json| wanted.is_match(&text::unescaped(json)) || wanted.is_match(&text::readable(json)))
+}
+
+/// A text that looks like a piece of JSON matches with any white space around its punctuation.
+fn pattern(text: &str) -> String {
+    const PUNCTUATION: [char; 6] = ['{', '}', '[', ']', ':', ','];
+    if !text.contains(['"', '{', '[']) {
+        return regex_syntax::escape(text);
+    }
+
+    let pieces = text.split_inclusive(PUNCTUATION).flat_map(|piece| {
+        let (word, punctuation) = piece.split_at(piece.trim_end_matches(PUNCTUATION).len());
+        [word.trim_ascii(), punctuation]
+    });
+    pieces.filter(|piece| !piece.is_empty()).map(regex_syntax::escape).collect::<Vec<_>>().join(r"[ \t\r\n]*")
 }
 
 fn compile(text: &str) -> Result<Option<Regex>, Failure> {
@@ -70,8 +94,28 @@ fn compile(text: &str) -> Result<Option<Regex>, Failure> {
     let build = || {
         Regex::builder()
             .syntax(syntax::Config::new().case_insensitive(true))
-            .build(&regex_syntax::escape(text))
+            .build(&pattern(text))
             .map_err(|error| Failure::new(400, error))
     };
     (!text.is_empty()).then(build).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_is_searched_by_its_values_and_not_by_its_spelling() {
+        for (payload, text, is_found) in [
+            (r#"{"to":"Z\u00fcrich \ud83d\ude00"}"#, "ZÜRICH 😀", true),
+            (r#"["C:\\temp"]"#, r"C:\temp", true),
+            (r#"{"a":"\u003c\"b\""}"#, r#"  "a": "<\"b\"""#, true),
+            ("{\"a\" : [1,\n 2]}", r#""a":[1,2]"#, true),
+            (r#"{"a":"b c"}"#, r#""bc""#, false),
+            (r#"["\\u00fc"]"#, "ü", false),
+            ("a,b", "a, b", false),
+        ] {
+            assert_eq!(contains(payload.as_bytes(), &compile(text).unwrap().unwrap()), is_found, "{text}");
+        }
+    }
 }

@@ -8,6 +8,8 @@ use highwater_rest::internal::{Decoder, Format, Part, format_name};
 use highwater_wire::records::Record;
 use serde_json::{Value, json};
 
+use super::text::readable;
+
 /// The bytes of a key's, a value's or a header's text in a record that is shortened, and its headers.
 const TEXT_BYTES_MAX: usize = 4096;
 const HEADERS_MAX: usize = 16;
@@ -31,17 +33,22 @@ pub(super) async fn of(proxy: &Proxy, decoder: &mut Decoder, partition: i32, rec
             json!(decoder.detect(proxy, record, part).await.zip(bytes.as_ref()).map(|((format, json), bytes)| {
                 let is_quoted = matches!(format, Format::String | Format::Binary);
                 let text = is_quoted.then(|| serde_json::from_str(json.get()).ok()).flatten();
-                describe(bytes, format, shorten(text.unwrap_or_else(|| json.get().to_owned())))
+                describe(bytes, format, shorten(text.unwrap_or_else(|| readable(json.get()))))
             }));
     }
     let headers = record.headers.iter().take(if is_whole { usize::MAX } else { HEADERS_MAX }).map(|(name, value)| {
         let value = value.as_ref().map(|bytes| match str::from_utf8(bytes) {
-            Ok(text) => describe(bytes, Format::String, shorten(text.to_owned())),
-            Err(_) => describe(bytes, Format::Binary, shorten(STANDARD.encode(bytes))),
+            Ok(text) if !text.contains(is_unprintable) => describe(bytes, Format::String, shorten(text.to_owned())),
+            _ => describe(bytes, Format::Binary, shorten(STANDARD.encode(bytes))),
         });
         json!({"name": shorten(name.clone()), "value": value})
     });
     row["headers"] = headers.collect();
     row["is_shortened"] = is_shortened.into();
     row
+}
+
+/// Small binary numbers are valid UTF-8 too.
+fn is_unprintable(character: char) -> bool {
+    character.is_control() && !matches!(character, '\t' | '\n' | '\r')
 }

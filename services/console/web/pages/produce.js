@@ -8,6 +8,10 @@ import { field, input, select, textarea } from "../widgets.js";
 
 /** @import { View } from "../view.js" */
 /** @import { Part, TopicRecord } from "./records.js" */
+/** @typedef {TopicRecord["headers"][number]} Header */
+
+/** What precedes the value of a binary header in the form. */
+const BASE64 = "base64:";
 
 /** @type {[string, string][]} */
 const FORMATS = [
@@ -33,7 +37,8 @@ export function produceDialog(view, topic, model) {
         .map(([, piece]) => piece)
         .join("")
     : text;
-  const headers = model?.headers.map((it) => `${it.name}=${it.value?.text ?? ""}`).join("\n") ?? "";
+  const headers = model?.headers.map(headerLine).join("\n") ?? "";
+  const key = model?.key?.text ?? "";
   dialog(view, {
     title: `Produce to ${topic}`,
     isWide: true,
@@ -41,7 +46,7 @@ export function produceDialog(view, topic, model) {
       h(
         "div",
         { class: "fields" },
-        field("Key", input("key", { value: model?.key?.text, disabled: values.keyFormat === "null" })),
+        field("Key", input("key", { value: key, disabled: values.keyFormat === "null" })),
         field("Key format", select("keyFormat", FORMATS, keyFormat)),
         field("Value format", select("valueFormat", FORMATS, valueFormat)),
         field("Partition", input("partition", { type: "number", min: 0, placeholder: "By key" })),
@@ -51,22 +56,29 @@ export function produceDialog(view, topic, model) {
         textarea("value", value, { rows: 10, disabled: values.valueFormat === "null" }),
         values.valueFormat === "schema" && `As JSON. It is written with the latest version of ${topic}-value.`,
       ),
-      field("Headers", textarea("headers", headers, { rows: 2, placeholder: "name=value, one in each line" })),
+      field(
+        "Headers",
+        textarea("headers", headers, { rows: 2, placeholder: "name=value, one in each line" }),
+        model && "A key, a value or a header that is not edited is copied byte for byte.",
+      ),
     ],
     actions: (values) => [
       {
         label: "Produce",
-        run: async () =>
-          send(view, topic, {
-            key: encode("key", values.key ? values.keyFormat : "null", values.key),
-            value: encode("value", values.valueFormat, values.value),
+        run: async () => {
+          // An input drops line breaks, and a text area turns each into a line feed.
+          const keepsKey = model && values.keyFormat === keyFormat && values.key === key.replace(/[\r\n]/g, "");
+          const keepsValue =
+            model && values.valueFormat === valueFormat && values.value === value.replace(/\r\n?/g, "\n");
+          // An edited part names its schema in its own bytes, and the old header would take precedence.
+          const outdated = model ? [!keepsKey && "__key_schema_id", !keepsValue && "__value_schema_id"] : [];
+          return send(view, topic, {
+            key: keepsKey ? copy(model.key) : encode("key", values.key ? values.keyFormat : "null", values.key),
+            value: keepsValue ? copy(model.value) : encode("value", values.valueFormat, values.value),
             partition: values.partition ? Number(values.partition) : null,
-            headers: values.headers
-              .split("\n")
-              .filter(Boolean)
-              .map((line) => line.split(/=(.*)/s))
-              .map(([name, text = ""]) => ({ name, value: toBase64(text) })),
-          }),
+            headers: parseHeaders(values.headers, model?.headers ?? []).filter(({ name }) => !outdated.includes(name)),
+          });
+        },
       },
     ],
   });
@@ -79,7 +91,6 @@ export function produceDialog(view, topic, model) {
  * @param {TopicRecord} record
  */
 export function resendDialog(view, topic, record) {
-  const bytes = (/** @type {Part | null} */ part) => encode("", part ? "binary" : "null", part?.base64 ?? "");
   dialog(view, {
     title: "Resend record",
     content: () =>
@@ -93,13 +104,51 @@ export function resendDialog(view, topic, record) {
         label: "Send",
         run: () =>
           send(view, values.topic, {
-            key: bytes(record.key),
-            value: bytes(record.value),
+            key: copy(record.key),
+            value: copy(record.value),
             partition: values.topic === topic ? record.partition : null,
-            headers: record.headers.map((it) => ({ name: it.name, value: it.value?.base64 ?? null })),
+            headers: record.headers.map(copyHeader),
           }),
       },
     ],
+  });
+}
+
+/** @param {Part | null} part */
+function copy(part) {
+  return encode("", part ? "binary" : "null", part?.base64 ?? "");
+}
+
+/** @param {Header} header */
+function copyHeader({ name, value }) {
+  return { name, value: value?.base64 ?? null };
+}
+
+/**
+ * A header as one line of the form. Line breaks become their symbols, and a null header has only its name.
+ * @param {Header} header
+ */
+function headerLine({ name, value }) {
+  const line = value ? `${name}=${value.format === "binary" ? BASE64 : ""}${value.text}` : name;
+  return line.replaceAll("\n", "␊").replaceAll("\r", "␍") || "=";
+}
+
+/**
+ * The headers in the form. A line that is still that of one of `originals` stands for its bytes.
+ * @param {string} text
+ * @param {Header[]} originals
+ */
+function parseHeaders(text, originals) {
+  const unused = [...originals];
+  const lines = text.split("\n").filter(Boolean);
+  return lines.map((line) => {
+    const position = unused.findIndex((header) => headerLine(header) === line);
+    if (position >= 0) return copyHeader(unused.splice(position, 1)[0]);
+
+    const restored = line.replaceAll("␊", "\n").replaceAll("␍", "\r");
+    const [name, value = ""] = restored.split(/=(.*)/s);
+    const wasBinary = originals.some((header) => header.name === name && header.value?.format === "binary");
+    return { name, value: wasBinary && value.startsWith(BASE64) ? value.slice(BASE64.length) : toBase64(value) };
   });
 }
 

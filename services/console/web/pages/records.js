@@ -312,7 +312,12 @@ function recordDialog(view, name, record, { operations, is_internal }) {
           "section",
           {},
           h("h3", {}, "Headers"),
-          facts(record.headers.map((it) => [it.name, h("code", {}, it.value?.text ?? "null")])),
+          facts(
+            record.headers.map(({ name, value }) => [
+              name,
+              [h("code", {}, value?.text ?? "null"), value?.format === "binary" && badge("base64")],
+            ]),
+          ),
         ),
     ],
     actions: () =>
