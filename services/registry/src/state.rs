@@ -25,7 +25,7 @@ pub use self::query::Found;
 pub use self::record::BadRecord;
 pub(crate) use self::record::{Key, Record};
 pub use self::schema::{Guid, Reference, Registration, Schema, SchemaId};
-pub use self::settings::{Compatibility, Config, Mode};
+pub use self::settings::{Compatibility, CompatibilityPolicy, Config, Mode};
 pub use self::subject::{ContextName, Subject, SubjectVersion, Version};
 
 /// The registry's state after some prefix of the topic.

@@ -1,10 +1,11 @@
 //! Compares a new schema with earlier versions, as the subject's compatibility level requires.
 
+use highwater_formats::ParsedSchema;
 use serde_json::json;
 
 use super::registration::Candidate;
 use super::{Failure, Handler, Loader, Op, Outcome};
-use crate::state::{Compatibility, Config, Found, Version};
+use crate::state::{Compatibility, CompatibilityPolicy, Config, Found, Version};
 
 impl<'a> Handler<'a> {
     pub(super) fn check_compatibility(self, loader: &mut Loader<'_>) -> Outcome {
@@ -40,12 +41,16 @@ impl<'a> Handler<'a> {
     }
 
     /// Why the candidate is incompatible with the first of `versions` that it is incompatible with.
+    /// A candidate that cannot be used for payloads is an error at every level.
     pub(super) fn incompatibilities(
         self,
         candidate: &Candidate,
         versions: Vec<Found<'_>>,
         loader: &mut Loader<'_>,
     ) -> Result<Vec<String>, Failure> {
+        let new = loader.parse(&candidate.subject, &candidate.stored)?;
+        new.check_usable().map_err(Failure::invalid_schema)?;
+
         let level = self.level(&candidate.config);
         let (is_backward, is_forward) = match level {
             Compatibility::None => return Ok(Vec::new()),
@@ -53,7 +58,10 @@ impl<'a> Handler<'a> {
             Compatibility::Forward | Compatibility::ForwardTransitive => (false, true),
             Compatibility::Full | Compatibility::FullTransitive => (true, true),
         };
-        let new = loader.parse(&candidate.subject, &candidate.stored)?;
+        let check_reads = match candidate.config.compatibility_policy {
+            None | Some(CompatibilityPolicy::Strict) => ParsedSchema::check_reads,
+            Some(CompatibilityPolicy::Lenient) => ParsedSchema::check_reads_leniently,
+        };
         for (at, registration) in versions {
             let version = at.version;
             let old = match loader.parse(&at.subject, &registration.schema) {
@@ -61,8 +69,8 @@ impl<'a> Handler<'a> {
                 Err(failure) if loader.has_used_one_in(1) => return Err(failure),
                 Err(failure) => return Ok(vec![format!("version {version} cannot be compared: {}", failure.message)]),
             };
-            let backward = if is_backward { new.check_reads(&old) } else { Vec::new() };
-            let forward = if is_forward { old.check_reads(&new) } else { Vec::new() };
+            let backward = if is_backward { check_reads(&new, &old) } else { Vec::new() };
+            let forward = if is_forward { check_reads(&old, &new) } else { Vec::new() };
             let backward = backward.iter().map(|why| format!("the new schema cannot read version {version}: {why}"));
             let forward = forward.iter().map(|why| format!("version {version} cannot read the new schema: {why}"));
             let mut reasons: Vec<_> = backward.chain(forward).collect();

@@ -61,6 +61,7 @@ pub(super) const SHAPES: &[NamedSchema] = &[
         "description": "The level is `compatibility` in a PUT and its response, and `compatibilityLevel` elsewhere.",
         "properties": {"compatibility": "# Level r#", "compatibilityLevel": "# Level r#", "alias": "# MaybeText r#",
         "normalize": "# MaybeFlag r#", "validateFields": "# MaybeFlag r#", "validateRules": "# MaybeFlag r#",
+        "compatibilityPolicy": {"enum": ["STRICT", "LENIENT", null]},
         "compatibilityGroup": "# MaybeText r#", "defaultMetadata": "# Metadata r#", "overrideMetadata": "# Metadata r#",
         "defaultRuleSet": "# RuleSet r#", "overrideRuleSet": "# RuleSet "}}"),
     schema!(Mode: r#"{"type": "object", "required": ["mode"],

@@ -61,6 +61,16 @@ named! {
 }
 
 named! {
+    /// How JSON Schemas are compared.
+    CompatibilityPolicy {
+        /// The reader must accept every document that the writer allows.
+        Strict = "STRICT",
+        /// Optional properties may be added to an open content model.
+        Lenient = "LENIENT",
+    }
+}
+
+named! {
     /// Which writes are accepted.
     Mode {
         /// All but registrations with a given id.
@@ -95,6 +105,9 @@ pub struct Config {
     /// What a new version must be compatible with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compatibility_level: Option<Compatibility>,
+    /// How JSON Schemas are compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compatibility_policy: Option<CompatibilityPolicy>,
     /// The name of a metadata property. Only versions that agree in it are compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compatibility_group: Option<String>,
@@ -121,6 +134,7 @@ impl Config {
             validate_fields: self.validate_fields.or(other.validate_fields),
             validate_rules: self.validate_rules.or(other.validate_rules),
             compatibility_level: self.compatibility_level.or(other.compatibility_level),
+            compatibility_policy: self.compatibility_policy.or(other.compatibility_policy),
             compatibility_group: self.compatibility_group.or_else(|| other.compatibility_group.clone()),
             default_metadata: self.default_metadata.or_else(|| other.default_metadata.clone()),
             override_metadata: self.override_metadata.or_else(|| other.override_metadata.clone()),
