@@ -44,6 +44,7 @@ fn key_row(key: &Key) -> String {
         Presence::Required => "required".to_owned(),
         Presence::Default(value) => format!("`{value}`"),
         Presence::Ignored => "ignored".to_owned(),
+        Presence::Unsupported(_) => "rejected".to_owned(),
     };
     let values = match key.ty {
         KeyType::Integer(min, max) if max >= i32::MAX.into() => format!("from {min}"),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-use crate::{Error, Key, KeyType, Presence};
+use crate::{Error, Key, KeyType, Presence, is_protective};
 
 /// Keys and values as the user wrote them.
 pub type Properties = BTreeMap<String, String>;
@@ -41,7 +41,8 @@ impl Config {
             _ if key.presence == Presence::Required => Some(Problem::new(key.name, "is required")),
             _ => None,
         };
-        let problems: Vec<_> = keys.iter().filter_map(problem_of).collect();
+        let mut problems: Vec<_> = keys.iter().filter_map(problem_of).collect();
+        problems.extend(config.properties.iter().filter_map(|(name, value)| config.disobeyed(name, value.trim())));
         if problems.is_empty() { Ok(config) } else { Err(problems) }
     }
 
@@ -92,6 +93,19 @@ impl Config {
     /// The items of a list, trimmed, without empty ones.
     pub fn list(&self, name: &str) -> Vec<&str> {
         self.optional(name).unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
+    }
+
+    /// The problem with a property that restricts, masks or secures, and would have no effect.
+    fn disobeyed(&self, name: &str, value: &str) -> Option<Problem> {
+        let key = Key::find(self.keys, name).filter(|_| !value.is_empty())?;
+        if let Presence::Unsupported(harmless) = key.presence {
+            let is_harmless = harmless.iter().any(|word| word.eq_ignore_ascii_case(value));
+            return (!is_harmless).then(|| Problem::new(name, format_args!("is not supported. {}", key.doc)));
+        }
+
+        let (preferred, effective) = self.given(key)?;
+        let is_shadowed = key.has_effect() && effective.trim() != value && is_protective(name);
+        is_shadowed.then(|| Problem::new(name, format_args!("is another name of {preferred}; set only one of them")))
     }
 
     fn key(&self, name: &str) -> &'static Key {
@@ -146,6 +160,9 @@ mod tests {
         Key::new("password", KeyType::Password, ""),
         Key::new("port", KeyType::Integer(1, 65535), "").default("5432"),
         Key::new("mode", KeyType::Choice(&["insert", "upsert"]), "").default("insert"),
+        Key::new("exclude", KeyType::List, "").aliases(&["blacklist"]),
+        Key::unsupported("mask.*", "Use a transform.").accepting(&["false"]),
+        Key::new("mask.character", KeyType::String, ""),
     ];
 
     fn config(pairs: &[(&str, &str)]) -> Result<Config, Vec<Problem>> {
@@ -158,6 +175,17 @@ mod tests {
         assert_eq!([config.string("user"), config.string("password"), config.string("mode")], ["a", " p ", "upsert"]);
         assert_eq!(config.integer::<u16>("port"), 5432);
         assert!(!format!("{config:?}").contains(" p "));
+    }
+
+    #[test]
+    fn a_key_that_restricts_is_obeyed_or_rejected() {
+        let cause = |pairs: &[_]| config(&[pairs, &[("user", "a")]].concat()).err().map(|all| Error::from(all).cause);
+        assert_eq!(cause(&[("mask.a", "FALSE"), ("mask.b", ""), ("mask.character", "x"), ("blacklist", "a")]), None);
+        assert_eq!(cause(&[("mask.a", "b")]).unwrap(), "mask.a: is not supported. Use a transform.");
+        assert_eq!(
+            cause(&[("exclude", ""), ("blacklist", "a")]).unwrap(),
+            "blacklist: is another name of exclude; set only one of them"
+        );
     }
 
     #[test]

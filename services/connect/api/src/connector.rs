@@ -6,6 +6,7 @@ use highwater_client_machine::TopicPartition;
 
 use crate::{
     Access, Config, Description, Pending, Problem, Properties, Result, Sink, Source, SourceOffset, SourceOffsets,
+    Warnings,
 };
 
 /// A kind of connector. It has no state: one value serves all connectors of its class, on all threads.
@@ -86,6 +87,8 @@ pub struct Context {
     pub cluster: Arc<Properties>,
     /// Whether this is `connect try`: the task must leave nothing behind in the other system, and is never confirmed.
     pub is_trial: bool,
+    /// Where it reports data that it does not deliver.
+    pub warnings: Warnings,
 }
 
 /// New offsets of a stopped connector (KIP-875).

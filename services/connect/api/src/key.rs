@@ -47,6 +47,8 @@ pub enum Presence {
     Default(&'static str),
     /// The same as if it is set: the key is accepted for compatibility, and its documentation says why it has no effect.
     Ignored,
+    /// It has no value. The key restricts, masks or secures and is not implemented, so it may have only these values.
+    Unsupported(&'static [&'static str]),
 }
 
 /// How prominently a form shows a [`Key`].
@@ -69,6 +71,17 @@ impl Key {
     /// A key that is accepted and has no effect, for the reason `why`.
     pub const fn ignored(name: &'static str, why: &'static str) -> Self {
         Self { presence: Presence::Ignored, importance: Importance::Low, ..Self::new(name, KeyType::String, why) }
+    }
+
+    /// A key that restricts, masks or secures and is not implemented. Setting it is an error, which ends with `remedy`.
+    pub const fn unsupported(name: &'static str, remedy: &'static str) -> Self {
+        Self::ignored(name, remedy).accepting(&[])
+    }
+
+    /// The same unsupported key, with the values that ask for nothing but what happens anyway.
+    #[must_use]
+    pub const fn accepting(self, values: &'static [&'static str]) -> Self {
+        Self { presence: Presence::Unsupported(values), ..self }
     }
 
     /// The same key, which must be set.
@@ -103,6 +116,17 @@ impl Key {
     /// Whether a key of a configuration is this one.
     pub fn covers(&self, name: &str) -> bool {
         self.names().any(|own| own.strip_suffix('*').map_or(own == name, |prefix| name.starts_with(prefix)))
+    }
+
+    /// The row of a table that describes a key of a configuration: the one with its name, or with its longest prefix.
+    pub fn find<'a>(keys: &'a [Self], name: &str) -> Option<&'a Self> {
+        let covering = keys.iter().rev().filter(|key| key.covers(name));
+        covering.max_by_key(|key| if key.names().any(|own| own == name) { usize::MAX } else { key.name.len() })
+    }
+
+    /// Whether the key is neither ignored nor unsupported.
+    pub fn has_effect(&self) -> bool {
+        !matches!(self.presence, Presence::Ignored | Presence::Unsupported(_))
     }
 
     /// Checks a value that is not empty. The message leaves it out, since a provider may have supplied it.

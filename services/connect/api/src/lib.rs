@@ -15,9 +15,11 @@ mod error;
 mod key;
 mod pattern;
 mod plugin;
+mod protective;
 mod record;
 mod sink;
 mod source;
+mod warning;
 
 use std::pin::Pin;
 
@@ -33,9 +35,11 @@ pub use self::pattern::Pattern;
 pub use self::plugin::{
     Converter, Description, HeaderConverter, Plugin, Plugins, Predicate, Setup, Side, Transform, find_plugin,
 };
+pub use self::protective::{asks_for_protection, is_protective};
 pub use self::record::{Data, Header, Origin, Record};
-pub use self::sink::{Flush, Rejections, Sink, SinkBatch, SinkOffsets};
+pub use self::sink::{Flush, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds};
 pub use self::source::{Committed, Lag, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition};
+pub use self::warning::{Warning, WarningKind, Warnings};
 
 /// A future that stays on its task's thread.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::{Access, Config, Connector, Data, Key, Pending, Record, Result};
+use crate::{Access, Config, Connector, Data, Key, Pending, Record, Result, Warnings};
 
 /// The names and keys of a plug-in. Validation, the REST API and the manual are made from it.
 #[derive(Clone, Copy, Debug)]
@@ -66,6 +66,8 @@ pub struct Setup {
     pub access: Arc<Access>,
     /// Whether this is `connect try`, in which a converter registers no schema.
     pub is_trial: bool,
+    /// Where it reports data that it does not deliver.
+    pub warnings: Warnings,
 }
 
 /// A part of a record.

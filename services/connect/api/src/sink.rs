@@ -9,6 +9,9 @@ use crate::{Error, Origin, Pending, Record, Result};
 /// For each partition, the offset of the next record to process.
 pub type SinkOffsets = BTreeMap<TopicPartition, i64>;
 
+/// For each topic, its id as Kafka prints it: 22 characters of URL-safe base64. Brokers before Kafka 2.8 have none.
+pub type TopicIds = BTreeMap<String, String>;
+
 /// A task that writes to another system. The worker consumes committed records for it, as the group `connect-NAME`.
 ///
 /// A sink is exactly-once if it stores its offsets in the target atomically with the data, and returns them from
@@ -18,10 +21,14 @@ pub type SinkOffsets = BTreeMap<TopicPartition, i64>;
 pub trait Sink {
     /// Takes over partitions, and returns the offsets that the target has for them. The worker resumes there, and where
     /// there is none, at the offset of the group, which `committed` has if there is one.
+    ///
+    /// A sink stores the topic's id with each offset. An offset with another id belongs to a deleted topic and is not
+    /// returned; one without an id is adopted. If a topic is created again, its partitions are closed and opened again.
     fn open<'a>(
         &'a mut self,
         _partitions: &'a [TopicPartition],
         _committed: &'a SinkOffsets,
+        _topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async { Ok(SinkOffsets::new()) })
     }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use highwater_client_machine::{OutgoingRecord, TopicPartition};
 
-use crate::{Object, Pending, Record, Result};
+use crate::{Error, Object, Pending, Record, Result};
 
 /// A task that reads from another system. It never produces: the worker commits each batch's records and offsets in one
 /// transaction, which may hold several batches.
@@ -34,6 +34,9 @@ pub trait Source {
 pub struct SourceBatch {
     /// The records, in order.
     pub records: Vec<Record>,
+    /// An error for each record that the source could not read, and that `offsets` have moved past. Unless
+    /// `errors.tolerance` allows that, the task fails and nothing of this batch is written.
+    pub unreadable: Vec<Error>,
     /// The position after these records, for each source partition that has moved. It may move without records.
     pub offsets: Vec<SourceOffset>,
     /// Whether the next poll returns records without waiting. The worker may then delay its commit.

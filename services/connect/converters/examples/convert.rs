@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Access, Config, HeaderConverter, Properties, Setup, Side, find_plugin};
+use highwater_connect_api::{Access, Config, HeaderConverter, Properties, Setup, Side, Warnings, find_plugin};
 
 #[derive(serde::Deserialize)]
 struct Case {
@@ -46,7 +46,13 @@ impl Converters {
             let plugins = highwater_connect_converters::header_converters();
             let plugin = find_plugin(&plugins, &keys["class"], |plugin| &plugin.description).expect("the class exists");
             let config = Config::new(keys.clone(), plugin.description.keys)?;
-            let setup = Setup { config, side: Side::Value, access: Arc::new(Access::OPERATOR), is_trial: false };
+            let setup = Setup {
+                config,
+                side: Side::Value,
+                access: Arc::new(Access::OPERATOR),
+                is_trial: false,
+                warnings: Warnings::default(),
+            };
             self.0.insert(keys.clone(), (plugin.create)(&setup)?);
         }
         Ok(self.0.get_mut(&keys).expect("it was inserted"))

@@ -132,7 +132,7 @@ fn fields<'a>(outline: &'a Outline, config: &Properties) -> Vec<Field<'a>> {
 
 /// Whether a form has a field for the key.
 fn is_offered(key: &Key) -> bool {
-    key.presence != Presence::Ignored && !key.name.ends_with('*')
+    key.has_effect() && !key.name.ends_with('*')
 }
 
 impl Field<'_> {

@@ -9,7 +9,7 @@ mod text;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use highwater_connect_api::{KeyType, Plugins, Presence, Problem, Properties};
+use highwater_connect_api::{KeyType, Plugins, Problem, Properties};
 use highwater_connect_worker::{Outline, Rejection};
 use highwater_security::HIDDEN;
 
@@ -92,7 +92,7 @@ fn spans(outline: &Outline, name: &str, value: &str) -> Vec<Range<usize>> {
     // A row that stands for many keys, or for one that is ignored, does not tell their types.
     let is_secret = match outline.key(name) {
         Some(key) if key.ty == KeyType::Password => true,
-        Some(key) if key.presence != Presence::Ignored && key.names().all(|own| !own.ends_with('*')) => false,
+        Some(key) if key.has_effect() && key.names().all(|own| !own.ends_with('*')) => false,
         _ => text::is_secret_name(name),
     };
     match name.ends_with("sasl.jaas.config") {

@@ -55,7 +55,7 @@ fn nearest(outline: &Outline, name: &str) -> Option<String> {
     let typed = name.trim().to_ascii_lowercase().replace(['_', '-'], ".");
     let mut candidates = Vec::new();
     for section in &outline.sections {
-        for known in section.keys.iter().filter(|key| key.presence != Presence::Ignored).flat_map(|key| key.names()) {
+        for known in section.keys.iter().filter(|key| key.has_effect()).flat_map(|key| key.names()) {
             let edits_max = (known.len() / 3).clamp(1, EDITS_MAX);
             let known = completed(&format!("{}{known}", section.prefix), &typed);
             if known.len().abs_diff(typed.len()) <= edits_max {

@@ -12,7 +12,7 @@ use highwater_base::ids::PartitionIndex;
 use highwater_connect_api::model::{Schema, Value};
 use highwater_connect_api::{
     Access, Config, Data, Header, Origin, Plugin, Predicate, Record, Result, Setup, Side, TopicPartition, Transform,
-    find_plugin,
+    Warnings, find_plugin,
 };
 use highwater_connect_converters::json::{Options, Reader, Writer, java_string};
 use highwater_connect_transforms::{predicates, transforms};
@@ -46,7 +46,13 @@ fn create<T: ?Sized>(plugins: &[Plugin<T>], spec: &Json) -> Result<Box<T>> {
     let properties = serde_json::from_value(spec["config"].clone()).expect("a configuration has strings");
     let config = Config::new(properties, plugin.description.keys)?;
     let side = if class.ends_with("$Key") { Side::Key } else { Side::Value };
-    (plugin.create)(&Setup { config, side, access: Arc::new(Access::OPERATOR), is_trial: false })
+    (plugin.create)(&Setup {
+        config,
+        side,
+        access: Arc::new(Access::OPERATOR),
+        is_trial: false,
+        warnings: Warnings::default(),
+    })
 }
 
 fn run(mut steps: Vec<Step>, records: &Json) -> Result<Vec<Json>> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Enum, Field, Kind, Schema, SchemaBuilder, Type, Value};
-use highwater_connect_api::{Access, Config, Data, Record, Result, Setup, Side, Transform, find_plugin};
+use highwater_connect_api::{Access, Config, Data, Record, Result, Setup, Side, Transform, Warnings, find_plugin};
 use highwater_connect_converters::json::{Options, Reader, Writer};
 use serde_json::{Value as Json, json};
 
@@ -20,7 +20,13 @@ fn create(class: &str, properties: &[(&str, &str)]) -> Result<Box<dyn Transform>
     let properties = properties.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
     let config = Config::new(properties, plugin.description.keys)?;
     let side = if class.ends_with("$Key") { Side::Key } else { Side::Value };
-    (plugin.create)(&Setup { config, side, access: Arc::new(Access::OPERATOR), is_trial: false })
+    (plugin.create)(&Setup {
+        config,
+        side,
+        access: Arc::new(Access::OPERATOR),
+        is_trial: false,
+        warnings: Warnings::default(),
+    })
 }
 
 fn apply(class: &str, properties: &[(&str, &str)], value: Data) -> Result<Option<Record>> {

@@ -9,7 +9,7 @@ use highwater_base::time::WallMs;
 use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::{
     Access, Config, Converter, Error, ErrorKind, Header, HeaderConverter, Origin, Plugin, Predicate, Problem,
-    Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
+    Properties, Record, Setup, Side, Transform, Warnings, find_plugin, with_prefix,
 };
 use highwater_wire::records;
 
@@ -272,7 +272,13 @@ impl Place<'_> {
         let plugin = find_plugin(plugins, class, |plugin| &plugin.description)
             .ok_or_else(|| vec![Problem::new(class_key, format_args!("no plug-in has the class {class}"))])?;
         let config = Config::new(with_prefix(keys, prefix), plugin.description.keys);
-        let setup = Setup { config: config.map_err(|problems| below(prefix, problems))?, side, access, is_trial };
+        let setup = Setup {
+            config: config.map_err(|problems| below(prefix, problems))?,
+            side,
+            access,
+            is_trial,
+            warnings: Warnings::default(),
+        };
         let named = plugin.description.classes.iter().find(|it| it.ends_with(class.trim()));
         let class = named.copied().unwrap_or(plugin.description.class());
         Ok(Instance { class, plugin: (plugin.create)(&setup).map_err(|error| vec![Problem::new(class_key, error)])? })

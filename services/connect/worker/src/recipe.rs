@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use highwater_client_machine::{GroupConfig, Topics};
 use highwater_connect_api::{
-    Access, Config, Connector, Context, Delivery, Direction, Error, Pattern, Plugins, Problem, Properties, with_prefix,
+    Access, Config, Connector, Context, Delivery, Direction, Error, Pattern, Plugins, Problem, Properties, Warnings,
+    with_prefix,
 };
 
 use crate::keys::COMMON_KEYS;
@@ -76,6 +77,7 @@ impl Order {
             access: if self.is_operators { settings.operator_access() } else { Arc::clone(&settings.access) },
             cluster: Arc::new(layered(&[&settings.client, &settings.admin])),
             is_trial: false,
+            warnings: Warnings::default(),
         };
         let (plugins, connector) = (Arc::clone(&self.plugins), Arc::clone(connector));
         Ok(Recipe { settings, plugins, connector, context, common, directed })

@@ -8,7 +8,7 @@ use highwater_connect_api::model::Value;
 use highwater_connect_api::{
     Committed, Config, Connector, Context, Converter, Data, Delivery, Description, Direction, Error, Flush,
     HeaderConverter, Pending, Plugin, Plugins, Properties, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets,
-    Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition, Task, TopicPartition,
+    Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition, Task, TopicIds, TopicPartition,
 };
 
 use super::world::{Change, Destination, TABLES, World, is_poisoned};
@@ -166,6 +166,7 @@ impl Sink for Writer {
         &'a mut self,
         partitions: &'a [TopicPartition],
         _: &'a SinkOffsets,
+        _: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
             self.world.call().await?;

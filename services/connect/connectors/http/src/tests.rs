@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use highwater_base::ids::PartitionIndex;
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{
-    Data, Error, ErrorKind, Flush, Hosts, Origin, Record, Rejections, Sink, SinkBatch, TopicPartition,
+    Data, Error, ErrorKind, Flush, Hosts, Origin, Record, Rejections, Sink, SinkBatch, TopicPartition, Warnings,
 };
 use highwater_connect_converters::json;
 use highwater_connect_net::http::Request;
@@ -36,7 +36,16 @@ fn configure(url: (&str, &str), keys: Keys) -> (Arc<dyn Connector>, Config) {
 async fn start(url: (&str, &str), keys: Keys<'_>) -> Box<dyn Sink> {
     let (connector, config) = configure(url, keys);
     let (group, name, access) = ("g".to_owned(), "c".to_owned(), Arc::new(Access::OPERATOR));
-    let context = Context { group, connector: name, task: 0, config, access, cluster: Arc::default(), is_trial: false };
+    let context = Context {
+        group,
+        connector: name,
+        task: 0,
+        config,
+        access,
+        cluster: Arc::default(),
+        is_trial: false,
+        warnings: Warnings::default(),
+    };
     let Ok(Task::Sink(sink)) = connector.start(context, SourceOffsets::new()).await else { panic!("no sink") };
     sink
 }

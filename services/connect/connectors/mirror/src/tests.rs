@@ -2,7 +2,7 @@
 
 use highwater_base::ids::PartitionIndex;
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Record, SourceOffset, SourcePartition, TopicPartition};
+use highwater_connect_api::{Record, SourceOffset, SourcePartition, TopicPartition, Warnings};
 use highwater_wire::Uuid;
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 use highwater_wire::offset_fetch::{OffsetFetchResponse, OffsetFetchResponsePartition, OffsetFetchResponseTopic};
@@ -31,6 +31,7 @@ fn context(mirror: Mirror, pairs: &[(&str, &str)]) -> Context {
         access: Arc::new(Access::OPERATOR),
         cluster: Arc::default(),
         is_trial: false,
+        warnings: Warnings::default(),
     }
 }
 

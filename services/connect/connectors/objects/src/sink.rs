@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 use highwater_connect_api::{
     Config, Error, ErrorKind, Flush, Origin, Pending, Problem, Record, Rejections, Result, Sink, SinkBatch,
-    SinkOffsets, TopicPartition,
+    SinkOffsets, TopicIds, TopicPartition,
 };
 use jiff::tz::TimeZone;
 
@@ -182,7 +182,12 @@ impl ObjectSink {
 }
 
 impl Sink for ObjectSink {
-    fn open<'a>(&'a mut self, names: &'a [TopicPartition], _: &'a SinkOffsets) -> Pending<'a, Result<SinkOffsets>> {
+    fn open<'a>(
+        &'a mut self,
+        names: &'a [TopicPartition],
+        _: &'a SinkOffsets,
+        _: &'a TopicIds,
+    ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
             self.close(names);
             let claims = concurrently(names.iter().map(|name| self.ledger.claim(name))).await?;

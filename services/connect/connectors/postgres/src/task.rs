@@ -153,7 +153,7 @@ impl Capture {
         }
         let is_partial = matches!(self.offset.partial, Some(Partial::Counted { .. }));
         let lag = Lag { records: None, bytes: self.retained_bytes, ms: self.lag_ms() };
-        Ok(SourceBatch { records: batch.records, offsets, has_more, is_partial, lag })
+        Ok(SourceBatch { records: batch.records, unreadable: Vec::new(), offsets, has_more, is_partial, lag })
     }
 
     async fn maybe_add_heartbeat(&mut self, now: Instant, batch: &mut Batch) -> Result<()> {

@@ -7,7 +7,8 @@ use std::mem;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_connect_api::{
-    Data, Error, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets, TopicPartition,
+    Data, Error, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets, TopicIds,
+    TopicPartition,
 };
 use highwater_connect_converters::json::{Options, Writer};
 use serde::{Deserialize, Serialize};
@@ -156,6 +157,7 @@ impl Sink for ProgramSink {
         &'a mut self,
         partitions: &'a [TopicPartition],
         committed: &'a SinkOffsets,
+        _: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async {
             let opened: Vec<_> = partitions.iter().map(|it| position(it, committed.get(it).copied())).collect();

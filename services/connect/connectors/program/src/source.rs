@@ -90,6 +90,7 @@ impl ProgramSource {
         Ok(SourceBatch {
             records: batch.records.into_iter().enumerate().map(record).collect::<Result<_>>()?,
             offsets: batch.offsets.into_iter().map(Position::checked).collect::<Result<_>>()?,
+            unreadable: Vec::new(),
             has_more: batch.more,
             is_partial: batch.partial,
             lag: Lag { records: batch.lag_records, bytes: batch.lag_bytes, ms: batch.lag_ms },

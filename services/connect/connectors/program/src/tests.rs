@@ -9,7 +9,8 @@ use highwater_base::ids::PartitionIndex;
 use highwater_connect_api::model::{Kind, Value};
 use highwater_connect_api::{
     Access, Committed, Config, Connector, Context, Data, Error, ErrorKind, Flush, Hosts, Origin, Pending, Record,
-    Rejections, Result, Sink, SinkBatch, SinkOffsets, Source, SourceOffsets, SourcePartition, Task, TopicPartition,
+    Rejections, Result, Sink, SinkBatch, SinkOffsets, Source, SourceOffsets, SourcePartition, Task, TopicIds,
+    TopicPartition, Warnings,
 };
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
@@ -89,7 +90,16 @@ fn context(program: &dyn Connector, properties: &[(&str, &str)]) -> Context {
     let properties = properties.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
     let config = Config::new(properties, program.description().keys).unwrap();
     let (group, connector, access) = ("g".to_owned(), "c".to_owned(), Arc::new(Access::OPERATOR));
-    Context { group, connector, task: 0, config, access, cluster: Arc::default(), is_trial: false }
+    Context {
+        group,
+        connector,
+        task: 0,
+        config,
+        access,
+        cluster: Arc::default(),
+        is_trial: false,
+        warnings: Warnings::default(),
+    }
 }
 
 #[derive(Default)]
@@ -257,7 +267,10 @@ async fn a_sink_resumes_rejects_and_acknowledges() {
     );
     let (folder, mut skipped) = (Folder::new(), Skipped::default());
     let mut sink = folder.sink(&cases).await;
-    assert_eq!(sink.open(&[partition()], &[(partition(), 4)].into()).await, Ok([(partition(), 10)].into()));
+    assert_eq!(
+        sink.open(&[partition()], &[(partition(), 4)].into(), &TopicIds::new()).await,
+        Ok([(partition(), 10)].into())
+    );
     sink.put(batch(), &mut skipped).await.unwrap();
     assert_eq!(skipped.0, [(11, "odd".to_owned())]);
     assert_eq!(sink.flush(Flush::All).await, Ok([(partition(), 13)].into()));
@@ -281,7 +294,7 @@ async fn a_sink_resumes_rejects_and_acknowledges() {
 async fn a_sink_cannot_acknowledge_or_reject_what_it_was_not_sent() {
     let folder = Folder::new();
     let mut sink = folder.sink(r#"flush) reply '{"offsets": [{"topic": "t", "partition": 0, "offset": 14}]}';;"#).await;
-    sink.open(&[partition()], &SinkOffsets::new()).await.unwrap();
+    sink.open(&[partition()], &SinkOffsets::new(), &TopicIds::new()).await.unwrap();
     sink.put(batch(), &mut Skipped::default()).await.unwrap();
     assert!(sink.flush(Flush::Due).await.unwrap_err().cause.contains("it has offset 14"));
 

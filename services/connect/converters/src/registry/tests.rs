@@ -1,6 +1,6 @@
 use std::cell::Cell;
 
-use highwater_connect_api::{Access, find_plugin};
+use highwater_connect_api::{Access, Warnings, find_plugin};
 use highwater_connect_net::mock::{self, Server, response};
 use serde_json::json;
 
@@ -14,7 +14,13 @@ fn create(class: &str, url: &str, keys: &[(&str, &str)], is_trial: bool) -> Resu
     let plugin = find_plugin(&PLUGINS, class, |plugin| &plugin.description).unwrap();
     let keys = keys.iter().copied().chain([("schema.registry.url", url)]);
     let config = Config::new(keys.map(|(key, value)| (key.into(), value.into())).collect(), plugin.description.keys)?;
-    (plugin.create)(&Setup { config, side: Side::Value, access: Arc::new(Access::OPERATOR), is_trial })
+    (plugin.create)(&Setup {
+        config,
+        side: Side::Value,
+        access: Arc::new(Access::OPERATOR),
+        is_trial,
+        warnings: Warnings::default(),
+    })
 }
 
 fn avro(server: &Server, keys: &[(&str, &str)]) -> Box<dyn Converter> {

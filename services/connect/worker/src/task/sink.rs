@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use highwater_base::ids::Offset;
 use highwater_client_machine::{Command, Completion, Event, Operation, Position, TopicPartition};
-use highwater_connect_api::{Error, Flush, Lag, Origin, Result, Sink, SinkBatch, SinkOffsets, SourceOffsets, Task};
+use highwater_connect_api::{
+    Error, Flush, Lag, Origin, Result, Sink, SinkBatch, SinkOffsets, SourceOffsets, Task, TopicIds,
+};
 use highwater_wire::records;
 
 use super::dead_letters::DeadLetters;
@@ -123,7 +125,7 @@ impl Reader<'_> {
     async fn handle_assigned(&mut self, assigned: Vec<(TopicPartition, Option<Offset>)>) -> Result<()> {
         let committed: SinkOffsets = assigned.iter().filter_map(|(it, at)| Some((it.clone(), (*at)?.0))).collect();
         let partitions: Vec<_> = assigned.into_iter().map(|(partition, _)| partition).collect();
-        let mut stored = self.sink.open(&partitions, &committed).await?;
+        let mut stored = self.sink.open(&partitions, &committed, &TopicIds::new()).await?;
         if self.run.host.is_planted(Bug::TargetOffsetsIgnored) {
             stored.clear();
         }

@@ -213,7 +213,7 @@ fn task(store: &Memory, writer: u64) -> Pending<'static, Result<()>> {
     let share = Arc::<Budget>::default().join([2000, 1 << 20][store.below(2)]);
     let mut sink = ObjectSink::new(Settings::new(&config).unwrap(), ledger, share, Box::new(move || clock.get()));
     Box::pin(async move {
-        let resumed = sink.open(&[partition(0)], &SinkOffsets::new()).await?;
+        let resumed = sink.open(&[partition(0)], &SinkOffsets::new(), &TopicIds::new()).await?;
         let mut next = resumed.get(&partition(0)).copied().unwrap_or(0);
         store.0.borrow_mut().check(next);
         while next < END {

@@ -52,7 +52,12 @@ impl Scene {
     }
 
     async fn open(&mut self) -> Vec<i64> {
-        self.sink.open(&[partition(0), partition(1)], &SinkOffsets::new()).await.unwrap().into_values().collect()
+        self.sink
+            .open(&[partition(0), partition(1)], &SinkOffsets::new(), &TopicIds::new())
+            .await
+            .unwrap()
+            .into_values()
+            .collect()
     }
 
     async fn put(&mut self, records: impl IntoIterator<Item = Record>) -> Result<()> {

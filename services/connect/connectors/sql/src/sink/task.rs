@@ -6,7 +6,8 @@
 use std::time::{Duration, Instant};
 
 use highwater_connect_api::{
-    Error, ErrorKind, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets, TopicPartition,
+    Error, ErrorKind, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets, TopicIds,
+    TopicPartition,
 };
 
 use super::change::{Change, Extras};
@@ -166,6 +167,7 @@ impl Sink for SinkTask {
         &'a mut self,
         partitions: &'a [TopicPartition],
         _: &'a SinkOffsets,
+        _: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
             let stored = self.offsets.take_over(&mut self.connection, partitions).await?;

@@ -1,0 +1,203 @@
+//! What a plug-in reports about data that it does not deliver, while it keeps running.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The most warnings of one kind. The limit is per kind, so that many of one cannot hide another.
+const WARNINGS_MAX: usize = 32;
+/// The longest subject, and the longest message.
+const TEXT_BYTES_MAX: usize = 1024;
+/// The subject of the warning that stands for those beyond [`WARNINGS_MAX`].
+const OVERFLOW_SUBJECT: &str = "(more)";
+/// The most lines that wait for the worker's log.
+const UNLOGGED_MAX: usize = 1024;
+
+/// The warnings of one connector or task. The worker logs each once, and shows it in the status and in a metric until
+/// it is cleared. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub struct Warnings(Arc<Mutex<State>>);
+
+/// A condition that an operator should know of.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Warning {
+    /// What it means for the data.
+    pub kind: WarningKind,
+    /// The table, column, file or partition that it concerns.
+    pub subject: String,
+    /// What has happened, to what, and what to do. It contains no secret.
+    pub message: String,
+}
+
+/// What a [`Warning`] means for the data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WarningKind {
+    /// The configuration selects a table, and some or all of its changes are not read.
+    UncapturedTable,
+    /// Records lack a column that the configuration selects.
+    OmittedColumn,
+    /// The task waits for something, and makes no progress meanwhile.
+    StalledInput,
+    /// Rows have changed without a record, so copies differ until the next snapshot.
+    SnapshotNeeded,
+    /// Input was deleted before it was read.
+    LostInput,
+    /// `errors.tolerance` has let the task skip records. The worker raises this kind.
+    SkippedRecord,
+    /// Anything else.
+    Other,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The messages by kind and subject.
+    active: BTreeMap<WarningKind, BTreeMap<String, String>>,
+    skipped: u64,
+    logged_reasons: Vec<String>,
+    unlogged: Vec<String>,
+}
+
+impl Warnings {
+    /// Raises a warning, or replaces the message of the one with this kind and subject.
+    pub fn raise(&self, kind: WarningKind, subject: &str, message: impl Display) {
+        let message = message.to_string();
+        let mut state = self.state();
+        let of_kind = state.active.entry(kind).or_default();
+        let (subject, message) = if of_kind.len() < WARNINGS_MAX || of_kind.contains_key(bounded(subject)) {
+            (bounded(subject), bounded(&message))
+        } else {
+            (OVERFLOW_SUBJECT, "there are more warnings of this kind than are shown")
+        };
+
+        if of_kind.insert(subject.to_owned(), message.to_owned()).is_none() {
+            state.log(format!("{}: {message}", kind.name()));
+        }
+    }
+
+    /// Clears a warning, if it is raised.
+    pub fn clear(&self, kind: WarningKind, subject: &str) {
+        if let Some(of_kind) = self.state().active.get_mut(&kind) {
+            of_kind.remove(bounded(subject));
+        }
+    }
+
+    /// Clears the warnings of a kind, except those for whose subject `still_holds` is true.
+    pub fn retain(&self, kind: WarningKind, mut still_holds: impl FnMut(&str) -> bool) {
+        if let Some(of_kind) = self.state().active.get_mut(&kind) {
+            of_kind.retain(|subject, _| still_holds(subject));
+        }
+    }
+
+    /// Counts records that are dropped because the configuration asks for it. `reason` is a fixed phrase, such as
+    /// `tombstones, by behavior.on.null.values`, and is logged once.
+    pub fn skip(&self, count: u64, reason: &str) {
+        let reason = bounded(reason);
+        let mut state = self.state();
+        state.skipped = state.skipped.saturating_add(count);
+
+        let is_new = count > 0 && !state.logged_reasons.iter().any(|logged| logged == reason);
+        if is_new && state.logged_reasons.len() < WARNINGS_MAX {
+            state.logged_reasons.push(reason.to_owned());
+            state.log(format!("skipping records: {reason}"));
+        }
+    }
+
+    /// The warnings that are raised, by kind and subject.
+    pub fn active(&self) -> Vec<Warning> {
+        let mut active = Vec::new();
+        for (&kind, of_kind) in &self.state().active {
+            for (subject, message) in of_kind {
+                active.push(Warning { kind, subject: subject.clone(), message: message.clone() });
+            }
+        }
+        active
+    }
+
+    /// The sum of the counts given to [`skip`](Self::skip).
+    pub fn skipped(&self) -> u64 {
+        self.state().skipped
+    }
+
+    /// The lines for the log since the last call, also of warnings that are cleared already. Only the worker calls it.
+    pub fn take_unlogged(&self) -> Vec<String> {
+        std::mem::take(&mut self.state().unlogged)
+    }
+
+    /// The worker still reads the warnings of a task that has panicked.
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl WarningKind {
+    /// Every kind.
+    pub const ALL: [Self; 7] = [
+        Self::UncapturedTable,
+        Self::OmittedColumn,
+        Self::StalledInput,
+        Self::SnapshotNeeded,
+        Self::LostInput,
+        Self::SkippedRecord,
+        Self::Other,
+    ];
+
+    /// Its name in the log, the status and the metric.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::UncapturedTable => "uncaptured_table",
+            Self::OmittedColumn => "omitted_column",
+            Self::StalledInput => "stalled_input",
+            Self::SnapshotNeeded => "snapshot_needed",
+            Self::LostInput => "lost_input",
+            Self::SkippedRecord => "skipped_record",
+            Self::Other => "other",
+        }
+    }
+}
+
+impl State {
+    fn log(&mut self, line: String) {
+        if self.unlogged.len() < UNLOGGED_MAX {
+            self.unlogged.push(line);
+        }
+    }
+}
+
+fn bounded(text: &str) -> &str {
+    &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_is_logged_once_even_if_it_is_cleared_at_once() {
+        let warnings = Warnings::default();
+        for seconds in 1..=2 {
+            warnings.raise(WarningKind::StalledInput, "a", format_args!("a has waited for {seconds} s"));
+            warnings.skip(2, "tombstones");
+        }
+        assert_eq!(warnings.active()[0].message, "a has waited for 2 s");
+
+        warnings.clear(WarningKind::StalledInput, "a");
+        assert_eq!(warnings.active(), []);
+        assert_eq!(warnings.skipped(), 4);
+        assert_eq!(warnings.take_unlogged(), ["stalled_input: a has waited for 1 s", "skipping records: tombstones"]);
+    }
+
+    #[test]
+    fn many_warnings_of_one_kind_are_bounded_and_hide_no_other_kind() {
+        let warnings = Warnings::default();
+        for column in 0..100 {
+            warnings.raise(WarningKind::OmittedColumn, &column.to_string(), "€".repeat(TEXT_BYTES_MAX));
+        }
+        warnings.raise(WarningKind::LostInput, "a", "a is gone");
+
+        let active = warnings.active();
+        assert_eq!(active.len(), WARNINGS_MAX + 2);
+        assert_eq!(active[0].subject, OVERFLOW_SUBJECT);
+        assert_eq!(active.last().unwrap().message, "a is gone");
+        assert!(active.iter().all(|warning| warning.message.len() <= TEXT_BYTES_MAX));
+    }
+}
