@@ -1,8 +1,9 @@
 //! What the operator allows a connector's configuration to name.
 //!
-//! These are only the rules. `highwater-connect-net` applies them to resolved paths and addresses.
+//! `highwater-connect-net` resolves paths and addresses, and applies these rules to them.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::{Error, Result};
@@ -16,7 +17,8 @@ const METADATA_ADDRESSES: [IpAddr; 2] =
 pub struct Access {
     /// The folders whose contents may be read and written, without symbolic links. `None` allows all.
     pub folders: Option<Vec<PathBuf>>,
-    /// Files and folders that are excluded from `folders`: the worker's own configuration, keys and programs.
+    /// Files and folders that are excluded from `folders`: the worker's own configuration, keys and programs. What
+    /// they lead to at the time of a check is excluded under all its names.
     pub protected: Vec<PathBuf>,
     /// The hosts that may be connected to.
     pub hosts: Hosts,
@@ -50,7 +52,7 @@ impl Access {
     pub fn check_path(&self, path: &Path) -> Result<()> {
         let Some(folders) = &self.folders else { return Ok(()) };
         let is_below = |roots: &[PathBuf]| roots.iter().any(|root| path.starts_with(root));
-        if is_below(folders) && !is_below(&self.protected) {
+        if is_below(folders) && !is_below(&self.protected) && !self.is_alias_of_protected(path) {
             return Ok(());
         }
         Err(Error::config(format_args!("{} is outside the folders that this worker allows", path.display()))
@@ -84,6 +86,13 @@ impl Access {
             return self.check_host(host);
         }
         Err(denied(format_args!("the link-local address {address} of {host}")))
+    }
+
+    /// A hard link or a bind mount gives a file a second name, and the rotation of a mounted secret redirects a link.
+    fn is_alias_of_protected(&self, path: &Path) -> bool {
+        let identity = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
+        let protected: Vec<_> = self.protected.iter().filter_map(|path| identity(path)).collect();
+        path.ancestors().filter_map(identity).any(|found| protected.contains(&found))
     }
 }
 

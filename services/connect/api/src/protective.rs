@@ -2,6 +2,7 @@
 
 /// Words of keys that select or mask data.
 const RESTRICTING: &[&str] = &[
+    "allowed",
     "allowlist",
     "blacklist",
     "blocklist",
