@@ -103,8 +103,10 @@ impl Config {
             return (!is_harmless).then(|| Problem::new(name, format_args!("is not supported. {}", key.doc)));
         }
 
+        // A row with a wildcard lists different keys, and not the names of one.
+        let is_one_key = key.has_effect() && key.names().all(|own| !own.ends_with('*'));
         let (preferred, effective) = self.given(key)?;
-        let is_shadowed = key.has_effect() && effective.trim() != value && is_protective(name);
+        let is_shadowed = is_one_key && effective.trim() != value && is_protective(name);
         is_shadowed.then(|| Problem::new(name, format_args!("is another name of {preferred}; set only one of them")))
     }
 
@@ -162,6 +164,7 @@ mod tests {
         Key::new("mode", KeyType::Choice(&["insert", "upsert"]), "").default("insert"),
         Key::new("exclude", KeyType::List, "").aliases(&["blacklist"]),
         Key::unsupported("mask.*", "Use a transform.").accepting(&["false"]),
+        Key::new("security", KeyType::String, "").aliases(&["ssl.*"]),
         Key::new("mask.character", KeyType::String, ""),
     ];
 
@@ -181,6 +184,7 @@ mod tests {
     fn a_key_that_restricts_is_obeyed_or_rejected() {
         let cause = |pairs: &[_]| config(&[pairs, &[("user", "a")]].concat()).err().map(|all| Error::from(all).cause);
         assert_eq!(cause(&[("mask.a", "FALSE"), ("mask.b", ""), ("mask.character", "x"), ("blacklist", "a")]), None);
+        assert_eq!(cause(&[("security", "a"), ("ssl.key", "b")]), None);
         assert_eq!(cause(&[("mask.a", "b")]).unwrap(), "mask.a: is not supported. Use a transform.");
         assert_eq!(
             cause(&[("exclude", ""), ("blacklist", "a")]).unwrap(),

@@ -1,5 +1,7 @@
 //! What a plug-in reports about data that it does not deliver, while it keeps running.
 
+#![expect(clippy::disallowed_types, reason = "a plug-in raises warnings on its own thread, and must not wait")]
+
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
