@@ -103,7 +103,7 @@ impl Connector for FileStreamSource {
         Box::pin(async move {
             let settings = Settings::new(&context.config)?;
             let bookmark = offsets.get(&settings.partition()).map(Bookmark::parse).transpose()?;
-            let follower = Follower::new(settings, context.access, bookmark.unwrap_or_default());
+            let follower = Follower::new(settings, context.access, bookmark.unwrap_or_default(), context.warnings);
             Ok(Task::Source(Box::new(FileSource(Some(follower)))))
         })
     }

@@ -7,22 +7,25 @@
 //!
 //! Deliberately absent: compressed files, and rotation into another folder while the task is down.
 
+use std::fmt::Display;
 use std::fs::{File, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use highwater_connect_api::{Access, Data, Lag, Record, Result, SourceBatch, SourceOffset};
+use highwater_connect_api::{Access, Data, Lag, Record, Result, SourceBatch, SourceOffset, WarningKind, Warnings};
 use highwater_connect_net::allowed_path;
 
 use super::Settings;
-use super::reader::{Bookmark, Read, Reader, Unterminated};
+use super::reader::{Bookmark, Parsed, Read, Reader, Unterminated};
 use super::rotated::{self, Naming};
 use crate::open_regular;
 
 /// How long a rotated file must be unchanged: its writers reopen the path one after another.
 const ROTATION_GRACE: Duration = Duration::from_secs(1);
+/// How long a file may end in an incomplete record without a warning.
+const STALL_GRACE: Duration = Duration::from_secs(5);
 
 /// The blocking part of the source task.
 pub(super) struct Follower {
@@ -31,19 +34,33 @@ pub(super) struct Follower {
     /// The offset that was last returned.
     bookmark: Bookmark,
     reader: Option<Reader>,
+    warnings: Warnings,
 }
 
 impl Follower {
-    pub(super) fn new(settings: Settings, access: Arc<Access>, bookmark: Bookmark) -> Self {
-        Self { settings, access, bookmark, reader: None }
+    pub(super) fn new(settings: Settings, access: Arc<Access>, bookmark: Bookmark, warnings: Warnings) -> Self {
+        Self { settings, access, bookmark, reader: None, warnings }
     }
 
     /// Returns what can be read now. Without `has_more`, there is nothing until a file changes or time passes.
     pub(super) fn poll(&mut self, now: SystemTime) -> Result<SourceBatch> {
-        let values = self.step(now).map_err(|error| error.about(&self.settings.file))?;
-        let mut batch = SourceBatch { has_more: values.is_some(), ..SourceBatch::default() };
+        let parsed = self.step(now).map_err(|error| error.about(&self.settings.file))?;
+        let has_more = parsed.is_some();
+        let stall = if has_more { None } else { self.find_stall(now)? };
+        match stall {
+            Some(cause) => self.warn(WarningKind::StalledInput, cause),
+            None => self.warnings.clear(WarningKind::StalledInput, &self.settings.file),
+        }
+
+        let Parsed { values, unreadable, lossy_position } = parsed.unwrap_or_default();
+        if let Some(position) = lossy_position {
+            let cause = format!("the line at byte {position} has malformed text, which became U+FFFD. Set encoding.");
+            self.warn(WarningKind::Other, cause);
+        }
         let record = |value| Record::new(Arc::clone(&self.settings.topic), Data::NULL, value);
-        batch.records = values.into_iter().flatten().map(record).collect();
+        let records = values.into_iter().map(record).collect();
+        let mut batch = SourceBatch { records, unreadable, has_more, ..SourceBatch::default() };
+
         let Some(reader) = &self.reader else { return Ok(batch) };
         let bookmark = reader.bookmark();
         batch.lag = Lag { bytes: Some(reader.metadata()?.len().saturating_sub(bookmark.position)), ..Lag::default() };
@@ -57,15 +74,15 @@ impl Follower {
         Ok(batch)
     }
 
-    /// The next values, or `None` if there was nothing to do.
-    fn step(&mut self, now: SystemTime) -> Result<Option<Vec<Data>>> {
+    /// The next records, or `None` if there was nothing to do.
+    fn step(&mut self, now: SystemTime) -> Result<Option<Parsed>> {
         let Some(mut reader) = self.reader.take() else {
             self.reader = self.find_bookmark()?;
-            return Ok(self.reader.as_ref().map(|_| Vec::new()));
+            return Ok(self.reader.as_ref().map(|_| Parsed::default()));
         };
         // The successor is chosen first: what the file gets until then is still read.
         let metadata = reader.metadata()?;
-        let unchanged = metadata.modified().map_or(Duration::MAX, |at| distance(at, now));
+        let unchanged = unchanged_for(&metadata, now);
         let successor = if unchanged >= ROTATION_GRACE { self.find_successor(&reader, &metadata)? } else { None };
         let unterminated = match &successor {
             Some(next) if next.bookmark().position > 0 => Unterminated::Wait,
@@ -73,14 +90,55 @@ impl Follower {
             None if self.settings.unterminated_wait.is_some_and(|wait| unchanged >= wait) => Unterminated::TakeIfValid,
             None => Unterminated::Wait,
         };
-        let (next, values) = match (reader.read(&self.settings, unterminated)?, successor) {
-            (Read::Advanced(values), _) => (Some(reader), Some(values)),
+        let (next, parsed) = match (reader.read(&self.settings, unterminated)?, successor) {
+            (Read::Advanced(parsed), _) => (Some(reader), Some(parsed)),
             (Read::End, None) => (Some(reader), None),
-            (Read::End, successor) => (successor, Some(Vec::new())),
-            (Read::Overwritten, _) => (None, Some(Vec::new())),
+            (Read::End, successor) => {
+                if unterminated == Unterminated::Take {
+                    self.report_left_behind(&metadata)?;
+                }
+                (successor, Some(Parsed::default()))
+            }
+            (Read::Overwritten, _) => (None, Some(Parsed::default())),
         };
         self.reader = next;
-        Ok(values)
+        Ok(parsed)
+    }
+
+    /// Why nothing can be read, unless the file is merely read to its end.
+    fn find_stall(&self, now: SystemTime) -> Result<Option<String>> {
+        let absence = (!self.path()?.exists()).then(|| "the file does not exist on this worker".to_owned());
+        let Some(reader) = &self.reader else { return Ok(absence) };
+        let metadata = reader.metadata()?;
+        if unchanged_for(&metadata, now) < STALL_GRACE {
+            return Ok(None);
+        }
+
+        let position = self.bookmark.position;
+        if metadata.len() <= position {
+            return Ok(absence);
+        }
+        Ok(Some(format!(
+            "the record at byte {position} is incomplete. End it with a line break; in CSV, close its quotes."
+        )))
+    }
+
+    /// Warns of what stays unread when the rotated file `own` is left for its successor.
+    fn report_left_behind(&self, own: &Metadata) -> Result<()> {
+        let unread = own.len().saturating_sub(self.bookmark.position);
+        if unread > 0 {
+            self.warn(WarningKind::LostInput, format_args!("the last {unread} bytes of a rotated file are no record"));
+        }
+        if let Some(path) = rotated::compressed_after(&self.path()?, own)? {
+            let cause = format!("{} was compressed before it was read. Compress rotated files later.", path.display());
+            self.warn(WarningKind::LostInput, cause);
+        }
+        Ok(())
+    }
+
+    fn warn(&self, kind: WarningKind, cause: impl Display) {
+        let file = &self.settings.file;
+        self.warnings.raise(kind, file, format_args!("{file}: {cause}"));
     }
 
     /// Opens the file that the bookmark is in, or else the path at its start.
@@ -104,15 +162,20 @@ impl Follower {
                 }
             }
         }
-        if let Some(reader) = self.resume(&path, self.bookmark)? {
+
+        // Any file continues an empty one, so that is no evidence of the same content.
+        let was_empty = self.bookmark.position == 0 && self.bookmark.fingerprint.is_some();
+        if !was_empty && let Some(reader) = self.resume(&path, self.bookmark)? {
             return Ok(Some(reader));
         }
         let reader = self.resume(&path, Bookmark::default())?;
         if reader.is_some() {
-            let (file, position) = (&self.settings.file, self.bookmark.position);
-            tracing::warn!(
-                "{file} was replaced, and no rotated file continues at byte {position}; reading from its start"
+            let cause = format!(
+                "the file was replaced, and is read from its start. No rotated file continues at byte {}, so whatever \
+                 followed there is not read.",
+                self.bookmark.position
             );
+            self.warn(WarningKind::LostInput, cause);
         }
         Ok(reader)
     }
@@ -162,6 +225,7 @@ impl Follower {
 }
 
 /// A time of modification may lie in the future, after a copy from another machine.
-fn distance(left: SystemTime, right: SystemTime) -> Duration {
-    right.duration_since(left).unwrap_or_else(|negative| negative.duration())
+fn unchanged_for(metadata: &Metadata, now: SystemTime) -> Duration {
+    let Ok(modified) = metadata.modified() else { return Duration::MAX };
+    now.duration_since(modified).unwrap_or_else(|negative| negative.duration())
 }

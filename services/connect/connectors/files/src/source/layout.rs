@@ -67,6 +67,11 @@ impl Layout {
         std::iter::successors(Some(0), |&at| Some(at + self.charset.line_end(&bytes[at..])?.next)).count() - 1
     }
 
+    /// Whether [`parse`](Self::parse) replaces malformed text in this record. The other formats reject such text.
+    pub(super) fn is_lossy(&self, record: &[u8]) -> bool {
+        matches!(self.records, Records::Lines(_)) && self.charset.decode(record).is_err()
+    }
+
     /// The value of a record, or `None` for a blank line in a format that skips those.
     pub(super) fn parse(&self, record: &[u8]) -> Result<Option<Data>> {
         match &self.records {

@@ -69,12 +69,22 @@ pub(super) enum Unterminated {
 
 /// The result of [`Reader::read`].
 pub(super) enum Read {
-    /// The position has moved over these values. There may be none.
-    Advanced(Vec<Data>),
+    /// The position has moved over these records. There may be none.
+    Advanced(Parsed),
     /// There is no further record.
     End,
     /// The file no longer has the bytes that were read.
     Overwritten,
+}
+
+/// The records of one read.
+#[derive(Default)]
+pub(super) struct Parsed {
+    pub(super) values: Vec<Data>,
+    /// The errors of the records that were skipped.
+    pub(super) unreadable: Vec<Error>,
+    /// The position of the last line in which malformed text was replaced.
+    pub(super) lossy_position: Option<u64>,
 }
 
 /// A file that is being read.
@@ -117,11 +127,11 @@ impl Reader {
                 return self.detect_layout(settings);
             }
             let is_at_end = new.len() < length;
-            let (values, taken) =
+            let (parsed, taken) =
                 self.split(new, settings, if is_at_end { unterminated } else { Unterminated::Wait })?;
             if taken > 0 {
                 self.advance(&new[..taken]);
-                return Ok(Read::Advanced(values));
+                return Ok(Read::Advanced(parsed));
             }
             if new.len() > settings.line_bytes_max {
                 return Err(self.locate(too_long(settings)));
@@ -141,32 +151,37 @@ impl Reader {
         };
         self.advance(head.get(self.position as usize..layout.start).unwrap_or_default());
         self.layout = Some(layout);
-        Ok(Read::Advanced(Vec::new()))
+        Ok(Read::Advanced(Parsed::default()))
     }
 
-    /// The values at the start of `new`, and the number of bytes that they take.
-    fn split(&self, new: &[u8], settings: &Settings, unterminated: Unterminated) -> Result<(Vec<Data>, usize)> {
+    /// The records at the start of `new`, and the number of bytes that they take.
+    fn split(&self, new: &[u8], settings: &Settings, unterminated: Unterminated) -> Result<(Parsed, usize)> {
         let layout = self.layout.as_ref().expect("the layout is detected first");
-        let mut values = Vec::new();
+        let mut parsed = Parsed::default();
         let mut taken = layout.filler(&self.tail, new, self.position == layout.start as u64);
-        while values.len() < settings.batch_size && taken < new.len() {
+        while parsed.values.len() + parsed.unreadable.len() < settings.batch_size && taken < new.len() {
             let rest = &new[taken..];
             let terminated = layout.record_end(rest);
             let whole = (unterminated != Unterminated::Wait).then_some(End { content: rest.len(), next: rest.len() });
             let Some(end) = terminated.or(whole) else { break };
+
+            let position = self.position + taken as u64;
             let fits = end.content <= settings.line_bytes_max;
             match if fits { layout.parse(&rest[..end.content]) } else { Err(too_long(settings)) } {
-                Ok(value) => values.extend(value),
+                Ok(value) => parsed.values.extend(value),
                 Err(_) if terminated.is_none() && unterminated != Unterminated::Take => break,
                 Err(error) if fits && settings.skips_bad_records => {
-                    tracing::warn!("{}: skipped byte {}: {}", settings.file, self.position + taken as u64, error.cause);
+                    parsed.unreadable.push(error.about(format_args!("{}: the line at byte {position}", settings.file)));
                 }
                 Err(_) if taken > 0 => break,
                 Err(error) => return Err(self.locate(error)),
             }
+            if layout.is_lossy(&rest[..end.content]) {
+                parsed.lossy_position = Some(position);
+            }
             taken += end.next;
         }
-        Ok((values, taken))
+        Ok((parsed, taken))
     }
 
     fn advance(&mut self, bytes: &[u8]) {

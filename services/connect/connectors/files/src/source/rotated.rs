@@ -12,6 +12,7 @@ use crate::explain;
 
 /// The most files with a name like the followed one.
 const SIBLINGS_MAX: usize = 100_000;
+const COMPRESSED_EXTENSIONS: [&str; 6] = ["bz2", "gz", "lz4", "xz", "zip", "zst"];
 
 /// A regular file in the same folder, whose name starts like that of the followed file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +43,29 @@ pub(super) fn age(path: &Path, metadata: &Metadata) -> impl Ord + use<> {
 pub(super) fn siblings(followed: &Path) -> Result<Option<Vec<Sibling>>> {
     let first = list(followed)?;
     Ok((first == list(followed)?).then_some(first))
+}
+
+/// The newest compressed file that was rotated after the file `own`.
+pub(super) fn compressed_after(followed: &Path, own: &Metadata) -> Result<Option<PathBuf>> {
+    let mut later = Vec::new();
+    for Sibling { path, .. } in list(followed)? {
+        let modified = path.metadata().and_then(|metadata| metadata.modified()).ok();
+        if is_compressed_rotation(followed, &path) && modified >= own.modified().ok() {
+            later.push((modified, path));
+        }
+    }
+
+    // If `own` was deleted, the oldest of them is taken for its compressed copy.
+    let copies = usize::from(own.nlink() == 0);
+    later.sort();
+    Ok(later.into_iter().skip(copies).next_back().map(|(_, path)| path))
+}
+
+fn is_compressed_rotation(followed: &Path, path: &Path) -> bool {
+    let Some((stem, extension)) = path.file_name().and_then(|name| name.to_str()?.rsplit_once('.')) else {
+        return false;
+    };
+    COMPRESSED_EXTENSIONS.contains(&extension) && matches!(naming(followed, stem), Some(Naming::Suffix | Naming::Infix))
 }
 
 fn list(followed: &Path) -> Result<Vec<Sibling>> {

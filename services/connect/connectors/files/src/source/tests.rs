@@ -2,7 +2,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
 
-use highwater_connect_api::{Object, Properties};
+use highwater_connect_api::{Object, Properties, Warnings};
 use highwater_connect_converters::json;
 use serde_json::json;
 use tempfile::TempDir;
@@ -18,6 +18,8 @@ struct Scene {
     /// Whether the task is restarted from its offset after every poll that has moved it.
     is_crashing: bool,
     writes: u64,
+    warnings: Warnings,
+    unreadable: Vec<Error>,
 }
 
 impl Scene {
@@ -26,7 +28,16 @@ impl Scene {
         let file = folder.path().join("app.log");
         let usual = [("file", file.to_str().unwrap()), ("topic", "t")];
         let properties = usual.iter().chain(keys).map(|(key, value)| (key.to_string(), value.to_string())).collect();
-        Self { folder, properties, follower: None, offset: None, is_crashing: false, writes: 0 }
+        Self {
+            folder,
+            properties,
+            follower: None,
+            offset: None,
+            is_crashing: false,
+            writes: 0,
+            warnings: Warnings::default(),
+            unreadable: Vec::new(),
+        }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -61,7 +72,8 @@ impl Scene {
                 let settings = Settings::new(&Config::new(self.properties.clone(), KEYS).unwrap()).unwrap();
                 let folders = Some(vec![self.folder.path().canonicalize().unwrap()]);
                 let bookmark = self.offset.as_ref().map(|offset| Bookmark::parse(offset).unwrap());
-                Follower::new(settings, Arc::new(Access { folders, ..Access::OPERATOR }), bookmark.unwrap_or_default())
+                let access = Arc::new(Access { folders, ..Access::OPERATOR });
+                Follower::new(settings, access, bookmark.unwrap_or_default(), self.warnings.clone())
             });
             let batch = match follower.poll(now) {
                 Ok(batch) => batch,
@@ -76,6 +88,7 @@ impl Scene {
                 json::Writer::default().write(&record.value, &mut text).unwrap();
                 String::from_utf8(text).unwrap().replace("\\\"", "'").replace('"', "")
             }));
+            self.unreadable.extend(batch.unreadable);
             match batch.offsets.last() {
                 Some(moved) => self.offset.clone_from(&moved.offset),
                 None if batch.has_more => continue,
@@ -87,6 +100,18 @@ impl Scene {
 
     fn read(&mut self) -> String {
         self.read_after(60)
+    }
+
+    /// Reads on, and checks the values and that there is one warning with each of these texts.
+    #[track_caller]
+    fn expect(&mut self, values: &str, texts: &[&str]) {
+        assert_eq!(self.read(), values);
+
+        let active = self.warnings.active();
+        assert_eq!(active.len(), texts.len(), "{active:?}");
+        for (warning, text) in active.iter().zip(texts) {
+            assert!(warning.message.contains(text), "{warning:?}");
+        }
     }
 }
 
@@ -116,7 +141,7 @@ fn a_line_is_read_once_its_break_is_written() {
         scene.append("app.log", "d\r");
         assert_eq!(scene.read(), "cd");
         scene.append("app.log", b"\n\xffe\n");
-        assert_eq!(scene.read(), "\u{fffd}e");
+        scene.expect("\u{fffd}e", &["the line at byte 11 has malformed text"]);
         assert_eq!(scene.offset.as_ref().unwrap()["position"], 14);
     });
 }
@@ -143,7 +168,7 @@ fn a_renamed_file_is_read_to_its_end_before_the_new_one() {
         scene.append("app.log", "a\nd\n");
         assert_eq!(scene.read_after(0), "b");
         scene.append("app.log.1", "c");
-        assert_eq!(scene.read(), "c a d");
+        scene.expect("c a d", &[]);
     });
 }
 
@@ -155,10 +180,10 @@ fn a_truncated_file_is_continued_in_its_copy_although_it_has_grown_again() {
         scene.append("app.log", "b\n");
         scene.copy_and_truncate("app.log.1");
         scene.append("app.log", "c\nd\n");
-        assert_eq!(scene.read(), "b c d");
+        scene.expect("b c d", &[]);
         scene.copy_and_truncate("elsewhere");
         scene.append("app.log", "\0\0\0\0e\n");
-        assert_eq!(scene.read(), "e");
+        scene.expect("e", &["No rotated file continues at byte 4"]);
     });
 }
 
@@ -276,4 +301,54 @@ fn a_last_row_without_a_break_waits_until_the_file_is_quiet_and_the_row_is_whole
         scene.append("app.log", "\r\nb\n");
         assert_eq!(scene.read(), "b");
     });
+}
+
+#[test]
+fn a_skipped_record_is_handed_to_the_worker_once() {
+    with_and_without_crashes(&[("format", "csv"), ("errors.tolerance", "all")], |scene| {
+        scene.append("app.log", "a,b\n1\n2,3\n");
+        scene.expect("{a:2,b:3}", &[]);
+        assert_eq!(scene.unreadable.len(), 1);
+        assert!(scene.unreadable[0].cause.ends_with("app.log: the line at byte 4: the row has 1 of 2 columns"));
+    });
+}
+
+#[test]
+fn a_missing_file_and_an_open_quote_are_reported_while_they_last() {
+    with_and_without_crashes(&[("format", "csv")], |scene| {
+        scene.expect("", &["does not exist"]);
+        scene.append("app.log", "a\n\"1\n2\n");
+        scene.expect("", &["the record at byte 2 is incomplete"]);
+        scene.append("app.log", "\"\n");
+        scene.expect(r"{a:1\n2\n}", &[]);
+        fs::remove_file(scene.path("app.log")).unwrap();
+        scene.expect("", &["does not exist"]);
+    });
+}
+
+#[test]
+fn a_rotated_file_without_a_whole_header_is_reported() {
+    with_and_without_crashes(&[("format", "csv")], |scene| {
+        scene.append("app.log", "\"a\n1\n");
+        scene.expect("", &["incomplete"]);
+        scene.rename("app.log", "app.log.1");
+        scene.append("app.log", "a\n2\n");
+        scene.expect("{a:2}", &["the last 5 bytes"]);
+    });
+}
+
+#[test]
+fn a_compressed_file_is_reported_unless_it_was_read_before() {
+    for (names, warnings) in [(&["app.log.1.gz"][..], &[][..]), (&["app.log.2.gz", "app.log.1.gz"], &["1.gz was"])] {
+        let mut scene = Scene::new(&[]);
+        scene.append("app.log", "a\n");
+        scene.expect("a", &[]);
+
+        fs::remove_file(scene.path("app.log")).unwrap();
+        for name in names {
+            scene.append(name, "compressed");
+        }
+        scene.append("app.log", "b\n");
+        scene.expect("b", warnings);
+    }
 }
