@@ -56,6 +56,7 @@ const KEYS: &[Key] = &[
     settings::MAX_RETRIES.default("1"),
     settings::RETRY_BACKOFF,
     Key::ignored("kafka.retry.backoff.ms", "The worker restarts a failed task with its own backoff."),
+    settings::PROXY,
 ];
 
 pub(crate) const DESCRIPTION: Description = Description {

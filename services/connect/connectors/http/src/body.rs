@@ -31,11 +31,11 @@ pub(crate) struct ValueWriter {
 
 impl ValueWriter {
     pub(crate) fn new(format: Format) -> Self {
-        let options = match format {
-            Format::Plain(decimal_format) => json::Options { decimal_format, ..json::Options::default() },
-            Format::Text | Format::Json => json::Options::default(),
+        let decimal_format = match format {
+            Format::Plain(decimal_format) => decimal_format,
+            Format::Text | Format::Json => DecimalFormat::Base64,
         };
-        Self { format, json: json::Writer::new(options) }
+        Self { format, json: json::Writer::new(json::Options { decimal_format, replaces_null_with_default: false }) }
     }
 
     pub(crate) fn write(&mut self, data: &Data) -> Result<Vec<u8>> {

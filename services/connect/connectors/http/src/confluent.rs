@@ -29,6 +29,7 @@ const KEYS: &[Key] = &[
     )
     .default("string"),
     Key::new("headers", Password, "Headers, as `name:value` with `header.separator` between them."),
+    Key::new("sensitive.headers", Password, "More headers in the same form. They replace `headers` of the same name."),
     Key::new("header.separator", TEXT, "The text between two headers.").default("|"),
     Key::new(
         "behavior.on.null.values",
@@ -68,11 +69,17 @@ const KEYS: &[Key] = &[
     .default("header"),
     Key::new("oauth2.token.property", TEXT, "The field of the response that has the token.").default("access_token"),
     Key::new("oauth2.jwt.enabled", Choice(&["false"]), "The grant with a signed JWT is not supported."),
+    Key::new("ssl.enabled", Boolean, "Whether the URL must start with `https://`.").default("false"),
     Key::new("https.ssl.truststore.password", Password, "The password of the truststore."),
     Key::new("https.ssl.keystore.password", Password, "The password of the keystore."),
     Key::new("https.ssl.key.password", Password, "The password of the private key."),
     Key::new("https.ssl.keystore.key", Password, "The private key in PEM."),
     Key::new("https.ssl.*", TEXT, "Kafka's other `ssl.*` keys, such as `https.ssl.truststore.location`."),
+    Key::new(
+        "https.host.verifier.enabled",
+        Boolean,
+        "With `true`, no other key turns off the check of the host's name.",
+    ),
     Key::new("http.request.timeout.ms", settings::POSITIVE, "How long one request may take.").default("30000"),
     settings::MAX_RETRIES.default("10"),
     settings::RETRY_BACKOFF,
@@ -83,10 +90,12 @@ const KEYS: &[Key] = &[
     Key::ignored("reporter.*", "Responses are not written to topics. Rejected records go to the dead-letter topic.")
         .aliases(&["report.errors.as"]),
     Key::ignored("confluent.*", "No licence is needed."),
+    Key::unsupported("regex.patterns", "Mask fields with the transform `MaskField`."),
+    Key::unsupported("oauth2.client.headers", "The token endpoint gets only the client's id, secret and scope."),
+    Key::unsupported("ssl.*", "Put `https.` in front of the key."),
+    Key::unsupported("csfle.enabled", "Fields are neither encrypted nor decrypted.").accepting(&["false"]),
+    settings::PROXY,
 ];
-
-/// Their neglect would send what the user wants masked, or send it on another route.
-const UNSUPPORTED: [&str; 2] = ["regex.patterns", "http.proxy.host"];
 
 pub(crate) const DESCRIPTION: Description = Description {
     classes: &["io.confluent.connect.http.HttpSinkConnector"],
@@ -95,14 +104,14 @@ pub(crate) const DESCRIPTION: Description = Description {
 };
 
 pub(crate) fn settings(config: &Config, access: &Access) -> Checked<Settings> {
-    if let Some(key) =
-        UNSUPPORTED.into_iter().find(|key| config.properties().get(*key).is_some_and(|it| !it.is_empty()))
-    {
-        return Err(Problem::new(key, "is not supported"));
+    let url = UrlTemplate::new(config, "http.api.url", access)?;
+    if config.boolean("ssl.enabled") && !url.is_https() {
+        return Err(Problem::new("ssl.enabled", "needs an http.api.url that starts with https://"));
     }
+
     let format = if config.string("request.body.format") == "json" { Format::Json } else { Format::Text };
     Ok(Settings {
-        url: UrlTemplate::new(config, "http.api.url", access)?,
+        url,
         method: config.string("request.method").parse().expect("every choice is a method"),
         format,
         layout: layout(config, format),
@@ -136,11 +145,17 @@ fn layout(config: &Config, format: Format) -> Layout {
 
 fn transport(config: &Config, access: &Access, format: Format) -> Checked<Transport> {
     let separator = given(config, "header.separator").unwrap_or("|");
-    let mut headers = settings::headers("headers", config.optional("headers").unwrap_or_default().split(separator))?;
+    let headers_of = |key| settings::headers(key, config.optional(key).unwrap_or_default().split(separator));
+    let mut headers = headers_of("headers")?;
+    headers.extend(headers_of("sensitive.headers")?);
     let content_type = if format == Format::Json { "application/json" } else { "text/plain; charset=UTF-8" };
     headers.entry(header::CONTENT_TYPE).or_insert(HeaderValue::from_static(content_type));
     let mut ssl_keys = with_prefix(config.properties(), "https.");
     ssl_keys.retain(|key, _| key.starts_with("ssl."));
+    if config.boolean("https.host.verifier.enabled") {
+        ssl_keys.remove("ssl.endpoint.identification.algorithm");
+    }
+
     let also_retried = config.list("retry.on.status.codes").into_iter().map(statuses).collect::<Option<_>>();
     Ok(Transport {
         headers,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use highwater_connect_api::{Access, Error, ErrorKind, Result};
+use highwater_connect_api::{Context, Error, ErrorKind, Result, WarningKind, Warnings};
 use highwater_connect_net::http::{self, Client, HeaderMap, Limits, Request, Response, StatusCode, header};
 
 use crate::settings::Transport;
@@ -14,22 +14,32 @@ const BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// The longest `Retry-After` that is obeyed. The task cannot stop or hand over its partitions while it waits.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(120);
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// The subject of the warning about retries. The URL may hold a secret.
+const SUBJECT: &str = "endpoint";
 
 pub(crate) struct Endpoint {
     client: Client,
     transport: Transport,
     /// Whether a URL names a record, so that 404 and 410 are about the record and not about the configuration.
     has_url_per_record: bool,
+    warnings: Warnings,
 }
 
 impl Endpoint {
-    pub(crate) fn new(transport: Transport, access: Arc<Access>, has_url_per_record: bool) -> Result<Self> {
-        Ok(Self { client: Client::new(access, &transport.ssl_keys)?, transport, has_url_per_record })
+    pub(crate) fn new(transport: Transport, context: &Context, has_url_per_record: bool) -> Result<Self> {
+        let client = Client::new(Arc::clone(&context.access), &transport.ssl_keys)?;
+        Ok(Self { client, transport, has_url_per_record, warnings: context.warnings.clone() })
     }
 
     /// # Errors
     /// A data error if the endpoint rejects this request, and would take others.
     pub(crate) async fn send(&mut self, request: &Request<Bytes>) -> Result<()> {
+        let outcome = self.send_with_retries(request).await;
+        self.warnings.clear(WarningKind::StalledInput, SUBJECT);
+        outcome
+    }
+
+    async fn send_with_retries(&mut self, request: &Request<Bytes>) -> Result<()> {
         for retries in 0.. {
             let (error, is_retriable, asked) = match self.exchange_authorized(request).await {
                 Ok(response) if is_accepted(request, response.status()) => break,
@@ -44,7 +54,8 @@ impl Endpoint {
                 return Err(error);
             }
             let delay = delay(self.transport.backoff, retries, asked);
-            tracing::warn!("{}; retrying in {delay:?}", error.cause);
+            let message = format!("{}; retrying in {delay:?}", error.cause);
+            self.warnings.raise(WarningKind::StalledInput, SUBJECT, message);
             tokio::time::sleep(delay).await;
         }
         Ok(())

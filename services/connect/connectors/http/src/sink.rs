@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use highwater_connect_api::{
     Context, Error, ErrorKind, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets,
-    TopicPartition,
+    TopicIds, TopicPartition, WarningKind,
 };
 use highwater_connect_net::http::{HeaderName, HeaderValue, Method, Request, Uri};
 use ring::digest;
@@ -32,6 +32,7 @@ pub(crate) struct HttpSink {
     layout: Layout,
     tombstones: Tombstones,
     rejected: Rejected,
+    topic_ids: TopicIds,
     /// What the next flush reports.
     done: SinkOffsets,
     /// It fails the task once `done` is reported. Otherwise every restart would repeat the requests before the failure.
@@ -49,9 +50,20 @@ struct Item<'a> {
 impl HttpSink {
     pub(crate) fn new(settings: Settings, context: Context) -> Result<Self> {
         let Settings { url, method, format, layout, tombstones, rejected, transport } = settings;
-        let endpoint = Endpoint::new(transport, context.access.clone(), url.names_a_record())?;
-        let (values, done) = (ValueWriter::new(format), SinkOffsets::new());
-        Ok(Self { context, endpoint, url, method, values, layout, tombstones, rejected, done, failure: None })
+        let endpoint = Endpoint::new(transport, &context, url.names_a_record())?;
+        Ok(Self {
+            context,
+            endpoint,
+            url,
+            method,
+            values: ValueWriter::new(format),
+            layout,
+            tombstones,
+            rejected,
+            topic_ids: TopicIds::new(),
+            done: SinkOffsets::new(),
+            failure: None,
+        })
     }
 
     async fn send_batch(&mut self, batch: SinkBatch, rejections: &mut dyn Rejections) -> Result<()> {
@@ -95,9 +107,11 @@ impl HttpSink {
         let value = match self.tombstones {
             _ if !record.value.is_null() => Some(self.values.write(&record.value)?),
             Tombstones::Delete => None,
-            Tombstones::Ignore => return Ok(None),
-            Tombstones::Log => {
-                tracing::info!("skipping the tombstone at offset {} of {}", origin.offset, origin.partition);
+            Tombstones::Ignore | Tombstones::Log => {
+                self.context.warnings.skip(1, "tombstones, by behavior.on.null.values");
+                if self.tombstones == Tombstones::Log {
+                    self.log_skipped(origin, "the record is a tombstone");
+                }
                 return Ok(None);
             }
             Tombstones::Reject => {
@@ -141,14 +155,16 @@ impl HttpSink {
         request
     }
 
-    /// A UUID of version 8. The body counts too, so that other data at the same offsets is not taken for a repetition,
-    /// as after a topic was created again or a transform was changed.
+    /// A UUID of version 8. The topic id and the body count too, so that other records at the same offsets are not
+    /// taken for a repetition, as after a topic was created again or a transform was changed.
     fn idempotency_key(&self, items: &[Item<'_>], body: &[u8]) -> HeaderValue {
         let partition = &items[0].origin.partition;
         let offsets: Vec<u8> = items.iter().flat_map(|item| item.origin.offset.to_be_bytes()).collect();
         let names = [&self.context.group, &self.context.connector, &partition.topic].map(String::as_bytes);
+        let topic_id = self.topic_ids.get(&partition.topic).map(String::as_bytes);
+
         let mut hash = digest::Context::new(&digest::SHA256);
-        for part in names.into_iter().chain([&partition.index.0.to_be_bytes(), &offsets[..], body]) {
+        for part in names.into_iter().chain([&partition.index.0.to_be_bytes(), &offsets[..], body]).chain(topic_id) {
             hash.update(&(part.len() as u64).to_be_bytes());
             hash.update(part);
         }
@@ -162,13 +178,24 @@ impl HttpSink {
     async fn reject(&mut self, origin: &Origin, error: Error, rejections: &mut dyn Rejections) -> Result<()> {
         match self.rejected {
             Rejected::Report => rejections.reject(origin, error).await?,
-            Rejected::Log => {
-                tracing::warn!("skipping offset {} of {}: {}", origin.offset, origin.partition, error.cause)
+            Rejected::Log | Rejected::Ignore => {
+                self.context.warnings.skip(1, "rejected records, by behavior.on.error");
+                if matches!(self.rejected, Rejected::Log) {
+                    self.log_skipped(origin, &error.cause);
+                }
             }
-            Rejected::Ignore => {}
         }
         self.note_done(origin);
         Ok(())
+    }
+
+    /// Logs a skipped record. The status shows the last one of each topic.
+    fn log_skipped(&self, Origin { partition, offset }: &Origin, cause: &str) {
+        let message = format!("offset {offset} of {partition} is skipped: {cause}");
+
+        // Only a new warning is logged.
+        self.context.warnings.clear(WarningKind::SkippedRecord, &partition.topic);
+        self.context.warnings.raise(WarningKind::SkippedRecord, &partition.topic, message);
     }
 
     fn note_done(&mut self, origin: &Origin) {
@@ -181,6 +208,16 @@ impl HttpSink {
 }
 
 impl Sink for HttpSink {
+    fn open<'a>(
+        &'a mut self,
+        _partitions: &'a [TopicPartition],
+        _committed: &'a SinkOffsets,
+        topic_ids: &'a TopicIds,
+    ) -> Pending<'a, Result<SinkOffsets>> {
+        self.topic_ids.extend(topic_ids.clone());
+        Box::pin(async { Ok(SinkOffsets::new()) })
+    }
+
     fn put<'a>(&'a mut self, batch: SinkBatch, rejections: &'a mut dyn Rejections) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             if self.failure.is_none() && !self.context.is_trial {

@@ -34,18 +34,14 @@ fn configure(url: (&str, &str), keys: Keys) -> (Arc<dyn Connector>, Config) {
 }
 
 async fn start(url: (&str, &str), keys: Keys<'_>) -> Box<dyn Sink> {
+    start_with_warnings(url, keys, Warnings::default()).await
+}
+
+async fn start_with_warnings(url: (&str, &str), keys: Keys<'_>, warnings: Warnings) -> Box<dyn Sink> {
     let (connector, config) = configure(url, keys);
     let (group, name, access) = ("g".to_owned(), "c".to_owned(), Arc::new(Access::OPERATOR));
-    let context = Context {
-        group,
-        connector: name,
-        task: 0,
-        config,
-        access,
-        cluster: Arc::default(),
-        is_trial: false,
-        warnings: Warnings::default(),
-    };
+    let context =
+        Context { group, connector: name, task: 0, config, access, cluster: Arc::default(), is_trial: false, warnings };
     let Ok(Task::Sink(sink)) = connector.start(context, SourceOffsets::new()).await else { panic!("no sink") };
     sink
 }
@@ -197,6 +193,7 @@ fn requests_carry_headers_and_credentials() {
         for (key, keys, more, expected) in [
             ("http.url", &fixed[..], ("http.headers.additional", "A:1, X-Team: a:b"), "Key k a:b"),
             ("http.api.url", &basic, ("headers", "A:1|X-Team:a,b"), "Basic YTpi a,b"),
+            ("http.api.url", &basic, ("sensitive.headers", "X-Team:c"), "Basic YTpi c"),
         ] {
             start((key, &server.url), &[keys, &[more]].concat())
                 .await
@@ -232,10 +229,66 @@ fn a_bad_configuration_names_its_key_and_no_secret() {
         ("http://127.0.0.1/", ("headers", "A:1|s3cret"), "headers: item 2 is not"),
         ("http://127.0.0.1/", ("headers", "A:s3cret\r\nB:2"), "headers: item 1 is not"),
         ("http://127.0.0.1/", ("auth.type", "OAUTH2"), "oauth2.token.url: is required"),
-        ("http://127.0.0.1/", ("regex.patterns", "[0-9]"), "regex.patterns: is not supported"),
+        ("http://127.0.0.1/", ("ssl.enabled", "true"), "ssl.enabled: needs an http.api.url"),
     ] {
         let (connector, config) = configure(("http.api.url", url), &[more]);
         let problem = connector.check(&config, &access).remove(0).to_string();
         assert!(problem.starts_with(expected) && !problem.contains("s3cret"), "{problem}");
     }
+}
+
+#[test]
+fn keys_that_mask_or_secure_and_are_not_implemented_are_rejected() {
+    for (vendor, key) in [(0, "http.proxy.host"), (1, "http.proxy.host"), (1, "regex.patterns"), (1, "ssl.protocol")] {
+        let properties = [(key.to_owned(), "x".to_owned())].into();
+        let error = Error::from(Config::new(properties, connectors()[vendor].description().keys).unwrap_err());
+        assert!(error.cause.contains(&format!("{key}: is not supported")), "{error}");
+    }
+}
+
+#[test]
+fn an_equal_record_of_a_recreated_topic_has_another_idempotency_key() {
+    mock::run(async {
+        let server = Server::start(|_| response(200, "")).await;
+        let mut sink = start(("http.url", &server.url), &[]).await;
+        for id in ["first", "first", "second"] {
+            let partitions = [TopicPartition::new("t", PartitionIndex(0))];
+            sink.open(&partitions, &[].into(), &[("t".to_owned(), id.to_owned())].into()).await.unwrap();
+            sink.put(numbers(0..1), &mut Tolerance(None)).await.unwrap();
+        }
+
+        let keys = seen(&server, header("idempotency-key"));
+        assert_eq!(keys[0], keys[1]);
+        assert_ne!(keys[1], keys[2]);
+    });
+}
+
+#[test]
+fn records_that_a_key_skips_are_counted_and_on_request_logged() {
+    mock::run(async {
+        let server = Server::start(|_| response(400, "")).await;
+        for (behavior, logged) in [("ignore", 0), ("log", 2)] {
+            let warnings = Warnings::default();
+            let keys = [("behavior.on.error", behavior), ("behavior.on.null.values", behavior)];
+            let mut sink = start_with_warnings(("http.api.url", &server.url), &keys, warnings.clone()).await;
+            sink.put(batch(0, 0, &[("1", "null"), ("1", "2")]), &mut Tolerance(None)).await.unwrap();
+
+            assert_eq!(warnings.skipped(), 2);
+            assert_eq!(warnings.take_unlogged().iter().filter(|line| line.contains("offset")).count(), logged);
+        }
+    });
+}
+
+#[test]
+fn a_warning_is_raised_while_a_request_is_retried() {
+    mock::run(async {
+        let warnings = Warnings::default();
+        let shown = warnings.clone();
+        let server = Server::start(move |_| response(if shown.active().is_empty() { 503 } else { 200 }, "")).await;
+        let mut sink = start_with_warnings(("http.url", &server.url), &[], warnings.clone()).await;
+        sink.put(numbers(0..1), &mut Tolerance(None)).await.unwrap();
+
+        assert_eq!(server.take_requests().len(), 2);
+        assert_eq!(warnings.active(), []);
+    });
 }

@@ -35,6 +35,10 @@ impl UrlTemplate {
         Ok(Self { start, rest })
     }
 
+    pub(crate) fn is_https(&self) -> bool {
+        self.start.split_once(':').is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("https"))
+    }
+
     /// Whether records can have different URLs within one topic.
     pub(crate) fn names_a_record(&self) -> bool {
         self.rest.iter().any(|(name, _)| name != "topic")
