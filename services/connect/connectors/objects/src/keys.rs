@@ -155,6 +155,9 @@ pub(crate) const KEYS: &[Key] = &[
     Key::new("s3.proxy.url", Text, "It must be empty: proxies are not supported.").importance(Low),
     Key::new("s3.sse.customer.key", Password, "It must be empty: SSE-C is not supported.").importance(Low),
     Key::new("s3.credentials.provider.class", Class, "Only AWS's default chain is supported.").importance(Low),
+    Key::unsupported("s3.credentials.provider.*", "No role is assumed. Set an access key, or give the worker the role.")
+        .aliases(&["aws.sts.*", "sts.*"]),
+    Key::unsupported("csfle.enabled", "Fields are neither encrypted nor decrypted.").accepting(&["false"]),
 ];
 
 /// Keys whose neglect would change what is stored or who can read it: the values that do no harm, and a remedy.
@@ -172,7 +175,7 @@ const UNSUPPORTED: &[(&str, &[&str], &str)] = &[
             "com.amazonaws.auth.DefaultAWSCredentialsProviderChain",
             "software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider",
         ],
-        "Set aws.access.key.id and aws.secret.access.key.",
+        "Remove the key: the default chain has aws.access.key.id, web identity, container and instance credentials.",
     ),
 ];
 

@@ -56,6 +56,11 @@ impl Location {
         let Some(path) = nonempty(config, "store.url").and_then(|url| url.strip_prefix("file:")) else {
             return Bucket::new(config, access).map(Self::Bucket);
         };
+        if let Some(key) = ["s3.ssea.name", "s3.sse.kms.key.id"].into_iter().find(|key| nonempty(config, key).is_some())
+        {
+            return Err(Problem::new(key, "is not supported for a folder. Encrypt its file system instead."));
+        }
+
         let path = allowed_path(access, path.strip_prefix("//").unwrap_or(path));
         path.map(Self::Folder).map_err(|error| Problem::new("store.url", error))
     }

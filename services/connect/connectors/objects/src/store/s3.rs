@@ -3,8 +3,10 @@
 //! Invariants:
 //! * The client is always given credentials: without any, `object_store` would ask the cloud's metadata service.
 //! * That service is asked only if the operator has enabled instance credentials.
-//! * A restricted configuration never uses the worker's environment, nor sends the instance's token to its own host.
+//! * A restricted configuration never uses the access key in the worker's environment, nor sends the token of the
+//!   worker's role to a host of its own choice.
 
+mod role;
 #[cfg(test)]
 mod tests;
 
@@ -13,9 +15,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use highwater_connect_api::{Access, Config, Error, Problem, Properties, Result, with_prefix};
+use highwater_connect_api::{Access, Config, Error, Problem, Result, with_prefix};
 use highwater_connect_net::http::{Client, parse_url};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, AwsCredentialProvider};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential, AwsCredentialProvider};
 use object_store::path::Path;
 use object_store::{
     BackoffConfig, ObjectStore, ObjectStoreExt, PutMode, RetryConfig, StaticCredentialProvider, UpdateVersion,
@@ -25,16 +27,6 @@ use super::transport::Transport;
 use super::{Store, Version};
 use crate::keys::nonempty;
 
-/// The variables by which a cloud tells a process where its credentials are.
-const CREDENTIAL_SERVICES: [(&str, AmazonS3ConfigKey); 7] = [
-    ("AWS_WEB_IDENTITY_TOKEN_FILE", AmazonS3ConfigKey::WebIdentityTokenFile),
-    ("AWS_ROLE_ARN", AmazonS3ConfigKey::RoleArn),
-    ("AWS_ROLE_SESSION_NAME", AmazonS3ConfigKey::RoleSessionName),
-    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", AmazonS3ConfigKey::ContainerCredentialsRelativeUri),
-    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", AmazonS3ConfigKey::ContainerCredentialsFullUri),
-    ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", AmazonS3ConfigKey::ContainerAuthorizationTokenFile),
-    ("AWS_EC2_METADATA_SERVICE_ENDPOINT", AmazonS3ConfigKey::MetadataEndpoint),
-];
 const KEYS_REMEDY: &str = "Set aws.access.key.id and aws.secret.access.key.";
 
 /// The address of a bucket.
@@ -59,6 +51,11 @@ impl Environment {
     pub(super) fn of_process() -> Self {
         Self { variable: Box::new(|name| std::env::var(name).ok()), services: Access::OPERATOR }
     }
+
+    /// The value of a variable, unless it is empty.
+    fn variable(&self, name: &str) -> Option<String> {
+        (self.variable)(name).filter(|value| !value.is_empty())
+    }
 }
 
 impl Bucket {
@@ -80,6 +77,13 @@ impl Bucket {
         let endpoint = endpoint.map_err(|error| Problem::new("store.url", error))?;
         if nonempty(config, "aws.access.key.id").is_some() != nonempty(config, "aws.secret.access.key").is_some() {
             return Err(Problem::new("aws.access.key.id", "must be set together with aws.secret.access.key"));
+        }
+
+        // A malformed key must not fall back to the worker's own credentials.
+        for key in ["aws.access.key.id", "aws.session.token"] {
+            if nonempty(config, key).is_some_and(|value| !is_printable(value.trim())) {
+                return Err(Problem::new(key, "must have only printable ASCII characters and no spaces"));
+            }
         }
         Ok(Self { name, region, endpoint, is_path_style })
     }
@@ -121,7 +125,7 @@ impl Bucket {
     }
 
     fn credentials(&self, config: &Config, access: &Access, environment: Environment) -> Result<AwsCredentialProvider> {
-        let variable = |name: &str| (!access.is_restricted()).then(|| (environment.variable)(name)).flatten();
+        let variable = |name: &str| (!access.is_restricted()).then(|| environment.variable(name)).flatten();
         let configured = ["aws.access.key.id", "aws.secret.access.key", "aws.session.token"];
         let keys = access_key(configured.map(|key| nonempty(config, key).map(str::to_owned)))
             .or_else(|| access_key(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"].map(variable)));
@@ -132,19 +136,14 @@ impl Bucket {
             let remedy = format!("{KEYS_REMEDY} Or enable instance credentials in the worker's configuration.");
             return Err(Error::config("there are no credentials for S3").with_remedy(remedy));
         }
-        if access.is_restricted() && self.endpoint.is_some() {
-            return Err(
-                Error::config("the instance's credentials are not sent to a store.url").with_remedy(KEYS_REMEDY)
-            );
+
+        let trusted = environment.variable("AWS_ENDPOINT_URL_S3");
+        let trusted = trusted.as_deref().map(|url| url.trim_end_matches('/'));
+        if access.is_restricted() && self.endpoint.is_some() && self.endpoint.as_deref() != trusted {
+            let remedy = format!("{KEYS_REMEDY} Or name this store in the worker's variable AWS_ENDPOINT_URL_S3.");
+            return Err(Error::config("the instance's credentials are not sent to a store.url").with_remedy(remedy));
         }
-        // They have a client of their own, since the configuration must not reach the metadata service itself.
-        let mut builder = self.builder(Client::new(Arc::new(environment.services.clone()), &Properties::new())?);
-        for (name, key) in CREDENTIAL_SERVICES {
-            if let Some(value) = variable(name) {
-                builder = builder.with_config(key, value);
-            }
-        }
-        Ok(Arc::clone(builder.build().map_err(Error::config)?.credentials()))
+        role::provider(self, &environment)
     }
 }
 
@@ -157,9 +156,13 @@ fn endpoint(url: &str, host_prefix: &str, access: &Access) -> Result<String> {
 }
 
 fn access_key([key_id, secret_key, token]: [Option<String>; 3]) -> Option<AwsCredential> {
-    let is_printable = |text: &String| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic());
-    let (key_id, secret_key) = (key_id.filter(is_printable)?, secret_key?);
-    Some(AwsCredential { key_id, secret_key, token: token.filter(is_printable) })
+    let printable = |text: String| Some(text.trim().to_owned()).filter(|text| is_printable(text));
+    Some(AwsCredential { key_id: printable(key_id?)?, secret_key: secret_key?, token: token.and_then(printable) })
+}
+
+/// Whether the text can be part of a header.
+fn is_printable(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
 /// The client of one bucket.
@@ -266,6 +269,8 @@ fn explain_code(code: &str, message: &str) -> Error {
         "NoSuchBucket" | "InvalidBucketName" => "Create the bucket, or correct s3.bucket.name.",
         "InvalidAccessKeyId" | "SignatureDoesNotMatch" => "Check aws.access.key.id and aws.secret.access.key.",
         "ExpiredToken" | "InvalidToken" | "InvalidTokenId" => "Renew aws.session.token and its keys.",
+        "InvalidIdentityToken" | "ExpiredTokenException" => "Check the worker's AWS_WEB_IDENTITY_TOKEN_FILE.",
+        "AccessDenied" if message.contains("sts:") => "Let the role in AWS_ROLE_ARN trust the worker's identity.",
         "AccessDenied" => "Allow s3:ListBucket, and s3:GetObject, s3:PutObject and s3:DeleteObject below topics.dir.",
         "PermanentRedirect" | "AuthorizationHeaderMalformed" => "Set s3.region to the region of the bucket.",
         "RequestTimeTooSkewed" => "Correct the worker's clock.",
