@@ -13,6 +13,7 @@
 //!   other record is in any such object.
 //! * A state is replaced only after all that it lists is published. So a staged object of an earlier epoch is garbage.
 //! * No two states are equal, so a writer that has missed one can never swap again.
+//! * An offset applies only to the topic whose id the state has. An offset without an id is adopted by the next claim.
 //!
 //! Nothing is ever produced twice, so the invariants hold with wall-clock flushes and partitioners, a changed
 //! configuration, and a topic that was compacted in between. The state does not grow, so there is no log to prune.
@@ -45,6 +46,18 @@ pub(crate) struct Claim {
     partition: String,
     state: State,
     version: Version,
+    pub(crate) resumption: Resumption,
+}
+
+/// How the offset of a [`Claim`] follows from the stored one.
+#[derive(Clone, Copy)]
+pub(crate) enum Resumption {
+    /// It is the stored one, if there is any.
+    Continued,
+    /// This offset had no topic id, and is taken to be of the current topic.
+    Adopted(i64),
+    /// This offset is of a deleted topic, so the claim starts at 0.
+    Restarted(i64),
 }
 
 /// A complete object.
@@ -65,8 +78,33 @@ struct State {
     writer: String,
     /// The next offset to write. `None` leaves it to the consumer group.
     offset: Option<i64>,
+    /// The topic that `offset` is in. An offset that a user or an earlier version has stored has none.
+    topic_id: Option<String>,
+    /// The deleted topic before that one. A writer with outdated metadata must not go back to it.
+    former_topic_id: Option<String>,
     /// Where the staged objects of this commit belong, in the order of their numbers.
     objects: Vec<String>,
+}
+
+impl State {
+    /// The offset and the topic ids with which a writer of the topic `topic_id` follows this state.
+    fn resume(self, topic_id: Option<&String>) -> Result<(Self, Resumption)> {
+        if topic_id.is_none() || topic_id == self.topic_id.as_ref() {
+            return Ok((self, Resumption::Continued));
+        }
+        if topic_id == self.former_topic_id.as_ref() {
+            return Err(Error::unavailable("the store has the offset of a later topic of this name").with_remedy(
+                "If this recurs, check that no other cluster runs this connector on the same topics.dir.",
+            ));
+        }
+
+        let (offset, resumption) = match self.offset {
+            None => (None, Resumption::Continued),
+            Some(offset) if self.topic_id.is_none() => (Some(offset), Resumption::Adopted(offset)),
+            Some(offset) => (Some(0), Resumption::Restarted(offset)),
+        };
+        Ok((Self { offset, topic_id: topic_id.cloned(), former_topic_id: self.topic_id, ..self }, resumption))
+    }
 }
 
 impl Claim {
@@ -82,8 +120,20 @@ impl Ledger {
     }
 
     /// Completes the last commit of a partition, and fences its previous owners.
-    pub(crate) async fn claim(&self, partition: &TopicPartition) -> Result<Claim> {
-        self.claim_with(names::of_partition(partition), |offset| offset).await
+    pub(crate) async fn claim(&self, partition: &TopicPartition, topic_id: Option<&String>) -> Result<Claim> {
+        let resume = |old: State| old.resume(topic_id).map_err(|error| error.about(partition));
+        self.claim_with(names::of_partition(partition), resume).await
+    }
+
+    /// Whether `topic_id` is the first that was registered at `path`, by this call or an earlier one.
+    pub(crate) async fn register_topic(&self, path: &str, topic_id: &str) -> Result<bool> {
+        for _ in 0..CLAIM_ATTEMPTS_MAX {
+            if let Some((first, _)) = self.store.get(path).await? {
+                return Ok(first == topic_id);
+            }
+            self.store.swap(path, topic_id.to_owned().into(), None).await?;
+        }
+        Err(Error::unavailable(format_args!("the store keeps rejecting the creation of {path}")))
     }
 
     /// Stores the objects, which must have all records from the claim's offset up to `offset`. After an error the
@@ -95,6 +145,8 @@ impl Ledger {
             sequence: claim.state.sequence + 1,
             writer: self.writer.clone(),
             offset: Some(offset),
+            topic_id: claim.state.topic_id.clone(),
+            former_topic_id: claim.state.former_topic_id.clone(),
             objects: objects.iter().map(|object| object.path.clone()).collect(),
         };
         let stage = async |(number, object): (usize, Object)| {
@@ -111,26 +163,37 @@ impl Ledger {
 
     /// Sets or deletes offsets. Published objects stay.
     pub(crate) async fn set_offsets(&self, offsets: &[(TopicPartition, Option<i64>)]) -> Result<()> {
-        let claims = offsets.iter().map(|(partition, new)| self.claim_with(names::of_partition(partition), |_| *new));
+        let claims = offsets.iter().map(|(partition, new)| self.set_offset(names::of_partition(partition), *new));
         concurrently(claims).await.map(drop)
     }
 
     /// Deletes all offsets. The states stay, since an epoch must never be used again.
     pub(crate) async fn reset_offsets(&self) -> Result<()> {
         let partitions = self.store.list(&format!("{}/offsets", self.folder)).await?;
-        concurrently(partitions.into_iter().map(|partition| self.claim_with(partition, |_| None))).await.map(drop)
+        concurrently(partitions.into_iter().map(|partition| self.set_offset(partition, None))).await.map(drop)
     }
 
-    async fn claim_with(&self, partition: String, change: impl Fn(Option<i64>) -> Option<i64>) -> Result<Claim> {
+    async fn set_offset(&self, partition: String, offset: Option<i64>) -> Result<Claim> {
+        self.claim_with(partition, |_| Ok((State { offset, ..State::default() }, Resumption::Continued))).await
+    }
+
+    /// `change` decides the offset and the topic ids of the next state.
+    async fn claim_with(
+        &self,
+        partition: String,
+        change: impl Fn(State) -> Result<(State, Resumption)>,
+    ) -> Result<Claim> {
         for _ in 0..CLAIM_ATTEMPTS_MAX {
             let (old, version) = self.read(&partition).await?.unzip();
             let old = old.unwrap_or_default();
             self.publish(&partition, &old).await?;
-            let (epoch, writer) = (old.epoch.saturating_add(1), self.writer.clone());
-            let state = State { epoch, writer, offset: change(old.offset), ..State::default() };
+
+            let epoch = old.epoch.saturating_add(1);
+            let (changed, resumption) = change(old)?;
+            let state = State { epoch, sequence: 0, writer: self.writer.clone(), objects: Vec::new(), ..changed };
             if let Some(version) = self.swap(&partition, &state, version.as_ref()).await? {
                 self.delete_garbage(&partition, epoch).await?;
-                return Ok(Claim { partition, state, version });
+                return Ok(Claim { partition, state, version, resumption });
             }
         }
         Err(Error::unavailable(format_args!("another task keeps committing for {partition}")))

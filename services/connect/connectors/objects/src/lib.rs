@@ -70,7 +70,8 @@ impl Connector for S3Sink {
             let settings = Settings::new(&context.config)?;
             let share = self.budget.join(context.config.integer("buffer.bytes.max"));
             let clock = Box::new(|| jiff::Timestamp::now().as_millisecond());
-            Ok(Task::Sink(Box::new(ObjectSink::new(settings, ledger(&context).await?, share, clock))))
+            let ledger = ledger(&context).await?;
+            Ok(Task::Sink(Box::new(ObjectSink::new(settings, ledger, share, clock, context.warnings))))
         })
     }
 

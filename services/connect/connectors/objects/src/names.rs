@@ -39,6 +39,11 @@ pub(crate) fn of_partition(partition: &TopicPartition) -> String {
     format!("{}+{}", segment(&partition.topic), partition.index)
 }
 
+/// The object that has the id of the first topic of this name that any connector has written below `root`.
+pub(crate) fn first_topic_id(root: &str, topic: &str) -> String {
+    format!("{root}{LEDGER_FOLDER}/topic+ids/{}", segment(topic))
+}
+
 /// Any text as a segment. The escapes are Hive's, which readers of `name=value` folders undo.
 pub(crate) fn segment(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());

@@ -5,7 +5,8 @@
 //!   short.
 //! * All open objects of a partition are completed together. So the complete ones have exactly the records below one
 //!   offset, which is what a commit needs.
-//! * An object is named after its first record's topic, partition and offset, which no other object has.
+//! * An object is named after its first record's topic, partition and offset, which no other object has. If an earlier
+//!   topic had the same name, the topic id is added.
 
 mod partition;
 #[cfg(test)]
@@ -17,13 +18,13 @@ use std::collections::BTreeMap;
 
 use highwater_connect_api::{
     Config, Error, ErrorKind, Flush, Origin, Pending, Problem, Record, Rejections, Result, Sink, SinkBatch,
-    SinkOffsets, TopicIds, TopicPartition,
+    SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
 };
 use jiff::tz::TimeZone;
 
 use self::partition::Partition;
 use crate::budget::Share;
-use crate::commit::{Ledger, concurrently};
+use crate::commit::{Ledger, Resumption, concurrently};
 use crate::format::Format;
 use crate::names;
 use crate::partitioner::{Extractor, Partitioner, local_ms, zone};
@@ -106,11 +107,11 @@ impl Settings {
     }
 
     /// The name has the topic that was consumed, since a transform may route several into one folder.
-    fn path(&self, folder: &str, first: &Origin) -> Result<String> {
+    fn path(&self, folder: &str, first: &Origin, suffix: &str) -> Result<String> {
         let Self { delimiter, offset_digits, .. } = self;
         let (topic, index, offset) = (names::segment(&first.partition.topic), first.partition.index, first.offset);
         let extension = self.format.extension();
-        let path = format!("{folder}/{topic}{delimiter}{index}{delimiter}{offset:0offset_digits$}{extension}");
+        let path = format!("{folder}/{topic}{delimiter}{index}{delimiter}{offset:0offset_digits$}{suffix}{extension}");
         names::check(&path).map(|()| path)
     }
 
@@ -137,19 +138,60 @@ pub(crate) struct ObjectSink {
     share: Share,
     /// Milliseconds since the epoch.
     clock: Box<dyn Fn() -> i64>,
+    warnings: Warnings,
 }
 
 impl ObjectSink {
-    pub(crate) fn new(settings: Settings, ledger: Ledger, share: Share, clock: Box<dyn Fn() -> i64>) -> Self {
-        Self { settings, ledger, partitions: BTreeMap::new(), share, clock }
+    pub(crate) fn new(
+        settings: Settings,
+        ledger: Ledger,
+        share: Share,
+        clock: Box<dyn Fn() -> i64>,
+        warnings: Warnings,
+    ) -> Self {
+        Self { settings, ledger, partitions: BTreeMap::new(), share, clock, warnings }
+    }
+
+    async fn open_partition(
+        &self,
+        name: &TopicPartition,
+        topic_id: Option<&String>,
+        has_group_offset: bool,
+    ) -> Result<Partition> {
+        let path = names::first_topic_id(&self.settings.root, &name.topic);
+        let name_suffix = match topic_id {
+            Some(id) if !self.ledger.register_topic(&path, id).await? => format!("{}{id}", self.settings.delimiter),
+            _ => String::new(),
+        };
+
+        let claim = self.ledger.claim(name, topic_id).await?;
+        let message = match claim.resumption {
+            Resumption::Restarted(offset) => Some(format!(
+                "{name} was deleted and created again, and is stored from its start. The deleted topic is stored only \
+                 below offset {offset}."
+            )),
+            // Brokers delete a group's offsets with the topic, but also when they expire.
+            Resumption::Adopted(offset @ 1..) if !has_group_offset => Some(format!(
+                "{name} resumes at offset {offset}, which has no topic id and is unknown to the consumer group. If the \
+                 topic was created again, reset the offsets and choose another topics.dir."
+            )),
+            Resumption::Adopted(_) | Resumption::Continued => None,
+        };
+        if let Some(message) = message {
+            self.warnings.raise(WarningKind::LostInput, &name.to_string(), message);
+        }
+        Ok(Partition::new(claim, name_suffix))
     }
 
     /// Buffers a record. Returns whether that has left no room for another.
     fn add(&mut self, record: Record, origin: &Origin, now_ms: i64) -> Result<bool> {
-        let Self { settings, partitions, share, .. } = self;
+        let Self { settings, partitions, share, warnings, .. } = self;
         let partition = partitions.get_mut(&origin.partition).expect("records come only from open partitions");
         partition.advance(origin.offset, now_ms)?;
-        let Some((folder, time_ms)) = settings.place(&record, origin, now_ms)? else { return Ok(false) };
+        let Some((folder, time_ms)) = settings.place(&record, origin, now_ms)? else {
+            warnings.skip(1, "tombstones, by behavior.on.null.values");
+            return Ok(false);
+        };
         if settings.is_rotated(partition.first_time_ms, time_ms) {
             partition.complete();
         }
@@ -185,13 +227,16 @@ impl Sink for ObjectSink {
     fn open<'a>(
         &'a mut self,
         names: &'a [TopicPartition],
-        _: &'a SinkOffsets,
-        _: &'a TopicIds,
+        committed: &'a SinkOffsets,
+        topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
             self.close(names);
-            let claims = concurrently(names.iter().map(|name| self.ledger.claim(name))).await?;
-            self.partitions.extend(names.iter().cloned().zip(claims.into_iter().map(Partition::new)));
+            let opening = names
+                .iter()
+                .map(|name| self.open_partition(name, topic_ids.get(&name.topic), committed.contains_key(name)));
+            let opened = concurrently(opening).await?;
+            self.partitions.extend(names.iter().cloned().zip(opened));
             Ok(self.offsets().filter(|(name, _)| names.contains(name)).collect())
         })
     }

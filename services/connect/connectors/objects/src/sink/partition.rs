@@ -11,6 +11,8 @@ use crate::format::ShapeId;
 
 pub(super) struct Partition {
     claim: Claim,
+    /// What follows the offset in the names of objects.
+    name_suffix: String,
     /// They have the records from the claim's offset up to `complete_end`.
     complete: Vec<Object>,
     complete_end: Option<i64>,
@@ -25,9 +27,19 @@ pub(super) struct Partition {
 }
 
 impl Partition {
-    pub(super) fn new(claim: Claim) -> Self {
+    pub(super) fn new(claim: Claim, name_suffix: String) -> Self {
         let (end, complete, open) = (claim.offset(), Vec::new(), BTreeMap::new());
-        Self { claim, complete, complete_end: end, open, end, open_records: 0, opened_ms: None, first_time_ms: None }
+        Self {
+            claim,
+            name_suffix,
+            complete,
+            complete_end: end,
+            open,
+            end,
+            open_records: 0,
+            opened_ms: None,
+            first_time_ms: None,
+        }
     }
 
     pub(super) fn committed(&self) -> Option<i64> {
@@ -78,7 +90,8 @@ impl Partition {
                 buffer.bytes() - before
             }
             Entry::Vacant(entry) => {
-                let mut object = Object { path: settings.path(&entry.key().0, origin)?, buffer: shape.buffer() };
+                let path = settings.path(&entry.key().0, origin, &self.name_suffix)?;
+                let mut object = Object { path, buffer: shape.buffer() };
                 settings.format.push(row, &mut object.buffer)?;
                 entry.insert(object).buffer.bytes()
             }

@@ -14,7 +14,7 @@ use highwater_connect_api::Data;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-use super::tests::{Rejected, partition, record};
+use super::tests::{Rejected, partition, record, topic_ids};
 use super::*;
 use crate::budget::Budget;
 use crate::store::{Store, Version};
@@ -135,14 +135,14 @@ impl Store for Memory {
         pause().await;
         let Some(mut bytes) = self.0.borrow().objects.get(path).cloned() else { return Ok(None) };
         let version = version(&bytes);
-        if self.has(Bug::NoRecovery) {
+        if self.has(Bug::NoRecovery) && path.starts_with("ledger/") {
             bytes = format!("{}[]}}", version.0.split('[').next().unwrap()).into();
         }
         Ok(Some((bytes, version)))
     }
 
     async fn swap(&self, path: &str, bytes: Bytes, expected: Option<&Version>) -> Result<Option<Version>> {
-        if self.has(Bug::PublishesBeforeTheCommit) {
+        if self.has(Bug::PublishesBeforeTheCommit) && path.starts_with("ledger/") {
             let state: serde_json::Value = serde_json::from_slice(&bytes).unwrap();
             for (number, to) in state["objects"].as_array().unwrap().iter().enumerate() {
                 let from =
@@ -211,9 +211,15 @@ fn task(store: &Memory, writer: u64) -> Pending<'static, Result<()>> {
     let clock = Rc::clone(&now_ms);
     let ledger = Ledger::new(Box::new(store.clone()), "ledger".to_owned(), writer);
     let share = Arc::<Budget>::default().join([2000, 1 << 20][store.below(2)]);
-    let mut sink = ObjectSink::new(Settings::new(&config).unwrap(), ledger, share, Box::new(move || clock.get()));
+    let mut sink = ObjectSink::new(
+        Settings::new(&config).unwrap(),
+        ledger,
+        share,
+        Box::new(move || clock.get()),
+        Warnings::default(),
+    );
     Box::pin(async move {
-        let resumed = sink.open(&[partition(0)], &SinkOffsets::new(), &TopicIds::new()).await?;
+        let resumed = sink.open(&[partition(0)], &SinkOffsets::new(), &topic_ids("first")).await?;
         let mut next = resumed.get(&partition(0)).copied().unwrap_or(0);
         store.0.borrow_mut().check(next);
         while next < END {

@@ -9,6 +9,7 @@ use highwater_connect_converters::json;
 use super::simulation::Memory;
 use super::*;
 use crate::budget::Budget;
+use crate::store::Store;
 
 /// Tolerates every error, and keeps the offsets.
 #[derive(Default)]
@@ -25,6 +26,10 @@ pub(super) fn partition(index: i32) -> TopicPartition {
     let mut partition = TopicPartition::new("t", Default::default());
     partition.index.0 = index;
     partition
+}
+
+pub(super) fn topic_ids(id: &str) -> TopicIds {
+    [("t".to_owned(), id.to_owned())].into()
 }
 
 pub(super) fn record(index: i32, offset: i64, value: &str) -> Record {
@@ -45,19 +50,25 @@ impl Scene {
         let (config, store, now_ms) = (crate::keys::config(keys), Memory::new(0), Rc::new(Cell::new(0)));
         let ledger = Ledger::new(Box::new(store.clone()), "ledger".to_owned(), 1);
         let (share, clock) = (Arc::<Budget>::default().join(config.integer("buffer.bytes.max")), Rc::clone(&now_ms));
-        let sink = ObjectSink::new(Settings::new(&config).unwrap(), ledger, share, Box::new(move || clock.get()));
+        let sink = ObjectSink::new(
+            Settings::new(&config).unwrap(),
+            ledger,
+            share,
+            Box::new(move || clock.get()),
+            Warnings::default(),
+        );
         let mut scene = Self { sink, store, now_ms, rejected: Rejected::default() };
         assert!(scene.open().await.is_empty());
         scene
     }
 
     async fn open(&mut self) -> Vec<i64> {
-        self.sink
-            .open(&[partition(0), partition(1)], &SinkOffsets::new(), &TopicIds::new())
-            .await
-            .unwrap()
-            .into_values()
-            .collect()
+        self.open_topic("first").await.unwrap()
+    }
+
+    async fn open_topic(&mut self, id: &str) -> Result<Vec<i64>> {
+        let offsets = self.sink.open(&[partition(0), partition(1)], &SinkOffsets::new(), &topic_ids(id)).await?;
+        Ok(offsets.into_values().collect())
     }
 
     async fn put(&mut self, records: impl IntoIterator<Item = Record>) -> Result<()> {
@@ -73,7 +84,11 @@ impl Scene {
     }
 
     fn paths(&self) -> Vec<String> {
-        self.store.objects().into_keys().filter(|path| !path.starts_with("ledger/")).collect()
+        self.store
+            .objects()
+            .into_keys()
+            .filter(|path| !path.starts_with("ledger/") && !path.starts_with("topics/_"))
+            .collect()
     }
 
     fn text(&self) -> String {
@@ -167,6 +182,60 @@ async fn offsets_go_back_only_when_they_are_altered() {
     assert!(scene.open().await.is_empty());
 }
 
+#[tokio::test]
+async fn a_recreated_topic_is_stored_from_its_start_and_overwrites_nothing() {
+    let mut scene = Scene::new(&[("flush.size", "1")]).await;
+    scene.put([record(0, 0, "1")]).await.unwrap();
+    assert_eq!(scene.open_topic("second").await, Ok(vec![0]));
+    assert!(scene.sink.warnings.active()[0].message.contains("only below offset 1"));
+    scene.put([record(0, 0, "2")]).await.unwrap();
+
+    assert!(scene.open_topic("first").await.unwrap_err().cause.contains("a later topic"));
+    assert_eq!(scene.open_topic("second").await, Ok(vec![1]));
+
+    // A connector of another name has no offsets, but writes to the same folders.
+    scene.sink.ledger = Ledger::new(Box::new(scene.store.clone()), "ledger/other".to_owned(), 2);
+    assert_eq!(scene.open_topic("third").await, Ok(vec![]));
+    scene.put([record(0, 0, "3")]).await.unwrap();
+
+    assert_eq!(
+        scene.paths(),
+        ["+second", "+third", ""].map(|id| format!("topics/t/partition=0/t+0+0000000000{id}.json"))
+    );
+    assert_eq!(scene.text(), "2\n3\n1\n");
+}
+
+#[tokio::test]
+async fn a_state_without_a_topic_id_is_published_and_adopted() {
+    for (committed, warnings) in [(SinkOffsets::from([(partition(0), 4)]), 0), (SinkOffsets::new(), 1)] {
+        let mut scene = Scene::new(&[]).await;
+        let state = r#"{"epoch":3,"sequence":1,"writer":"a","offset":5,"objects":["topics/t/last.json"]}"#;
+        scene.store.put("ledger/offsets/t+0", state.into()).await.unwrap();
+        scene.store.put("ledger/staged/t+0/3-1-0", "4\n".into()).await.unwrap();
+
+        let resumed = scene.sink.open(&[partition(0)], &committed, &topic_ids("first")).await;
+        assert_eq!(resumed, Ok([(partition(0), 5)].into()));
+        assert_eq!(scene.text(), "4\n");
+        assert_eq!(scene.sink.warnings.active().len(), warnings);
+        assert_eq!(scene.open_topic("second").await, Ok(vec![0]));
+    }
+}
+
+#[tokio::test]
+async fn ignored_tombstones_are_counted() {
+    let mut scene = Scene::new(&[("behavior.on.null.values", "ignore")]).await;
+    scene.put([record(0, 0, "null"), record(0, 1, "1")]).await.unwrap();
+    assert_eq!(scene.sink.warnings.skipped(), 1);
+}
+
+#[test]
+fn a_folder_rejects_the_keys_of_encryption() {
+    for (key, value) in [("s3.ssea.name", "AES256"), ("s3.sse.kms.key.id", "k")] {
+        let config = crate::keys::config(&[("store.url", "file:lake"), (key, value)]);
+        assert_eq!(crate::connectors()[0].check(&config, &highwater_connect_api::Access::OPERATOR)[0].key, key);
+    }
+}
+
 #[test]
 fn a_key_that_cannot_be_honoured_is_named() {
     let problems = |key, value| {
@@ -184,6 +253,7 @@ fn a_key_that_cannot_be_honoured_is_named() {
         ("file.delim", "/"),
         ("kafka.columns", "ofset"),
         ("timezone", "Mars"),
+        ("aws.session.token", "two words"),
     ] {
         assert_eq!(problems(key, value).iter().map(|problem| &problem.key).collect::<Vec<_>>(), [key]);
     }
