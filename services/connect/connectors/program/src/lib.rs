@@ -16,6 +16,7 @@ mod sink;
 mod source;
 #[cfg(test)]
 mod tests;
+mod warnings;
 
 use std::fs::{self, File};
 use std::io::{self, Read};

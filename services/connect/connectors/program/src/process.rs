@@ -2,7 +2,7 @@
 //!
 //! * Every call ends within the timeout, and reads at most [`LINE_BYTES_MAX`].
 //! * After a call has failed, the process group is dead.
-//! * No error contains one of the secrets that the program was given.
+//! * No error or warning contains one of the secrets that the program was given.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -11,7 +11,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use highwater_connect_api::{Error, ErrorKind, Result};
+use highwater_connect_api::{Error, ErrorKind, Result, Warnings};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,8 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
+
+use crate::warnings::{ProgramWarnings, ReportedWarning, WARNINGS_MAX};
 
 /// The longest response, with its line feed.
 pub(crate) const LINE_BYTES_MAX: usize = 8 << 20;
@@ -51,6 +53,7 @@ pub(crate) struct Process {
     timeout: Duration,
     secrets: Vec<String>,
     last_id: u64,
+    warnings: ProgramWarnings,
 }
 
 /// A process group that is killed when this is dropped. Its guard is reaped only later, so the id cannot be reused.
@@ -78,6 +81,9 @@ struct Response<T> {
     id: u64,
     result: Option<T>,
     error: Option<Reported>,
+    warnings: Option<Vec<ReportedWarning>>,
+    #[serde(default)]
+    skipped: u64,
 }
 
 /// An error that the program reports.
@@ -119,7 +125,7 @@ enum Silence {
 
 impl Process {
     /// Starts the program. Each request has `timeout`.
-    pub fn spawn(path: &Path, timeout: Duration, secrets: Vec<String>) -> Result<Self> {
+    pub fn spawn(path: &Path, timeout: Duration, secrets: Vec<String>, warnings: Warnings) -> Result<Self> {
         let group = Group::new()?;
         let mut command = Command::new(path);
         command.env_clear().env("LANG", "C.UTF-8").envs(std::env::var_os("PATH").map(|value| ("PATH", value)));
@@ -132,7 +138,8 @@ impl Process {
         let pipes = child.stdin.take().zip(child.stdout.take()).zip(child.stderr.take());
         let ((stdin, stdout), stderr) = pipes.expect("all three are piped");
         let (stdout, stderr) = (BufReader::with_capacity(READ_BYTES, stdout), Tail::follow(stderr));
-        Ok(Self { path: path.to_owned(), group, child, stdin, stdout, stderr, timeout, secrets, last_id: 0 })
+        let warnings = ProgramWarnings::new(warnings);
+        Ok(Self { path: path.to_owned(), group, child, stdin, stdout, stderr, timeout, secrets, last_id: 0, warnings })
     }
 
     /// Sends a request, and returns its result.
@@ -197,7 +204,7 @@ impl Process {
         }
     }
 
-    fn parse<T: DeserializeOwned>(&self, method: &str, Line { bytes: line, is_early }: &Line) -> Result<T> {
+    fn parse<T: DeserializeOwned>(&mut self, method: &str, Line { bytes: line, is_early }: &Line) -> Result<T> {
         let invalid = |why: &dyn Display| {
             let (why, line) =
                 (self.excerpt(why.to_string().as_bytes(), EXCERPT_BYTES_MAX), self.excerpt(line, EXCERPT_BYTES_MAX));
@@ -210,7 +217,13 @@ impl Process {
         match serde_json::from_slice(line).map_err(|error| invalid(&error))? {
             Response { id, .. } if id != self.last_id => Err(invalid(&format_args!("the id must be {}", self.last_id))),
             Response { error: None, .. } if *is_early => Err(invalid(&"it has not read the request")),
-            Response { result: Some(result), error: None, .. } => Ok(result),
+            Response { warnings: Some(warnings), .. } if warnings.len() > WARNINGS_MAX => {
+                Err(invalid(&format_args!("it has more than {WARNINGS_MAX} warnings")))
+            }
+            Response { result: Some(result), error: None, warnings, skipped, .. } => {
+                self.report(warnings, skipped);
+                Ok(result)
+            }
             Response { result: None, error: Some(Reported { kind, message, remedy }), .. } => Err(Error {
                 kind: match kind {
                     ReportedKind::Config => ErrorKind::Config,
@@ -221,6 +234,15 @@ impl Process {
                 remedy: remedy.map(|remedy| self.message(&remedy)),
             }),
             Response { .. } => Err(invalid(&"it must have either a result or an error")),
+        }
+    }
+
+    fn report(&mut self, warnings: Option<Vec<ReportedWarning>>, skipped: u64) {
+        self.warnings.skip(skipped);
+        if let Some(warnings) = warnings {
+            let redacted: Vec<_> =
+                warnings.into_iter().map(|warning| warning.redacted(|text| self.message(text))).collect();
+            self.warnings.replace(&redacted);
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, Object, OffsetChange, Pending,
-    Problem, Properties, Result, SourceOffsets, Task,
+    Problem, Properties, Result, SourceOffsets, Task, Warnings,
 };
 use highwater_connect_net::{allowed_path, resolve};
 use serde::Deserialize;
@@ -22,6 +22,8 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(10);
 const WORK_KEY: &str = "program.work";
 /// The largest part of the work. It is stored in the configuration topic.
 const WORK_BYTES_MAX: usize = 64 << 10;
+/// The fields of responses that not every worker with this version of the protocol accepts.
+const ACCEPTED_FIELDS: [&str; 4] = ["skipped", "topic_id", "unreadable", "warnings"];
 
 /// A program that has described itself.
 pub(crate) struct Program {
@@ -38,7 +40,7 @@ struct Plan {
 
 impl Program {
     pub async fn load(path: PathBuf) -> Result<Self> {
-        let mut process = Process::spawn(&path, DESCRIBE_TIMEOUT, Vec::new())?;
+        let mut process = Process::spawn(&path, DESCRIBE_TIMEOUT, Vec::new(), Warnings::default())?;
         let manifest: Manifest = process.call("describe", json!({ "protocol": PROTOCOL })).await?;
         match manifest.description() {
             Ok(description) => Ok(Self { path, manifest, description }),
@@ -63,8 +65,10 @@ impl Program {
         }
         let passwords = self.given(config).filter(|(key, text)| key.ty == DeclaredType::Password && !text.is_empty());
         let secrets = passwords.map(|(_, text)| text.to_owned()).collect();
-        let process = Process::spawn(&self.path, Duration::from_millis(config.integer(TIMEOUT.name)), secrets)?;
-        Ok((process, json!({ "group": context.group, "connector": context.connector, "config": values })))
+        let timeout = Duration::from_millis(config.integer(TIMEOUT.name));
+        let process = Process::spawn(&self.path, timeout, secrets, context.warnings.clone())?;
+        let Context { group, connector, .. } = context;
+        Ok((process, json!({ "group": group, "connector": connector, "config": values, "accepts": ACCEPTED_FIELDS })))
     }
 
     /// The program's own keys that have a value. The worker's keys are not its business, and some are secrets.
@@ -129,7 +133,7 @@ impl Connector for Program {
             let Nothing {} = process.call("start", params).await?;
             Ok(match self.manifest.direction {
                 Flow::Source => Task::Source(Box::new(ProgramSource::new(process, &self.manifest))),
-                Flow::Sink => Task::Sink(Box::new(ProgramSink::new(process, &self.manifest))),
+                Flow::Sink => Task::Sink(Box::new(ProgramSink::new(process, &self.manifest, context.warnings))),
             })
         })
     }

@@ -1,14 +1,16 @@
 //! A sink's requests: `open`, `put`, `flush` and `close`.
 //!
 //! A program can acknowledge only what it was sent: an offset beyond that would skip records for good.
+//!
+//! The positions in requests have no topic id. Programs echo them, which would pass the current id off as a stored one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_connect_api::{
     Data, Error, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets, TopicIds,
-    TopicPartition,
+    TopicPartition, WarningKind, Warnings,
 };
 use highwater_connect_converters::json::{Options, Writer};
 use serde::{Deserialize, Serialize};
@@ -30,6 +32,7 @@ pub(crate) struct ProgramSink {
     positions: SinkOffsets,
     /// The partitions that were given up since the last request.
     closed: BTreeSet<TopicPartition>,
+    warnings: Warnings,
 }
 
 #[derive(Serialize)]
@@ -82,12 +85,21 @@ struct Position {
     topic: String,
     partition: i32,
     offset: i64,
+    /// The topic id that the program has stored with the offset.
+    topic_id: Option<String>,
 }
 
 impl ProgramSink {
-    pub fn new(process: Process, manifest: &Manifest) -> Self {
+    pub fn new(process: Process, manifest: &Manifest, warnings: Warnings) -> Self {
         let writer = Writer::new(Options { replaces_null_with_default: false, ..Options::default() });
-        Self { process, writer, has_schemas: manifest.schemas, positions: SinkOffsets::new(), closed: BTreeSet::new() }
+        Self {
+            process,
+            writer,
+            has_schemas: manifest.schemas,
+            positions: SinkOffsets::new(),
+            closed: BTreeSet::new(),
+            warnings,
+        }
     }
 
     /// [`Sink::close`] cannot wait, so its request goes before the next one.
@@ -100,18 +112,54 @@ impl ProgramSink {
     }
 
     /// Calls a method that returns offsets. `highest` has the partitions that may have one, with their bounds.
-    async fn offsets(&mut self, method: &str, params: Value, highest: &SinkOffsets) -> Result<SinkOffsets> {
+    async fn offsets(
+        &mut self,
+        method: &str,
+        params: Value,
+        highest: &SinkOffsets,
+    ) -> Result<BTreeMap<TopicPartition, Position>> {
         self.send_closed().await?;
-        let mut offsets = SinkOffsets::new();
-        for Position { topic, partition, offset } in self.process.call::<Durable>(method, params).await?.offsets {
-            let partition = TopicPartition::new(topic, PartitionIndex(partition));
+        let mut offsets = BTreeMap::new();
+        for position in self.process.call::<Durable>(method, params).await?.offsets {
+            let partition = TopicPartition::new(&position.topic, PartitionIndex(position.partition));
+            let offset = position.offset;
             if !highest.get(&partition).is_some_and(|highest| (0..=*highest).contains(&offset)) {
                 let why = format!("it has offset {offset} of {partition}, which it was not given");
                 return Err(self.process.refuse(method, why).await);
             }
-            offsets.insert(partition, offset);
+            offsets.insert(partition, position);
         }
         Ok(offsets)
+    }
+
+    /// The offset at which a partition resumes, given the position that the program has stored.
+    fn resume(
+        &self,
+        partition: &TopicPartition,
+        stored: &Position,
+        committed: &SinkOffsets,
+        topic_ids: &TopicIds,
+    ) -> i64 {
+        let offset = stored.offset;
+        let warn = |message: String| self.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
+        match (&stored.topic_id, topic_ids.get(&partition.topic)) {
+            (Some(stored_id), Some(current_id)) if stored_id != current_id => {
+                warn(format!(
+                    "{partition} was deleted and created again, and is delivered from its start. The deleted topic \
+                     was delivered only below offset {offset}."
+                ));
+                0
+            }
+            // Brokers delete a group's offsets with the topic, but also when they expire.
+            (None, _) if offset > 0 && !committed.contains_key(partition) => {
+                warn(format!(
+                    "{partition} resumes at offset {offset}, which has no topic id and is unknown to the consumer \
+                     group. If the topic was created again, set the offset in the program's target to 0."
+                ));
+                offset
+            }
+            _ => offset,
+        }
     }
 
     fn encode(&mut self, record: &Record, origin: &Origin) -> Result<Box<RawValue>> {
@@ -157,12 +205,18 @@ impl Sink for ProgramSink {
         &'a mut self,
         partitions: &'a [TopicPartition],
         committed: &'a SinkOffsets,
-        _: &'a TopicIds,
+        topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
-        Box::pin(async {
+        Box::pin(async move {
             let opened: Vec<_> = partitions.iter().map(|it| position(it, committed.get(it).copied())).collect();
             let any = partitions.iter().map(|partition| (partition.clone(), i64::MAX)).collect();
-            let stored = self.offsets("open", json!({ "partitions": opened }), &any).await?;
+            let params = json!({ "partitions": opened, "topic_ids": topic_ids });
+
+            let mut stored = SinkOffsets::new();
+            for (partition, position) in self.offsets("open", params, &any).await? {
+                let offset = self.resume(&partition, &position, committed, topic_ids);
+                stored.insert(partition, offset);
+            }
             self.positions.extend(committed.clone().into_iter().chain(stored.clone()));
             Ok(stored)
         })
@@ -196,7 +250,9 @@ impl Sink for ProgramSink {
         Box::pin(async move {
             let sent = self.positions.clone();
             let offsets: Vec<_> = sent.iter().map(|(partition, offset)| position(partition, Some(*offset))).collect();
-            self.offsets("flush", json!({ "all": flush == Flush::All, "offsets": offsets }), &sent).await
+            let params = json!({ "all": flush == Flush::All, "offsets": offsets });
+            let durable = self.offsets("flush", params, &sent).await?;
+            Ok(durable.into_iter().map(|(partition, position)| (partition, position.offset)).collect())
         })
     }
 

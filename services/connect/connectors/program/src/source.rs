@@ -41,6 +41,8 @@ struct Batch {
     #[serde(default)]
     offsets: Vec<Position>,
     #[serde(default)]
+    unreadable: Vec<String>,
+    #[serde(default)]
     more: bool,
     #[serde(default)]
     partial: bool,
@@ -77,7 +79,7 @@ impl ProgramSource {
     }
 
     fn accept(&mut self, batch: Batch) -> Result<SourceBatch> {
-        if batch.records.len().max(batch.offsets.len()) > CREDIT_RECORDS {
+        if batch.records.len().max(batch.offsets.len()).max(batch.unreadable.len()) > CREDIT_RECORDS {
             return Err(Error::failed(format_args!(
                 "it has more records or offsets than its credit of {CREDIT_RECORDS}"
             )));
@@ -90,7 +92,7 @@ impl ProgramSource {
         Ok(SourceBatch {
             records: batch.records.into_iter().enumerate().map(record).collect::<Result<_>>()?,
             offsets: batch.offsets.into_iter().map(Position::checked).collect::<Result<_>>()?,
-            unreadable: Vec::new(),
+            unreadable: batch.unreadable.iter().map(|why| Error::data(self.process.message(why))).collect(),
             has_more: batch.more,
             is_partial: batch.partial,
             lag: Lag { records: batch.lag_records, bytes: batch.lag_bytes, ms: batch.lag_ms },

@@ -10,7 +10,7 @@ use highwater_connect_api::model::{Kind, Value};
 use highwater_connect_api::{
     Access, Committed, Config, Connector, Context, Data, Error, ErrorKind, Flush, Hosts, Origin, Pending, Record,
     Rejections, Result, Sink, SinkBatch, SinkOffsets, Source, SourceOffsets, SourcePartition, Task, TopicIds,
-    TopicPartition, Warnings,
+    TopicPartition, WarningKind, Warnings,
 };
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
@@ -19,12 +19,12 @@ use crate::discover;
 
 const KEYS: &str = r#"[{"name": "token", "type": "password"}, {"name": "file", "type": "path"}, {"name": "host", "type": "host"}, {"name": "size", "type": "integer", "default": "7"}]"#;
 
-/// A folder of `plugin.path`.
-struct Folder(TempDir);
+/// A folder of `plugin.path`, and the warnings of the tasks that are started from it.
+struct Folder(TempDir, Warnings);
 
 impl Folder {
     fn new() -> Self {
-        Self(tempfile::tempdir().unwrap())
+        Self(tempfile::tempdir().unwrap(), Warnings::default())
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -48,7 +48,8 @@ impl Folder {
 
     async fn start(&self, manifest: &str, cases: &str, properties: &[(&str, &str)]) -> Result<Task> {
         let program = self.program(manifest, cases).await;
-        program.start(context(&*program, properties), SourceOffsets::new()).await
+        let context = Context { warnings: self.1.clone(), ..context(&*program, properties) };
+        program.start(context, SourceOffsets::new()).await
     }
 
     async fn source(&self, manifest: &str, poll: &str, properties: &[(&str, &str)]) -> Box<dyn Source> {
@@ -282,7 +283,7 @@ async fn a_sink_resumes_rejects_and_acknowledges() {
         requests.iter().map(|it| &it.0).collect::<Vec<_>>(),
         ["start", "open", "put", "flush", "close", "flush"]
     );
-    assert_eq!(requests[1].1, json!({"partitions": [offset(4)]}));
+    assert_eq!(requests[1].1, json!({"partitions": [offset(4)], "topic_ids": {}}));
     assert_eq!(
         (&requests[2].1["records"][1]["value"], &requests[2].1["records"][1]["origin"]),
         (&json!(11), &offset(11))
@@ -310,4 +311,40 @@ async fn a_sink_that_responds_without_reading_has_not_taken_the_records() {
     let mut sink = folder.sink("start) reply {}; id=2; reply {}; tail -f /dev/null;;").await;
     batch.records[0].value = Data::schemaless(Value::String("x".repeat(2 << 20)));
     assert!(sink.put(batch, &mut Skipped::default()).await.unwrap_err().cause.contains("it has not read the request"));
+}
+
+#[tokio::test]
+async fn a_position_in_a_deleted_topic_is_discarded_and_one_without_an_id_is_adopted() {
+    for (stored_id, committed, resumed, warnings) in
+        [(Some("new"), None, 10, 0), (Some("old"), Some(10), 0, 1), (None, Some(4), 10, 0), (None, None, 10, 1)]
+    {
+        let folder = Folder::new();
+        let result = json!({"offsets": [{"topic": "t", "partition": 0, "offset": 10, "topic_id": stored_id}]});
+        let mut sink = folder.sink(&format!("open) reply '{result}';;")).await;
+        let committed = committed.into_iter().map(|offset| (partition(), offset)).collect();
+        let topic_ids = [("t".to_owned(), "new".to_owned())].into();
+
+        assert_eq!(sink.open(&[partition()], &committed, &topic_ids).await, Ok([(partition(), resumed)].into()));
+        assert_eq!(folder.1.active().len(), warnings);
+        sink.flush(Flush::Due).await.unwrap();
+        assert_eq!(folder.requests()[2].1["offsets"][0]["offset"], resumed);
+    }
+}
+
+#[tokio::test]
+async fn a_program_reports_what_it_does_not_deliver_without_secrets() {
+    let warning = json!({"kind": "stalled_input", "subject": "queue", "message": "hunter2 has expired"});
+    let first = json!({"id": 2, "result": {"unreadable": ["row 7: hunter2"]}, "warnings": [warning], "skipped": 3});
+    let last = json!({"id": 4, "result": {}, "warnings": []});
+    let poll = format!("case $id in 2) echo '{first}';; 3) reply {{}};; 4) echo '{last}';; esac");
+    let folder = Folder::new();
+    let mut source = folder.source("", &poll, &[("token", "hunter2")]).await;
+
+    assert_eq!(source.poll().await.unwrap().unreadable, [Error::data("row 7: [hidden]")]);
+    source.poll().await.unwrap();
+    let raised = folder.1.active().remove(0);
+    assert_eq!((raised.kind, raised.message.as_str()), (WarningKind::StalledInput, "[hidden] has expired"));
+
+    source.poll().await.unwrap();
+    assert_eq!((folder.1.active(), folder.1.skipped()), (vec![], 3));
 }
