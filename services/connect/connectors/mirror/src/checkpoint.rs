@@ -12,13 +12,14 @@ use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
 use highwater_client::Session;
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position};
 use highwater_connect_api::{
-    Context, Error, Object, Pending, Properties, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
-    SourcePartition, TopicPartition,
+    Context, Error, Object, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition,
+    TopicPartition, WarningKind, Warnings,
 };
 use highwater_wire::Uuid;
 use serde_json::json;
 use tokio::time::timeout;
 
+use crate::client_keys::Role;
 use crate::cluster::{Cluster, Listing, Side};
 use crate::format;
 use crate::groups::GroupOffsets;
@@ -42,6 +43,7 @@ pub(crate) struct CheckpointTask {
     commits: bool,
     schedule: Schedule,
     round: Round,
+    warnings: Warnings,
     /// The last translation for each group and target partition.
     translations: BTreeMap<SourcePartition, Translation>,
 }
@@ -102,6 +104,7 @@ impl CheckpointTask {
             commits: config.boolean("sync.group.offsets.enabled") && !context.is_trial,
             schedule: Schedule::new(intervals.into_iter().flatten().min()),
             round: Round::default(),
+            warnings: context.warnings.clone(),
             translations: offsets.into_iter().filter_map(|(key, it)| Some((key, Translation::parse(&it)?))).collect(),
         })
     }
@@ -127,14 +130,22 @@ impl CheckpointTask {
     async fn begin_round(&mut self) -> Result<Round> {
         let (source, target) = (self.source.list().await?, self.target.list().await?);
         source.is_also(&target, &self.naming)?;
-        if !target.topics.contains_key(&self.reader.partition.topic) {
-            let topic = &self.reader.partition.topic;
-            tracing::warn!("no offsets are translated until a source connector with the same alias creates {topic}");
+
+        let topic = &self.reader.partition.topic;
+        if !target.topics.contains_key(topic) {
+            let message =
+                format!("no offsets are translated until a source connector with the same alias creates {topic}");
+            self.warnings.raise(WarningKind::StalledInput, topic, message);
             return Ok(Round::default());
         }
+        self.warnings.clear(WarningKind::StalledInput, topic);
+
         self.reader.catch_up().await.map_err(|error| Side::Target.blame(error.about(&self.reader.partition)))?;
         let mut groups = self.source.groups().await?;
         groups.retain(|group, _| self.groups.selects(group));
+        self.warnings.retain(WarningKind::Other, |subject| {
+            subject.strip_prefix("group ").is_none_or(|group| groups.contains_key(group))
+        });
         Ok(Round { source, target, groups, log_starts: BTreeMap::new() })
     }
 
@@ -152,8 +163,13 @@ impl CheckpointTask {
             let is_due = |it: &&Step| it.next.replaces(current.get(&it.partition).map(|it| it.0), it.previous);
             let row = |it: &Step| (it.partition.clone(), (it.next.downstream, it.metadata.clone()));
             let due: GroupOffsets = steps.iter().filter(is_due).map(row).collect();
+
+            let subject = format!("group {group}");
             if !due.is_empty() && !self.target.commit(group, &due, &self.round.target).await? {
-                tracing::debug!("group {group} has members in the target, so its offsets there are left alone");
+                let message = format!("{subject} has members in the target, so its offsets are not committed there");
+                self.warnings.raise(WarningKind::Other, &subject, message);
+            } else {
+                self.warnings.clear(WarningKind::Other, &subject);
             }
         }
         Ok(steps)
@@ -186,7 +202,7 @@ impl Source for CheckpointTask {
 
 impl SyncReader {
     fn new(context: &Context, naming: &Naming) -> Result<Self> {
-        let session = Side::Target.session(context, Properties::new(), |config| {
+        let session = Side::Target.session(context, Role::Consumer, |config| {
             let consumer = &mut config.consumer;
             (consumer.isolation, consumer.out_of_range) = (Isolation::ReadCommitted, OutOfRange::Earliest);
             consumer.fetch_wait_max = FETCH_WAIT_MAX;

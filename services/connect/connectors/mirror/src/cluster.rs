@@ -6,13 +6,12 @@ use std::time::Duration;
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{CallError, ClientConfig, Target};
-use highwater_connect_api::{
-    Access, Config, Context, Error, ErrorKind, Properties, Result, TopicPartition, with_prefix,
-};
+use highwater_connect_api::{Access, Context, Error, ErrorKind, Properties, Result, TopicPartition, Warnings};
 use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use highwater_wire::{AnyRequest, ErrorCode, MetadataRequest, RequestMessage, Uuid};
 use tokio::time::{Instant, sleep};
 
+use crate::client_keys::{self, Role};
 use crate::naming::Naming;
 
 /// How long a request may take, and how long transient errors are retried.
@@ -24,6 +23,7 @@ const EARLIEST: i64 = -2;
 /// A connection for administering a cluster.
 pub(crate) struct Cluster {
     pub session: Session,
+    pub warnings: Warnings,
     side: Side,
 }
 
@@ -51,19 +51,14 @@ pub(crate) struct Topic {
 }
 
 impl Side {
-    /// A client of this cluster. `more` are client keys that take precedence, and `adjust` has the last word.
-    pub fn session(
-        self,
-        context: &Context,
-        more: Properties,
-        adjust: impl FnOnce(&mut ClientConfig),
-    ) -> Result<Session> {
-        let (access, mut keys) = match self {
-            Self::Source => (&*context.access, client_keys(&context.config, "source.cluster.")),
-            Self::Target => (&Access::OPERATOR, Properties::clone(&context.cluster)),
+    /// A client of this cluster. `adjust` takes precedence over the keys.
+    pub fn session(self, context: &Context, role: Role, adjust: impl FnOnce(&mut ClientConfig)) -> Result<Session> {
+        let session = if self == Self::Target && !client_keys::names_target(&context.config) {
+            session(&Access::OPERATOR, &context.cluster, adjust)
+        } else {
+            session(&context.access, &client_keys::of(&context.config, self, role), adjust)
         };
-        keys.extend(more);
-        session(access, &keys, adjust).map_err(|error| self.blame(error))
+        session.map_err(|error| self.blame(error))
     }
 
     /// The same error, with the cluster's name.
@@ -72,7 +67,11 @@ impl Side {
     }
 
     pub fn session_error(self, error: SessionError) -> Error {
-        let keys = if self == Self::Source { "the keys source.cluster.*" } else { "the worker's client keys" };
+        let keys = if self == Self::Source {
+            "the keys source.cluster.*"
+        } else {
+            "the keys target.cluster.* or the worker's"
+        };
         match error {
             SessionError::Refused(_) => Error::config(error).with_remedy(format_args!("Check TLS and SASL in {keys}.")),
             SessionError::NoBroker(_) | SessionError::Call(CallError::NotSent(_) | CallError::Unanswered(_)) => {
@@ -85,26 +84,28 @@ impl Side {
 
 impl Cluster {
     pub fn source(context: &Context) -> Result<Self> {
-        Ok(Self { session: Side::Source.session(context, Properties::new(), |_| ())?, side: Side::Source })
+        Ok(Self::new(context, Side::Source, Side::Source.session(context, Role::Admin, |_| ())?))
     }
 
     /// The workers' cluster. Fails if the configuration names another one as the target.
     pub async fn target(context: &Context) -> Result<Self> {
-        let mut own = Self { session: Side::Target.session(context, Properties::new(), |_| ())?, side: Side::Target };
-        if context.config.list("target.cluster.bootstrap.servers").is_empty() {
-            return Ok(own);
+        let mut target = Self::new(context, Side::Target, Side::Target.session(context, Role::Admin, |_| ())?);
+        if !client_keys::names_target(&context.config) {
+            return Ok(target);
         }
-        let named = async {
-            let session = session(&context.access, &client_keys(&context.config, "target.cluster."), |_| ())?;
-            Self { session, side: Side::Target }.id().await
-        };
+
+        let mut own = Self::new(context, Side::Target, session(&Access::OPERATOR, &context.cluster, |_| ())?);
         let remedy = "Remove the keys target.cluster.*, or run the connector on workers of that cluster.";
-        if named.await.map_err(|error| error.with_remedy(remedy))? != own.id().await? {
+        if target.id().await.map_err(|error| error.with_remedy(remedy))? != own.id().await? {
             return Err(
                 Error::config("target.cluster.bootstrap.servers is not the workers' cluster").with_remedy(remedy)
             );
         }
-        Ok(own)
+        Ok(target)
+    }
+
+    fn new(context: &Context, side: Side, session: Session) -> Self {
+        Self { session, warnings: context.warnings.clone(), side }
     }
 
     pub async fn call<R>(&mut self, target: Target, request: R) -> Result<R::Response>
@@ -215,12 +216,6 @@ pub(crate) fn check(code: i16, message: Option<&str>) -> Result<()> {
             .with_remedy("Grant the ACL to the user with which the connector reaches that cluster."),
         _ => Error::failed(cause()),
     })
-}
-
-fn client_keys(config: &Config, prefix: &str) -> Properties {
-    let mut keys = with_prefix(config.properties(), prefix);
-    keys.remove("alias");
-    keys
 }
 
 fn session(access: &Access, keys: &Properties, adjust: impl FnOnce(&mut ClientConfig)) -> Result<Session> {

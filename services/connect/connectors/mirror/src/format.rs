@@ -8,12 +8,24 @@ use bytes::{Buf, BufMut, Bytes};
 use highwater_base::ids::PartitionIndex;
 use highwater_connect_api::model::{Kind, Schema, Type, Value};
 use highwater_connect_api::{Data, Object, Record, SourceOffset, SourcePartition, TopicPartition};
+use highwater_wire::Uuid;
 use serde_json::json;
+
+use crate::replica::TopicIds;
 
 /// The version in front of the values of checkpoints and heartbeats.
 const VERSION: i16 = 0;
 
 static BYTES: LazyLock<Arc<Schema>> = LazyLock::new(|| Arc::new(Schema::new(Type::optional(Kind::Bytes))));
+
+/// The stored position in a source partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StoredPosition {
+    /// The offset of the next record to copy.
+    pub next: i64,
+    /// Zero in the positions of Java, of users and of earlier versions.
+    pub ids: TopicIds,
+}
 
 /// A key, a value or a header that is passed through.
 pub(crate) fn data(bytes: Option<Bytes>) -> Data {
@@ -26,18 +38,30 @@ pub(crate) fn source_partition(alias: &str, partition: &TopicPartition) -> Sourc
     SourcePartition::new([("cluster", json!(alias)), ("topic", json!(topic)), ("partition", json!(index.0))])
 }
 
-/// The position after the record at `last`.
-pub(crate) fn position(partition: SourcePartition, last: i64) -> SourceOffset {
-    SourceOffset { partition, offset: Some(Object::from_iter([("offset".to_owned(), json!(last))])) }
+/// The position after the record at `last`: Java's `offset`, and the topic ids, which Java ignores.
+pub(crate) fn position(partition: SourcePartition, last: i64, ids: TopicIds) -> SourceOffset {
+    let mut offset = Object::from_iter([("offset".to_owned(), json!(last))]);
+    for (field, id) in [("topic_id", ids.source), ("target_topic_id", ids.target)] {
+        if id != Uuid::ZERO {
+            offset.insert(field.to_owned(), json!(id.to_string()));
+        }
+    }
+    SourceOffset { partition, offset: Some(offset) }
 }
 
-/// The alias, the partition and the next offset in a stored position.
-pub(crate) fn parse_position(partition: &SourcePartition, offset: &Object) -> Option<(String, TopicPartition, i64)> {
+/// The alias, the partition and the position in a source offset.
+pub(crate) fn parse_position(
+    partition: &SourcePartition,
+    offset: &Object,
+) -> Option<(String, TopicPartition, StoredPosition)> {
     let fields = partition.fields();
     let index = i32::try_from(fields.get("partition")?.as_u64()?).ok()?;
     let partition = TopicPartition::new(fields.get("topic")?.as_str()?, PartitionIndex(index));
     let next = offset.get("offset")?.as_i64()?.checked_add(1).filter(|next| *next >= 0)?;
-    Some((fields.get("cluster")?.as_str()?.to_owned(), partition, next))
+
+    let id = |field| offset.get(field).map_or(Some(Uuid::ZERO), |id| id.as_str()?.parse().ok());
+    let ids = TopicIds { source: id("topic_id")?, target: id("target_topic_id")? };
+    Some((fields.get("cluster")?.as_str()?.to_owned(), partition, StoredPosition { next, ids }))
 }
 
 /// A group's offset in a partition of the target, and the offset in the source that it stands for.

@@ -8,6 +8,7 @@ use highwater_connect_api::{Context, Pending, Result, Source, SourceBatch, Sourc
 use crate::cluster::Cluster;
 use crate::format;
 use crate::naming::{HEARTBEATS, Naming};
+use crate::replica::TopicIds;
 use crate::schedule::Schedule;
 
 pub(crate) struct HeartbeatTask {
@@ -38,7 +39,7 @@ impl Source for HeartbeatTask {
             let partition = SourcePartition::new([("sourceClusterAlias", &**source), ("targetClusterAlias", target)]);
             Ok(SourceBatch {
                 records: vec![format::heartbeat(&self.topic, source, target, Clock::start().now().wall.0)],
-                offsets: vec![format::position(partition, 0)],
+                offsets: vec![format::position(partition, 0, TopicIds::default())],
                 ..SourceBatch::default()
             })
         })

@@ -14,7 +14,7 @@ const REPLICAS: KeyType = KeyType::Integer(-1, i16::MAX as i64);
 macro_rules! with_common {
     ($($key:expr),* $(,)?) => {
         &[ALIAS, $($key,)* TARGET_ALIAS, POLICY, SEPARATOR, INTERNAL_SEPARATOR, ENABLED, TARGET_SERVERS,
-          SOURCE_CLIENT, TARGET_CLIENT, CLUSTERS, OTHER_CLIENTS, METRICS]
+          SOURCE_CLIENT, TARGET_CLIENT, ADMIN_CLIENT, CLUSTERS, PRODUCERS, METRICS, FORWARDING_ADMIN]
     };
 }
 
@@ -58,12 +58,7 @@ pub(crate) const SOURCE: Description = Description {
         )
         .aliases(&["source.consumer.auto.offset.reset"])
         .default("earliest"),
-        Key::new(
-            "consumer.*",
-            KeyType::String,
-            "Client keys for reading the source's records. The isolation level is always `read_committed`.",
-        )
-        .aliases(&["source.consumer.*"]),
+        CONSUMER_CLIENT,
         Key::new(
             "heartbeats.replication.enabled",
             KeyType::Boolean,
@@ -89,8 +84,14 @@ pub(crate) const SOURCE: Description = Description {
         .importance(Importance::Low),
         SYNCS_LOCATION,
         Key::ignored("offset.lag.max", "Every transaction has an offset sync for each of its partitions."),
-        Key::ignored("sync.topic.acls.enabled", "ACLs are not copied.").aliases(&["sync.topic.acls.interval.seconds"]),
-        Key::ignored("refresh.groups.interval.seconds", "Groups are the checkpoint connector's concern."),
+        Key::ignored("sync.topic.acls.interval.seconds", "ACLs are not copied."),
+        Key::unsupported(
+            "sync.topic.acls.enabled",
+            "ACLs are not copied. Create them in the target, and remove this key."
+        )
+        .accepting(&["false"]),
+        Key::unsupported("topics.regex", "Put the pattern into `topics`."),
+        NO_GROUPS,
         Key::ignored("use.incremental.alter.configs", "Configurations are always changed incrementally."),
     ],
 };
@@ -132,6 +133,7 @@ pub(crate) const CHECKPOINT: Description = Description {
         SYNCS_LOCATION,
         Key::ignored("refresh.groups.enabled", "Groups are listed for every translation.")
             .aliases(&["refresh.groups.interval.seconds"]),
+        CONSUMER_CLIENT,
         NO_TOPICS,
     ],
 };
@@ -144,6 +146,14 @@ pub(crate) const HEARTBEAT: Description = Description {
         Key::new("emit.heartbeats.interval.seconds", POSITIVE_SECONDS, "The time between heartbeats.").default("1"),
         Key::new("heartbeats.topic.replication.factor", REPLICAS, "Of the heartbeats' topic.").default("-1"),
         NO_TOPICS,
+        NO_GROUPS,
+        Key::ignored("topics.exclude", "This connector reads no topics.").aliases(&[
+            "topics.blacklist",
+            "topic.filter.class",
+            "consumer.*",
+            "source.consumer.*",
+            "target.consumer.*"
+        ]),
     ],
 };
 
@@ -208,8 +218,24 @@ const SOURCE_CLIENT: Key = Key::new(
     "Client keys for the source, such as `security.protocol`, `ssl.*` and `sasl.*`.",
 );
 
-const TARGET_CLIENT: Key =
-    Key::new("target.cluster.*", KeyType::String, "Client keys for checking `target.cluster.bootstrap.servers`.");
+const TARGET_CLIENT: Key = Key::new(
+    "target.cluster.*",
+    KeyType::String,
+    "Client keys for administering the target. They need `target.cluster.bootstrap.servers`.",
+);
+
+const ADMIN_CLIENT: Key = Key::new("admin.*", KeyType::String, "Client keys for the requests about topics and groups.")
+    .aliases(&["source.admin.*", "target.admin.*"]);
+
+const CONSUMER_CLIENT: Key = Key::new(
+    "consumer.*",
+    KeyType::String,
+    "Client keys for reading records and offset syncs. The isolation level is always `read_committed`.",
+)
+.aliases(&["source.consumer.*", "target.consumer.*"]);
+
+const FORWARDING_ADMIN: Key = Key::unsupported("forwarding.admin.class", "Restrict the connector with ACLs instead.")
+    .accepting(&["org.apache.kafka.clients.admin.ForwardingAdmin"]);
 
 const TOPIC_FILTER: Key = Key::new(
     "topic.filter.class",
@@ -220,19 +246,26 @@ const TOPIC_FILTER: Key = Key::new(
 
 const SYNCS_LOCATION: Key = Key::ignored("offset-syncs.topic.location", "Offset syncs are always in the target.");
 
-const NO_TOPICS: Key = Key::ignored("replication.factor", "It applies to the source connector's topics.");
+const NO_TOPICS: Key = Key::ignored("replication.factor", "It applies to the source connector's topics.").aliases(&[
+    "config.properties.exclude",
+    "config.properties.blacklist",
+    "config.property.filter.class",
+]);
+
+const NO_GROUPS: Key =
+    Key::ignored("refresh.groups.interval.seconds", "Groups are the checkpoint connector's concern.").aliases(&[
+        "groups.exclude",
+        "groups.blacklist",
+        "group.filter.class",
+    ]);
 
 const CLUSTERS: Key = Key::ignored("clusters", "A connector has one source, and the workers' cluster as its target.");
 
-const OTHER_CLIENTS: Key =
-    Key::ignored("producer.*", "The worker's clients write to the target; see `producer.override.*`.").aliases(&[
-        "admin.*",
-        "source.admin.*",
-        "source.producer.*",
-        "target.admin.*",
-        "target.consumer.*",
-        "target.producer.*",
-    ]);
+const PRODUCERS: Key = Key::ignored(
+    "producer.*",
+    "The worker's producer writes to the target; see `producer.override.*`. Its security keys are rejected here.",
+)
+.aliases(&["source.producer.*", "target.producer.*"]);
 
 const METRICS: Key = Key::ignored("metric.reporters", "Metrics are the worker's.")
     .aliases(&["metric.names.formats", "add.source.alias.to.metrics"]);

@@ -10,6 +10,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod checkpoint;
+mod client_keys;
 mod cluster;
 mod format;
 mod groups;
@@ -89,7 +90,11 @@ impl Connector for Mirror {
 
     fn check(&self, config: &Config, _: &Access) -> Vec<Problem> {
         let patterns = self.pattern_keys().iter().filter_map(|key| Filter::patterns(config, key).err());
-        patterns.chain(naming::check(config)).collect()
+        patterns
+            .chain(naming::check(config))
+            .chain(naming::check_flows(config))
+            .chain(client_keys::check(config))
+            .collect()
     }
 
     /// The tasks find their partitions themselves, so a new topic restarts none of them.

@@ -78,6 +78,17 @@ pub(crate) fn check(config: &Config) -> impl Iterator<Item = Problem> {
         .map(|key| Problem::new(key, "must have only letters, digits, '.', '_' and '-', like a topic's name"))
 }
 
+/// Checks the keys of MirrorMaker 2's dedicated mode, such as `a->b.topics`. Ignoring one would copy everything.
+pub(crate) fn check_flows(config: &Config) -> impl Iterator<Item = Problem> {
+    let flow = format!("{}->{}.", config.string("source.cluster.alias"), config.string("target.cluster.alias"));
+    ["topics", "groups"].into_iter().filter_map(move |key| {
+        let name = format!("{flow}{key}");
+        let value = config.properties().get(&name)?;
+        let is_unused = value.trim() != config.properties().get(key).map_or(".*", |value| value.trim());
+        is_unused.then(|| Problem::new(name, format_args!("is a key of the dedicated mode. Set {key} instead.")))
+    })
+}
+
 /// Selects names by two lists of patterns. Exclusion takes precedence.
 #[derive(Debug)]
 pub(crate) struct Filter {

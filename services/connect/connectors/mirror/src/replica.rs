@@ -41,10 +41,18 @@ pub(crate) struct Share {
 }
 
 /// The incarnations of a topic and of its copy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TopicIds {
     pub source: Uuid,
     pub target: Uuid,
+}
+
+/// What [`Replicas::survey`] has found.
+pub(crate) struct Survey {
+    /// The task's partitions. Each has a partition in the target.
+    pub partitions: BTreeMap<TopicPartition, TopicIds>,
+    /// The messages about input that cannot be read now, by their subjects.
+    pub stalls: BTreeMap<String, String>,
 }
 
 impl Share {
@@ -52,6 +60,11 @@ impl Share {
     pub fn partitions(self, topic: &str, count: usize) -> impl Iterator<Item = PartitionIndex> + use<> {
         let first = (self.task + self.count - partition_of_key(topic.as_bytes(), self.count)) % self.count;
         (0..).take(count).skip(first).step_by(self.count).map(PartitionIndex)
+    }
+
+    pub fn contains(self, partition: &TopicPartition) -> bool {
+        let first = self.partitions(&partition.topic, self.count).next();
+        first.is_some_and(|first| first.0 as usize == partition.index.0 as usize % self.count)
     }
 }
 
@@ -78,14 +91,21 @@ impl Replicas {
         self.refresh.is_due() || self.reconfigure.as_ref().is_some_and(Schedule::is_due)
     }
 
-    /// Returns the task's partitions. Each has a partition in the target afterwards.
-    pub async fn survey(&mut self) -> Result<BTreeMap<TopicPartition, TopicIds>> {
+    /// Finds the task's partitions, and creates their copies.
+    pub async fn survey(&mut self) -> Result<Survey> {
         self.refresh.take();
         if self.reconfigure.as_mut().is_some_and(Schedule::take) {
             self.configured.clear();
         }
         let (mut source, mut target) = (self.source.list().await?, self.target.list().await?);
         let is_same_cluster = source.is_also(&target, &self.naming)?;
+
+        let mut stalls = BTreeMap::new();
+        if !source.topics.keys().any(|name| self.selects(name)) {
+            let message = "no topic of the source is selected. Check the key topics, and the ACLs in the source.";
+            stalls.insert("source topics".to_owned(), message.to_owned());
+        }
+
         source.topics.retain(|name, topic| {
             let is_own_copy = is_same_cluster && self.naming.has_passed(name, &self.naming.source);
             self.selects(name) && !is_own_copy && self.share.partitions(name, topic.leaders.len()).next().is_some()
@@ -103,7 +123,16 @@ impl Replicas {
             let own = self.share.partitions(name, topic.leaders.len());
             partitions.extend(own.map(|index| (TopicPartition::new(name, index), ids)));
         }
-        Ok(partitions)
+
+        for partition in partitions.keys().filter(|partition| source.leader(partition).is_none()) {
+            stalls.insert(partition.topic.clone(), format!("{partition} has no leader in the source"));
+        }
+        Ok(Survey { partitions, stalls })
+    }
+
+    /// Whether this task copies the partition if the source has it.
+    pub fn owns(&self, partition: &TopicPartition) -> bool {
+        self.selects(&partition.topic) && self.share.contains(partition)
     }
 
     fn selects(&self, topic: &str) -> bool {

@@ -2,32 +2,37 @@
 //!
 //! Invariants:
 //! * A batch's offsets name its last record in each partition.
+//! * A position applies only to the source topic whose id it has. One without an id is adopted, and stored again.
 //! * The offset syncs of a transaction describe exactly the batches in it.
 //! * The worker can commit before the task talks to a controller, which may take long.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_base::ids::Offset;
 use highwater_client::{Clock, Session};
 use highwater_client_machine::{Command, Completion, ConsumeError, Isolation, OutOfRange, OutgoingRecord, Position};
 use highwater_connect_api::{
     Committed, Context, Error, Header, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffsets,
-    SourcePartition, TopicPartition, with_prefix,
+    SourcePartition, TopicPartition, WarningKind, Warnings,
 };
-use highwater_wire::{ErrorCode, records};
+use highwater_wire::{ErrorCode, Uuid, records};
 use tokio::time::{Instant, timeout_at};
 
+use crate::client_keys::Role;
 use crate::cluster::{Side, check};
-use crate::format;
-use crate::replica::{Replicas, TopicIds};
+use crate::format::{self, StoredPosition};
+use crate::replica::{Replicas, Survey, TopicIds};
 use crate::schedule::POLL_WAIT_MAX;
 use crate::syncs::OffsetSync;
 
 const BATCH_RECORDS_MAX: usize = 4096;
 const BATCH_BYTES_MAX: usize = 4 << 20;
-/// The most bytes of one fetch response, unless `consumer.fetch.max.bytes` is set.
-const FETCH_BYTES_MAX: i32 = 8 << 20;
+/// The subject of the warning about a broker that cannot be reached. No topic has this name.
+const UNREACHABLE: &str = "source brokers";
+/// How long that warning outlasts the last failed connection.
+const UNREACHABLE_LINGER: Duration = Duration::from_secs(30);
 
 pub(crate) struct SourceTask {
     replicas: Replicas,
@@ -35,12 +40,15 @@ pub(crate) struct SourceTask {
     /// Where to go without a valid offset; `None` to fail.
     reset: Option<Position>,
     syncs_topic: Option<Arc<str>>,
-    /// The next offset of each partition when the task started.
-    stored: BTreeMap<TopicPartition, i64>,
+    /// The position in each partition when the task started.
+    stored: BTreeMap<TopicPartition, StoredPosition>,
     partitions: BTreeMap<TopicPartition, Copied>,
     fetched: VecDeque<(TopicPartition, std::vec::IntoIter<records::Record>)>,
     /// What the last batch has told the worker.
     has_more: bool,
+    warnings: Warnings,
+    /// When a connection to the source last failed.
+    unreachable_at: Option<Instant>,
 }
 
 /// A source partition.
@@ -50,6 +58,8 @@ struct Copied {
     ids: TopicIds,
     /// Where reading starts, or goes on after an interruption.
     position: Position,
+    /// Whether the position has to be stored even if no record follows it.
+    is_dirty: bool,
     is_assigned: bool,
     /// Whether the last fetch has stopped before the end.
     is_behind: bool,
@@ -77,7 +87,7 @@ impl SourceTask {
         let positions = offsets.iter().filter_map(|(partition, offset)| format::parse_position(partition, offset));
         let stored = positions.filter(|(alias, ..)| *alias == replicas.naming.source);
         let mut task = Self {
-            stored: stored.map(|(_, partition, next)| (partition, next)).collect(),
+            stored: stored.map(|(_, partition, position)| (partition, position)).collect(),
             replicas,
             consumer: consumer(context)?,
             reset: match config.string("consumer.auto.offset.reset") {
@@ -89,6 +99,8 @@ impl SourceTask {
             partitions: BTreeMap::new(),
             fetched: VecDeque::new(),
             has_more: false,
+            warnings: context.warnings.clone(),
+            unreachable_at: None,
         };
         task.refresh().await?;
         Ok(task)
@@ -109,7 +121,12 @@ impl SourceTask {
                 self.handle(completion)?;
             }
         }
+        if self.unreachable_at.take_if(|at| at.elapsed() >= UNREACHABLE_LINGER).is_some() {
+            self.warnings.clear(WarningKind::StalledInput, UNREACHABLE);
+        }
+
         let mut batch = self.take_batch();
+        self.add_dirty_positions(&mut batch);
         self.has_more = !self.fetched.is_empty() || self.partitions.values().any(|copied| copied.is_behind);
         (batch.has_more, batch.lag) = (self.has_more, self.lag(batch.records.last()));
         Ok(batch)
@@ -117,7 +134,9 @@ impl SourceTask {
 
     /// Starts reading new partitions, and stops reading those that are gone.
     async fn refresh(&mut self) -> Result<()> {
-        let found = self.replicas.survey().await?;
+        let Survey { partitions: found, stalls } = self.replicas.survey().await?;
+        self.report_stalls(&found, stalls);
+
         for (partition, copied) in &mut self.partitions {
             if !found.contains_key(partition) && std::mem::take(&mut copied.is_assigned) {
                 copied.is_behind = false;
@@ -126,15 +145,11 @@ impl SourceTask {
         }
         let mut commands = Vec::new();
         for (partition, ids) in found {
-            let copied = self.copied(&partition, ids);
-            if copied.ids.target != ids.target {
-                return Err(Error::failed(format_args!("topic {} was deleted in the target", copied.remote))
-                    .with_remedy("Reset the connector's offsets to copy its earlier records again."));
+            if !self.partitions.contains_key(&partition) {
+                self.partitions.insert(partition.clone(), self.resume(&partition, ids));
             }
-            if copied.ids.source != ids.source {
-                tracing::warn!("{partition} was deleted and created again in the source, and is copied from its start");
-                (copied.ids, copied.position, copied.is_assigned) = (ids, Position::Earliest, false);
-            }
+            let copied = self.partitions.get_mut(&partition).expect("it was just inserted");
+            copied.bind(&partition.topic, ids, &self.warnings)?;
             if !std::mem::replace(&mut copied.is_assigned, true) {
                 commands.push(Command::Assign { partition, from: copied.position });
             }
@@ -143,21 +158,47 @@ impl SourceTask {
         Ok(())
     }
 
-    fn copied(&mut self, partition: &TopicPartition, ids: TopicIds) -> &mut Copied {
-        let naming = &self.replicas.naming;
-        self.partitions.entry(partition.clone()).or_insert_with(|| {
-            let stored = self.stored.get(partition).map(|next| Position::Offset(Offset(*next)));
-            Copied {
-                key: format::source_partition(&naming.source, partition),
-                remote: naming.remote(&partition.topic).into(),
-                ids,
-                position: stored.or(self.reset).unwrap_or(Position::Earliest),
-                is_assigned: false,
-                is_behind: false,
-                open: None,
-                last_sync: None,
+    /// Replaces the warnings about stalled input with `stalls` and with those about topics that are gone.
+    fn report_stalls(&self, found: &BTreeMap<TopicPartition, TopicIds>, mut stalls: BTreeMap<String, String>) {
+        for partition in self.stored.keys().chain(self.partitions.keys()) {
+            if !found.contains_key(partition) && self.replicas.owns(partition) {
+                let message = format!(
+                    "the source no longer lists {partition}. Check its ACLs; if it was deleted, delete its offset."
+                );
+                stalls.insert(partition.topic.clone(), message);
             }
-        })
+        }
+
+        self.warnings
+            .retain(WarningKind::StalledInput, |subject| subject == UNREACHABLE || stalls.contains_key(subject));
+        for (subject, message) in stalls {
+            self.warnings.raise(WarningKind::StalledInput, &subject, message);
+        }
+    }
+
+    /// The state of a partition that this run has not read yet. It keeps the stored id of the source topic.
+    fn resume(&self, partition: &TopicPartition, ids: TopicIds) -> Copied {
+        let naming = &self.replicas.naming;
+        let remote = naming.remote(&partition.topic);
+        let stored = self.stored.get(partition);
+        let stored_ids = stored.map_or(ids, |stored| stored.ids);
+        if is_recreated(stored_ids.target, ids.target) && !is_recreated(stored_ids.source, ids.source) {
+            self.warnings.raise(WarningKind::LostInput, &remote, deleted_copy(&remote));
+        }
+
+        let position = stored.map(|stored| Position::Offset(Offset(stored.next)));
+        let position = position.or(self.reset).unwrap_or(Position::Earliest);
+        Copied {
+            key: format::source_partition(&naming.source, partition),
+            remote: remote.into(),
+            ids: TopicIds { source: stored_ids.source, ..ids },
+            position,
+            is_dirty: stored_ids != ids || position == Position::Latest,
+            is_assigned: false,
+            is_behind: false,
+            open: None,
+            last_sync: None,
+        }
     }
 
     fn handle(&mut self, completion: Completion) -> Result<()> {
@@ -170,7 +211,7 @@ impl SourceTask {
                 self.partitions.entry(partition).and_modify(|copied| {
                     copied.is_behind = false;
                     // Otherwise an interruption would look the end up again, and skip what has arrived since.
-                    if copied.position == Position::Latest {
+                    if !matches!(copied.position, Position::Offset(_)) {
                         copied.position = Position::Offset(offset);
                     }
                 });
@@ -179,13 +220,20 @@ impl SourceTask {
                 let position = self.position_after(&partition, &error).map_err(|it| it.about(&partition));
                 let position = position.map_err(|error| Side::Source.blame(error))?;
                 self.partitions.entry(partition).and_modify(|copied| {
-                    (copied.position, copied.is_assigned, copied.is_behind) =
-                        (position.unwrap_or(copied.position), false, false);
+                    copied.position = position.unwrap_or(copied.position);
+                    copied.is_dirty |= position.is_some();
+                    copied.is_assigned = false;
+                    copied.is_behind = false;
                 });
                 self.replicas.refresh.hurry();
             }
             // The client retries for ever. A refresh fails the task if the whole cluster is gone.
-            Completion::Unreachable { .. } => self.replicas.refresh.hurry(),
+            Completion::Unreachable { address, reason, .. } => {
+                let message = format!("the source's broker {address} cannot be reached: {reason}");
+                self.warnings.raise(WarningKind::StalledInput, UNREACHABLE, message);
+                self.unreachable_at = Some(Instant::now());
+                self.replicas.refresh.hurry();
+            }
             // The others belong to producers and groups.
             _ => {}
         }
@@ -197,7 +245,9 @@ impl SourceTask {
         match error {
             ConsumeError::Refused(ErrorCode::UnknownTopicOrPartition) => Ok(None),
             ConsumeError::OutOfRange(_) if self.reset.is_some() => {
-                tracing::warn!("{partition} in the source: {error}; records may have been deleted before their copy");
+                let message =
+                    format!("{partition} in the source: {error}; records may have been deleted before their copy");
+                self.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
                 Ok(self.reset)
             }
             ConsumeError::OutOfRange(_) => Err(Error::config(error)
@@ -220,7 +270,7 @@ impl SourceTask {
                 batch.records.push(copied.pass(partition.index.0, record));
             }
             if let Some(span) = copied.open.filter(|_| batch.records.len() > before) {
-                batch.offsets.push(format::position(copied.key.clone(), span.end - 1));
+                batch.offsets.push(format::position(copied.key.clone(), span.end - 1, copied.ids));
             }
             if records.len() > 0 {
                 break;
@@ -228,6 +278,20 @@ impl SourceTask {
             self.fetched.pop_front();
         }
         batch
+    }
+
+    /// Adds the positions that have changed without a record: by a reset, or by new topic ids.
+    fn add_dirty_positions(&mut self, batch: &mut SourceBatch) {
+        // A position may be past records that are fetched but not handed on yet.
+        if !self.fetched.is_empty() {
+            return;
+        }
+        for copied in self.partitions.values_mut().filter(|copied| copied.is_dirty) {
+            if let Position::Offset(next) = copied.position {
+                batch.offsets.push(format::position(copied.key.clone(), next.0 - 1, copied.ids));
+                copied.is_dirty = false;
+            }
+        }
     }
 
     /// Unknown while that of any partition is, since operators take 0 for a complete copy.
@@ -260,6 +324,28 @@ impl Source for SourceTask {
 }
 
 impl Copied {
+    /// Takes the current topic ids, and starts over if the source topic is another one.
+    fn bind(&mut self, topic: &str, ids: TopicIds, warnings: &Warnings) -> Result<()> {
+        if is_recreated(self.ids.target, ids.target) {
+            return Err(deleted_copy(&self.remote));
+        }
+        if is_recreated(self.ids.source, ids.source) {
+            let message = format!(
+                "topic {topic} was deleted and created again in the source, and is copied from its start. The last \
+                 records of the deleted topic may not have been copied."
+            );
+            warnings.raise(WarningKind::LostInput, topic, message);
+            self.position = Position::Earliest;
+            self.is_assigned = false;
+            // An offset sync must not span both topics.
+            self.open = None;
+        }
+
+        self.is_dirty |= self.ids != ids;
+        self.ids = ids;
+        Ok(())
+    }
+
     /// Moves past a record, and returns its copy.
     fn pass(&mut self, partition: i32, record: records::Record) -> Record {
         let span = self.open.get_or_insert(Span { start: record.offset, end: 0, count: 0 });
@@ -277,12 +363,18 @@ impl Copied {
     }
 }
 
+/// Whether two ids are of different topics. Zero stands for an unknown id.
+fn is_recreated(earlier: Uuid, current: Uuid) -> bool {
+    earlier != current && earlier != Uuid::ZERO && current != Uuid::ZERO
+}
+
+fn deleted_copy(topic: &str) -> Error {
+    Error::failed(format_args!("topic {topic} was deleted in the target"))
+        .with_remedy("Reset the connector's offsets to copy its earlier records again.")
+}
+
 fn consumer(context: &Context) -> Result<Session> {
-    let mut keys = with_prefix(context.config.properties(), "consumer.");
-    keys.extend(with_prefix(context.config.properties(), "source.consumer."));
-    keys.retain(|key, _| !key.starts_with("override."));
-    keys.entry("fetch.max.bytes".to_owned()).or_insert_with(|| FETCH_BYTES_MAX.to_string());
-    Side::Source.session(context, keys, |config| {
+    Side::Source.session(context, Role::Consumer, |config| {
         (config.consumer.isolation, config.consumer.out_of_range) = (Isolation::ReadCommitted, OutOfRange::Fail);
     })
 }

@@ -10,10 +10,12 @@ use serde_json::json;
 
 use super::*;
 use crate::checkpoint::Translation;
-use crate::cluster::Listing;
+use crate::client_keys::Role;
+use crate::cluster::{Listing, Side};
+use crate::format::StoredPosition;
 use crate::keys::IDENTITY_POLICY;
 use crate::naming::Naming;
-use crate::replica::Share;
+use crate::replica::{Share, TopicIds};
 use crate::topics::{ConfigRules, Settings};
 
 fn config(mirror: Mirror, pairs: &[(&str, &str)]) -> Config {
@@ -102,6 +104,11 @@ fn every_partition_has_one_task_and_a_topic_is_spread_evenly() {
         all.sort_unstable();
         assert_eq!(all, (0..count as i32).collect::<Vec<_>>());
         assert!(shares.iter().all(|share| share.len() <= count.div_ceil(tasks)), "{shares:?}");
+
+        for index in all {
+            let partition = TopicPartition::new(topic, PartitionIndex(index));
+            assert_eq!(Share { task: 0, count: tasks }.contains(&partition), shares[0].contains(&index));
+        }
     }
 }
 
@@ -117,10 +124,14 @@ async fn tasks_pass_bytes_through_unless_a_converter_is_named() {
 
 #[tokio::test]
 async fn positions_have_javas_format_and_others_are_refused() {
-    let position = format::position(format::source_partition("old", &orders(2)), 41);
+    let ids = TopicIds { source: Uuid(1), target: Uuid(2) };
+    let position = format::position(format::source_partition("old", &orders(2)), 41, ids);
     assert_eq!(position.partition.to_string(), r#"{"cluster":"old","partition":2,"topic":"orders"}"#);
     let parsed = format::parse_position(&position.partition, position.offset.as_ref().unwrap());
-    assert_eq!(parsed, Some(("old".to_owned(), orders(2), 42)));
+    assert_eq!(parsed, Some(("old".to_owned(), orders(2), StoredPosition { next: 42, ids })));
+    let (.., of_java) =
+        format::parse_position(&position.partition, json!({"offset": 41}).as_object().unwrap()).unwrap();
+    assert_eq!(of_java, StoredPosition { next: 42, ids: TopicIds::default() });
 
     let is_accepted = async |partition: &SourcePartition, offset: serde_json::Value| {
         let offset = SourceOffset { partition: partition.clone(), offset: offset.as_object().cloned() };
@@ -193,4 +204,34 @@ fn offsets_are_read_from_the_response_of_an_old_broker() {
     let topics = vec![OffsetFetchResponseTopic { name: "orders".to_owned(), partitions: vec![row(0, -1), row(1, 5)] }];
     let offsets = groups::offsets_in(OffsetFetchResponse { topics, ..Default::default() }, &Listing::default());
     assert_eq!(offsets.unwrap(), [(orders(1), (5, String::new()))].into());
+}
+
+#[test]
+fn each_client_gets_the_keys_with_its_prefixes() {
+    let keys = [
+        ("source.cluster.sasl.username", "reader"),
+        ("admin.sasl.username", "admin"),
+        ("target.admin.sasl.username", "creator"),
+    ];
+    let config = config(Mirror::Source, &keys);
+    let user = |side, role| client_keys::of(&config, side, role).remove("sasl.username");
+
+    assert_eq!(user(Side::Source, Role::Consumer).unwrap(), "reader");
+    assert_eq!(user(Side::Source, Role::Admin).unwrap(), "admin");
+    assert_eq!(user(Side::Target, Role::Admin).unwrap(), "creator");
+    assert_eq!(user(Side::Target, Role::Consumer), None);
+}
+
+#[test]
+fn a_key_that_secures_or_selects_is_rejected_until_it_has_an_effect() {
+    let problems = |pairs: &[_]| Mirror::Source.check(&config(Mirror::Source, pairs), &Access::OPERATOR);
+    for (ineffective, remedy) in [
+        (("target.cluster.security.protocol", "SSL"), ("target.cluster.bootstrap.servers", "localhost:1")),
+        (("target.producer.security.protocol", "SSL"), ("producer.override.security.protocol", "SSL")),
+        (("producer.sasl.username", "writer"), ("producer.override.sasl.username", "writer")),
+        (("old->target.topics", "orders"), ("topics", "orders")),
+    ] {
+        assert_eq!(problems(&[ineffective])[0].key, ineffective.0);
+        assert_eq!(problems(&[ineffective, remedy]), []);
+    }
 }

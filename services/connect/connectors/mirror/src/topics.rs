@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use highwater_client_machine::Target;
-use highwater_connect_api::{Config, Error, Pattern, Result};
+use highwater_connect_api::{Config, Error, Pattern, Result, WarningKind};
 use highwater_wire::ErrorCode;
 use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -157,18 +157,25 @@ impl Cluster {
         mut settings: Settings,
         send: &impl AsyncFn(&mut Self, Settings, bool) -> Result<Verdict>,
     ) -> Result<()> {
+        let subject = |key: &str| format!("{key} of topic {topic}");
         let mut verdict = send(self, settings.clone(), false).await?;
         if verdict.0 == ErrorCode::InvalidConfig.code() {
             for (key, value) in settings.clone() {
                 let (code, message) = send(self, Settings::from([(key.clone(), value)]), true).await?;
                 if code == ErrorCode::InvalidConfig.code() {
-                    tracing::warn!("{key} of topic {topic} is not copied: {}", message.unwrap_or_default());
+                    let message = format!("{key} of topic {topic} is not copied: {}", message.unwrap_or_default());
+                    self.warnings.raise(WarningKind::Other, &subject(&key), message);
                     settings.remove(&key);
                 }
             }
-            verdict = send(self, settings, false).await?;
+            verdict = send(self, settings.clone(), false).await?;
         }
-        check(verdict.0, verdict.1.as_deref()).map_err(|error| about(topic, error))
+        check(verdict.0, verdict.1.as_deref()).map_err(|error| about(topic, error))?;
+
+        for key in settings.keys() {
+            self.warnings.clear(WarningKind::Other, &subject(key));
+        }
+        Ok(())
     }
 }
 
