@@ -91,8 +91,8 @@ impl WorkerConfig {
             let why = "is not supported; callers authenticate with their Kafka credentials instead";
             return Err(Problem::new("rest.extension.classes", why).into());
         }
-        let operators: Vec<_> = connectors.values().map(|(_, config)| config).chain([written]).collect();
-        let access = access::restrict(&keys, &mut providers, &operators, files)?;
+        let operators: Vec<_> = connectors.values().map(|(_, config)| config).collect();
+        let access = access::restrict(&keys, &mut providers, written, &operators, files)?;
         Ok(Self { keys, connectors, providers: Arc::new(providers), access })
     }
 

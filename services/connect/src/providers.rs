@@ -5,6 +5,7 @@
 //! * What a provider returns is not searched for references.
 //! * Without the operator's word (KIP-993), a configuration from the REST API reads no variable, and no file that a
 //!   connector could not read.
+//! * Whatever the operator allows, it reads neither the files nor the secret variables of the worker's own keys.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,12 +16,17 @@ use highwater_environment::{properties, text};
 
 /// The largest file of a provider, and the largest resolved value.
 const BYTES_MAX: usize = 1024 * 1024;
+/// How the worker's keys end whose variables connectors may share, since they hold no secret.
+const PUBLIC_ENDINGS: [&str; 6] =
+    ["bootstrap.servers", "group.id", ".host.name", ".registry.url", ".replication.factor", ".storage.topic"];
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 
 /// The providers that the worker's file declares.
 #[derive(Debug, Default)]
 pub(crate) struct Providers {
     by_name: BTreeMap<String, Provider>,
+    /// The environment variables that may hold the worker's secrets.
+    own_variables: Vec<String>,
     /// Set by [`restrict`](Self::restrict).
     limits: Option<Limits>,
 }
@@ -55,7 +61,8 @@ impl Providers {
         let names = worker.get("config.providers").map_or("", String::as_str).split(',').map(str::trim);
         let declared = |name: &str| Ok((name.to_owned(), Provider::new(name, worker)?));
         let by_name = names.filter(|name| !name.is_empty()).map(declared).collect::<Result<_>>()?;
-        Ok(Self { by_name, limits: None })
+        let providers = Self { by_name, ..Self::default() };
+        Ok(Self { own_variables: providers.secret_variables_of(worker), ..providers })
     }
 
     /// Lets configurations from the REST API read what `access` allows, or a provider's own folders except `own_files`.
@@ -79,6 +86,21 @@ impl Providers {
     /// Replaces all references. One that cannot be resolved is an error.
     pub fn resolve(&self, config: &Properties, is_operators: bool) -> Result<Properties> {
         config.iter().map(|(key, value)| Ok((key.clone(), self.expand(value, is_operators)?))).collect()
+    }
+
+    fn secret_variables_of(&self, worker: &Properties) -> Vec<String> {
+        let mut variables = Vec::new();
+        for (key, value) in worker {
+            // A URL may have a password or a token in it.
+            let is_public = PUBLIC_ENDINGS.iter().any(|ending| key.ends_with(ending))
+                && self.expand(value, true).is_ok_and(|resolved| !resolved.contains(['@', '?']));
+            for reference in self.references(value) {
+                if !is_public && matches!(reference.provider, Provider::Environment(_)) {
+                    variables.push(reference.key.to_owned());
+                }
+            }
+        }
+        variables
     }
 
     fn expand(&self, value: &str, is_operators: bool) -> Result<String> {
@@ -115,6 +137,12 @@ impl Providers {
             Provider::File(folders) => {
                 let found = properties::parse(&text(folders)?).into_iter().rfind(|(key, _)| key == reference.key);
                 found.map(|(_, value)| value).ok_or_else(|| Error::config("the file has no such key"))
+            }
+            // The C library would take `NAME=start` for a name, and return what follows the next `=` in NAME's value.
+            Provider::Environment(_) if reference.key.contains('=') => Err(Error::config("the name is invalid")),
+            Provider::Environment(_) if !is_operators && self.own_variables.iter().any(|own| own == reference.key) => {
+                Err(Error::config("the worker's own configuration uses the variable")
+                    .with_remedy("Give the connector a variable of its own."))
             }
             Provider::Environment(allowed) if allowed.as_ref().map_or(is_operators, |it| it.matches(reference.key)) => {
                 std::env::var(reference.key).map_err(|_| Error::config("the variable is not set, or is not UTF-8"))
@@ -182,7 +210,7 @@ pub(crate) fn real_paths(list: &str) -> Result<Vec<PathBuf>> {
 }
 
 fn read_file(access: &Access, path: &Path, has_own_folders: bool) -> Result<String> {
-    let remedy = "Choose a file below the provider's param.allowed.paths.";
+    let remedy = "Choose a file below the provider's param.allowed.paths that the worker itself does not use.";
     let path = allowed_path(access, path).map_err(|it| if has_own_folders { it.with_remedy(remedy) } else { it })?;
     // Opening a pipe would block the worker.
     if !path.metadata().map_err(Error::config)?.is_file() {
@@ -227,6 +255,21 @@ mod tests {
         assert!(reads(&allowed, &file("db")) && !reads(&allowed, &file("own")) && !reads("", &file("db")));
         let pattern = |pattern| format!("config.providers.env.param.allowlist.pattern={pattern}");
         assert!(reads(&pattern("P.*"), "env:PATH") && !reads(&pattern("P"), "env:PATH") && !reads("", "env:PATH"));
+    }
+
+    #[test]
+    fn the_rest_api_reads_no_variable_that_may_hold_a_secret_of_the_worker() {
+        for (line, is_shared) in [
+            ("sasl.password=${env:CARGO_PKG_NAME}", false),
+            ("value.converter.schema.registry.url=https://me:${env:CARGO_PKG_NAME}@registry", false),
+            ("bootstrap.servers=${env:CARGO_PKG_NAME}", true),
+        ] {
+            let providers = providers(&format!("config.providers.env.param.allowlist.pattern=.*\n{line}")).unwrap();
+            for reference in ["${env:CARGO_PKG_NAME}", "${env:any:CARGO_PKG_NAME}"] {
+                assert_eq!(providers.expand(reference, false).is_ok(), is_shared, "{line}");
+                assert!(providers.expand(reference, true).is_ok());
+            }
+        }
     }
 
     #[test]

@@ -14,21 +14,23 @@ use crate::providers::{Providers, real_paths};
 /// The worker's environment, and the default data directory of a broker that was started in the same folder.
 const ALWAYS_PROTECTED: [&str; 2] = ["/proc", "highwater-data"];
 
-/// The limits of connectors from the REST API, which are also applied to `providers`. `operators` are the unresolved
-/// contents of the operator's `files`.
+/// The limits of connectors from the REST API, which are also applied to `providers`. `worker` and `connectors` are
+/// the unresolved contents of the operator's `files`.
 pub(super) fn restrict(
     keys: &Config,
     providers: &mut Providers,
-    operators: &[&Properties],
+    worker: &Properties,
+    connectors: &[&Properties],
     files: &[PathBuf],
 ) -> Result<Access> {
     let folders = match keys.optional("connect.allowed.paths") {
         Some(list) => real_paths(list).map_err(|error| error.about("connect.allowed.paths"))?,
         None => Vec::from_iter(default_folder(std::env::current_dir().map_err(Error::config)?, std::env::home_dir())),
     };
-    let stores = operators.iter().copied().chain([keys.properties()]).flat_map(stores);
-    let own_files = real(files.iter().cloned().chain(stores).chain(installation(keys)));
-    let mut protected = real(operators.iter().flat_map(|config| providers.files_of(config)));
+    let stores = connectors.iter().copied().chain([keys.properties()]).flat_map(stores);
+    let own_files =
+        spellings(files.iter().cloned().chain(stores).chain(providers.files_of(worker)).chain(installation(keys)));
+    let mut protected = spellings(connectors.iter().flat_map(|config| providers.files_of(config)));
     // A provider's folder that contains an allowed one would otherwise leave connectors nothing.
     protected.extend(providers.folders().filter(|it| !folders.iter().any(|folder| folder.starts_with(it))).cloned());
     protected.extend(own_files.clone());
@@ -77,13 +79,17 @@ fn installation(keys: &Config) -> Vec<PathBuf> {
         .collect()
 }
 
-/// A path that cannot be resolved here cannot be resolved for a connector either.
-fn real(paths: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
-    paths.filter_map(|path| allowed_path(&Access::OPERATOR, path).ok()).collect()
+/// Each path as it is written, since its links may be redirected later, and as it resolves now.
+fn spellings(paths: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
+    let both = |path: PathBuf| [std::path::absolute(&path).ok(), allowed_path(&Access::OPERATOR, path).ok()];
+    paths.flat_map(both).flatten().collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
     use super::*;
     use crate::config::tests::config;
 
@@ -94,10 +100,37 @@ mod tests {
         assert!(!is_default("/") && !is_default("/users") && !is_default("/users/me"));
     }
 
+    /// A connector's author got the worker's password by repeating its reference.
+    #[test]
+    fn no_provider_and_no_path_leads_to_the_workers_secret_even_after_its_rotation() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name);
+        let located = |text: &str| text.replace('@', folder.path().to_str().unwrap());
+        for name in ["first", "second", "shared"] {
+            fs::write(at(name), "k=v").unwrap();
+        }
+        symlink("first", at("own")).unwrap();
+        let lines = "connect.allowed.paths=@ config.providers=file,dir config.providers.file.param.allowed.paths=@ \
+                     config.providers.dir.param.allowed.paths=@ sasl.password=${file:@/own:k}";
+        let worker = config(&located(lines)).unwrap();
+
+        fs::remove_file(at("own")).unwrap();
+        symlink("second", at("own")).unwrap();
+        fs::hard_link(at("second"), at("hard")).unwrap();
+
+        for name in ["own", "first", "second", "hard", "absent/../own", ".//own", "shared"] {
+            assert_eq!(allowed_path(&worker.access, at(name)).is_ok(), name == "shared", "{name}");
+            for reference in [format!("${{file:@/{name}:k}}"), format!("${{dir:@:{name}}}")] {
+                let resolved = worker.providers.resolve(&[("key".to_owned(), located(&reference))].into(), false);
+                assert_eq!(resolved.is_ok(), name == "shared", "{reference}");
+            }
+        }
+    }
+
     #[test]
     fn the_workers_own_files_are_protected_inside_an_allowed_folder() {
         let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("secrets"), "k=v").unwrap();
+        fs::write(folder.path().join("secrets"), "k=v").unwrap();
         let lines = "connect.allowed.paths=@ plugin.path=@/plugins producer.ssl.keystore.location=@/own.p12 \
                      config.providers=file,dir config.providers.dir.param.allowed.paths=@/mounted \
                      sasl.password=${file:@/secrets:k} offset.storage.file.filename=@/offsets";

@@ -99,10 +99,13 @@ impl Node {
 
     /// What it takes to run a connector's configuration, or with `planned` that of one of its tasks.
     pub fn order(&self, config: &Properties, planned: Option<(u32, &Properties)>) -> Order {
+        let mut additions = planned.map(|(_, of_task)| of_task.clone()).unwrap_or_default();
+        additions.retain(|key, value| config.get(key) != Some(value));
         Order {
             settings: Arc::clone(&self.settings),
             plugins: Arc::clone(&self.plugins),
-            config: planned.map_or(config, |(_, config)| config).clone(),
+            config: config.clone(),
+            planned: additions,
             is_operators: config.get("name").is_some_and(|name| self.settings.is_operators(name, config)),
             task: planned.map_or(0, |(task, _)| task),
         }

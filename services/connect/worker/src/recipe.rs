@@ -28,8 +28,10 @@ const SECRET_BYTES_MIN: usize = 4;
 pub(crate) struct Order {
     pub settings: Arc<Settings>,
     pub plugins: Arc<Plugins>,
-    /// Unresolved. For a task it includes the keys that the connector has planned.
+    /// The connector's, unresolved.
     pub config: Properties,
+    /// The keys that the connector has planned for a task. They may quote the other system, so they are never resolved.
+    pub planned: Properties,
     pub is_operators: bool,
     pub task: u32,
 }
@@ -106,6 +108,7 @@ impl Order {
             let one = Properties::from([(key.clone(), value.clone())]);
             resolved.extend(host.resolve(&one, self.is_operators).map_err(|error| vec![Problem::new(key, error)])?);
         }
+        resolved.extend(self.planned.clone());
         Ok(resolved)
     }
 }

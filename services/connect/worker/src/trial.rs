@@ -34,7 +34,14 @@ pub async fn try_connector(
     count: usize,
     patience: Duration,
 ) -> Result<Vec<Sample>> {
-    let order = Order { settings: Arc::new(settings), plugins: Arc::new(plugins), config, is_operators: true, task: 0 };
+    let order = Order {
+        settings: Arc::new(settings),
+        plugins: Arc::new(plugins),
+        config,
+        planned: Properties::new(),
+        is_operators: true,
+        task: 0,
+    };
     let mut recipe = order.recipe(&*host)?;
     recipe.context.is_trial = true;
     let recipe = recipe.checked()?;
@@ -59,7 +66,7 @@ struct Trial<'a> {
 impl Trial<'_> {
     async fn sample_source(&mut self, mut order: Order, recipe: &Recipe) -> Result<()> {
         let Some(additions) = recipe.connector.plan(&recipe.context, 1).await?.pop() else { return Ok(()) };
-        order.config.extend(additions);
+        order.planned = additions;
         let mut context = order.recipe(&**self.host)?.context;
         context.is_trial = true;
         let task = recipe.connector.start(context, SourceOffsets::new()).await?;
