@@ -22,7 +22,7 @@ pub(crate) enum Command {
     List(Options),
     /// Create a connector from a `.properties` or JSON file.
     Create(Connected<CreateArgs>),
-    /// Show a connector's tasks with their lag and failures. Exits 1 if it or a task has failed.
+    /// Show a connector's tasks with their lag, warnings and failures. Exits 1 if it or a task has failed.
     Status(Connected<Named>),
     /// Pause a connector. Its tasks keep their connections.
     Pause(Connected<Named>),
@@ -185,6 +185,9 @@ fn list(options: &Options) -> Result<(), Failure> {
         let texts = [&status["name"], &status["type"], &status["connector"]["state"]].map(cell);
         let counts = [tasks.len(), count("RUNNING"), count("FAILED")].map(|count| count.to_string());
         table.row([texts, counts].concat());
+        if !options.json {
+            print_warnings(status);
+        }
     }
     Ok(table.print_unless(options.json)?)
 }
@@ -227,10 +230,24 @@ fn status(options: &Options, connector: &Named) -> Result<(), Failure> {
     table.print_unless(options.json)?;
     if options.json {
         json::print(&status)?;
+    } else {
+        print_warnings(&status);
     }
     let failed = jobs.iter().filter(|(_, job)| job["state"] == "FAILED");
     let causes: Vec<_> = failed.map(|(name, job)| format!("{name} has failed: {}", cell(&job["trace"]))).collect();
     if causes.is_empty() { Ok(()) } else { Err(Failure::failed(causes.join("; "))) }
+}
+
+/// They go to standard error, so that a script still reads the table.
+fn print_warnings(status: &Value) {
+    let name = cell(&status["name"]);
+    let tasks = items(&status["tasks"]).iter().map(|task| (format!("task {name}-{}", cell(&task["id"])), task));
+    for (label, job) in [(format!("connector {name}"), &status["connector"])].into_iter().chain(tasks) {
+        for warning in items(&job["warnings"]) {
+            let kind = cell(&warning["kind"]);
+            _ = writeln!(io::stderr(), "highwater connect: warning: {label}: {kind}: {}", cell(&warning["message"]));
+        }
+    }
 }
 
 fn offsets(options: &Options, args: &OffsetsArgs) -> Result<(), Failure> {

@@ -13,6 +13,7 @@
 
 mod commands;
 mod config;
+mod events;
 mod files;
 mod host;
 #[cfg(test)]

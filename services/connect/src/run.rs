@@ -10,6 +10,7 @@ use highwater_environment::signals::Signals;
 use slog::{Logger, info, warn};
 
 use crate::config::{Sources, WorkerConfig, invalid};
+use crate::events;
 use crate::host::Process;
 use crate::plugins::with_programs;
 use crate::server::Server;
@@ -23,6 +24,7 @@ pub(crate) fn run(sources: &Sources, plugins: Plugins) -> Result<(), Failure> {
     // The worker filters its own lines, by levels that can change while it runs.
     let (log, _flushed_when_dropped) = logging::logger(is_json, slog::Level::Debug).map_err(cannot_start)?;
     config.warnings().iter().for_each(|warning| warn!(log, "{}", one_line(warning)));
+    events::forward(&log, config.keys.string("log.level"));
     let process = Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone() };
     let outcome = process.block_on(|host| Box::pin(serve(host, config, plugins, log))).map_err(cannot_start)?;
     outcome.expect("a panic on this thread aborts")

@@ -13,6 +13,7 @@ use serde_json::json;
 use slog::warn;
 
 use crate::config::{Sources, WorkerConfig};
+use crate::events;
 use crate::host::Process;
 use crate::plugins::with_programs;
 use highwater_environment::failure::{Failure, one_line};
@@ -54,6 +55,7 @@ fn sample(args: &Args, plugins: Plugins) -> Result<Vec<Sample>, Failure> {
     };
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
     let (log, _flushed_when_dropped) = logging::logger(false, slog::Level::Warning).map_err(cannot_start)?;
+    events::forward(&log, config.keys.string("log.level"));
     let process = Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone() };
     let (count, patience) = (args.count.into(), Duration::from_secs(args.timeout));
     let outcome = process.block_on(|host| {

@@ -1,7 +1,7 @@
 //! The states of connectors and tasks, and the requests that change them.
 
 use highwater_connect_api::Delivery;
-use highwater_connect_worker::{ConnectorStatus, Restart, Status, Target, Worker};
+use highwater_connect_worker::{ConnectorStatus, Restart, Status, StatusWarning, Target, Worker};
 use highwater_http::Response;
 use serde_json::{Value, json};
 
@@ -47,8 +47,12 @@ pub(crate) fn status_json(worker: &Worker, name: &str, status: &ConnectorStatus)
         task["id"] = json!(id);
         task["last_progress_ms"] = json!(progress.last_progress_ms);
         task["lag"] = json!({ "records": progress.lag_records, "bytes": progress.lag_bytes, "ms": progress.lag_ms });
-        task["records"] =
-            json!({ "total": progress.records, "filtered": progress.filtered, "skipped": progress.skipped });
+        task["records"] = json!({
+            "total": progress.records,
+            "filtered": progress.filtered,
+            "skipped": progress.skipped,
+            "ignored": progress.ignored,
+        });
         task
     };
     let delivery = worker.delivery(name).map(|delivery| match delivery {
@@ -76,6 +80,10 @@ fn job_json(status: &Status, redact: impl Fn(&str) -> String) -> Value {
     // Scripts take the presence of this field for a failure.
     if let Some(trace) = &status.trace {
         job["trace"] = json!(redact(trace));
+    }
+    if !status.warnings.is_empty() {
+        let shown = |StatusWarning { kind, subject, message }: &StatusWarning| json!({ "kind": kind, "subject": redact(subject), "message": redact(message) });
+        job["warnings"] = status.warnings.iter().map(shown).collect();
     }
     job
 }

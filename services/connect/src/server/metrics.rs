@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use highwater_connect_api::WarningKind;
 use highwater_connect_worker::{State, Status, Worker};
 
 pub(super) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -20,6 +21,8 @@ enum Source {
         is_task: bool,
     },
     Task(fn(&Status) -> Option<f64>),
+    /// One series for each kind of warning of each connector and task.
+    Warnings,
 }
 
 /// All metrics, without the prefix `highwater_connect_`.
@@ -28,12 +31,16 @@ pub(crate) const METRICS: &[Metric] = &[
     metric("connectors", "The connectors of the worker's group.", Source::Worker(|it| it.connectors().len())),
     metric("connector_state", "1 for the connector's state, 0 for the others.", Source::State { is_task: false }),
     metric("task_state", "1 for the task's state, 0 for the others.", Source::State { is_task: true }),
+    metric("warnings", "The warnings of a connector or a task, by kind.", Source::Warnings),
     task("task_failures_total", "The task's failures.", |it| Some(it.failures.into())),
     task("task_records_total", "Records committed by a source, or given to a sink.", |it| {
         Some(it.progress.records as f64)
     }),
     task("task_filtered_records_total", "Records dropped by transforms.", |it| Some(it.progress.filtered as f64)),
     task("task_skipped_records_total", "Records skipped because of errors.", |it| Some(it.progress.skipped as f64)),
+    task("task_ignored_records_total", "Records dropped because a key of the connector asks for it.", |status| {
+        Some(status.progress.ignored as f64)
+    }),
     task("task_last_progress_timestamp_seconds", "When the task's offsets last moved.", |it| {
         it.progress.last_progress_ms.map(|ms| ms as f64 / 1000.0)
     }),
@@ -79,6 +86,12 @@ pub(super) fn render(worker: &Worker) -> String {
                     series(&format!("{{{labels},state=\"{name}\"}}"), (*state == status.state).into());
                 }),
                 Source::Task(read) if task.is_some() => _ = read(status).map(|it| series(&format!("{{{labels}}}"), it)),
+                Source::Warnings => {
+                    for kind in WarningKind::ALL.map(WarningKind::name) {
+                        let count = status.warnings.iter().filter(|warning| warning.kind == kind).count();
+                        series(&format!("{{{labels},kind=\"{kind}\"}}"), count as f64);
+                    }
+                }
                 Source::Worker(_) | Source::State { .. } | Source::Task(_) => {}
             }
         }

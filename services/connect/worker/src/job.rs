@@ -3,6 +3,7 @@
 
 mod planner;
 mod runner;
+mod warnings;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,16 +11,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_connect_api::{Error, Result};
+use highwater_connect_api::{Error, Result, Warnings};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use self::warnings::Publisher;
 use crate::node::{Node, Shared};
 use crate::recipe::Order;
 use crate::store::Stored;
 use crate::task::Report;
 use crate::waiting::{Backoff, sleep, timeout};
-use crate::{Level, State, Status, Target};
+use crate::{Level, Progress, State, Status, Target};
 
 const RESTART_BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 /// The longest cause of a failure in a status.
@@ -38,6 +40,8 @@ pub(crate) struct Owned {
     status: Status,
     /// Written by the task's thread. It lasts across restarts.
     report: watch::Sender<Report>,
+    /// Likewise, and copied to `status` without secrets.
+    warnings: Warnings,
     pub revocation: Option<Revocation>,
 }
 
@@ -64,6 +68,8 @@ struct Supervisor {
     job: Job,
     /// The offset of the last request for a restart that it has seen.
     restart_seen: Option<i64>,
+    /// The offset of the connector's configuration that it has seen last.
+    version_seen: Option<i64>,
 }
 
 impl Job {
@@ -92,7 +98,8 @@ impl fmt::Display for Job {
 
 impl Owned {
     pub fn status(&self) -> Status {
-        Status { progress: self.report.borrow().progress, ..self.status.clone() }
+        let progress = Progress { ignored: self.warnings.skipped(), ..self.report.borrow().progress };
+        Status { progress, ..self.status.clone() }
     }
 
     /// The topics that the task has used since the last call.
@@ -113,9 +120,9 @@ pub(crate) fn reassign(node: &Rc<Node>, jobs: &BTreeSet<Job>, generation: i32, r
     });
     for job in new {
         let status = Status { worker_id: node.settings.worker_id.clone(), generation, ..Status::default() };
-        let owned = Owned { status, report: watch::Sender::default(), revocation: None };
+        let owned = Owned { status, report: watch::Sender::default(), warnings: Warnings::default(), revocation: None };
         node.change(|shared| shared.owned.insert(job.clone(), owned));
-        let mut supervisor = Supervisor { node: Rc::clone(node), job, restart_seen: None };
+        let mut supervisor = Supervisor { node: Rc::clone(node), job, restart_seen: None, version_seen: None };
         supervisor.note_restart();
         node.host.spawn(Box::pin(supervisor.supervise()));
     }
@@ -140,6 +147,7 @@ impl Supervisor {
     async fn supervise(mut self) {
         let (node, mut backoff) = (Rc::clone(&self.node), RESTART_BACKOFF);
         loop {
+            self.note_reconfiguration();
             let directive = self.directive(&node.read());
             match directive {
                 Directive::Exit => break,
@@ -165,8 +173,20 @@ impl Supervisor {
         node.change(|shared| shared.owned.remove(&self.job));
     }
 
-    /// Runs the job until it fails or has to stop.
+    /// Runs the job once, and publishes its warnings meanwhile.
     async fn attempt(&self, directive: Directive, order: Order) -> Result<()> {
+        let mut publisher = Publisher::new(&self.node, &self.job, order.secrets(&*self.node.host));
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.run(directive, order) => outcome,
+            never = publisher.keep_publishing() => match never {},
+        };
+        publisher.finish();
+        outcome
+    }
+
+    /// Runs the job until it fails or has to stop.
+    async fn run(&self, directive: Directive, order: Order) -> Result<()> {
         let node = &self.node;
         if self.job.task.is_none() {
             return tokio::select! {
@@ -224,8 +244,16 @@ impl Supervisor {
     fn note_restart(&mut self) {
         if self.restart_seen.is_some() && self.is_restart_requested(&self.node.read()) {
             change_status(&self.node, &self.job, |status| status.state = State::Restarting);
+            warnings::dismiss(&self.node, &self.job);
         }
         self.restart_seen = Some(self.node.read().stores.configs.end() - 1);
+    }
+
+    fn note_reconfiguration(&mut self) {
+        let version = self.stored(&self.node.read()).map(|stored| stored.version);
+        if std::mem::replace(&mut self.version_seen, version) != version {
+            warnings::dismiss(&self.node, &self.job);
+        }
     }
 
     fn note_failure(&self, order: &Order, error: &Error, delay: Duration) {
@@ -248,7 +276,8 @@ impl Supervisor {
     fn order(&self) -> Order {
         let shared = self.node.read();
         let stored = self.stored(&shared).expect("a job that runs exists");
-        self.node.order(&stored.config, self.job.task.map(|task| (task, &stored.tasks[task as usize])))
+        let order = self.node.order(&stored.config, self.job.task.map(|task| (task, &stored.tasks[task as usize])));
+        Order { warnings: shared.owned[&self.job].warnings.clone(), ..order }
     }
 
     fn last_progress(&self) -> Option<i64> {

@@ -21,8 +21,8 @@ pub const COMMON_KEYS: &[Key] = &[
     Key::new(
         "errors.tolerance",
         KeyType::Choice(&["none", "all"]),
-        "With `all`, a record that a converter, a transform or a sink's target rejects is skipped. An outage never \
-         causes a skip.",
+        "With `all`, a record that a source cannot read, or that a converter, a transform or a sink's target rejects, \
+         is skipped. An outage never causes a skip.",
     )
     .default("none"),
     Key::new(

@@ -41,6 +41,8 @@ pub use self::keys::{COMMON_KEYS, SINK_KEYS, SOURCE_KEYS, STEP_KEYS};
 pub use self::outline::{Outline, Section};
 pub use self::settings::{Mode, Settings, StorageTopic};
 pub use self::trial::{Sample, try_connector};
-pub use self::view::{ConnectorInfo, ConnectorStatus, Offsets, Progress, Rejection, State, Status, Target};
+pub use self::view::{
+    ConnectorInfo, ConnectorStatus, Offsets, Progress, Rejection, State, Status, StatusWarning, Target,
+};
 pub use self::waiting::PANICKED;
 pub use self::worker::{Logger, Restart, Worker};

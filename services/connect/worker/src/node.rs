@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use highwater_connect_api::{Access, Plugins, Properties, Result};
+use highwater_connect_api::{Access, Plugins, Properties, Result, Warnings};
 use tokio::sync::{Mutex, Notify};
 
 use crate::job::{Job, Owned};
@@ -108,6 +108,7 @@ impl Node {
             planned: additions,
             is_operators: config.get("name").is_some_and(|name| self.settings.is_operators(name, config)),
             task: planned.map_or(0, |(task, _)| task),
+            warnings: Warnings::default(),
         }
     }
 

@@ -8,8 +8,8 @@ use highwater_base::ids::PartitionIndex;
 use highwater_base::time::WallMs;
 use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::{
-    Access, Config, Converter, Error, ErrorKind, Header, HeaderConverter, Origin, Plugin, Predicate, Problem,
-    Properties, Record, Setup, Side, Transform, Warnings, find_plugin, with_prefix,
+    Access, Config, Context, Converter, Error, ErrorKind, Header, HeaderConverter, Origin, Plugin, Predicate, Problem,
+    Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
 };
 use highwater_wire::records;
 
@@ -179,6 +179,11 @@ impl Retries {
 }
 
 impl Fault {
+    /// For a record that a source could not read.
+    pub fn unreadable(recipe: &Recipe, error: Error) -> Self {
+        Self { stage: "TASK_POLL", class: recipe.connector.description().class(), error }
+    }
+
     /// The error that fails the task, for the record at `place`.
     pub fn into_error(self, place: impl std::fmt::Display) -> Error {
         let simple_name = self.class.rsplit('.').next().unwrap_or_default();
@@ -208,7 +213,7 @@ fn converter<T: ?Sized>(
         }
     };
     let place = Place { class_key: key, prefix: &format!("{key}."), keys, side, access };
-    place.create(plugins, class, recipe.context.is_trial)
+    place.create(plugins, class, &recipe.context)
 }
 
 fn steps(recipe: &Recipe) -> Result<Vec<Step>, Vec<Problem>> {
@@ -249,7 +254,7 @@ fn named<T: ?Sized>(
     let class = config.string("type");
     let side = if class.ends_with("$Key") { Side::Key } else { Side::Value };
     let place = Place { class_key: &format!("{prefix}type"), prefix, keys, side, access: Arc::clone(recipe.access()) };
-    Ok((place.create(plugins, class, recipe.context.is_trial)?, config))
+    Ok((place.create(plugins, class, &recipe.context)?, config))
 }
 
 /// Where in a configuration a plug-in is.
@@ -266,7 +271,7 @@ impl Place<'_> {
         self,
         plugins: &[Plugin<T>],
         class: &str,
-        is_trial: bool,
+        context: &Context,
     ) -> Result<Instance<T>, Vec<Problem>> {
         let Self { class_key, prefix, keys, side, access } = self;
         let plugin = find_plugin(plugins, class, |plugin| &plugin.description)
@@ -276,8 +281,8 @@ impl Place<'_> {
             config: config.map_err(|problems| below(prefix, problems))?,
             side,
             access,
-            is_trial,
-            warnings: Warnings::default(),
+            is_trial: context.is_trial,
+            warnings: context.warnings.clone(),
         };
         let named = plugin.description.classes.iter().find(|it| it.ends_with(class.trim()));
         let class = named.copied().unwrap_or(plugin.description.class());

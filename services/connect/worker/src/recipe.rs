@@ -34,6 +34,7 @@ pub(crate) struct Order {
     pub planned: Properties,
     pub is_operators: bool,
     pub task: u32,
+    pub warnings: Warnings,
 }
 
 /// See the [module](self).
@@ -47,6 +48,9 @@ pub(crate) struct Recipe {
     /// By the worker's keys for sources or for sinks.
     pub directed: Config,
 }
+
+/// The values that providers have supplied, by key.
+pub(crate) struct Secrets(Properties);
 
 /// Which of a connector's clients is meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +83,7 @@ impl Order {
             access: if self.is_operators { settings.operator_access() } else { Arc::clone(&settings.access) },
             cluster: Arc::new(layered(&[&settings.client, &settings.admin])),
             is_trial: false,
-            warnings: Warnings::default(),
+            warnings: self.warnings.clone(),
         };
         let (plugins, connector) = (Arc::clone(&self.plugins), Arc::clone(connector));
         Ok(Recipe { settings, plugins, connector, context, common, directed })
@@ -94,11 +98,15 @@ impl Order {
 
     /// Puts the references to providers back in the place of the values that a message has from them.
     pub fn redact(&self, host: &dyn Host, message: &str) -> String {
-        let resolved = self.resolve(host).unwrap_or_default();
-        let secrets = resolved.iter().filter(|(key, value)| self.config.get(*key) != Some(value));
-        secrets
-            .filter(|(_, value)| value.len() >= SECRET_BYTES_MIN)
-            .fold(message.to_owned(), |text, (key, value)| text.replace(value, &format!("[the value of {key}]")))
+        self.secrets(host).redact(message)
+    }
+
+    pub fn secrets(&self, host: &dyn Host) -> Secrets {
+        let mut resolved = self.resolve(host).unwrap_or_default();
+        resolved.retain(|key, value| {
+            value.len() >= SECRET_BYTES_MIN && self.planned.get(key).or(self.config.get(key)) != Some(value)
+        });
+        Secrets(resolved)
     }
 
     /// Key by key, so that a problem names its key.
@@ -250,6 +258,15 @@ impl Recipe {
             Role::Consumer => &self.settings.consumer,
             Role::Admin => &self.settings.admin,
         }
+    }
+}
+
+impl Secrets {
+    /// The message with the name of a key in the place of its value.
+    pub fn redact(&self, message: &str) -> String {
+        self.0
+            .iter()
+            .fold(message.to_owned(), |text, (key, value)| text.replace(value, &format!("[the value of {key}]")))
     }
 }
 

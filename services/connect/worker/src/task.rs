@@ -10,7 +10,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use highwater_connect_api::{Direction, Error, ErrorKind, Result, Task};
+use highwater_connect_api::{Direction, Error, ErrorKind, Result, Task, WarningKind};
 use tokio::sync::{mpsc, oneshot, watch};
 
 pub(crate) use self::topics::TopicRules;
@@ -102,14 +102,20 @@ impl Run {
         });
     }
 
+    fn tolerates(&self, error: &Error) -> bool {
+        error.kind == ErrorKind::Data && self.recipe.common.string("errors.tolerance") == "all"
+    }
+
     /// Fails unless `errors.tolerance` lets the task skip the record at `place`.
     async fn tolerate(&self, fault: &Fault, place: impl Display) -> Result<()> {
-        if fault.error.kind != ErrorKind::Data || self.recipe.common.string("errors.tolerance") != "all" {
+        if !self.tolerates(&fault.error) {
             return Err(fault.clone().into_error(place));
         }
+
+        let line = format!("skipped {}", fault.clone().into_error(place).cause);
         self.note(|progress| progress.skipped += 1);
+        self.recipe.context.warnings.raise(WarningKind::SkippedRecord, fault.stage, &line);
         if self.recipe.common.boolean("errors.log.enable") {
-            let line = format!("skipped {}", fault.clone().into_error(place).cause);
             self.request(Request::Log(Level::Error, line)).await;
         }
         Ok(())

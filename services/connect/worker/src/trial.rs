@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::{Command, Completion, Event, Operation, Position, Target, TopicPartition, Topics};
-use highwater_connect_api::{Direction, Error, Origin, Plugins, Properties, Record, Result, SourceOffsets, Task};
+use highwater_connect_api::{
+    Direction, Error, Origin, Plugins, Properties, Record, Result, SourceOffsets, Task, Warnings,
+};
 use highwater_wire::metadata::MetadataRequest;
 
-use crate::pipeline::Pipeline;
+use crate::pipeline::{Fault, Pipeline};
 use crate::recipe::{Order, Recipe, Role};
 use crate::task::wrong_direction;
 use crate::waiting::timeout;
-use crate::{Host, Settings};
+use crate::{Host, Level, Settings};
 
 /// One record on its way through a connector.
 #[derive(Clone, Debug)]
@@ -41,7 +43,9 @@ pub async fn try_connector(
         planned: Properties::new(),
         is_operators: true,
         task: 0,
+        warnings: Warnings::default(),
     };
+    let secrets = order.secrets(&*host);
     let mut recipe = order.recipe(&*host)?;
     recipe.context.is_trial = true;
     let recipe = recipe.checked()?;
@@ -52,7 +56,12 @@ pub async fn try_connector(
             Direction::Sink => trial.sample_topics(&recipe).await,
         }
     };
-    timeout(&*host, patience, sampling).await.unwrap_or(Ok(()))?;
+    let outcome = timeout(&*host, patience, sampling).await;
+
+    for line in recipe.context.warnings.take_unlogged() {
+        host.log(Level::Warn, &secrets.redact(&line));
+    }
+    outcome.unwrap_or(Ok(()))?;
     Ok(trial.samples)
 }
 
@@ -83,6 +92,10 @@ impl Trial<'_> {
                 }
                 let after = after.map_err(|fault| fault.into_error("this record"));
                 self.samples.push(Sample { before: Some(before), after });
+            }
+            for error in batch.unreadable.into_iter().take(self.count - self.samples.len()) {
+                let after = Err(Fault::unreadable(recipe, error).into_error("this record"));
+                self.samples.push(Sample { before: None, after });
             }
         }
         Ok(())

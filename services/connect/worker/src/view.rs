@@ -47,6 +47,21 @@ pub struct Status {
     pub restart_at_ms: Option<i64>,
     /// What a task has done on that worker.
     pub progress: Progress,
+    /// What its plug-ins have raised and not cleared.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<StatusWarning>,
+}
+
+/// A [`Warning`](highwater_connect_api::Warning) in a status.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StatusWarning {
+    /// The name of its kind. A newer worker may have written one that this worker does not know.
+    pub kind: String,
+    /// What it concerns.
+    pub subject: String,
+    /// What has happened, and what to do.
+    pub message: String,
 }
 
 /// What a job does.
@@ -78,6 +93,8 @@ pub struct Progress {
     pub filtered: u64,
     /// The records that were skipped because of `errors.tolerance`.
     pub skipped: u64,
+    /// The records that the connector has dropped because one of its keys asks for it.
+    pub ignored: u64,
     /// When its offsets last moved, in milliseconds since the Unix epoch.
     pub last_progress_ms: Option<i64>,
     /// See [`Lag::records`].

@@ -81,6 +81,9 @@ pub(super) const SCHEMAS: &[NamedSchema] = &[
             "trace": {"type": "string", "description": "The cause and the remedy, while it is failed."},
             "failures": {"type": "integer", "description": "How often it has failed on this worker."},
             "last_failure": {"type": ["string", "null"], "description": "The last cause, also once it runs again."},
+            "warnings": {"type": "array", "description": "What it does not deliver. Absent if there is nothing.",
+                         "items": {"type": "object", "required": ["kind", "subject", "message"],
+                                   "additionalProperties": {"type": "string"}}},
             "restart_at_ms": {"type": ["integer", "null"], "description": "When it is restarted, in Unix time."}}}"#,
     ),
     schema(
@@ -90,7 +93,7 @@ pub(super) const SCHEMAS: &[NamedSchema] = &[
             "last_progress_ms": {"type": ["integer", "null"], "description": "When its offsets moved, in Unix time."},
             "lag": {"type": "object", "required": ["records", "bytes", "ms"],
                     "additionalProperties": {"type": ["integer", "null"]}},
-            "records": {"type": "object", "required": ["total", "filtered", "skipped"],
+            "records": {"type": "object", "required": ["total", "filtered", "skipped", "ignored"],
                         "additionalProperties": {"type": "integer"}}}}"##,
     ),
     schema(

@@ -24,13 +24,16 @@ pub(super) async fn run(
     is_current: impl Fn(&Shared) -> bool,
 ) -> Result<()> {
     let (requests, mut received) = mpsc::channel(REQUESTS_MAX);
+    let secrets = order.secrets(&*node.host);
     let task = isolate(&*node.host, &job.to_string(), |host| task::run(host, order, Link { requests, report, stop }));
     let answer = async {
         while let Some(request) = received.recv().await {
             match request {
                 Request::Offsets(reply) => _ = reply.send(starting_offsets(node, job, &is_current).await),
                 Request::Started => note_started(node, job, State::Running),
-                Request::Log(level, line) => node.log(level, Some(&job.connector), format_args!("{job}: {line}")),
+                Request::Log(level, line) => {
+                    node.log(level, Some(&job.connector), format_args!("{job}: {}", secrets.redact(&line)))
+                }
             }
         }
         std::future::pending().await

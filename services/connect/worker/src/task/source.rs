@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use super::{REPORTED_TOPICS_MAX, Request, Run, TopicRules, wrong_direction};
 use crate::Bug;
 use crate::admin::Admin;
-use crate::pipeline::Pipeline;
+use crate::pipeline::{Fault, Pipeline};
 use crate::recipe::Role;
 use crate::session::Producer;
 use crate::store::ConnectorOffsets;
@@ -134,6 +134,7 @@ impl Writer<'_> {
         while let Some(batch) = self.run.unless_stopped(source.poll()).await {
             let batch = batch?;
             let has_more = batch.has_more;
+            self.skip_unreadable(source, &batch.unreadable).await?;
             self.write(batch).await?;
             if !self.is_commit_due(has_more) {
                 continue;
@@ -147,6 +148,17 @@ impl Writer<'_> {
         // The source may have been interrupted in a poll, so it is not asked to confirm. Its successor does.
         if self.is_at_boundary() {
             self.commit(source).await?;
+        }
+        Ok(())
+    }
+
+    async fn skip_unreadable(&mut self, source: &mut dyn Source, unreadable: &[Error]) -> Result<()> {
+        for error in unreadable {
+            // Every restart fails here again, so the batches before would never be committed.
+            if !self.run.tolerates(error) && self.is_at_boundary() {
+                self.commit(source).await?;
+            }
+            self.run.tolerate(&Fault::unreadable(&self.run.recipe, error.clone()), "a record of the input").await?;
         }
         Ok(())
     }
