@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use highwater_base::ids::{BrokerId, PartitionIndex};
+use highwater_base::ids::{BrokerId, PartitionIndex, TopicId};
 use highwater_client_machine::{Target, TopicPartition};
 use highwater_connect_api::{Error, ErrorKind, Result, SinkOffsets};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -49,6 +49,22 @@ impl Admin {
             check(described.error_code, None).map(|()| described.partitions.len())
         };
         self.retry(attempt).await.map_err(|error| error.about(format_args!("topic {}", topic.name)))
+    }
+
+    /// The ids of these topics, if the brokers have ids.
+    pub async fn topic_ids(&self, names: &[&str]) -> Result<BTreeMap<String, TopicId>> {
+        let attempt = async || {
+            let mut ids = BTreeMap::new();
+            for topic in self.metadata(Some(names)).await?.topics {
+                let name = topic.name.unwrap_or_default();
+                check(topic.error_code, None).map_err(|error| error.about(format_args!("topic {name}")))?;
+                if topic.topic_id != Uuid::ZERO {
+                    ids.insert(name, TopicId(topic.topic_id.0));
+                }
+            }
+            Ok(ids)
+        };
+        self.retry(attempt).await
     }
 
     /// A topic's `cleanup.policy`, if the client may read it.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_client_machine::{GroupConfig, Topics};
+use highwater_client_machine::{GroupConfig, Position, Topics};
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Direction, Error, Pattern, Plugins, Problem, Properties, Warnings,
     with_prefix,
@@ -136,17 +136,26 @@ impl Recipe {
         if problems.is_empty() { Ok(self) } else { Err(problems.into()) }
     }
 
-    /// A client of the worker's cluster. `defaults` apply where neither the worker nor the connector sets a key.
-    pub fn session(
-        &self,
-        host: &std::rc::Rc<dyn Host>,
-        role: Role,
-        defaults: &[(&str, &str)],
-    ) -> Result<Session, Error> {
+    /// A client of the worker's cluster. The `fixed` keys apply whatever the worker and the connector set.
+    pub fn session(&self, host: &std::rc::Rc<dyn Host>, role: Role, fixed: &[(&str, &str)]) -> Result<Session, Error> {
         let id = format!("connector-{}-{}-{}", role.name(), self.name(), self.context.task);
-        let mut keys = Session::default_keys(&id, defaults);
+        let mut keys = Session::default_keys(&id, &[]);
         keys.extend(layered(&[&self.settings.client, self.worker_keys(role)]));
-        Session::open(host, &keys, &self.overrides(role), self.access())
+
+        let mut overrides = self.overrides(role);
+        overrides.extend(fixed.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())));
+        Session::open(host, &keys, &overrides, self.access())
+    }
+
+    /// Where a sink continues if its offset is out of range; `None` if it fails instead.
+    pub fn offset_reset(&self) -> Result<Option<Position>, Problem> {
+        let value = self.client_key(Role::Consumer, "auto.offset.reset");
+        match value.map(|value| value.trim().to_ascii_lowercase()).as_deref() {
+            None | Some("earliest") => Ok(Some(Position::Earliest)),
+            Some("latest") => Ok(Some(Position::Latest)),
+            Some("none") => Ok(None),
+            Some(_) => Err(Problem::new("consumer.override.auto.offset.reset", "must be earliest, latest or none")),
+        }
     }
 
     /// A client key as the connector or the worker sets it for one role.

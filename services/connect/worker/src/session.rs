@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use highwater_base::ids::{CommandId, Offset};
+use highwater_base::ids::{CommandId, Offset, TopicId};
 use highwater_base::time::Instant;
 use highwater_client_machine::{
     Acks, Client, ClientConfig, Command, Completion, Event, Input, Isolation, MemberError, Operation, OutgoingRecord,
@@ -123,6 +123,11 @@ impl Session {
         self.0.borrow().last_failure.clone()
     }
 
+    /// The id of the topic that the position in an assigned partition belongs to, if it is known.
+    pub fn position_topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
+        self.0.borrow().client.position_topic_id(partition)
+    }
+
     /// Sends a request once.
     pub async fn call<R: RequestMessage + Into<AnyRequest>>(&self, target: Target, request: R) -> Result<R::Response> {
         let call = |id| Operation::Command(Command::Call { id, target, request: Box::new(request.into()) });
@@ -133,12 +138,13 @@ impl Session {
         outcome.map_err(Error::unavailable)?.decode::<R>().map_err(malformed)
     }
 
-    /// Commits offsets as a member of the subscribed group.
+    /// Commits offsets as a member of the subscribed group. It fails for a topic that has another id by now.
     pub fn commit_offsets(
         &self,
         offsets: BTreeMap<TopicPartition, Offset>,
+        topic_ids: BTreeMap<String, TopicId>,
     ) -> impl Future<Output = std::result::Result<(), MemberError>> + use<> {
-        let committed = self.request(|id| Operation::CommitOffsets { id, offsets });
+        let committed = self.request(|id| Operation::CommitOffsetsById { id, offsets, topic_ids });
         async {
             let Event::OffsetsCommitted { outcome, .. } = committed.await else { unreachable!("a commit ends so") };
             outcome

@@ -2,21 +2,26 @@
 //!
 //! The group's offsets follow the sink's durable ones. They are where an at-least-once sink resumes, and what tools
 //! compute lag from. A commit that fails loses nothing, and is repeated with the next one.
+//!
+//! The sink gets only records of the topic id with which it has opened their partition. If a topic is created again,
+//! the task flushes the sink and starts over with a new sink and a new client.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::ids::Offset;
-use highwater_client_machine::{Command, Completion, Event, Operation, Position, TopicPartition};
+use highwater_base::ids::{Offset, TopicId};
+use highwater_client_machine::{Command, Completion, ConsumeError, Event, Operation, Position, TopicPartition};
 use highwater_connect_api::{
-    Error, Flush, Lag, Origin, Result, Sink, SinkBatch, SinkOffsets, SourceOffsets, Task, TopicIds,
+    Error, Flush, Lag, Origin, Result, Sink, SinkBatch, SinkOffsets, SourceOffsets, Task, TopicIds, WarningKind,
 };
-use highwater_wire::records;
+use highwater_wire::{ErrorCode, Uuid, records};
 
 use super::dead_letters::DeadLetters;
 use super::{Request, Run, wrong_direction};
 use crate::Bug;
+use crate::admin::Admin;
 use crate::pipeline::Pipeline;
 use crate::recipe::Role;
 use crate::session::Session;
@@ -40,12 +45,19 @@ struct Reader<'a> {
     /// The consumed records that `batch` covers, including those that were dropped.
     consumed: usize,
     batch_records_max: usize,
+    /// The topics that the previous reader has found re-created. They are read from their start.
+    fresh_topics: BTreeSet<String>,
+    /// Those that this reader has found re-created. It ends once there is one.
+    recreated: BTreeSet<String>,
 }
 
 /// An assigned partition.
 struct Partition {
     id: Arc<TopicPartition>,
     topic: Arc<str>,
+    topic_id: Option<TopicId>,
+    /// Whether `position` was out of range, and nothing has been read since.
+    is_reset: bool,
     /// The offset after the last record that was read.
     position: Option<i64>,
     end: Option<i64>,
@@ -56,23 +68,31 @@ struct Partition {
 }
 
 pub(super) async fn run(run: &Run) -> Result<()> {
-    let Some(reader) = run.unless_stopped(start(run)).await else { return Ok(()) };
-    let mut reader = reader?;
+    let mut recreated = BTreeSet::new();
+    while let Some(reader) = run.unless_stopped(start(run, recreated)).await {
+        recreated = consume(run, reader?).await?;
+    }
+    Ok(())
+}
+
+/// Copies until the task has to stop or finds re-created topics, which it returns.
+async fn consume(run: &Run, mut reader: Reader<'_>) -> Result<BTreeSet<String>> {
     run.request(Request::Started).await;
     let outcome = reader.copy().await;
-    let Reader { session, sink, .. } = reader;
+    let Reader { session, sink, recreated, .. } = reader;
     drop(sink);
     session.operate(Operation::Leave);
     timeout(&*run.host, LEAVE_TIMEOUT, async { while !matches!(session.next().await, Event::Left(_)) {} }).await;
-    outcome
+    outcome.map(|()| recreated)
 }
 
-async fn start(run: &Run) -> Result<Reader<'_>> {
+async fn start(run: &Run, fresh_topics: BTreeSet<String>) -> Result<Reader<'_>> {
     let recipe = &run.recipe;
     let Task::Sink(sink) = run.start(SourceOffsets::new()).await? else { return Err(wrong_direction()) };
     let dead_letters = DeadLetters::open(run).await?;
-    let defaults = [("allow.auto.create.topics", "false"), ("auto.offset.reset", "earliest")];
-    let session = recipe.session(&run.host, Role::Consumer, &defaults)?;
+    // The reader resets positions itself, so that it can report what is lost.
+    let fixed = [("allow.auto.create.topics", "false"), ("auto.offset.reset", "none")];
+    let session = recipe.session(&run.host, Role::Consumer, &fixed)?;
     session.operate(Operation::Subscribe { group: recipe.group(), topics: recipe.topics()? });
     let records_max = recipe.client_key(Role::Consumer, "max.poll.records").and_then(|it| it.trim().parse().ok());
     Ok(Reader {
@@ -85,6 +105,8 @@ async fn start(run: &Run) -> Result<Reader<'_>> {
         batch: SinkBatch::default(),
         consumed: 0,
         batch_records_max: records_max.unwrap_or(BATCH_RECORDS_MAX),
+        fresh_topics,
+        recreated: BTreeSet::new(),
     })
 }
 
@@ -92,10 +114,10 @@ impl Reader<'_> {
     async fn copy(&mut self) -> Result<()> {
         let host = &*self.run.host;
         let mut flush_at = host.now().mono + FLUSH_INTERVAL;
-        loop {
+        while self.recreated.is_empty() {
             tokio::select! {
                 biased;
-                () = self.run.stopped() => return self.flush(Flush::All).await,
+                () = self.run.stopped() => break,
                 () = host.sleep_until(flush_at) => {
                     self.flush(Flush::Due).await?;
                     flush_at = host.now().mono + FLUSH_INTERVAL;
@@ -103,6 +125,7 @@ impl Reader<'_> {
                 event = self.session.next() => self.handle_event(event).await?,
             }
         }
+        self.flush(Flush::All).await
     }
 
     async fn handle_event(&mut self, event: Event) -> Result<()> {
@@ -125,22 +148,42 @@ impl Reader<'_> {
     async fn handle_assigned(&mut self, assigned: Vec<(TopicPartition, Option<Offset>)>) -> Result<()> {
         let committed: SinkOffsets = assigned.iter().filter_map(|(it, at)| Some((it.clone(), (*at)?.0))).collect();
         let partitions: Vec<_> = assigned.into_iter().map(|(partition, _)| partition).collect();
-        let mut stored = self.sink.open(&partitions, &committed, &TopicIds::new()).await?;
+        let topic_ids = self.topic_ids(&partitions).await?;
+        let printed: TopicIds = topic_ids.iter().map(|(name, id)| (name.clone(), Uuid(id.0).to_string())).collect();
+        let mut stored = self.sink.open(&partitions, &committed, &printed).await?;
         if self.run.host.is_planted(Bug::TargetOffsetsIgnored) {
             stored.clear();
         }
-        let reset = self.run.recipe.client_key(Role::Consumer, "auto.offset.reset");
-        let reset = if reset.is_some_and(|it| it.trim() == "latest") { Position::Latest } else { Position::Earliest };
+
+        let reset = self.run.recipe.offset_reset()?.unwrap_or(Position::Earliest);
         for partition in partitions {
             let committed = committed.get(&partition).copied();
             let durable = stored.get(&partition).copied().or(committed);
             let (id, topic) = (Arc::new(partition.clone()), partition.topic.as_str().into());
-            let state = Partition { id, topic, position: durable, end: None, timestamp: None, durable, committed };
+            let state = Partition {
+                id,
+                topic,
+                topic_id: topic_ids.get(&partition.topic).copied(),
+                is_reset: false,
+                position: durable,
+                end: None,
+                timestamp: None,
+                durable,
+                committed,
+            };
             self.partitions.insert(partition.clone(), state);
-            let from = durable.map_or(reset, |offset| Position::Offset(Offset(offset)));
+
+            let start = if self.fresh_topics.contains(&partition.topic) { Position::Earliest } else { reset };
+            let from = durable.map_or(start, |offset| Position::Offset(Offset(offset)));
             self.session.operate(Operation::Command(Command::Assign { partition, from }));
         }
         Ok(())
+    }
+
+    async fn topic_ids(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<String, TopicId>> {
+        let names: BTreeSet<_> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+        let admin = Admin { host: Rc::clone(&self.run.host), session: self.session.clone() };
+        admin.topic_ids(&Vec::from_iter(names)).await
     }
 
     /// Takes all partitions of a response together, so that the sink gets few, large batches.
@@ -150,36 +193,77 @@ impl Reader<'_> {
             completions.push(next);
         }
         for completion in completions {
-            self.check_order(&completion)?;
             match completion {
+                Completion::Fetched { partition, .. } | Completion::ReachedEnd { partition, .. }
+                    if self.is_recreated(&partition) =>
+                {
+                    self.note_recreated(partition.topic);
+                }
                 Completion::Fetched { partition, records, high_watermark } => {
+                    if let Some(first) = records.first() {
+                        self.check_continuity(&partition, first.offset)?;
+                    }
                     self.add_records(&partition, records, high_watermark.0).await?;
                 }
-                Completion::ReachedEnd { partition, offset } => self.note_end(&partition, offset.0),
-                Completion::ConsumeFailed { partition, error } => {
-                    return Err(Error::failed(format_args!("cannot read {partition}: {error}")));
+                Completion::ReachedEnd { partition, offset } => {
+                    self.check_continuity(&partition, offset.0)?;
+                    self.note_end(&partition, offset.0);
                 }
+                Completion::ConsumeFailed { partition, error } => self.handle_unreadable(partition, error).await?,
                 _ => {}
             }
         }
         self.put().await
     }
 
-    /// The client starts a partition over if its position is out of range. A deposed leader can cause that too, so the
-    /// task fails instead of passing records on again, and its next run asks the current leader.
-    fn check_order(&self, completion: &Completion) -> Result<()> {
-        let (partition, next) = match completion {
-            Completion::Fetched { partition, records, .. } => (partition, records.first().map(|first| first.offset)),
-            Completion::ReachedEnd { partition, offset } => (partition, Some(offset.0)),
-            _ => return Ok(()),
-        };
-        match self.partitions.get(partition).and_then(|state| state.position.zip(next)) {
-            Some((position, next)) if next < position => {
-                Err(Error::unavailable(format_args!("offset {position} is beyond the end of {partition}"))
-                    .with_remedy("If the topic was created again, stop the connector and reset its offsets."))
-            }
-            _ => Ok(()),
+    async fn handle_unreadable(&mut self, partition: TopicPartition, error: ConsumeError) -> Result<()> {
+        let Some(state) = self.partitions.get_mut(&partition) else { return Ok(()) };
+        let is_out_of_range = matches!(error, ConsumeError::OutOfRange(_));
+        if is_out_of_range && let Some(from) = self.run.recipe.offset_reset()? {
+            state.is_reset = true;
+            self.session.operate(Operation::Command(Command::Assign { partition, from }));
+            return Ok(());
         }
+
+        // The next run cannot read again what the sink has buffered of a deleted topic.
+        if is_out_of_range || matches!(error, ConsumeError::Refused(ErrorCode::UnknownTopicOrPartition)) {
+            self.put().await?;
+            self.flush(Flush::All).await?;
+        }
+        Err(Error::failed(format_args!("cannot read {partition}: {error}")))
+    }
+
+    fn is_recreated(&self, partition: &TopicPartition) -> bool {
+        let opened = self.partitions.get(partition).and_then(|state| state.topic_id);
+        opened.zip(self.session.position_topic_id(partition)).is_some_and(|(opened, fetched)| opened != fetched)
+    }
+
+    fn note_recreated(&mut self, topic: String) {
+        let message = format_args!(
+            "topic {topic} was deleted and created again, and is read from its start; any unread records are lost"
+        );
+        self.run.recipe.context.warnings.raise(WarningKind::LostInput, &topic, message);
+        self.recreated.insert(topic);
+    }
+
+    /// Compares the `next` offset that was read with the position. A deposed leader can cause a reset too, so the task
+    /// fails instead of passing records on again, and its next run asks the current leader.
+    fn check_continuity(&mut self, partition: &TopicPartition, next: i64) -> Result<()> {
+        let Some(state) = self.partitions.get_mut(partition) else { return Ok(()) };
+        let is_reset = std::mem::take(&mut state.is_reset);
+        let Some(position) = state.position else { return Ok(()) };
+        if next < position {
+            return Err(Error::unavailable(format_args!("offset {position} is beyond the end of {partition}"))
+                .with_remedy("If the topic was created again, stop the connector and reset its offsets."));
+        }
+
+        if is_reset && next > position {
+            let last = next - 1;
+            let message =
+                format_args!("offsets {position} to {last} of {partition} were deleted before they were read");
+            self.run.recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
+        }
+        Ok(())
     }
 
     async fn add_records(&mut self, partition: &TopicPartition, records: Vec<records::Record>, end: i64) -> Result<()> {
@@ -251,8 +335,12 @@ impl Reader<'_> {
         self.note_durable(durable);
         self.run.note(|progress| progress.set_lag(self.lag()));
         let moved = self.partitions.iter().filter(|(_, state)| state.durable != state.committed);
+        let moved = moved.filter(|(partition, _)| !self.recreated.contains(&partition.topic));
         let moved: BTreeMap<_, _> = moved.filter_map(|(id, it)| Some((id.clone(), Offset(it.durable?)))).collect();
-        if !moved.is_empty() && self.session.commit_offsets(moved).await.is_ok() {
+        let topic_id =
+            |partition: &TopicPartition| Some((partition.topic.clone(), self.partitions[partition].topic_id?));
+        let topic_ids = moved.keys().filter_map(topic_id).collect();
+        if !moved.is_empty() && self.session.commit_offsets(moved, topic_ids).await.is_ok() {
             self.partitions.values_mut().for_each(|state| state.committed = state.durable);
         }
         Ok(())
