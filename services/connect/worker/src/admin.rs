@@ -34,21 +34,38 @@ pub(crate) struct Admin {
     pub session: Session,
 }
 
+/// A topic's identity and size.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Layout {
+    pub id: Uuid,
+    pub partitions: usize,
+}
+
 impl Admin {
     pub async fn cluster_id(&self) -> Result<Option<String>> {
         self.retry(async || Ok(self.metadata(Some(&[])).await?.cluster_id)).await
     }
 
-    /// Creates a topic unless it exists, and returns its number of partitions.
-    pub async fn ensure_topic(&self, topic: &StorageTopic) -> Result<usize> {
+    /// Creates a topic unless it exists.
+    pub async fn ensure_topic(&self, topic: &StorageTopic) -> Result<Layout> {
         let attempt = async || {
             let described = self.describe(&topic.name).await?;
             if described.error_code == ErrorCode::UnknownTopicOrPartition.code() {
                 self.create(topic).await?;
             }
-            check(described.error_code, None).map(|()| described.partitions.len())
+            Layout::of(&described)
         };
         self.retry(attempt).await.map_err(|error| error.about(format_args!("topic {}", topic.name)))
+    }
+
+    /// `None` if the topic does not exist.
+    pub async fn layout(&self, topic: &str) -> Result<Option<Layout>> {
+        let attempt = async || {
+            let described = self.describe(topic).await?;
+            let exists = described.error_code != ErrorCode::UnknownTopicOrPartition.code();
+            exists.then(|| Layout::of(&described)).transpose()
+        };
+        self.retry(attempt).await
     }
 
     /// The ids of these topics, if the brokers have ids.
@@ -201,6 +218,13 @@ impl Admin {
             }
             sleep(host, backoff.next(host)).await;
         }
+    }
+}
+
+impl Layout {
+    fn of(described: &MetadataResponseTopic) -> Result<Self> {
+        check(described.error_code, None)?;
+        Ok(Self { id: described.topic_id, partitions: described.partitions.len() })
     }
 }
 

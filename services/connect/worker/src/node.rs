@@ -24,6 +24,8 @@ pub(crate) struct Node {
     pub plugins: Arc<Plugins>,
     /// For everything but fetches and the group, whose requests wait at the broker.
     pub session: Session,
+    /// Fetches the three topics.
+    pub reader: Session,
     /// For records that need no transaction.
     pub producer: Producer,
     /// Held while this worker changes the configuration topic, so that it does not fence itself.
@@ -53,6 +55,7 @@ impl Node {
     pub fn new(host: Rc<dyn Host>, settings: Settings, plugins: Plugins) -> Result<Self> {
         let session = open(&host, &settings, "writer")?;
         Ok(Self {
+            reader: open(&host, &settings, "reader")?,
             host,
             settings: Arc::new(settings),
             plugins: Arc::new(plugins),

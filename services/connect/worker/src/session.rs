@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use highwater_client_machine::{
     TransactionalConfig,
 };
 use highwater_connect_api::{Access, Error, Pending, Properties, Result};
+use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 use tokio::sync::oneshot;
 
@@ -190,6 +192,17 @@ impl Producer {
             let Event::Produced { outcome, .. } = produced.await else { unreachable!("records end in their result") };
             outcome.map_err(produce_error)
         })
+    }
+
+    /// Asks the brokers to create those of these topics that are missing, if they create topics automatically. The
+    /// outcome shows in the result of the records.
+    pub fn request_creation<'a>(&self, topics: impl IntoIterator<Item = &'a Arc<str>>) {
+        let named = |name: &Arc<str>| MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() };
+        let topics = Some(topics.into_iter().map(named).collect());
+        let request = MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() };
+        let id = CommandId(self.session.0.borrow_mut().next_id());
+        let call = Command::Call { id, target: Target::Any, request: Box::new(request.into()) };
+        self.session.operate(Operation::Command(call));
     }
 
     /// Takes a step. If the future is dropped early, the producer must be dropped too.

@@ -12,6 +12,7 @@
 mod configs;
 mod offsets;
 mod statuses;
+mod topics;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -27,7 +28,9 @@ use highwater_connect_api::{Error, ErrorKind, Result};
 pub(crate) use self::configs::{Configs, RestartRequest, Stored, TASK_CLASS};
 pub(crate) use self::offsets::{ConnectorOffsets, OffsetStore};
 pub(crate) use self::statuses::Statuses;
-use crate::admin::Admin;
+use self::topics::Damage;
+pub(crate) use self::topics::check;
+use crate::admin::{Admin, Layout};
 use crate::node::Node;
 use crate::session::{Producer, Session};
 use crate::waiting::{Backoff, sleep, timeout};
@@ -67,6 +70,11 @@ pub(crate) struct Stores {
     positions: BTreeMap<TopicPartition, i64>,
     /// The last record of an update whose commit is under way, and whether it has been read.
     awaited: Option<(TopicPartition, i64, bool)>,
+    /// Each topic as it was when it was loaded.
+    layouts: BTreeMap<Store, Layout>,
+    damage: BTreeMap<Store, Damage>,
+    /// While loading, the partition and the timestamp of the record that holds for each key of the offsets topic.
+    newest_offsets: BTreeMap<Bytes, (PartitionIndex, i64)>,
 }
 
 impl Store {
@@ -106,11 +114,34 @@ impl Entry {
 
     pub fn into_record(self, settings: &Settings) -> OutgoingRecord {
         let (topic, key) = (self.store.topic(settings).name.as_str().into(), Some(self.key));
-        OutgoingRecord { topic, partition: None, timestamp: None, key, value: self.value, headers: Vec::new() }
+        // Configurations stay in order even if somebody has added partitions.
+        let partition = (self.store == Store::Configs).then_some(PartitionIndex(0));
+        OutgoingRecord { topic, partition, timestamp: None, key, value: self.value, headers: Vec::new() }
     }
 }
 
 impl Stores {
+    /// What is wrong with one of the topics, if anything.
+    pub fn damage(&self) -> Option<&Error> {
+        self.damage.values().next().map(|damage| &damage.error)
+    }
+
+    /// The error for a store whose topic has been deleted.
+    pub fn loss(&self, store: Store) -> Option<Error> {
+        self.damage.get(&store).filter(|damage| damage.is_lost).map(|damage| damage.error.clone())
+    }
+
+    /// Notes a record of the offsets topic, and returns whether it is the newest of its key so far. Adding partitions
+    /// moves keys, and partitions are loaded in any order.
+    fn note_offset_record(&mut self, key: &Bytes, partition: PartitionIndex, wall_ms: i64) -> bool {
+        let newest = self.newest_offsets.entry(Bytes::copy_from_slice(key)).or_insert((partition, wall_ms));
+        let is_newest = newest.0 == partition || newest.1 <= wall_ms;
+        if is_newest {
+            *newest = (partition, wall_ms);
+        }
+        is_newest
+    }
+
     fn apply(&mut self, offset: i64, wall_ms: i64, entry: Entry) -> serde_json::Result<()> {
         let key = String::from_utf8_lossy(&entry.key);
         match entry.store {
@@ -125,20 +156,26 @@ impl Stores {
     }
 }
 
-/// Creates the topics and follows them for as long as it is polled.
-pub(crate) async fn follow(node: Rc<Node>, reader: Session) {
+/// Creates the topics, and follows and checks them for as long as it is polled.
+pub(crate) async fn follow(node: Rc<Node>) {
+    let reader = &node.reader;
     let load = async {
         let mut backoff = LOAD_BACKOFF;
-        while let Err(error) = load(&node, &reader).await {
+        while let Err(error) = load(&node, reader).await {
             node.note_obstacle(error.to_string());
             sleep(&*node.host, backoff.next(&*node.host)).await;
         }
-        node.change(|shared| (shared.is_loaded, shared.obstacle) = (true, None));
+        node.change(|shared| {
+            shared.is_loaded = true;
+            shared.obstacle = None;
+            shared.stores.newest_offsets.clear();
+        });
+        topics::keep_checking(&node).await;
     };
     let read = async {
         loop {
             if let Event::Completion(completion) = reader.next().await {
-                handle_fetched(&node, &reader, completion).await;
+                handle_fetched(&node, reader, completion).await;
             }
         }
     };
@@ -150,11 +187,7 @@ async fn load(node: &Node, reader: &Session) -> Result<()> {
     let cluster_id = admin.cluster_id().await?;
     node.change(|shared| shared.cluster_id = cluster_id);
     for store in Store::ALL.into_iter().filter(|store| !store.is_in_memory(&node.settings)) {
-        let topic = store.topic(&node.settings);
-        for index in 0..ensure(&admin, store, topic).await? {
-            let partition = TopicPartition::new(&topic.name, PartitionIndex(index));
-            node.change(|shared| _ = shared.stores.positions.entry(partition).or_default());
-        }
+        topics::ensure(node, store).await?;
     }
     // Reading begins last, or a fetch from one empty partition would keep the others waiting until it times out.
     let ends = write_barriers(node, &Store::ALL).await?;
@@ -162,24 +195,6 @@ async fn load(node: &Node, reader: &Session) -> Result<()> {
     positions.into_iter().for_each(|(partition, next)| read_from(reader, partition, next));
     node.until(|shared| shared.stores.has_reached(&ends)).await;
     Ok(())
-}
-
-/// Returns the number of partitions.
-async fn ensure(admin: &Admin, store: Store, topic: &StorageTopic) -> Result<i32> {
-    let mut compacted = topic.clone();
-    compacted.configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
-    let (name, partitions) = (&topic.name, admin.ensure_topic(&compacted).await?);
-    if store == Store::Configs && partitions != 1 {
-        return Err(Error::config(format_args!("topic {name} has {partitions} partitions, so its order is undefined"))
-            .with_remedy("Set config.storage.topic to a topic with one partition."));
-    }
-    match admin.cleanup_policy(name).await? {
-        Some(policy) if policy != "compact" => Err(Error::config(format_args!(
-            "topic {name} has cleanup.policy={policy}, which deletes the workers' state"
-        ))
-        .with_remedy("Set it to compact.")),
-        _ => Ok(partitions.try_into().expect("a partition's number has 32 bits")),
-    }
 }
 
 fn read_from(reader: &Session, partition: TopicPartition, next: i64) {
@@ -221,6 +236,10 @@ fn apply_fetched(node: &Node, partition: &TopicPartition, offset: i64, wall_ms: 
         if let Some((awaited, at, is_read)) = &mut stores.awaited {
             *is_read |= awaited == partition && *at == offset;
         }
+        let is_loading_offsets = !shared.is_loaded && entry.store == Store::Offsets;
+        if is_loading_offsets && !stores.note_offset_record(&entry.key, partition.index, wall_ms) {
+            return Ok(());
+        }
         stores.apply(offset, wall_ms, entry)
     });
     // The parser's message could quote a secret.
@@ -240,6 +259,9 @@ pub(crate) async fn catch_up(node: &Node, stores: &[Store]) -> Result<()> {
 async fn write_barriers(node: &Node, stores: &[Store]) -> Result<BTreeMap<TopicPartition, Offset>> {
     let mut barriers = Vec::new();
     for store in stores.iter().filter(|store| !store.is_in_memory(&node.settings)) {
+        if let Some(error) = node.read().stores.loss(*store) {
+            return Err(error);
+        }
         let barrier = Entry::tombstone(*store, store.barrier_key().to_owned()).into_record(&node.settings);
         let shared = node.read();
         let partitions = shared.stores.positions.keys().filter(|partition| *partition.topic == *barrier.topic);
@@ -282,6 +304,9 @@ pub(crate) async fn update<T>(
     let (host, mut last_error) = (&*node.host, None);
     let attempts = async {
         node.until(|shared| shared.is_loaded).await;
+        if let Some(damage) = node.read().stores.damage.get(&Store::Configs) {
+            return Err(damage.error.clone().into());
+        }
         let _writing = node.writing.lock().await;
         node.change(|shared| shared.stores.awaited = None);
         let (mut backoff, mut in_doubt) = (UPDATE_BACKOFF, None);
@@ -337,4 +362,17 @@ pub(crate) async fn fence(node: &Node, transactional_id: String) -> Result<Produ
     let producer = node.session.producer(Some((transactional_id, TRANSACTION_TIMEOUT)));
     producer.transact(TransactionStep::Start).await?;
     Ok(producer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamps_order_the_records_of_a_key_only_across_partitions() {
+        let mut stores = Stores::default();
+        for (partition, wall_ms, expected) in [(1, 50, true), (0, 10, false), (1, 40, true), (2, 60, true)] {
+            assert_eq!(stores.note_offset_record(&"key".into(), PartitionIndex(partition), wall_ms), expected);
+        }
+    }
 }

@@ -57,8 +57,8 @@ impl Worker {
     /// The client keys are invalid.
     pub fn start(host: Rc<dyn Host>, settings: Settings, plugins: Plugins) -> Result<Self, Error> {
         let node = Rc::new(Node::new(Rc::clone(&host), settings, plugins)?);
-        let (reader, member) = (node.open("reader")?, node.open("member")?);
-        host.spawn(Box::pin(store::follow(Rc::clone(&node), reader)));
+        let member = node.open("member")?;
+        host.spawn(Box::pin(store::follow(Rc::clone(&node))));
         host.spawn(Box::pin(membership::participate(Rc::clone(&node), member)));
         host.spawn(Box::pin(reporter::keep_reporting(Rc::clone(&node))));
         host.spawn(Box::pin(Self(Rc::clone(&node)).submit_operator_connectors()));
@@ -100,12 +100,12 @@ impl Worker {
         })
     }
 
-    /// Succeeds if it has read the group's state and is a member; otherwise says why not.
+    /// Succeeds if it has read the group's state, is a member and finds its topics in order; otherwise says why not.
     pub fn readiness(&self) -> Result<(), String> {
         let shared = self.0.read();
         match (shared.is_stopping, shared.is_member) {
             (true, _) => Err("the worker is shutting down".to_owned()),
-            (false, true) => Ok(()),
+            (false, true) => shared.stores.damage().map_or(Ok(()), |error| Err(error.to_string())),
             (false, false) => {
                 let unreachable = || Some(format!("cannot reach a broker: {}", self.0.session.last_failure()?));
                 Err(shared.obstacle.clone().or_else(unreachable).unwrap_or_else(|| "the worker is starting".to_owned()))

@@ -1,6 +1,6 @@
 //! The main thread's side of one run of a task: it starts the task's thread and answers its requests.
 
-use highwater_connect_api::{Error, Result};
+use highwater_connect_api::{Direction, Error, Result};
 use tokio::sync::{mpsc, watch};
 
 use super::{Job, note_started};
@@ -25,6 +25,10 @@ pub(super) async fn run(
 ) -> Result<()> {
     let (requests, mut received) = mpsc::channel(REQUESTS_MAX);
     let secrets = order.secrets(&*node.host);
+    let connector = order.config.get("connector.class").and_then(|class| node.plugins.connector(class));
+    let is_source = connector.is_some_and(|connector| connector.direction() == Direction::Source);
+    let offsets_lost = node.find(|shared| shared.stores.loss(Store::Offsets));
+
     let task = isolate(&*node.host, &job.to_string(), |host| task::run(host, order, Link { requests, report, stop }));
     let answer = async {
         while let Some(request) = received.recv().await {
@@ -41,6 +45,7 @@ pub(super) async fn run(
     tokio::select! {
         biased;
         never = answer => never,
+        error = offsets_lost, if is_source => Err(error),
         outcome = task => outcome,
     }
 }
@@ -49,6 +54,8 @@ pub(super) async fn run(
 async fn starting_offsets(node: &Node, job: &Job, is_current: impl Fn(&Shared) -> bool) -> Result<ConnectorOffsets> {
     let stores: &[_] =
         if node.host.is_planted(Bug::StaleOffsets) { &[Store::Configs] } else { &[Store::Configs, Store::Offsets] };
+    // A predecessor may have written to a partition that was added a moment ago.
+    store::check(node, Store::Offsets).await?;
     store::catch_up(node, stores).await?;
     let shared = node.read();
     if !is_current(&shared) {

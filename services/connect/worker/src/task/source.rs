@@ -30,12 +30,15 @@ const TRANSACTION_AGE_MAX: Duration = Duration::from_millis(250);
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a failed task tries to abort, so that its transaction does not block readers until the restart.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long records wait before the creation of their topics is requested again.
+const CREATION_INTERVAL: Duration = Duration::from_secs(2);
 /// Records are handed to the producer in portions of about this size.
 const PORTION_BYTES: usize = 1 << 20;
 /// The most portions that are not acknowledged yet.
 const PORTIONS_MAX: usize = 4;
 /// What a record takes besides its key and value, roughly.
 const RECORD_OVERHEAD_BYTES: usize = 64;
+const AUTO_CREATE_KEY: &str = "allow.auto.create.topics";
 
 struct Writer<'a> {
     run: &'a Run,
@@ -64,6 +67,7 @@ enum Boundary {
 struct Transaction {
     since: Option<Instant>,
     records: u64,
+    topics: BTreeSet<Arc<str>>,
     offsets: BTreeMap<SourcePartition, Option<Object>>,
     ends: BTreeMap<TopicPartition, i64>,
     is_partial: bool,
@@ -84,7 +88,9 @@ pub(super) async fn run(run: &Run) -> Result<()> {
 async fn start(run: &Run) -> Result<(Writer<'_>, Box<dyn Source>)> {
     let recipe = &run.recipe;
     let boundary = Boundary::of(run);
-    let producer = recipe.session(&run.host, Role::Producer, &[])?.producer(transactional(run, boundary));
+    // The client would also create a deleted offsets topic, without compaction. The writer requests topics by name.
+    let fixed = [(AUTO_CREATE_KEY, "false")];
+    let producer = recipe.session(&run.host, Role::Producer, &fixed)?.producer(transactional(run, boundary));
     if recipe.settings.is_exactly_once {
         producer.transact(TransactionStep::Start).await?;
     }
@@ -221,6 +227,7 @@ impl Writer<'_> {
     async fn prepare_topic(&mut self, topic: &Arc<str>) -> Result<()> {
         let Run { host, recipe, .. } = self.run;
         self.run.note_topic(topic);
+        self.open.topics.insert(Arc::clone(topic));
         if self.known_topics.contains(topic) {
             return Ok(());
         }
@@ -233,6 +240,8 @@ impl Writer<'_> {
                 None => Admin { host: Rc::clone(host), session: recipe.session(host, Role::Admin, &[])? },
             };
             self.admin.insert(admin).ensure_topic(&wanted).await?;
+        } else if self.may_auto_create() {
+            self.producer.request_creation([topic]);
         }
         if self.known_topics.len() >= REPORTED_TOPICS_MAX {
             self.known_topics.clear();
@@ -249,10 +258,28 @@ impl Writer<'_> {
 
     async fn wait_for_acknowledgements(&mut self, in_flight_max: usize) -> Result<()> {
         while self.in_flight.len() > in_flight_max {
-            let ends = self.in_flight.pop_front().expect("there is one").await?;
+            let oldest = self.in_flight.pop_front().expect("there is one");
+            let ends = self.acknowledgement(oldest).await?;
             self.open.ends.extend(ends.into_iter().map(|(partition, end)| (partition, end.0)));
         }
         Ok(())
+    }
+
+    /// Waits for the result of records, whose topic may have been deleted since it was prepared.
+    async fn acknowledgement<T>(&self, mut produced: Pending<'static, T>) -> T {
+        loop {
+            if let Some(outcome) = timeout(&*self.run.host, CREATION_INTERVAL, &mut produced).await {
+                return outcome;
+            }
+            if self.may_auto_create() {
+                self.producer.request_creation(&self.open.topics);
+            }
+        }
+    }
+
+    fn may_auto_create(&self) -> bool {
+        let value = self.run.recipe.client_key(Role::Producer, AUTO_CREATE_KEY);
+        value.is_none_or(|value| value.trim().eq_ignore_ascii_case("true"))
     }
 
     /// Offsets are written last. Without a transaction they must follow the records, and with one, readers of the
@@ -267,7 +294,11 @@ impl Writer<'_> {
             self.stored.entry(&offset).into_record(&self.run.recipe.settings)
         };
         let summary = self.open.summary();
-        self.producer.produce(self.open.offsets.iter().map(record).chain(source.annotate(&summary)).collect()).await?;
+        let annotations = source.annotate(&summary);
+        self.open.topics.extend(annotations.iter().map(|annotation| Arc::clone(&annotation.topic)));
+        let records = self.open.offsets.iter().map(record).chain(annotations).collect();
+        self.acknowledgement(self.producer.produce(records)).await?;
+
         let committed = std::mem::take(&mut self.open);
         self.transact(TransactionStep::Commit(None)).await?;
         self.run.note(|progress| progress.records += committed.records);
