@@ -13,7 +13,7 @@ use std::time::Duration;
 use highwater_base::config::error::nearest;
 use highwater_base::config::secrets::shown_name;
 use highwater_connect_api::{Access, Config, Error, Key, Presence, Problem, Properties, with_prefix};
-use highwater_connect_worker::{Mode, Settings, StorageTopic};
+use highwater_connect_worker::{Mode, Settings, StorageTopic, unknown_protections};
 
 use self::keys::{CLIENT_KEYS, WORKER_KEYS};
 pub(crate) use self::standalone::host_name;
@@ -84,6 +84,10 @@ impl WorkerConfig {
     ) -> Result<Self, Error> {
         let mut providers = Providers::new(written)?;
         let keys = Config::new(providers.resolve(written, true)?, WORKER_KEYS)?;
+        let ignored = unknown_protections(keys.properties(), WORKER_KEYS);
+        if !ignored.is_empty() {
+            return Err(ignored.into());
+        }
         if keys.integer::<u64>("heartbeat.interval.ms") >= keys.integer("session.timeout.ms") {
             return Err(Problem::new("heartbeat.interval.ms", "must be less than session.timeout.ms").into());
         }
@@ -98,7 +102,7 @@ impl WorkerConfig {
 
     /// The keys that are unknown or have no effect, each with the nearest known key or the reason.
     pub fn warnings(&self) -> Vec<String> {
-        let warning = |name: &String| match WORKER_KEYS.iter().find(|key| key.covers(name)) {
+        let warning = |name: &String| match Key::find(WORKER_KEYS, name) {
             Some(key) => (key.presence == Presence::Ignored).then(|| format!("{name} has no effect. {}", key.doc)),
             None => {
                 let known = WORKER_KEYS.iter().flat_map(Key::names).filter(|name| !name.ends_with('*'));
@@ -146,6 +150,7 @@ impl WorkerConfig {
             admin: with_prefix(keys.properties(), "admin."),
             converters: self.select(|key| CONVERTERS.iter().any(|name| key.starts_with(name)), &CONVERTERS),
             allows_overrides: keys.string("connector.client.config.override.policy") == "All",
+            creates_topics: keys.boolean("topic.creation.enable"),
             is_exactly_once: keys.string("exactly.once.source.support") == "enabled",
             session_timeout: duration("session.timeout.ms"),
             heartbeat_interval: duration("heartbeat.interval.ms"),
@@ -230,6 +235,9 @@ pub(crate) mod tests {
         for (line, expected) in [
             ("session.timeout.ms=1000", "heartbeat.interval.ms: must be less"),
             ("producer.linger.ms=soon", "producer.linger.ms must be an integer"),
+            ("connect.allowed.host=db", "connect.allowed.host: would have no effect"),
+            ("connector.client.config.override.allowlist=acks", "allowlist: would have no effect"),
+            ("response.http.headers.config=a", "response.http.headers.config: is not supported"),
             ("rest.extension.classes=A", "rest.extension.classes: is not supported"),
         ] {
             let failure = config(line).and_then(|config| config.settings_to_run("w")).err().unwrap();

@@ -44,7 +44,7 @@ async fn serve(host: Rc<dyn Host>, config: WorkerConfig, plugins: Plugins, log: 
         worker.set_log_level("root", level, false).await.map_err(Failure::failed)?;
     }
     announce(&worker, &log);
-    server.serve(&worker);
+    server.serve(&worker, &config.keys);
     signals.next().await;
     info!(log, "shutting down");
     tokio::select! {

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use highwater_connect_api::{Config, Properties};
-use highwater_connect_rest::{AllowAll, BODY_BYTES_MAX, Permission, Permissions, Rest, error};
+use highwater_connect_rest::{AllowAll, BODY_BYTES_MAX, DisabledRoutes, Permission, Permissions, Rest, error};
 use highwater_connect_worker::Worker;
 use highwater_http::{Method, Request, Response};
 use highwater_http_access::{Callers, Certificate, Listener, Listeners, UNAUTHENTICATED};
@@ -39,6 +39,8 @@ struct Routes {
     /// Set if callers need Kafka credentials.
     callers: Option<Rc<Callers>>,
     client_keys: Properties,
+    /// `access.control.allow.methods`.
+    cors_methods: Vec<String>,
 }
 
 impl Server {
@@ -67,8 +69,13 @@ impl Server {
     }
 
     /// Serves in the background of this thread.
-    pub fn serve(self, worker: &Worker) {
-        let rest = Rc::new(Rest::new(worker.clone()));
+    pub fn serve(self, worker: &Worker, keys: &Config) {
+        let disabled = DisabledRoutes {
+            admin: keys.is_set("admin.listeners"),
+            topics: !keys.boolean("topic.tracking.enable"),
+            topics_reset: !keys.boolean("topic.tracking.allow.reset"),
+        };
+        let rest = Rc::new(Rest::new(worker.clone(), disabled));
         let config = highwater_http_server::Config {
             body_bytes_max: BODY_BYTES_MAX as u32,
             browsers: Some(self.browsers),
@@ -84,6 +91,7 @@ impl Server {
                 certificate,
                 callers: self.callers.clone(),
                 client_keys: self.client_keys.clone(),
+                cors_methods: keys.list("access.control.allow.methods").into_iter().map(str::to_owned).collect(),
             };
             let (serving, log) =
                 (highwater_http_server::serve(listener.socket, config.clone(), routes), self.log.clone());
@@ -96,6 +104,12 @@ impl Server {
 }
 
 impl Routes {
+    /// The worker serves no pages, so a request with an `Origin` comes from a page of another server.
+    fn allows_method(&self, request: &Request) -> bool {
+        let covers = |listed: &String| listed == "*" || listed.eq_ignore_ascii_case(request.method.name());
+        request.headers.get("origin").is_none() || self.cors_methods.is_empty() || self.cors_methods.iter().any(covers)
+    }
+
     async fn respond_with(&self, request: Request, permissions: &dyn Permissions) -> Response {
         match (request.method, request.path.as_str()) {
             (Method::Get, "/ready") => match self.worker.readiness() {
@@ -129,6 +143,9 @@ impl Service for Routes {
     }
 
     async fn respond(&self, request: Request) -> Response {
+        if !self.allows_method(&request) {
+            return error(403, "The worker's access.control.allow.methods does not list this method");
+        }
         let is_public = request.method == Method::Get && self.is_public(&request);
         let Some(callers) = self.callers.as_ref().filter(|_| !is_public) else {
             return self.respond_with(request, &AllowAll).await;

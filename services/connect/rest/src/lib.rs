@@ -34,18 +34,30 @@ pub use self::bodies::BODY_BYTES_MAX;
 use self::call::Call;
 pub use self::failure::error;
 pub use self::permissions::{AllowAll, Permission, Permissions};
-use self::routes::API;
+use self::routes::{API, Operation};
 pub use self::warnings::warnings;
 
 /// The REST API of one worker.
 pub struct Rest {
     worker: Worker,
+    disabled: DisabledRoutes,
+}
+
+/// The routes that the worker's keys turn off.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DisabledRoutes {
+    /// `/admin`.
+    pub admin: bool,
+    /// Reading and resetting the topics that a connector has used.
+    pub topics: bool,
+    /// Resetting them.
+    pub topics_reset: bool,
 }
 
 impl Rest {
     /// The API of `worker`.
-    pub fn new(worker: Worker) -> Self {
-        Self { worker }
+    pub fn new(worker: Worker, disabled: DisabledRoutes) -> Self {
+        Self { worker, disabled }
     }
 
     /// Responds to a request of a caller who has `permissions`.
@@ -54,7 +66,25 @@ impl Rest {
             Ok(resolved) => resolved,
             Err(failure) => return failure.response(error),
         };
+        if let Some(key) = self.disabled.key_against(resolved.operation) {
+            return error(403, &format!("The worker's {key} disables this route"));
+        }
         let call = Call { worker: &self.worker, permissions, arguments: resolved.arguments, body: &request.body };
         call.serve(resolved.operation).await.unwrap_or_else(|failure| error(failure.status, &failure.message))
+    }
+}
+
+impl DisabledRoutes {
+    /// The key that turns an operation off, if one does.
+    fn key_against(self, operation: Operation) -> Option<&'static str> {
+        use Operation::{ListLoggers, ListTopics, ReadLogger, ResetTopics, SetLogger};
+
+        if self.admin && matches!(operation, ListLoggers | ReadLogger | SetLogger) {
+            return Some("admin.listeners");
+        }
+        if self.topics && matches!(operation, ListTopics | ResetTopics) {
+            return Some("topic.tracking.enable");
+        }
+        (self.topics_reset && operation == ResetTopics).then_some("topic.tracking.allow.reset")
     }
 }

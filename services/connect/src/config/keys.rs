@@ -67,7 +67,8 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
         .default("org.apache.kafka.connect.storage.SimpleHeaderConverter"),
     Key::new("key.converter.*", String, "The keys of these converters.")
         .aliases(&["value.converter.*", "header.converter.*"]),
-    Key::ignored("admin.listeners", "`/admin` is served on `listeners`.").aliases(&["admin.listeners.*"]),
+    Key::new("admin.listeners", List, "If it is set, even to nothing, `/admin` is not served. It opens no listener."),
+    Key::ignored("admin.listeners.*", "There is no separate listener for `/admin`."),
     Key::new("producer.*", String, "Client keys for connectors' producers, consumers and admin clients.")
         .aliases(&["consumer.*", "admin.*"]),
     Key::new(
@@ -111,6 +112,12 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
     .default("false"),
     Key::new("rest.extension.classes", List, "Must be empty, since Java's extensions often restrict access."),
     Key::new("access.control.allow.origin", List, "The origins whose web pages may call the REST API."),
+    Key::new("access.control.allow.methods", List, "The methods that these pages may use. If empty, all."),
+    Key::unsupported("response.http.headers.config", "Set the headers in a reverse proxy."),
+    Key::new("topic.creation.enable", Boolean, "Whether sources' `topic.creation.*` keys apply.").default("true"),
+    Key::new("topic.tracking.enable", Boolean, "Whether the REST API lists the topics that a connector has used.")
+        .default("true"),
+    Key::new("topic.tracking.allow.reset", Boolean, "Whether the REST API may empty that list.").default("true"),
     Key::new(
         "http.allowed.hosts",
         List,
@@ -152,8 +159,5 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
     ]),
     Key::ignored("rest.advertised.listener", "Workers do not call each other.").aliases(&["inter.worker.*"]),
     Key::ignored("offset.flush.timeout.ms", "A commit takes as long as the clients' timeouts allow."),
-    Key::ignored("topic.creation.enable", "It is always enabled.")
-        .aliases(&["topic.tracking.enable", "topic.tracking.allow.reset"]),
-    Key::ignored("access.control.allow.methods", "An allowed origin may use all methods."),
     Key::ignored("plugin.discovery", "There is no JVM.").aliases(&["metric.reporters", "metrics.*"]),
 ];

@@ -25,6 +25,7 @@ mod membership;
 mod node;
 mod outline;
 mod pipeline;
+mod protection;
 mod recipe;
 mod reporter;
 mod session;
@@ -39,6 +40,7 @@ mod worker;
 pub use self::host::{Bug, Host, Isolated, Level, Transport};
 pub use self::keys::{COMMON_KEYS, SINK_KEYS, SOURCE_KEYS, STEP_KEYS};
 pub use self::outline::{Outline, Section};
+pub use self::protection::unknown_protections;
 pub use self::settings::{Mode, Settings, StorageTopic};
 pub use self::trial::{Sample, try_connector};
 pub use self::view::{

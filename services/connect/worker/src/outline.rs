@@ -52,7 +52,7 @@ impl Outline {
     pub fn key(&self, name: &str) -> Option<&'static Key> {
         self.sections.iter().find_map(|section| {
             let name = name.strip_prefix(&section.prefix)?;
-            section.keys.iter().find(|key| key.covers(name))
+            Key::find(section.keys, name)
         })
     }
 

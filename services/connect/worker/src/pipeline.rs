@@ -8,19 +8,21 @@ use highwater_base::ids::PartitionIndex;
 use highwater_base::time::WallMs;
 use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::{
-    Access, Config, Context, Converter, Error, ErrorKind, Header, HeaderConverter, Origin, Plugin, Predicate, Problem,
-    Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
+    Access, Config, Context, Converter, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Plugin, Predicate,
+    Problem, Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
 };
 use highwater_wire::records;
 
-use crate::Host;
 use crate::keys::STEP_KEYS;
 use crate::outline::STEPS_MAX;
 use crate::recipe::Recipe;
 use crate::waiting::{Backoff, sleep};
+use crate::{Host, unknown_protections};
 
 const DEFAULT_CONVERTER: &str = "org.apache.kafka.connect.json.JsonConverter";
 const DEFAULT_HEADER_CONVERTER: &str = "org.apache.kafka.connect.storage.SimpleHeaderConverter";
+/// How the keys of a connection to a schema registry start.
+const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(300);
 
 /// See the [module](self).
@@ -276,7 +278,7 @@ impl Place<'_> {
         let Self { class_key, prefix, keys, side, access } = self;
         let plugin = find_plugin(plugins, class, |plugin| &plugin.description)
             .ok_or_else(|| vec![Problem::new(class_key, format_args!("no plug-in has the class {class}"))])?;
-        let config = Config::new(with_prefix(keys, prefix), plugin.description.keys);
+        let config = plugin_config(with_prefix(keys, prefix), plugin.description.keys);
         let setup = Setup {
             config: config.map_err(|problems| below(prefix, problems))?,
             side,
@@ -288,6 +290,17 @@ impl Place<'_> {
         let class = named.copied().unwrap_or(plugin.description.class());
         Ok(Instance { class, plugin: (plugin.create)(&setup).map_err(|error| vec![Problem::new(class_key, error)])? })
     }
+}
+
+fn plugin_config(properties: Properties, keys: &'static [Key]) -> Result<Config, Vec<Problem>> {
+    // Such keys often stay behind when a converter is replaced by one that has no connection to secure.
+    let mut relevant = properties.clone();
+    if Key::find(keys, "schema.registry.url").is_none() {
+        relevant.retain(|name, _| !REGISTRY_PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
+    }
+
+    let problems = unknown_protections(&relevant, keys);
+    if problems.is_empty() { Config::new(properties, keys) } else { Err(problems) }
 }
 
 fn below(prefix: &str, problems: Vec<Problem>) -> Vec<Problem> {

@@ -14,7 +14,7 @@ use crate::outline::keys_of;
 use crate::pipeline::Pipeline;
 use crate::session::Session;
 use crate::task::TopicRules;
-use crate::{Host, Settings};
+use crate::{Host, Settings, unknown_protections};
 
 /// The longest connector name. It is a part of group ids, transactional ids and record keys.
 const NAME_BYTES_MAX: usize = 200;
@@ -47,6 +47,8 @@ pub(crate) struct Recipe {
     pub common: Config,
     /// By the worker's keys for sources or for sinks.
     pub directed: Config,
+    /// The keys that the connector has added for a task.
+    planned: Properties,
 }
 
 /// The values that providers have supplied, by key.
@@ -86,7 +88,7 @@ impl Order {
             warnings: self.warnings.clone(),
         };
         let (plugins, connector) = (Arc::clone(&self.plugins), Arc::clone(connector));
-        Ok(Recipe { settings, plugins, connector, context, common, directed })
+        Ok(Recipe { settings, plugins, connector, context, common, directed, planned: self.planned.clone() })
     }
 
     /// Everything that is wrong with the configuration, as far as it shows without a connection.
@@ -209,6 +211,7 @@ impl Recipe {
             let why = format_args!("must have at most {NAME_BYTES_MAX} bytes and no control characters");
             problems.push(Problem::new("name", why));
         }
+        problems.extend(self.check_protections());
         problems.extend(Pipeline::new(self).err().unwrap_or_default());
         problems.extend([Role::Producer, Role::Consumer, Role::Admin].map(|role| self.check_overrides(role)).concat());
         match self.connector.direction() {
@@ -216,6 +219,18 @@ impl Recipe {
             Direction::Sink => problems.extend(self.check_sink().err()),
         }
         problems
+    }
+
+    /// The pipeline checks the keys of its own plug-ins.
+    fn check_protections(&self) -> Vec<Problem> {
+        let converters = ["key.converter", "value.converter", "header.converter"].into_iter();
+        let plugins = converters.filter(|key| self.common.optional(key).is_some()).chain(["transforms", "predicates"]);
+        let prefixes: Vec<_> = plugins.map(|key| format!("{key}.")).collect();
+
+        let mut own = self.common.properties().clone();
+        own.retain(|key, _| !self.planned.contains_key(key) && !prefixes.iter().any(|prefix| key.starts_with(prefix)));
+        let keys = [COMMON_KEYS, keys_of(self.connector.direction()), self.connector.description().keys].concat();
+        unknown_protections(&own, &keys)
     }
 
     /// The workers' topics hold every connector's secrets.

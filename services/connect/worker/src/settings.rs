@@ -33,6 +33,8 @@ pub struct Settings {
     pub converters: Properties,
     /// Whether connectors may set `producer.override.*` and the like (`connector.client.config.override.policy`).
     pub allows_overrides: bool,
+    /// Whether sources' `topic.creation.*` keys apply (`topic.creation.enable`).
+    pub creates_topics: bool,
     /// Whether source tasks use transactions (`exactly.once.source.support`).
     pub is_exactly_once: bool,
     /// `session.timeout.ms`, of the workers' group and by default of sinks' groups.
@@ -97,6 +99,7 @@ impl Settings {
             admin: Properties::new(),
             converters: Properties::new(),
             allows_overrides: true,
+            creates_topics: true,
             is_exactly_once: true,
             session_timeout: Duration::from_secs(8),
             heartbeat_interval: Duration::from_secs(1),

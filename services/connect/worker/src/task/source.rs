@@ -234,7 +234,7 @@ impl Writer<'_> {
         if recipe.settings.storage_topics().contains(&&**topic) {
             return Err(Error::config(format_args!("topic {topic} holds the workers' state, and takes no records")));
         }
-        if let Some(wanted) = self.rules.topic(topic) {
+        if let Some(wanted) = self.rules.topic(topic).filter(|_| recipe.settings.creates_topics) {
             let admin = match self.admin.take() {
                 Some(admin) => admin,
                 None => Admin { host: Rc::clone(host), session: recipe.session(host, Role::Admin, &[])? },
