@@ -1,6 +1,7 @@
 //! A worker's configuration, from the files and flags of the command line.
 
 mod access;
+mod cluster;
 mod java_offsets;
 pub(crate) mod keys;
 mod standalone;
@@ -15,6 +16,7 @@ use highwater_base::config::secrets::shown_name;
 use highwater_connect_api::{Access, Config, Error, Key, Presence, Problem, Properties, with_prefix};
 use highwater_connect_worker::{Mode, Settings, StorageTopic, unknown_protections};
 
+pub(crate) use self::cluster::Environment;
 use self::keys::{CLIENT_KEYS, WORKER_KEYS};
 pub(crate) use self::standalone::host_name;
 use crate::files::{self, Contents};
@@ -27,9 +29,12 @@ pub(crate) struct Sources {
     /// Connectors, as `.properties` or JSON, and at most one worker's `.properties`, in any order.
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Bootstrap servers [default: from the worker's file, or 127.0.0.1:9092].
+    /// Bootstrap servers [default: from the worker's file, HIGHWATER_BOOTSTRAP or --config, else 127.0.0.1:9092].
     #[arg(long, short = 'b', visible_alias = "bootstrap-server", value_name = "HOST:PORT,...")]
     bootstrap: Option<String>,
+    /// A Kafka `client.properties` file, for the keys that the worker does not set [env: HIGHWATER_CLIENT_CONFIG].
+    #[arg(long, alias = "command-config", value_name = "FILE")]
+    config: Option<PathBuf>,
     /// Set a key of the worker, which takes precedence over its file; repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
@@ -46,7 +51,7 @@ pub(crate) struct WorkerConfig {
 }
 
 impl WorkerConfig {
-    pub fn load(sources: &Sources) -> Result<Self, Failure> {
+    pub fn load(sources: &Sources, environment: &Environment) -> Result<Self, Failure> {
         let (mut worker, mut connectors) = (None, BTreeMap::new());
         for path in &sources.files {
             let (what, earlier) = match files::read(path)? {
@@ -73,8 +78,14 @@ impl WorkerConfig {
             let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
             keys.insert(key.trim().to_owned(), value.to_owned());
         }
+        for (key, value) in environment.defaults(&keys, sources.config.as_deref())? {
+            keys.entry(key).or_insert(value);
+        }
         keys.extend(sources.bootstrap.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
-        Self::new(&keys, connectors, &sources.files).map_err(invalid)
+
+        let files: Vec<_> =
+            sources.files.iter().chain(&sources.config).chain(&environment.client_file).cloned().collect();
+        Self::new(&keys, connectors, &files).map_err(invalid)
     }
 
     fn new(
@@ -208,11 +219,8 @@ pub(crate) mod tests {
     use super::*;
 
     pub(crate) fn config(lines: &str) -> Result<WorkerConfig, Failure> {
-        WorkerConfig::load(&Sources {
-            files: Vec::new(),
-            bootstrap: None,
-            set: lines.split(' ').map(Into::into).collect(),
-        })
+        let set = lines.split(' ').map(Into::into).collect();
+        WorkerConfig::load(&Sources { files: Vec::new(), bootstrap: None, config: None, set }, &Environment::default())
     }
 
     #[test]

@@ -9,7 +9,7 @@ use highwater_environment::logging;
 use highwater_environment::signals::Signals;
 use slog::{Logger, info, warn};
 
-use crate::config::{Sources, WorkerConfig, invalid};
+use crate::config::{Environment, Sources, WorkerConfig, invalid};
 use crate::events;
 use crate::host::Process;
 use crate::plugins::with_programs;
@@ -18,7 +18,7 @@ use highwater_environment::failure::{Failure, one_line};
 
 /// Runs a worker until it gets SIGTERM or SIGINT.
 pub(crate) fn run(sources: &Sources, plugins: Plugins) -> Result<(), Failure> {
-    let config = WorkerConfig::load(sources)?;
+    let config = WorkerConfig::load(sources, &Environment::read())?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
     let is_json = config.keys.string("log.format") == "json";
     // The worker filters its own lines, by levels that can change while it runs.

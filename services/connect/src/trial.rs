@@ -12,7 +12,7 @@ use highwater_environment::logging;
 use serde_json::json;
 use slog::warn;
 
-use crate::config::{Sources, WorkerConfig};
+use crate::config::{Environment, Sources, WorkerConfig};
 use crate::events;
 use crate::host::Process;
 use crate::plugins::with_programs;
@@ -48,7 +48,7 @@ pub(crate) fn run(args: &Args, plugins: Plugins) -> Result<(), Failure> {
 }
 
 fn sample(args: &Args, plugins: Plugins) -> Result<Vec<Sample>, Failure> {
-    let mut config = WorkerConfig::load(&args.sources)?;
+    let mut config = WorkerConfig::load(&args.sources, &Environment::read())?;
     let settings = config.settings(Mode::Standalone, "connect-try", "try")?;
     let Some((_, (path, connector))) = config.connectors.pop_first().filter(|_| config.connectors.is_empty()) else {
         return Err(Failure::usage("expected the file of exactly one connector"));
