@@ -260,7 +260,7 @@ impl Reader<'_> {
         if is_reset && next > position {
             let last = next - 1;
             let message =
-                format_args!("offsets {position} to {last} of {partition} were deleted before they were read");
+                format_args!("offsets {position} to {last} of {partition} are skipped: its position was deleted");
             self.run.recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
         }
         Ok(())
