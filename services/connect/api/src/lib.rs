@@ -37,7 +37,7 @@ pub use self::plugin::{
 };
 pub use self::protective::{asks_for_protection, is_protective};
 pub use self::record::{Data, Header, Origin, Record};
-pub use self::sink::{Flush, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds};
+pub use self::sink::{Backlog, Flush, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds};
 pub use self::source::{Committed, Lag, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition};
 pub use self::warning::{Warning, WarningKind, Warnings};
 

@@ -41,6 +41,12 @@ pub trait Sink {
     /// partition whose offset has not moved may be left out.
     fn flush(&mut self, flush: Flush) -> Pending<'_, Result<SinkOffsets>>;
 
+    /// The partitions of which it holds records that the target cannot take yet. While there are any, `put` is called
+    /// about once a second, if need be with an empty batch, and may reject those records too.
+    fn backlogs(&self) -> Vec<Backlog> {
+        Vec::new()
+    }
+
     /// Gives up partitions, after a [`Flush::All`], and discards whatever it still has of them.
     fn close(&mut self, _partitions: &[TopicPartition]) {}
 }
@@ -54,6 +60,17 @@ pub struct SinkBatch {
     pub ends: SinkOffsets,
 }
 
+/// Records of one partition that a sink has neither written nor rejected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Backlog {
+    /// Their partition.
+    pub partition: TopicPartition,
+    /// The offset of the first. The worker keeps all records from there on for the dead-letter topic.
+    pub offset: i64,
+    /// Whether the worker must pause the partition. Records that it has fetched already still arrive.
+    pub is_full: bool,
+}
+
 /// How much a [`Sink::flush`] has to write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flush {
@@ -65,7 +82,7 @@ pub enum Flush {
 
 /// Applies `errors.tolerance` to records that the target cannot take.
 pub trait Rejections {
-    /// Skips a record of the current batch, and returns once it is in the dead-letter topic, if there is one.
+    /// Skips a record of the current batch or of a backlog, and returns once it is in the dead-letter topic, if any.
     ///
     /// # Errors
     /// The connector tolerates no errors. The sink must then return this error from `put`.

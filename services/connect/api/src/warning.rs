@@ -46,6 +46,8 @@ pub enum WarningKind {
     LostInput,
     /// `errors.tolerance` has let the task skip records. The worker raises this kind.
     SkippedRecord,
+    /// The task may miss or repeat records, so the status does not claim exactly-once delivery.
+    WeakDelivery,
     /// Anything else.
     Other,
 }
@@ -133,13 +135,14 @@ impl Warnings {
 
 impl WarningKind {
     /// Every kind.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::UncapturedTable,
         Self::OmittedColumn,
         Self::StalledInput,
         Self::SnapshotNeeded,
         Self::LostInput,
         Self::SkippedRecord,
+        Self::WeakDelivery,
         Self::Other,
     ];
 
@@ -152,6 +155,7 @@ impl WarningKind {
             Self::SnapshotNeeded => "snapshot_needed",
             Self::LostInput => "lost_input",
             Self::SkippedRecord => "skipped_record",
+            Self::WeakDelivery => "weak_delivery",
             Self::Other => "other",
         }
     }

@@ -4,12 +4,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
 use highwater_base::time::WallMs;
 use highwater_client_machine::OutgoingRecord;
+use highwater_connect_api::model::Value;
 use highwater_connect_api::{
-    Access, Config, Context, Converter, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Plugin, Predicate,
-    Problem, Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
+    Access, Config, Context, Converter, Data, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Plugin,
+    Predicate, Problem, Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
 };
 use highwater_wire::records;
 
@@ -23,6 +25,8 @@ const DEFAULT_CONVERTER: &str = "org.apache.kafka.connect.json.JsonConverter";
 const DEFAULT_HEADER_CONVERTER: &str = "org.apache.kafka.connect.storage.SimpleHeaderConverter";
 /// How the keys of a connection to a schema registry start.
 const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
+/// Headers with this prefix carry text from a source to a sink, which no header converter may change.
+const VERBATIM_PREFIX: &str = "__highwater.";
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(300);
 
 /// See the [module](self).
@@ -119,7 +123,7 @@ impl Pipeline {
         let Self { key, value, header, .. } = self;
         let (key_fault, value_fault) = (key.fault("KEY_CONVERTER"), value.fault("VALUE_CONVERTER"));
         let header_fault = header.fault("HEADER_CONVERTER");
-        let headers = record.headers.iter().map(|it| Ok((it.key.clone(), header.plugin.encode(&it.data)?)));
+        let headers = record.headers.iter().map(|it| Ok((it.key.clone(), header.encode(it)?)));
         Ok(OutgoingRecord {
             topic: Arc::clone(&record.topic),
             partition: record.partition.map(PartitionIndex),
@@ -137,7 +141,7 @@ impl Pipeline {
         let headers = raw
             .headers
             .iter()
-            .map(|(key, bytes)| Ok(Header { key: key.clone(), data: header.plugin.decode(bytes.as_ref())? }));
+            .map(|(key, bytes)| Ok(Header { key: key.clone(), data: header.decode(key, bytes.as_ref())? }));
         Ok(Record {
             topic: Arc::clone(topic),
             partition: Some(origin.partition.index.0),
@@ -154,6 +158,25 @@ impl<T: ?Sized> Instance<T> {
     fn fault(&self, stage: &'static str) -> impl Fn(Error) -> Fault + use<T> {
         let class = self.class;
         move |error| Fault { stage, class, error }
+    }
+}
+
+impl Instance<dyn HeaderConverter> {
+    fn encode(&mut self, header: &Header) -> Result<Option<Bytes>, Error> {
+        match &header.data.value {
+            Value::String(text) if header.key.starts_with(VERBATIM_PREFIX) => {
+                Ok(Some(Bytes::copy_from_slice(text.as_bytes())))
+            }
+            Value::Bytes(bytes) if header.key.starts_with(VERBATIM_PREFIX) => Ok(Some(Bytes::copy_from_slice(bytes))),
+            _ => self.plugin.encode(&header.data),
+        }
+    }
+
+    fn decode(&mut self, key: &str, bytes: Option<&Bytes>) -> Result<Data, Error> {
+        match bytes.filter(|_| key.starts_with(VERBATIM_PREFIX)).map(|bytes| str::from_utf8(bytes)) {
+            Some(Ok(text)) => Ok(Data::schemaless(Value::String(text.into()))),
+            Some(Err(_)) | None => self.plugin.decode(bytes),
+        }
     }
 }
 

@@ -5,7 +5,7 @@ mod offsets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use highwater_connect_api::{Delivery, Direction, Error, Plugins, Problem, Properties};
+use highwater_connect_api::{Delivery, Direction, Error, Plugins, Problem, Properties, WarningKind};
 
 use crate::job::Job;
 use crate::node::{Node, ROOT_LOGGER, Shared};
@@ -141,6 +141,10 @@ impl Worker {
     pub fn delivery(&self, name: &str) -> Option<Delivery> {
         let recipe = self.order(name).ok()?.recipe(&*self.0.host).ok()?;
         if recipe.connector.direction() == Direction::Source && !self.0.settings.is_exactly_once {
+            return Some(Delivery::AtLeastOnce);
+        }
+        let mut warnings = self.status(name).ok()?.tasks.into_iter().flat_map(|task| task.warnings);
+        if warnings.any(|warning| warning.kind == WarningKind::WeakDelivery.name()) {
             return Some(Delivery::AtLeastOnce);
         }
         Some(recipe.connector.delivery(&recipe.context.config))

@@ -110,8 +110,10 @@ fn skipped(node: &Node, job: &Job) -> u64 {
 fn is_lasting(kind: WarningKind) -> bool {
     match kind {
         WarningKind::SnapshotNeeded | WarningKind::LostInput | WarningKind::SkippedRecord => true,
-        WarningKind::UncapturedTable | WarningKind::OmittedColumn | WarningKind::StalledInput | WarningKind::Other => {
-            false
-        }
+        WarningKind::UncapturedTable
+        | WarningKind::OmittedColumn
+        | WarningKind::StalledInput
+        | WarningKind::WeakDelivery
+        | WarningKind::Other => false,
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_base::time::WallMs;
 use highwater_client_machine::{OutgoingRecord, TopicPartition};
-use highwater_connect_api::{Error, Origin, Pending, Properties, Rejections, Result};
+use highwater_connect_api::{Backlog, Error, Origin, Pending, Properties, Rejections, Result};
 use highwater_wire::records::Record;
 
 use super::Run;
@@ -29,7 +29,7 @@ pub(super) struct DeadLetters<'a> {
     /// With the topic, if there is one.
     producer: Option<(Producer, Arc<str>)>,
     unsent: Vec<OutgoingRecord>,
-    /// The bytes of the current batch, in case the sink rejects a record.
+    /// The bytes of the current batch and of backlogs, in case the sink rejects a record.
     batch: BTreeMap<(i64, Arc<TopicPartition>), Record>,
 }
 
@@ -57,8 +57,11 @@ impl<'a> DeadLetters<'a> {
         }
     }
 
-    pub fn forget(&mut self) {
-        self.batch.clear();
+    /// Drops the records that the sink can no longer reject.
+    pub fn forget(&mut self, backlogs: &[Backlog]) {
+        self.batch.retain(|(offset, partition), _| {
+            backlogs.iter().any(|backlog| backlog.offset <= *offset && backlog.partition == **partition)
+        });
     }
 
     /// Skips a record, or fails if the connector does not tolerate that. The next [`flush`](Self::flush) writes it.

@@ -14,7 +14,8 @@ use std::time::Duration;
 use highwater_base::ids::{Offset, TopicId};
 use highwater_client_machine::{Command, Completion, ConsumeError, Event, Operation, Position, TopicPartition};
 use highwater_connect_api::{
-    Error, Flush, Lag, Origin, Result, Sink, SinkBatch, SinkOffsets, SourceOffsets, Task, TopicIds, WarningKind,
+    Backlog, Error, Flush, Lag, Origin, Result, Sink, SinkBatch, SinkOffsets, SourceOffsets, Task, TopicIds,
+    WarningKind,
 };
 use highwater_wire::{ErrorCode, Uuid, records};
 
@@ -58,6 +59,7 @@ struct Partition {
     topic_id: Option<TopicId>,
     /// Whether `position` was out of range, and nothing has been read since.
     is_reset: bool,
+    backlog: Option<Backlog>,
     /// The offset after the last record that was read.
     position: Option<i64>,
     end: Option<i64>,
@@ -119,6 +121,7 @@ impl Reader<'_> {
                 biased;
                 () = self.run.stopped() => break,
                 () = host.sleep_until(flush_at) => {
+                    self.put().await?;
                     self.flush(Flush::Due).await?;
                     flush_at = host.now().mono + FLUSH_INTERVAL;
                 }
@@ -165,6 +168,7 @@ impl Reader<'_> {
                 topic,
                 topic_id: topic_ids.get(&partition.topic).copied(),
                 is_reset: false,
+                backlog: None,
                 position: durable,
                 end: None,
                 timestamp: None,
@@ -316,13 +320,13 @@ impl Reader<'_> {
         let batch = std::mem::take(&mut self.batch);
         let (count, ends) = (batch.records.len() as u64, batch.ends.clone());
         self.consumed = 0;
-        if ends.is_empty() {
+        if ends.is_empty() && self.sink.backlogs().is_empty() {
             return Ok(());
         }
         // The sink may make its offsets durable in this call, and the skipped records are below them.
         self.dead_letters.flush().await?;
         self.sink.put(batch, &mut self.dead_letters).await?;
-        self.dead_letters.forget();
+        self.note_backlogs();
         self.run.note(|progress| progress.records += count);
         if self.run.host.is_planted(Bug::CommitBeforeFlush) {
             self.note_durable(ends);
@@ -332,6 +336,7 @@ impl Reader<'_> {
 
     async fn flush(&mut self, flush: Flush) -> Result<()> {
         let durable = self.sink.flush(flush).await?;
+        self.note_backlogs();
         self.note_durable(durable);
         self.run.note(|progress| progress.set_lag(self.lag()));
         let moved = self.partitions.iter().filter(|(_, state)| state.durable != state.committed);
@@ -346,6 +351,22 @@ impl Reader<'_> {
         Ok(())
     }
 
+    fn note_backlogs(&mut self) {
+        let backlogs = self.sink.backlogs();
+        self.dead_letters.forget(&backlogs);
+
+        let is_full = |backlog: &Option<Backlog>| backlog.as_ref().is_some_and(|backlog| backlog.is_full);
+        for (partition, state) in &mut self.partitions {
+            let backlog = backlogs.iter().find(|backlog| backlog.partition == *partition).cloned();
+            match (is_full(&state.backlog), is_full(&backlog)) {
+                (false, true) => self.session.operate(Operation::Pause(vec![partition.clone()])),
+                (true, false) => self.session.operate(Operation::Resume(vec![partition.clone()])),
+                (false, false) | (true, true) => {}
+            }
+            state.backlog = backlog;
+        }
+    }
+
     fn note_durable(&mut self, offsets: SinkOffsets) {
         for (partition, offset) in offsets {
             if let Some(state) = self.partitions.get_mut(&partition).filter(|state| state.durable < Some(offset)) {
@@ -357,7 +378,8 @@ impl Reader<'_> {
 
     fn lag(&self) -> Lag {
         let now_ms = self.run.host.now().wall.0;
-        let behind = |state: &Partition| u64::try_from(state.end? - state.position?).ok().filter(|count| *count > 0);
+        let next = |state: &Partition| state.backlog.as_ref().map(|backlog| backlog.offset).or(state.position);
+        let behind = |state: &Partition| u64::try_from(state.end? - next(state)?).ok().filter(|count| *count > 0);
         let age = |state: &Partition| behind(state).and(u64::try_from(now_ms.saturating_sub(state.timestamp?)).ok());
         let (records, ms) = (self.partitions.values().filter_map(behind), self.partitions.values().filter_map(age));
         Lag { records: Some(records.sum()), bytes: None, ms: Some(ms.max().unwrap_or(0)) }
