@@ -26,9 +26,9 @@ const KEYS: &[Key] = &[
     Key::new(
         "replace.null.with.default",
         KeyType::Boolean,
-        "Whether a null is written and read as the default of its field, if there is one.",
-    )
-    .default("true"),
+        "Whether a null is written and read as the default of its field, if there is one. Unless this is set, only \
+         fields that are missing or required get their default.",
+    ),
     Key::ignored("schemas.cache.size", "The cache of schemas has a fixed limit."),
 ];
 
@@ -53,9 +53,10 @@ impl Local for JsonConverter {
 
     fn create(Setup { config, .. }: &Setup) -> Result<Self> {
         let is_numeric = config.string("decimal.format") == "NUMERIC";
+        let keeps_nulls = config.optional("replace.null.with.default").is_none();
         let options = Options {
             decimal_format: if is_numeric { DecimalFormat::Numeric } else { DecimalFormat::Base64 },
-            replaces_null_with_default: config.boolean("replace.null.with.default"),
+            replaces_null_with_default: keeps_nulls || config.boolean("replace.null.with.default"),
         };
         let has_envelope = config.boolean("schemas.enable");
         let content = config.optional("schema.content").filter(|content| has_envelope && !content.is_empty());
@@ -64,7 +65,13 @@ impl Local for JsonConverter {
                 Error::config(format_args!("schema.content: {error}"))
                     .with_remedy("Set it to what JsonConverter writes as a record's \"schema\".")
             })?;
-        let (writer, reader) = (Writer::new(options), Reader::new(options));
+
+        let mut writer = Writer::new(options);
+        let mut reader = Reader::new(options);
+        if keeps_nulls {
+            writer = writer.keeping_nulls();
+            reader = reader.keeping_nulls();
+        }
         Ok(Self { has_envelope, fixed_schema, writer, reader, scratch: Vec::new() })
     }
 }

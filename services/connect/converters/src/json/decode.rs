@@ -29,6 +29,8 @@ pub(super) struct Decoder<'a, 's> {
     /// Whether an integer without a schema that exceeds 64 bits is an error.
     pub is_exact: bool,
     options: Options,
+    /// Whether an optional value that is null stays null, whatever the options say.
+    pub(super) keeps_nulls: bool,
     pub filled_bytes_left: usize,
     /// Whether a required string or bytes of another type are an error. In Java they are only in a struct or a default.
     pub is_validating: bool,
@@ -37,7 +39,7 @@ pub(super) struct Decoder<'a, 's> {
 impl<'a, 's> Decoder<'a, 's> {
     pub(super) fn new(mut lexer: Lexer<'a>, structs: &'s [Struct], options: Options) -> Self {
         let filled_bytes_left = FILLED_BYTES_FREE + FILLED_BYTES_PER_BYTE * lexer.rest().len();
-        Self { lexer, structs, is_exact: false, options, filled_bytes_left, is_validating: false }
+        Self { lexer, structs, is_exact: false, options, keeps_nulls: false, filled_bytes_left, is_validating: false }
     }
 
     pub(super) fn schemaless(&mut self, depth: usize) -> Read<Value> {
@@ -84,8 +86,13 @@ impl<'a, 's> Decoder<'a, 's> {
     }
 
     fn null(&mut self, ty: &Type) -> Read<Value> {
+        self.fill(ty, self.keeps_nulls && ty.optional)
+    }
+
+    /// What a value that is null or missing is read as.
+    fn fill(&mut self, ty: &Type, stays_null: bool) -> Read<Value> {
         let value = match &ty.default {
-            Some(default) if self.options.replaces_null_with_default => default,
+            Some(default) if self.options.replaces_null_with_default && !stays_null => default,
             _ if ty.optional => &Value::Null,
             _ => return Err(CodecError::new("a required value is null or missing")),
         };
@@ -116,7 +123,7 @@ impl<'a, 's> Decoder<'a, 's> {
         found.resize(fields.len(), None);
         displaced.into_iter().for_each(|(position, value)| found[position] = Some(value));
         let complete = found.into_iter().zip(fields).map(|(value, field)| {
-            value.map_or_else(|| self.null(&field.ty).map_err(|error| error.in_field(&field.name)), Ok)
+            value.map_or_else(|| self.fill(&field.ty, false).map_err(|error| error.in_field(&field.name)), Ok)
         });
         complete.collect::<Read<_>>().map(Value::Struct)
     }

@@ -33,13 +33,15 @@ pub(super) struct Encoder<'a> {
     schema: &'a Schema,
     names: &'a FieldNames,
     options: Options,
+    /// Whether an optional value that is null stays null, whatever the options say.
+    pub(super) keeps_nulls: bool,
     /// Where the record starts in the output.
     start: usize,
 }
 
 impl<'a> Encoder<'a> {
     pub(super) fn new(schema: &'a Schema, names: &'a FieldNames, options: Options, out: &[u8]) -> Self {
-        Self { schema, names, options, start: out.len() }
+        Self { schema, names, options, keeps_nulls: false, start: out.len() }
     }
 
     pub(super) fn value(&self, ty: &Type, value: &Value, out: &mut Vec<u8>, depth: usize) -> Written {
@@ -102,8 +104,9 @@ impl<'a> Encoder<'a> {
     }
 
     fn null(&self, ty: &Type, out: &mut Vec<u8>, depth: usize) -> Written {
+        let is_replaced = self.options.replaces_null_with_default && !(self.keeps_nulls && ty.optional);
         match &ty.default {
-            Some(default) if self.options.replaces_null_with_default && *default != Value::Null => {
+            Some(default) if is_replaced && *default != Value::Null => {
                 if out.len() - self.start > DEFAULTED_BYTES_MAX {
                     return Err(CodecError::new("the value is too large with its defaults"));
                 }

@@ -35,6 +35,7 @@ pub fn is_valid(bytes: &[u8]) -> bool {
 #[derive(Debug, Default)]
 pub struct Reader {
     options: Options,
+    keeps_nulls: bool,
     /// No key is a prefix of another, since each is a whole JSON object.
     schemas: BTreeMap<Box<[u8]>, Arc<Schema>>,
     text_bytes: usize,
@@ -44,6 +45,11 @@ impl Reader {
     /// A reader with these options.
     pub fn new(options: Options) -> Self {
         Self { options, ..Self::default() }
+    }
+
+    /// The same reader, which gives defaults only to values that are missing or required.
+    pub(super) fn keeping_nulls(self) -> Self {
+        Self { keeps_nulls: true, ..self }
     }
 
     /// Reads `{"schema":…,"payload":…}`.
@@ -83,6 +89,7 @@ impl Reader {
 
     fn payload(&self, schema: Option<&Arc<Schema>>, lexer: &mut Lexer<'_>) -> Result<Data> {
         let mut decoder = Decoder::new(lexer.clone(), schema.map_or(&[], |schema| schema.structs()), self.options);
+        decoder.keeps_nulls = self.keeps_nulls;
         let value = match schema {
             Some(schema) => decoder.value(schema.root(), 0)?,
             None => decoder.schemaless(0)?,
@@ -102,7 +109,8 @@ impl Reader {
         let text = lexer.skip_value(0)?;
         let Some(schema) = schema::parse(text, self.options)? else { return Ok(None) };
         if self.schemas.len() == SCHEMAS_MAX || self.text_bytes + text.len() > TEXT_BYTES_MAX {
-            *self = Self::new(self.options);
+            self.schemas.clear();
+            self.text_bytes = 0;
         }
         self.text_bytes += text.len();
         self.schemas.insert(text.into(), Arc::clone(&schema));

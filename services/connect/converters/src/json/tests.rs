@@ -45,6 +45,15 @@ fn options_decide_about_defaults_and_decimals() {
 }
 
 #[test]
+fn a_null_stays_null_while_a_missing_field_gets_its_default() {
+    for (payload, note) in [(r#"{"id":1,"note":null}"#, "null"), (r#"{"id":1}"#, r#""none""#)] {
+        let data = Reader::default().keeping_nulls().read_envelope(envelope(payload).as_bytes()).unwrap();
+        let text = written(|out| Writer::default().keeping_nulls().write(&data, out));
+        assert_eq!(text, format!(r#"{{"id":1,"note":{note},"price":null,"rates":null}}"#));
+    }
+}
+
+#[test]
 fn records_of_one_schema_share_it_whatever_comes_between() {
     let mut reader = Reader::default();
     let mut schema_of = |text: &str| reader.read_envelope(text.as_bytes()).unwrap().schema.unwrap();

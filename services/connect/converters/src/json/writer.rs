@@ -11,6 +11,7 @@ use crate::SchemaCache;
 #[derive(Debug, Default)]
 pub struct Writer {
     options: Options,
+    keeps_nulls: bool,
     names: SchemaCache<FieldNames>,
     /// `{"schema":…,"payload":`.
     heads: SchemaCache<std::result::Result<Vec<u8>, CodecError>>,
@@ -22,13 +23,20 @@ impl Writer {
         Self { options, ..Self::default() }
     }
 
+    /// The same writer, which replaces only required values with their defaults.
+    pub(super) fn keeping_nulls(self) -> Self {
+        Self { keeps_nulls: true, ..self }
+    }
+
     /// Appends the value without its schema. After an error `out` is as it was.
     pub fn write(&mut self, data: &Data, out: &mut Vec<u8>) -> Result<()> {
         let start = out.len();
         let written = match &data.schema {
             Some(schema) => {
                 let names = self.names.entry(schema, || FieldNames::of(schema));
-                Encoder::new(schema, names, self.options, out).value(schema.root(), &data.value, out, 0)
+                let mut encoder = Encoder::new(schema, names, self.options, out);
+                encoder.keeps_nulls = self.keeps_nulls;
+                encoder.value(schema.root(), &data.value, out, 0)
             }
             None => super::encode::schemaless(&data.value, out, 0),
         };
