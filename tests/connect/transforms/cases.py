@@ -36,7 +36,8 @@ LITERALS = ["", "text", "7", "70000", "1.5", "true", "null", "[1, 2]", '{"a": 1}
 
 
 def step(name, config, sided=False):
-    """Keys whose value is None are left out."""
+    """Keys whose value is None are left out. Java's default for nulls is spelled out, since ours differs."""
+    config = config | {"replace.null.with.default": config.get("replace.null.with.default") or "true"}
     if sided:
         name += choice(["$Key", "$Value", "$Value"])
     return {"class": name, "config": {key: str(text) for key, text in config.items() if text is not None}}

@@ -11,9 +11,9 @@ use highwater_connect_api::{Config, Data, Error, Key, KeyType, Record, Result, S
 pub(crate) const REPLACE_NULL: Key = Key::new(
     "replace.null.with.default",
     KeyType::Boolean,
-    "Whether a field that is null gets the default of its schema.",
+    "Whether an optional field that is null gets the default of its schema.",
 )
-.default("true");
+.default("false");
 
 /// The fields of a key or a value.
 pub(crate) enum Fields<'a> {
@@ -196,6 +196,7 @@ impl Nulls {
     fn resolve<'a>(self, value: &'a Value, ty: &'a Type) -> &'a Value {
         match (self, value, &ty.default) {
             (Self::Default, Value::Null, Some(default)) => default,
+            (Self::Null, Value::Null, Some(default)) if !ty.optional => default,
             _ => value,
         }
     }

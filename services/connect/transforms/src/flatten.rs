@@ -7,7 +7,7 @@ use highwater_connect_api::{Description, Error, Key, KeyType, Plugin, Record, Re
 use highwater_formats::DEPTH_MAX;
 
 use crate::cache::SchemaCache;
-use crate::fields::{Entries, Fields, Layout, Nulls, Row, part};
+use crate::fields::{Entries, Fields, Layout, Nulls, REPLACE_NULL, Row, part};
 
 /// The most bytes of all names in a result. Each name repeats those of its parents, and a struct that a schema uses
 /// twice is flattened twice, so the result can be vastly larger than the input.
@@ -17,7 +17,10 @@ pub(crate) const FLATTEN: Plugin<dyn Transform> = Plugin {
     description: Description {
         classes: key_and_value!("Flatten"),
         summary: "Replaces nested structs or maps with their fields, under names such as `address.city`.",
-        keys: &[Key::new("delimiter", KeyType::String, "What stands between the parts of a name.").default(".")],
+        keys: &[
+            Key::new("delimiter", KeyType::String, "What stands between the parts of a name.").default("."),
+            REPLACE_NULL,
+        ],
     },
     create: Flatten::create,
 };
@@ -25,6 +28,7 @@ pub(crate) const FLATTEN: Plugin<dyn Transform> = Plugin {
 struct Flatten {
     side: Side,
     delimiter: String,
+    nulls: Nulls,
     schemas: SchemaCache<Arc<Schema>>,
 }
 
@@ -47,7 +51,7 @@ struct Parent<'a> {
 impl Flatten {
     fn create(Setup { config, side, .. }: &Setup) -> Result<Box<dyn Transform>> {
         let delimiter = config.string("delimiter").to_owned();
-        Ok(Box::new(Self { side: *side, delimiter, schemas: SchemaCache::default() }))
+        Ok(Box::new(Self { side: *side, delimiter, nulls: Nulls::new(config), schemas: SchemaCache::default() }))
     }
 }
 
@@ -67,7 +71,7 @@ impl Transform for Flatten {
                 let layout = row.layout;
                 let schema = self.schemas.get(layout.schema, || flat_schema(layout, &self.delimiter))?;
                 let mut values = Vec::with_capacity(Layout::root(schema)?.fields().len());
-                move_values(layout, Some(&mut row), &mut values)?;
+                move_values(layout, Some(&mut row), self.nulls, &mut values)?;
                 (data.schema, data.value) = (Some(Arc::clone(schema)), Value::Struct(values));
             }
         }
@@ -83,16 +87,16 @@ fn flat_schema(layout: Layout<'_>, delimiter: &str) -> Result<Arc<Schema>> {
 }
 
 /// Appends the values of a struct, or nulls if it is null. [`flat_schema`] has bounded the depth.
-fn move_values(layout: Layout<'_>, mut row: Option<&mut Row<'_>>, out: &mut Vec<Value>) -> Result<()> {
+fn move_values(layout: Layout<'_>, mut row: Option<&mut Row<'_>>, nulls: Nulls, out: &mut Vec<Value>) -> Result<()> {
     for (position, field) in layout.fields().iter().enumerate() {
         let nested = Layout::new(layout.schema, &field.ty);
         // The default of a struct has become the defaults of its fields.
-        let nulls = if nested.is_some() { Nulls::Null } else { Nulls::Default };
-        let mut value = row.as_mut().map_or(Value::Null, |row| row.take(position, nulls));
+        let own_nulls = if nested.is_some() { Nulls::Null } else { nulls };
+        let mut value = row.as_mut().map_or(Value::Null, |row| row.take(position, own_nulls));
         match nested {
             None => out.push(value),
-            Some(nested) if value == Value::Null => move_values(nested, None, out)?,
-            Some(nested) => move_values(nested, Some(&mut nested.row(&mut value)?), out)?,
+            Some(nested) if value == Value::Null => move_values(nested, None, nulls, out)?,
+            Some(nested) => move_values(nested, Some(&mut nested.row(&mut value)?), nulls, out)?,
         }
     }
     Ok(())

@@ -18,6 +18,13 @@ macro_rules! key_and_value {
     };
 }
 
+/// A transform that changes or removes fields, and so has to adapt the headers that describe them.
+macro_rules! with_hints {
+    ($plugin:expr) => {
+        Plugin { create: |setup| Ok(hints::WithHints::wrap(($plugin.create)(setup)?, setup)), ..$plugin }
+    };
+}
+
 mod cache;
 mod cast;
 pub mod date_format;
@@ -27,6 +34,7 @@ mod fields;
 mod filter;
 mod flatten;
 mod headers;
+mod hints;
 mod hoist_field;
 mod insert_field;
 mod keys;
@@ -44,25 +52,25 @@ use highwater_connect_api::{Plugin, Predicate, Transform};
 /// What `transforms.NAME.type` can name.
 pub fn transforms() -> Vec<Plugin<dyn Transform>> {
     vec![
-        cast::CAST,
+        with_hints!(cast::CAST),
         headers::DROP_HEADERS,
-        extract_field::EXTRACT_FIELD,
+        with_hints!(extract_field::EXTRACT_FIELD),
         filter::FILTER,
-        flatten::FLATTEN,
-        headers::HEADER_FROM,
+        with_hints!(flatten::FLATTEN),
+        with_hints!(headers::HEADER_FROM),
         hoist_field::HOIST_FIELD,
         insert_field::INSERT_FIELD,
         headers::INSERT_HEADER,
-        mask_field::MASK_FIELD,
+        with_hints!(mask_field::MASK_FIELD),
         routers::REGEX_ROUTER,
-        replace_field::REPLACE_FIELD,
+        with_hints!(replace_field::REPLACE_FIELD),
         schema_metadata::SET_SCHEMA_METADATA,
-        timestamp_converter::TIMESTAMP_CONVERTER,
+        with_hints!(timestamp_converter::TIMESTAMP_CONVERTER),
         routers::TIMESTAMP_ROUTER,
         value_to_key::VALUE_TO_KEY,
         debezium::EXTRACT_NEW_RECORD_STATE,
         debezium::BY_LOGICAL_TABLE_ROUTER,
-        debezium::EVENT_ROUTER,
+        with_hints!(debezium::EVENT_ROUTER),
     ]
 }
 

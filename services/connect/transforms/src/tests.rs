@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Enum, Field, Kind, Schema, SchemaBuilder, Type, Value};
-use highwater_connect_api::{Access, Config, Data, Record, Result, Setup, Side, Transform, Warnings, find_plugin};
+use highwater_connect_api::{
+    Access, Config, Data, Header, Record, Result, Setup, Side, Transform, Warnings, find_plugin,
+};
 use highwater_connect_converters::json::{Options, Reader, Writer};
 use serde_json::{Value as Json, json};
 
@@ -197,5 +199,35 @@ fn objects_in_a_payload_keep_all_their_fields_and_other_json_stays_text() {
     let sparse = json!({"rows": (0..1000).map(|n| json!({format!("f{n}"): 1})).collect::<Vec<_>>()}).to_string();
     for text in ["[1]", r#"{"a": [{"n": 1}, {"n": "one"}]}"#, &sparse] {
         assert_eq!(expand(text), json!(text));
+    }
+}
+
+#[test]
+fn a_null_gets_its_default_only_on_request() {
+    let field = json!({"field": "n", "type": "int8", "optional": true, "default": 3});
+    let text = json!({"schema": {"type": "struct", "fields": [field]}, "payload": {"n": null}}).to_string();
+    let value = Reader::new(OPTIONS).read_envelope(text.as_bytes()).unwrap();
+    for class in ["Flatten$Value", "ReplaceField$Value"] {
+        assert_eq!(payload(class, &[], value.clone()), json!({"n": null}));
+        assert_eq!(payload(class, &[("replace.null.with.default", "true")], value.clone()), json!({"n": 3}));
+    }
+}
+
+#[test]
+fn the_exact_text_of_a_field_is_masked_removed_or_renamed_with_it() {
+    let text = |json: Json| Data::schemaless(Value::String(json.to_string()));
+    for (class, property, expected) in [
+        ("MaskField$Value", ("fields", "a"), json!({"b": "2.0"})),
+        ("ReplaceField$Value", ("exclude", "b"), json!({"a": "1.0"})),
+        ("ReplaceField$Value", ("renames", "b:c"), json!({"a": "1.0", "c": "2.0"})),
+        ("ExtractField$Value", ("field", "a"), json!({})),
+    ] {
+        let value = row(vec![("a", Kind::Int8, Value::Int8(1)), ("b", Kind::Int8, Value::Int8(2))]);
+        let mut record = Record::new("t".into(), Data::NULL, value);
+        record
+            .headers
+            .push(Header { key: "__highwater.exact".to_owned(), data: text(json!({"a": "1.0", "b": "2.0"})) });
+        let result = create(class, &[property]).unwrap().apply(record).unwrap().unwrap();
+        assert_eq!(result.headers[0].data, text(expected), "{class}");
     }
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, SchemaBuilder, Type, Value};
 use highwater_connect_api::{
-    Config, Data, Description, Error, Header, Key, KeyType, Plugin, Problem, Record, Result, Setup, Transform,
+    Config, Data, Description, Error, Header, Key, KeyType, Plugin, Problem, Record, Result, Setup, Transform, Warnings,
 };
 
 use super::payload::{Expansion, Shape};
 use super::{envelope, is_blank, string};
 use crate::cache::SchemaCache;
-use crate::fields::{Layout, Nulls, Row, plain, struct_type};
+use crate::fields::{Layout, Nulls, REPLACE_NULL, Row, plain, struct_type};
 use crate::routers::Renamer;
 
 const PLACEMENT: &str = "table.fields.additional.placement";
@@ -48,7 +48,7 @@ pub(crate) const EVENT_ROUTER: Plugin<dyn Transform> = Plugin {
             Key::new(
                 "table.op.invalid.behavior",
                 KeyType::Choice(&["warn", "error", "fatal"]),
-                "Whether an update of the table is skipped and logged at that level, or fails.",
+                "Whether an update of the table is skipped and counted, or fails.",
             )
             .default("warn"),
             Key::new(
@@ -89,6 +89,7 @@ pub(crate) const EVENT_ROUTER: Plugin<dyn Transform> = Plugin {
                 "Whether a null or blank payload becomes a tombstone.",
             )
             .default("false"),
+            REPLACE_NULL,
             Key::ignored("table.field.event.type", "Debezium does not read it either."),
             Key::ignored("tracing.*", "There is no OpenTelemetry tracing."),
         ],
@@ -101,6 +102,8 @@ struct EventRouter {
     additions: Vec<Addition>,
     expansion: Option<Expansion>,
     topics: Renamer,
+    nulls: Nulls,
+    warnings: Warnings,
     plans: SchemaCache<Plan>,
     values: SchemaCache<Arc<Schema>, Variant>,
 }
@@ -138,13 +141,15 @@ struct Variant {
 }
 
 impl EventRouter {
-    fn create(Setup { config, .. }: &Setup) -> Result<Box<dyn Transform>> {
+    fn create(Setup { config, warnings, .. }: &Setup) -> Result<Box<dyn Transform>> {
         let expansion = Expansion {
             keeps_nulls: config.string("table.json.payload.null.behavior") != "ignore",
             keeps_empty_arrays: config.string("table.json.payload.empty.array.behavior") != "ignore",
         };
         Ok(Box::new(Self {
             config: config.clone(),
+            nulls: Nulls::new(config),
+            warnings: warnings.clone(),
             additions: config.list(PLACEMENT).into_iter().map(Addition::new).collect::<Result<_>>()?,
             expansion: config.boolean("table.expand.json.payload").then_some(expansion),
             topics: Renamer::new(config, "route.topic.regex", "route.topic.replacement")?,
@@ -155,8 +160,7 @@ impl EventRouter {
 
     fn skip_update(&self, topic: &str) -> Result<()> {
         match self.config.string("table.op.invalid.behavior") {
-            "warn" => tracing::warn!(topic, "skipped an update of an outbox table"),
-            "error" => tracing::error!(topic, "skipped an update of an outbox table"),
+            "warn" | "error" => self.warnings.skip(1, &format!("updates in {topic}, by table.op.invalid.behavior")),
             _ => {
                 return Err(
                     Error::data("a row of the outbox table was updated").with_remedy("Only insert and delete rows.")
@@ -170,7 +174,7 @@ impl EventRouter {
     fn event(&mut self, row: &mut Row<'_>) -> Result<Record> {
         let (config, layout) = (&self.config, row.layout);
         let plan = self.plans.get(layout.schema, || Plan::new(layout, config, &self.additions))?;
-        let copy = |position, schema| Data::new(schema, row.copy(position, Nulls::Default));
+        let copy = |position, schema| Data::new(schema, row.copy(position, self.nulls));
         let route_by = config.string("route.by.field");
         let route =
             string(row, route_by)?.ok_or_else(|| Error::data(format_args!("the column '{route_by}' is null")))?;
@@ -188,8 +192,8 @@ impl EventRouter {
 
         let version_column = config.optional("table.field.event.schema.version");
         let envelope = plan.envelope.as_ref().map(|_| int32(row, version_column).map(|it| (route, it))).transpose()?;
-        let added: Vec<_> = plan.envelope.iter().flatten().map(|(_, at)| row.copy(*at, Nulls::Default)).collect();
-        let payload = row.take(plan.payload, Nulls::Default);
+        let added: Vec<_> = plan.envelope.iter().flatten().map(|(_, at)| row.copy(*at, self.nulls)).collect();
+        let payload = row.take(plan.payload, self.nulls);
         let is_empty = payload == Value::Null || matches!(&payload, Value::String(text) if is_blank(text));
         if is_empty && config.boolean("route.tombstone.on.empty.payload") {
             return Ok(event);

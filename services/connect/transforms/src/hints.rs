@@ -1,0 +1,100 @@
+//! Keeps the `__highwater.*` headers of change data capture true to a transformed record.
+//!
+//! They have entries by the names of fields, and `__highwater.exact` has values. Such an entry would reveal a field that
+//! is masked or removed, and the SQL sink would write it in place of one that is converted.
+
+use std::collections::BTreeMap;
+
+use highwater_connect_api::model::{Kind, Value};
+use highwater_connect_api::{Record, Result, Setup, Side, Transform, WarningKind, Warnings};
+use serde_json::Value as Json;
+
+const EXACT: &str = "__highwater.exact";
+const UNCHANGED: &str = "__highwater.unchanged";
+
+/// A transform that changes fields, and the headers with them.
+pub(crate) struct WithHints {
+    inner: Box<dyn Transform>,
+    /// Those of `ReplaceField$Value`.
+    renames: BTreeMap<String, String>,
+    warnings: Warnings,
+}
+
+impl WithHints {
+    pub fn wrap(inner: Box<dyn Transform>, setup: &Setup) -> Box<dyn Transform> {
+        let list = setup.config.properties().get("renames").filter(|_| setup.side == Side::Value);
+        let pairs = list.into_iter().flat_map(|list| list.split(',')).filter_map(|pair| pair.trim().split_once(':'));
+        let renames = pairs.map(|(old, new)| (old.to_owned(), new.to_owned())).collect();
+        Box::new(Self { inner, renames, warnings: setup.warnings.clone() })
+    }
+
+    /// The name under which a field has kept its value, if it has.
+    fn surviving_name(&self, name: &str, before: &Record, after: &Record) -> Option<String> {
+        let value = column(before, name)?;
+        let mut names = self.renames.get(name).map(String::as_str).into_iter().chain([name]);
+        // A NaN differs from itself, but prints alike.
+        let is_same = |other: &Value| other == value || format!("{other:?}") == format!("{value:?}");
+        names.find(|name| column(after, name).is_some_and(is_same)).map(str::to_owned)
+    }
+
+    fn rewrite(&self, header: &Value, before: &Record, after: &Record) -> Option<Json> {
+        let Value::String(text) = header else { return None };
+        let surviving = |name: &str| {
+            let surviving = self.surviving_name(name, before, after);
+            if surviving.is_none() {
+                let message = format!("a transform changes or removes {name}, of which a record has no exact value");
+                self.warnings.raise(WarningKind::Other, name, message);
+            }
+            surviving
+        };
+        match serde_json::from_str(text).ok()? {
+            Json::Object(texts) => {
+                Some(texts.into_iter().filter_map(|(name, text)| Some((surviving(&name)?, text))).collect())
+            }
+            // A value that has not changed has not changed after a conversion either.
+            Json::Array(names) => {
+                let names = names.iter().filter_map(Json::as_str);
+                Some(names.map(|name| surviving(name).unwrap_or_else(|| name.to_owned())).collect())
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Transform for WithHints {
+    fn apply(&mut self, record: Record) -> Result<Option<Record>> {
+        let is_hint = |key: &str| key == EXACT || key == UNCHANGED;
+        if !record.headers.iter().any(|header| is_hint(&header.key)) {
+            return self.inner.apply(record);
+        }
+        let Some(mut result) = self.inner.apply(record.clone())? else { return Ok(None) };
+
+        for mut header in std::mem::take(&mut result.headers) {
+            if is_hint(&header.key) {
+                let Some(json) = self.rewrite(&header.data.value, &record, &result) else { continue };
+                header.data.value = Value::String(json.to_string());
+            }
+            result.headers.push(header);
+        }
+        Ok(Some(result))
+    }
+}
+
+/// A column's value in an envelope, in an unwrapped row, or in the key of a tombstone.
+fn column<'a>(record: &'a Record, name: &str) -> Option<&'a Value> {
+    let data = if record.value.is_null() { &record.key } else { &record.value };
+    let in_image = |image| match data.field(image)? {
+        Value::Struct(values) => {
+            let schema = data.schema.as_ref()?;
+            let Kind::Struct(envelope) = schema.root().kind else { return None };
+            let envelope = &schema[envelope];
+            let Kind::Struct(row) = envelope.fields()[envelope.position(image)?].ty.kind else { return None };
+            values.get(schema[row].position(name)?)
+        }
+        Value::Map(entries) => {
+            entries.iter().find(|(key, _)| matches!(key, Value::String(key) if key == name)).map(|(_, value)| value)
+        }
+        _ => None,
+    };
+    in_image("after").or_else(|| in_image("before")).or_else(|| data.field(name))
+}
