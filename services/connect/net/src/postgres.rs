@@ -59,7 +59,11 @@ impl Server {
     pub async fn connect(&self, access: &Access, application_name: &str, options: &str) -> Result<Client> {
         let mut config = tokio_postgres::Config::new();
         config.user(&self.user).password(&self.password).dbname(&self.database);
-        config.application_name(application_name).options(options).ssl_mode(tokio_postgres::config::SslMode::Disable);
+        config.application_name(application_name).ssl_mode(tokio_postgres::config::SslMode::Disable);
+        // PgBouncer rejects this parameter even if it is empty.
+        if !options.is_empty() {
+            config.options(options);
+        }
         let login = tokio::time::timeout(LOGIN_TIMEOUT, config.connect_raw(self.open(access).await?, NoTls)).await;
         let login = login.map_err(|_| Error::unavailable(format_args!("{self} did not complete the login in time")))?;
         let (client, driver) = login.map_err(|error| explain(&error).about(self))?;
