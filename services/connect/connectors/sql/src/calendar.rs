@@ -67,6 +67,15 @@ pub fn parse_timestamp(text: &str) -> Option<i64> {
     days_of(date, is_bc)?.checked_mul(DAY)?.checked_add(parse_time(time)?)
 }
 
+/// The microseconds of an ISO 8601 time in UTC whose year is 0 or has a sign. No database reads that form.
+pub fn parse_far_instant(text: &str) -> Option<i64> {
+    let text = text.strip_suffix('Z').filter(|text| text.starts_with(['+', '-']) || text.starts_with("0000"))?;
+    let (year, rest) = text.split_at(1 + text[1..].find('-')?);
+    let year = i64::from(year.parse::<i32>().ok()?);
+    let (year, era) = if year > 0 { (year, "") } else { (1 - year, " BC") };
+    parse_timestamp(&format!("{year}{}{era}", rest.replacen('T', " ", 1)))
+}
+
 fn without_era(text: &str) -> (&str, bool) {
     text.strip_suffix(" BC").map_or((text, false), |rest| (rest, true))
 }

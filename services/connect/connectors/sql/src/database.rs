@@ -43,14 +43,15 @@ pub enum Purpose {
 pub struct Column {
     pub name: String,
     pub class: Class,
-    /// PostgreSQL's name of the type, quoted, without length or precision.
+    /// The type of a table's column, as the server writes it.
     pub type_name: String,
     pub is_nullable: bool,
     pub is_primary: bool,
-    /// Whether it is part of some unique index.
-    pub is_unique: bool,
+    /// Identifies the unique indexes that it is part of.
+    pub unique_indexes: Vec<String>,
     /// Whether the server computes it from other columns.
     pub is_generated: bool,
+    pub comment: String,
 }
 
 /// The column types that are read and written alike.
@@ -74,6 +75,7 @@ pub enum Class {
         is_zoned: bool,
     },
     Json,
+    Hstore,
     Array(Box<Class>),
     /// Any other type, in the server's notation.
     Other,
@@ -140,6 +142,59 @@ impl Connection {
         }
     }
 
+    /// Runs statements that begin a transaction.
+    pub async fn begin(&mut self, statements: &str) -> Result<()> {
+        self.execute(statements).await?;
+        self.set_in_transaction(true);
+        Ok(())
+    }
+
+    /// Runs statements that end the transaction. If they fail, it has yet to be rolled back.
+    pub async fn end(&mut self, statements: &str) -> Result<()> {
+        self.execute(statements).await?;
+        self.set_in_transaction(false);
+        Ok(())
+    }
+
+    fn set_in_transaction(&mut self, is_in_transaction: bool) {
+        if let Driver::Postgres(postgres) = &mut self.driver {
+            postgres.is_in_transaction = is_in_transaction;
+        }
+    }
+
+    /// Whether the latest [`execute`](Self::execute) has failed on a foreign key.
+    pub fn has_violated_foreign_key(&self) -> bool {
+        match &self.driver {
+            Driver::Postgres(postgres) => postgres.has_violated_foreign_key,
+            Driver::MySql(mysql) => mysql.has_violated_foreign_key,
+        }
+    }
+
+    /// The offsets of the server's default time zone from UTC, in seconds: two hours ago, and in two hours.
+    pub async fn default_zone_offsets(&mut self) -> Result<[i64; 2]> {
+        let list = |offset: fn(&str) -> String| format!("SELECT {}, {}", offset("-"), offset("+"));
+        let row = match &self.driver {
+            Driver::Postgres(postgres) => {
+                let query = list(|sign| format!("extract(timezone FROM now() {sign} interval '2 hours')::int"));
+                Some(Row::Postgres(respond(&self.server, postgres.query_without_setup(&query)).await?))
+            }
+            Driver::MySql(_) => {
+                let query = list(|sign| {
+                    let time = format!("NOW() {sign} INTERVAL 2 HOUR");
+                    format!("TIMESTAMPDIFF(SECOND, {time}, CONVERT_TZ({time}, '+00:00', @@global.time_zone))")
+                });
+                self.query(&query).await?.pop()
+            }
+        };
+        let offsets = row.and_then(|row| Some([row.text(0)?.parse::<i32>().ok()?, row.text(1)?.parse().ok()?]));
+        Ok(offsets.ok_or_else(|| Error::failed("the server did not return its time zone"))?.map(i64::from))
+    }
+
+    /// Whether a query has any row.
+    pub async fn exists(&mut self, query: &str) -> Result<bool> {
+        Ok(!self.query(&format!("{query} LIMIT 1")).await?.is_empty())
+    }
+
     /// All rows of a query that has few.
     pub async fn query(&mut self, query: &str) -> Result<Vec<Row>> {
         let server = self.server.clone();
@@ -190,8 +245,16 @@ impl Connection {
 impl Column {
     /// A nullable column that belongs to no index.
     pub fn new(name: &str, class: Class) -> Self {
-        let (name, type_name) = (name.to_owned(), String::new());
-        Self { name, class, type_name, is_nullable: true, is_primary: false, is_unique: false, is_generated: false }
+        Self {
+            name: name.to_owned(),
+            class,
+            type_name: String::new(),
+            is_nullable: true,
+            is_primary: false,
+            unique_indexes: Vec::new(),
+            is_generated: false,
+            comment: String::new(),
+        }
     }
 }
 

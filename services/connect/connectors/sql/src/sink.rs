@@ -1,14 +1,18 @@
 //! The sink.
 //!
-//! A record becomes a `Change`, for which its table is created or extended, then a `Write` of literals, and with its
+//! A record becomes a `Change`, for which its table is created or migrated, then a `Write` of literals, and with its
 //! neighbours a script of statements. One transaction holds the scripts of a batch and its offsets.
 
 mod change;
 mod column_type;
 mod datum;
+mod hints;
+mod isolation;
 mod literal;
+mod migration;
 mod moved;
 mod offsets;
+mod queue;
 mod script;
 mod settings;
 mod tables;
@@ -69,7 +73,7 @@ impl Connector for SqlSink {
             let settings = Settings::new(*self, &context.config, &context.access)?;
             let connection = Connection::open(&context, Purpose::Write).await?;
             let offsets = OffsetTable::new(&context, &settings);
-            Ok(Task::Sink(Box::new(SinkTask::new(connection, settings, offsets))))
+            Ok(Task::Sink(Box::new(SinkTask::new(connection, settings, offsets, context.warnings))))
         })
     }
 

@@ -26,12 +26,14 @@ const READER_SETUP: &str = "SET SESSION TRANSACTION READ ONLY";
 const KEEPALIVE: Duration = Duration::from_secs(20);
 const BINARY_CHARSET: u16 = 63;
 const NO_SUCH_TABLE: u16 = 1146;
+const FOREIGN_KEY_VIOLATIONS: [u16; 4] = [1216, 1217, 1451, 1452];
 
 pub struct MySql {
     connection: Conn,
     pub statement_bytes_max: usize,
     /// With a collation under which keys that differ in case, accents or trailing spaces stay different.
     pub table_options: &'static str,
+    pub has_violated_foreign_key: bool,
 }
 
 pub type Rows<'a> = QueryResult<'a, 'static, TextProtocol>;
@@ -73,11 +75,19 @@ impl MySql {
             version if version.starts_with("5.") => " ENGINE = InnoDB COLLATE = utf8mb4_bin",
             _ => " ENGINE = InnoDB COLLATE = utf8mb4_0900_bin",
         };
-        Ok(Self { connection, statement_bytes_max: packet_bytes.saturating_sub(16), table_options })
+        Ok(Self {
+            connection,
+            statement_bytes_max: packet_bytes.saturating_sub(16),
+            table_options,
+            has_violated_foreign_key: false,
+        })
     }
 
     pub async fn execute(&mut self, statements: &str) -> Result<()> {
-        self.connection.query_drop(statements).await.map_err(explain)
+        let outcome = self.connection.query_drop(statements).await;
+        self.has_violated_foreign_key =
+            matches!(&outcome, Err(mysql_async::Error::Server(error)) if FOREIGN_KEY_VIOLATIONS.contains(&error.code));
+        outcome.map_err(explain)
     }
 
     pub async fn stream(&mut self, query: &str) -> Result<Rows<'_>> {
@@ -86,7 +96,7 @@ impl MySql {
 
     pub async fn describe_table(&mut self, table: &TableName) -> Result<Option<Vec<Column>>> {
         let quoted = Dialect::MySql.table(table);
-        let attributes = match self.query(format!("SHOW COLUMNS FROM {quoted}")).await {
+        let attributes = match self.query(format!("SHOW FULL COLUMNS FROM {quoted}")).await {
             Err(mysql_async::Error::Server(error)) if error.code == NO_SUCH_TABLE => return Ok(None),
             other => other.map_err(explain)?,
         };
@@ -95,9 +105,15 @@ impl MySql {
         for column in &mut columns {
             let name = Some(column.name.as_str());
             let Some(row) = attributes.iter().find(|row| row.text(0) == name) else { continue };
-            (column.is_nullable, column.is_primary) = (row.text(2) != Some("NO"), row.text(3) == Some("PRI"));
-            column.is_generated = row.text(5).is_some_and(|extra| extra.contains(" GENERATED"));
-            column.is_unique = indexes.iter().any(|index| index.text(4) == name);
+            let text = |index| row.text(index).unwrap_or_default();
+            column.type_name = text(1).to_owned();
+            column.is_nullable = text(3) != "NO";
+            column.is_primary = text(4) == "PRI";
+            column.is_generated = text(6).contains(" GENERATED");
+            column.comment = text(8).to_owned();
+
+            let own_indexes = indexes.iter().filter(|index| index.text(4) == name);
+            column.unique_indexes = own_indexes.filter_map(|index| index.text(2)).map(str::to_owned).collect();
         }
         Ok(Some(columns))
     }

@@ -1,12 +1,16 @@
 //! A session with PostgreSQL.
+//!
+//! A pooler may run each transaction on another server connection, and give that to an application afterwards. So
+//! nothing outlives a transaction: settings are local to it, and no statement is prepared under a name.
 
+use std::borrow::Cow;
 use std::pin::Pin;
 
 use futures_util::TryStreamExt;
 use highwater_connect_api::{Access, Error, Properties, Result};
-use highwater_connect_net::postgres::{self, Server, quote};
-use tokio_postgres::types::{Kind, Type};
-use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryStream};
+use highwater_connect_net::postgres::{self, Server};
+use tokio_postgres::types::Type;
+use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow, SimpleQueryStream};
 
 use super::{Class, Column, Purpose, READER_NAME, Row};
 use crate::dialect::{Dialect, TableName, excerpt};
@@ -15,17 +19,35 @@ use crate::url::{Tls, Url};
 /// Well below the gigabyte at which the server closes the connection.
 pub const STATEMENT_BYTES_MAX: usize = 512 << 20;
 
-/// Makes the text of values independent of the server's and the role's settings.
-const SETUP: &str = "SET TimeZone = 'UTC'; SET DateStyle = 'ISO, YMD'; SET IntervalStyle = 'postgres'; \
-    SET bytea_output = 'hex'; SET extra_float_digits = 3; SET lock_timeout = '60s'; \
-    SET default_transaction_isolation = 'read committed'";
+/// Starts every transaction, and returns no row. It makes the text of values independent of the server's settings.
+const SETUP: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL TimeZone = 'UTC'; \
+    SET LOCAL DateStyle = 'ISO, YMD'; SET LOCAL IntervalStyle = 'postgres'; SET LOCAL bytea_output = 'hex'; \
+    SET LOCAL extra_float_digits = 3; SET LOCAL lock_timeout = '60s'";
 /// The group's offsets are committed after the target's, so these must be durable by then.
-const WRITER_SETUP: &str =
-    "SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'";
+const WRITER_SETUP: &str = "SELECT WHERE CASE current_setting('synchronous_commit') \
+    WHEN 'off' THEN set_config('synchronous_commit', 'on', true) IS NULL END";
 /// The query of a large table runs for as long as its rows are being produced.
-const READER_SETUP: &str = "SET default_transaction_read_only = on; SET statement_timeout = 0";
+const READER_SETUP: &str = "SET TRANSACTION READ ONLY; SET LOCAL statement_timeout = 0";
 
-pub struct Postgres(Client);
+/// The columns of all tables. `chain` resolves domains and arrays to the type of their values.
+const COLUMNS: &str = "SELECT attname, base.oid, base.typname, modifier, is_array, format_type(atttypid, atttypmod), \
+    attnotnull, attgenerated <> '', is_primary, unique_indexes, col_description(attrelid, attnum) FROM pg_attribute, \
+    LATERAL (WITH RECURSIVE chain (id, modifier, is_array, depth) AS (SELECT atttypid, atttypmod, false, 0 UNION ALL \
+        SELECT CASE typtype WHEN 'd' THEN typbasetype ELSE typelem END, greatest(modifier, typtypmod), \
+        is_array OR typtype <> 'd', depth + 1 FROM chain JOIN pg_type t ON t.oid = id \
+        WHERE typtype = 'd' OR typinput = 'array_in'::regproc) SELECT * FROM chain ORDER BY depth DESC LIMIT 1) leaf, \
+    LATERAL (SELECT bool_or(indisprimary) AS is_primary, string_agg(indexrelid::text, ',') AS unique_indexes \
+        FROM pg_index WHERE indrelid = attrelid AND indisunique AND indpred IS NULL AND indexprs IS NULL \
+        AND attnum = ANY (indkey[0:indnkeyatts - 1])) indexed, \
+    pg_type base WHERE base.oid = leaf.id AND attnum > 0 AND NOT attisdropped";
+
+pub struct Postgres {
+    client: Client,
+    setup: String,
+    /// Outside a transaction block, the statements of one request are a transaction of their own.
+    pub is_in_transaction: bool,
+    pub has_violated_foreign_key: bool,
+}
 
 pub type Rows = Pin<Box<SimpleQueryStream>>;
 
@@ -46,53 +68,83 @@ impl Postgres {
         };
         let mut setup = format!("{SETUP}; {own_setup}");
         if let Some(path) = &url.search_path {
-            setup += &format!("; SELECT set_config('search_path', {}, false)", Dialect::Postgres.text(path));
+            setup +=
+                &format!("; SELECT WHERE set_config('search_path', {}, true) IS NULL", Dialect::Postgres.text(path));
         }
-        let session = Self(server.connect(access, name, &url.options).await?);
-        tokio::time::timeout(postgres::LOGIN_TIMEOUT, session.execute(&setup))
+        let client = server.connect(access, name, &url.options).await?;
+        let mut session = Self { client, setup, is_in_transaction: false, has_violated_foreign_key: false };
+
+        // A pooler accepts a login before it has reached the server.
+        tokio::time::timeout(postgres::LOGIN_TIMEOUT, session.execute("SELECT 1"))
             .await
             .unwrap_or_else(|_| Err(Error::unavailable("no response after the login")))
             .map_err(|error| error.about(&server))?;
         Ok(session)
     }
 
-    pub async fn execute(&self, statements: &str) -> Result<()> {
-        self.0.batch_execute(statements).await.map_err(explain)
+    pub async fn execute(&mut self, statements: &str) -> Result<()> {
+        let outcome = self.client.batch_execute(&self.with_setup(statements)).await;
+        let state = outcome.as_ref().err().and_then(tokio_postgres::Error::code);
+        self.has_violated_foreign_key = state.is_some_and(|state| matches!(state.code(), "23001" | "23503"));
+        outcome.map_err(explain)
     }
 
     pub async fn stream(&self, query: &str) -> Result<Rows> {
-        Ok(Box::pin(self.0.simple_query_raw(query).await.map_err(explain)?))
+        Ok(Box::pin(self.client.simple_query_raw(&self.with_setup(query)).await.map_err(explain)?))
     }
 
     pub async fn describe_table(&self, table: &TableName) -> Result<Option<Vec<Column>>> {
-        let table = Dialect::Postgres.table(table);
-        let indexed = "SELECT FROM pg_index WHERE indrelid = attrelid AND attnum = ANY (indkey) AND";
-        let query = format!(
-            "SELECT attname::text, attnotnull, EXISTS ({indexed} indisprimary), EXISTS ({indexed} indisunique), \
-             attgenerated <> '' FROM pg_attribute WHERE attrelid = to_regclass($1) AND NOT attisdropped"
-        );
-        let attributes = self.0.query_typed(&query, &[(&table, Type::TEXT)]).await.map_err(explain)?;
-        if attributes.is_empty() {
-            return Ok(None);
+        let table = Dialect::Postgres.text(&Dialect::Postgres.table(table));
+        let mut rows = self.stream(&format!("{COLUMNS} AND attrelid = to_regclass({table}) ORDER BY attnum")).await?;
+        let mut columns = Vec::new();
+        while let Some(row) = next(&mut rows).await? {
+            columns.push(column_of(&row));
         }
-        let mut columns = self.describe(&table).await?;
-        for row in attributes {
-            let name: &str = row.try_get(0).map_err(explain)?;
-            let Some(column) = columns.iter_mut().find(|column| column.name == name) else { continue };
-            let flag = |index| row.try_get::<_, bool>(index).map_err(explain);
-            (column.is_nullable, column.is_primary) = (!flag(1)?, flag(2)?);
-            (column.is_unique, column.is_generated) = (flag(3)?, flag(4)?);
-        }
-        Ok(Some(columns))
+        Ok(Some(columns).filter(|columns| !columns.is_empty()))
     }
 
-    pub async fn describe(&self, relation: &str) -> Result<Vec<Column>> {
-        let statement = self.0.prepare(&format!("SELECT * FROM {relation}")).await.map_err(explain)?;
-        let describe = |column: &tokio_postgres::Column| Column {
-            type_name: format!("{}.{}", quote(column.type_().schema()), quote(column.type_().name())),
-            ..Column::new(column.name(), class_of(column.type_(), column.type_modifier()))
-        };
-        Ok(statement.columns().iter().map(describe).collect())
+    /// The driver would prepare a named statement to look up a type that is not built in, so it must not meet one.
+    pub async fn describe(&mut self, relation: &str) -> Result<Vec<Column>> {
+        let nulls = format!("(SELECT) one LEFT JOIN (SELECT * FROM {relation} LIMIT 0) described");
+        let named = self.single_row(&format!("SELECT * FROM {nulls} ON true")).await?;
+        let aliases: Vec<_> = (0..named.len()).map(|index| format!("c{index}")).collect();
+        let nulls = format!("{nulls} ({}) ON true", aliases.join(", "));
+
+        // COALESCE reduces a domain to its base type.
+        let list: Vec<_> = aliases.iter().map(|alias| format!("pg_typeof(COALESCE({alias}, NULL))::oid")).collect();
+        let types = Row::Postgres(self.single_row(&format!("SELECT {} FROM {nulls}", list.join(", "))).await?);
+        let mut list = Vec::new();
+        for (index, alias) in aliases.iter().enumerate() {
+            list.push(if built_in_type(&types, index).is_some() { alias } else { "NULL::text" });
+        }
+
+        self.execute("BEGIN").await?;
+        let typed = self.client.query_typed(&format!("SELECT {} FROM {nulls}", list.join(", ")), &[]).await;
+        self.client.batch_execute("ROLLBACK").await.map_err(explain)?;
+        let typed = typed.map_err(explain)?;
+
+        let pairs = named.columns().iter().zip(typed.iter().flat_map(tokio_postgres::Row::columns));
+        Ok(pairs
+            .map(|(named, typed)| Column::new(named.name(), class_of(typed.type_(), typed.type_modifier())))
+            .collect())
+    }
+
+    /// The first row of a query that runs with the server's own settings.
+    pub async fn query_without_setup(&self, query: &str) -> Result<SimpleQueryRow> {
+        for message in self.client.simple_query(query).await.map_err(explain)? {
+            if let SimpleQueryMessage::Row(row) = message {
+                return Ok(row);
+            }
+        }
+        Err(Error::failed("a query has returned no row"))
+    }
+
+    async fn single_row(&self, query: &str) -> Result<SimpleQueryRow> {
+        self.query_without_setup(&self.with_setup(query)).await
+    }
+
+    fn with_setup<'a>(&self, statements: &'a str) -> Cow<'a, str> {
+        if self.is_in_transaction { statements.into() } else { format!("{}; {statements}", self.setup).into() }
     }
 }
 
@@ -120,7 +172,30 @@ fn ssl_keys(tls: &Tls) -> Properties {
     keys.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value.clone()?))).collect()
 }
 
-/// The server reports a domain as its base type.
+/// Reads a row of [`COLUMNS`].
+fn column_of(row: &Row) -> Column {
+    let text = |index| row.text(index).unwrap_or_default();
+    let element = match built_in_type(row, 1) {
+        Some(ty) => class_of(&ty, text(3).parse().unwrap_or(-1)),
+        None if text(2) == "hstore" => Class::Hstore,
+        None => Class::Other,
+    };
+    Column {
+        name: text(0).to_owned(),
+        class: if text(4) == "t" { Class::Array(Box::new(element)) } else { element },
+        type_name: text(5).to_owned(),
+        is_nullable: text(6) != "t",
+        is_generated: text(7) == "t",
+        is_primary: text(8) == "t",
+        unique_indexes: text(9).split_terminator(',').map(str::to_owned).collect(),
+        comment: text(10).to_owned(),
+    }
+}
+
+fn built_in_type(row: &Row, index: usize) -> Option<Type> {
+    Type::from_oid(row.text(index)?.parse().ok()?)
+}
+
 fn class_of(ty: &Type, modifier: i32) -> Class {
     let digits = u8::try_from(modifier).unwrap_or(6);
     match *ty {
@@ -141,10 +216,7 @@ fn class_of(ty: &Type, modifier: i32) -> Class {
         Type::TIME => Class::Time(digits),
         Type::TIMESTAMP | Type::TIMESTAMPTZ => Class::Timestamp { digits, is_zoned: *ty == Type::TIMESTAMPTZ },
         Type::JSON | Type::JSONB => Class::Json,
-        _ => match ty.kind() {
-            Kind::Array(element) => Class::Array(Box::new(class_of(element, modifier))),
-            _ => Class::Other,
-        },
+        _ => Class::Other,
     }
 }
 

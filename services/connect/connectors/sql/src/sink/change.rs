@@ -5,6 +5,7 @@ use highwater_connect_api::{Data, Error, Record, Result};
 use highwater_formats::json::JsonCodec;
 
 use super::datum::Datum;
+use super::hints::{Hints, Lineage};
 use super::settings::{Action, KeyMode, Settings};
 use crate::dialect::TableName;
 
@@ -26,6 +27,11 @@ pub struct Change<'a> {
     /// If the source row's key has changed: for the delete its new key, and for the insert its old one.
     pub other_key: Option<Fields<'a>>,
     pub is_envelope: bool,
+    pub hints: &'a Hints,
+    /// The source's columns, if the table may be altered to follow them.
+    pub lineage: Option<&'a Lineage>,
+    /// The position in the source's log, or 0.
+    pub lsn: u64,
 }
 
 /// The values that a [`Change`] borrows and that its record does not have in that form.
@@ -33,6 +39,7 @@ pub struct Extras {
     /// Topic, partition and offset, if they are the key.
     coordinates: Vec<Value>,
     other_key: Option<Data>,
+    hints: Hints,
 }
 
 /// A record without Debezium's envelope.
@@ -49,7 +56,19 @@ impl<'a> Change<'a> {
         let Some(event) = Event::new(record, settings) else { return Ok(None) };
         let table = settings.table(&record.topic, event.source)?;
         let (action, is_envelope) = (event.action, event.source.is_some());
-        let mut change = Self { table, action, key: Vec::new(), values: Vec::new(), other_key: None, is_envelope };
+        let lsn = event.source.and_then(|source| source.field("lsn")?.integer()).map_or(0, i64::cast_unsigned);
+        let lineage = extras.hints.lineage.as_ref().filter(|_| settings.evolves);
+        let mut change = Self {
+            table,
+            action,
+            key: Vec::new(),
+            values: Vec::new(),
+            other_key: None,
+            is_envelope,
+            hints: &extras.hints,
+            lineage,
+            lsn,
+        };
         if action == Action::Truncate {
             return Ok(Some(change));
         }
@@ -70,6 +89,22 @@ impl<'a> Change<'a> {
         Ok(Some(change))
     }
 
+    /// Whether its key has to find existing rows.
+    pub fn selects_rows(&self) -> bool {
+        matches!(self.action, Action::Upsert | Action::Update | Action::Delete)
+    }
+
+    /// Whether the source has not sent a field's value, because it is large and has not changed.
+    pub fn keeps(&self, field: &str) -> bool {
+        self.hints.unchanged.iter().any(|name| name == field)
+    }
+
+    /// Whether the source's row has a null in this field.
+    pub fn sets_null(&self, field: &str) -> bool {
+        let is_null = self.values.iter().any(|(name, datum)| datum.is_null() && *name == field);
+        is_null && !self.keeps(field) && !self.hints.exact.contains_key(field)
+    }
+
     /// The key's fields, then the others.
     pub fn fields(&self) -> impl Iterator<Item = (&'a str, Datum<'a>)> {
         self.key.iter().chain(&self.values).copied()
@@ -77,7 +112,7 @@ impl<'a> Change<'a> {
 }
 
 impl Extras {
-    pub fn new(record: &Record, settings: &Settings) -> Self {
+    pub fn new(record: &Record, settings: &Settings) -> Result<Self> {
         let coordinates = record.origin.iter().filter(|_| settings.key_mode == KeyMode::Kafka).flat_map(|origin| {
             let topic = Value::String(origin.partition.topic.to_string());
             [topic, Value::Int32(origin.partition.index.0), Value::Int64(origin.offset)]
@@ -89,7 +124,7 @@ impl Extras {
             Value::Bytes(json) => parse(json),
             _ => Some(header.data.clone()),
         });
-        Self { coordinates: coordinates.collect(), other_key }
+        Ok(Self { coordinates: coordinates.collect(), other_key, hints: Hints::of(record)? })
     }
 }
 

@@ -3,6 +3,8 @@
 use highwater_connect_api::model::{Kind, Value};
 
 use super::datum::{Datum, Logical};
+use super::literal::variable_decimal;
+use crate::database::{Class, Column};
 use crate::dialect::Dialect;
 
 /// The characters that the text columns of a MySQL key share: an index has 3,072 bytes, and a character takes four.
@@ -30,6 +32,100 @@ pub fn column_type(dialect: Dialect, datum: Datum<'_>) -> Option<String> {
         (None, None) => of_value(datum.value)?,
     };
     Some(if dialect == Dialect::Postgres { postgres } else { mysql }.to_owned())
+}
+
+/// A type that holds the values of both a column and a field, if the column's does not and can be converted to it.
+pub fn widened(dialect: Dialect, column: &Class, datum: Datum<'_>) -> Option<String> {
+    let kind = &datum.ty()?.kind;
+    let is_wider = match (column, datum.logical(), kind) {
+        (Class::Array(element), _, Kind::Array(_)) => {
+            return Some(widened(dialect, element, datum.inner(&Value::Null))? + "[]");
+        }
+        (Class::Integer(_), None, Kind::Decimal { .. })
+        | (Class::Decimal(Some(_)), None, Kind::Decimal { .. } | Kind::Int16 | Kind::Int32 | Kind::Int64) => {
+            return widened_decimal(dialect, column, kind);
+        }
+        (Class::Integer(..16), None, Kind::Int16)
+        | (Class::Integer(..32), None, Kind::Int32)
+        | (Class::Integer(..64), None, Kind::Int64)
+        | (Class::Integer(..=32) | Class::Float32, None, Kind::Float64)
+        | (Class::Integer(_) | Class::Decimal(Some(_)), Some(Logical::VariableDecimal), _)
+        | (Class::Date, Some(Logical::Local(_) | Logical::Instant(_) | Logical::ZonedTimestamp), _) => true,
+        (Class::Timestamp { is_zoned: false, .. }, Some(Logical::ZonedTimestamp), _) => dialect == Dialect::Postgres,
+        (_, None, Kind::String) => !matches!(column, Class::Text | Class::Bytes),
+        _ => false,
+    };
+    is_wider.then(|| column_type(dialect, datum))?
+}
+
+fn widened_decimal(dialect: Dialect, column: &Class, field: &Kind) -> Option<String> {
+    // Both are the digits before and after the point.
+    let held = match *column {
+        Class::Decimal(Some((precision, scale))) => (i64::from(precision) - i64::from(scale), scale),
+        Class::Integer(bits) => (i64::from(bits) * 3 / 10 + 1, 0),
+        _ => return None,
+    };
+    let needed = match *field {
+        Kind::Decimal { precision, scale } => (i64::from(precision.unwrap_or(u32::MAX)) - i64::from(scale), scale),
+        Kind::Int16 => (5, 0),
+        Kind::Int32 => (10, 0),
+        _ => (19, 0),
+    };
+
+    let scale = held.1.max(needed.1);
+    let precision = u32::try_from(held.0.max(needed.0) + i64::from(scale)).ok();
+    let is_wider = matches!(column, Class::Integer(_)) || needed.0 > held.0 || needed.1 > held.1;
+    is_wider.then(|| decimal(dialect, precision, scale))
+}
+
+/// Whether a column would round or reject a number, or one in an array.
+pub fn overflows(column: &Class, datum: Datum<'_>) -> bool {
+    let exact = || match datum.value {
+        Value::Decimal(number) => Some(number.clone()),
+        Value::Struct(_) => variable_decimal(datum).ok(),
+        _ => datum.integer().map(|integer| i128::from(integer).into()),
+    };
+    match (column, datum.value) {
+        (Class::Array(column), Value::Array(elements)) => {
+            elements.iter().any(|element| overflows(column, datum.inner(element)))
+        }
+        (Class::Float32, Value::Float64(number)) => (*number as f32).to_string() != number.to_string(),
+        (Class::Integer(_), Value::Float64(number)) => number.fract() != 0.0,
+        (Class::Integer(bits), _) => exact().is_some_and(|number| {
+            let whole = number.fit(None, 0).ok().and_then(|whole| whole.unscaled());
+            whole.is_none_or(|whole| !matches!(whole >> (bits - 1), -1 | 0))
+        }),
+        (Class::Decimal(Some((precision, scale))), _) => {
+            exact().is_some_and(|number| number.fit(Some(*precision), *scale).is_err())
+        }
+        _ => false,
+    }
+}
+
+/// Whether a value has more characters, or more digits after the second, than a column of PostgreSQL declares.
+pub fn is_too_long(column: &Column, datum: Datum<'_>) -> bool {
+    let class = if let Class::Array(element) = &column.class { element } else { &column.class };
+    match (class, datum.value, datum.logical()) {
+        (_, Value::Array(elements), _) if *class != column.class => {
+            elements.iter().any(|element| is_too_long(column, datum.inner(element)))
+        }
+        (Class::Text, Value::String(text), None) => {
+            let length = column.type_name.strip_prefix("character varying(").and_then(|rest| rest.split_once(')'));
+            length.and_then(|(length, _)| length.parse().ok()).is_some_and(|length| text.chars().count() > length)
+        }
+        (Class::Timestamp { digits: digits @ ..6, .. }, Value::String(text), Some(Logical::ZonedTimestamp)) => {
+            text.split_once('.').is_some_and(|(_, rest)| rest.trim_end_matches(['0', 'Z']).len() > usize::from(*digits))
+        }
+        (
+            Class::Time(digits @ ..6) | Class::Timestamp { digits: digits @ ..6, .. },
+            _,
+            Some(Logical::Time(unit) | Logical::Local(unit) | Logical::Instant(unit)),
+        ) => {
+            let nanoseconds = i128::from(datum.integer().unwrap_or(0)) * i128::from(unit);
+            nanoseconds % 10_i128.pow(9 - u32::from(*digits)) != 0
+        }
+        _ => false,
+    }
 }
 
 /// Gives a length to those types of a key that MySQL cannot index without one.

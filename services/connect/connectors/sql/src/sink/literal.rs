@@ -52,6 +52,20 @@ impl Encoder<'_> {
         })
     }
 
+    /// The literal for a value that `datum` only approximates, if the column can hold it. `text` is PostgreSQL's.
+    pub fn exact(self, text: &str, datum: Datum<'_>, class: &Class) -> Option<String> {
+        match (class, datum.value) {
+            (Class::Json | Class::Text, Value::Array(elements)) => {
+                let elements = elements.iter().map_while(|element| datum.inner(element).json().ok());
+                Some(self.dialect.text(&nested_json(text, elements)?))
+            }
+            // The column has its own scale, so trailing zeros mean nothing.
+            (Class::Decimal(Some(_)), _) if !datum.is_null() => self.literal(datum, class).ok(),
+            (Class::Json | Class::Bytes | Class::Integer(_), _) => None,
+            _ => (self.dialect == Dialect::Postgres || *class == Class::Text).then(|| self.dialect.text(text)),
+        }
+    }
+
     fn plain(self, datum: Datum<'_>, class: &Class) -> Result<Plain> {
         let datum = datum.branch();
         match (class, datum.value) {
@@ -63,6 +77,7 @@ impl Encoder<'_> {
             (Class::Bytes, Value::Bytes(bytes)) => Ok(Plain::Bytes(bytes.to_vec())),
             (Class::Bytes, Value::String(text)) if datum.ty().is_none() => from_base64(text).map(Plain::Bytes),
             (Class::Bytes, _) => Ok(Plain::Bytes(self.text(datum, class)?.into_bytes())),
+            (Class::Hstore, _) => Ok(Plain::Text(hstore(self.text(datum, class)?))),
             (Class::Bits, _) => self.bits(datum),
             _ => self.text(datum, class).map(Plain::Text),
         }
@@ -79,9 +94,16 @@ impl Encoder<'_> {
             Value::Map(_) | Value::Struct(_) => variable_decimal(datum)?.to_string(),
             _ => self.text(datum, class)?,
         };
+        let is_float = matches!(datum.value, Value::Float32(_) | Value::Float64(_));
         let is_special = || text.parse::<f64>().is_ok_and(|number| !number.is_finite());
         match (text.trim().parse::<Decimal>(), class) {
             (Ok(number), Class::Integer(_)) => Ok(Plain::Number(number.fit(None, 0)?.to_string())),
+            // The server would round it. A float is approximate anyway.
+            (Ok(number), Class::Decimal(Some((_, scale)))) if number.scale() > *scale && !is_float => {
+                let remedy = "Widen the column, or send schemas and set auto.evolve=true.";
+                let fitted = number.fit(None, *scale).map_err(|error| Error::data(error).with_remedy(remedy))?;
+                Ok(Plain::Number(fitted.to_string()))
+            }
             (Ok(number), Class::Decimal(_)) => Ok(Plain::Number(number.to_string())),
             (Ok(_), _) => Ok(Plain::Number(text.trim().to_owned())),
             (Err(_), _) if self.dialect == Dialect::Postgres && is_special() => Ok(Plain::Text(text)),
@@ -100,7 +122,7 @@ impl Encoder<'_> {
                 Plain::Number(text) | Plain::Text(text) => text,
                 Plain::Bytes(bytes) => format!(r"\x{}", hex(&bytes)),
             };
-            return Ok(format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\"")));
+            return Ok(quoted(&text));
         };
         let elements = elements.iter().map(|element| self.array(datum.inner(element), class));
         Ok(format!("{{{}}}", elements.collect::<Result<Vec<_>>>()?.join(",")))
@@ -154,8 +176,13 @@ impl Encoder<'_> {
         }
     }
 
-    /// Rewrites ISO 8601 for a column that would reject or drop its offset.
+    /// Rewrites ISO 8601 for a column that would reject or drop its offset, or reject its year.
     fn adapt(self, text: &str, class: &Class) -> String {
+        if let Class::Timestamp { .. } = class
+            && let Some(instant) = calendar::parse_far_instant(text)
+        {
+            return self.instant(instant, class);
+        }
         match class {
             Class::Timestamp { is_zoned: true, .. } if self.dialect == Dialect::Postgres => text.to_owned(),
             Class::Timestamp { .. } => match text.parse::<jiff::Timestamp>() {
@@ -208,7 +235,7 @@ impl Encoder<'_> {
 }
 
 /// Debezium's `{scale, value}`.
-fn variable_decimal(datum: Datum<'_>) -> Result<Decimal> {
+pub fn variable_decimal(datum: Datum<'_>) -> Result<Decimal> {
     let scale = datum.field("scale").and_then(|scale| i32::try_from(scale.integer()?).ok());
     match (scale, datum.field("value").map(|field| field.value)) {
         (Some(scale), Some(Value::Bytes(bytes))) => Ok(Decimal::from_be_bytes(bytes, scale)?),
@@ -217,7 +244,45 @@ fn variable_decimal(datum: Datum<'_>) -> Result<Decimal> {
     }
 }
 
-fn is_json(text: &str) -> bool {
+/// An element of PostgreSQL's arrays and `hstore`.
+fn quoted(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""))
+}
+
+/// Rewrites a JSON object. Other text is taken to be in the notation of `hstore` already.
+fn hstore(text: String) -> String {
+    let Ok(serde_json::Value::Object(entries)) = serde_json::from_str(&text) else { return text };
+    let pair = |(key, value): (&String, &serde_json::Value)| match value {
+        serde_json::Value::Null => format!("{}=>NULL", quoted(key)),
+        serde_json::Value::String(text) => format!("{}=>{}", quoted(key), quoted(text)),
+        other => format!("{}=>{}", quoted(key), quoted(&other.to_string())),
+    };
+    entries.iter().map(pair).collect::<Vec<_>>().join(",")
+}
+
+/// Arranges elements as the text of a matrix has them. `None` for any other array.
+fn nested_json(matrix: &str, mut elements: impl Iterator<Item = String>) -> Option<String> {
+    let mut characters = matrix.starts_with("{{").then(|| matrix.chars())?;
+    let mut json = String::new();
+    let mut is_quoted = false;
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' => _ = characters.next(),
+            _ if is_quoted => is_quoted = character != '"',
+            '{' => json.push('['),
+            '}' => json.push(']'),
+            ',' => json.push(','),
+            _ if json.ends_with(['[', ',']) => {
+                json += &elements.next()?;
+                is_quoted = character == '"';
+            }
+            _ => {}
+        }
+    }
+    Some(json)
+}
+
+pub fn is_json(text: &str) -> bool {
     serde_json::from_str::<&serde_json::value::RawValue>(text).is_ok()
 }
 

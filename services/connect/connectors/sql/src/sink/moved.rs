@@ -80,7 +80,11 @@ impl Move<'_> {
         (0..self.table.columns.len()).filter(move |column| {
             let class = &self.table.columns[*column].class;
             !key.contains(column)
-                && matches!(class, Class::Text | Class::Bytes | Class::Json | Class::Array(_) | Class::Other)
+                && (self.settings.dialect == Dialect::Postgres && matches!(class, Class::Bits | Class::Decimal(_))
+                    || matches!(
+                        class,
+                        Class::Text | Class::Bytes | Class::Json | Class::Hstore | Class::Array(_) | Class::Other
+                    ))
         })
     }
 

@@ -4,19 +4,23 @@
 //! * A transaction first locks the rows of its partitions and compares their epochs. So either it commits before a
 //!   successor reads the offset, or it writes nothing. That also settles a commit whose outcome its task never learned.
 //! * Rows are never deleted, so an epoch never repeats.
+//! * An offset counts only for the topic whose id is beside it. One without an id is adopted at the next takeover.
 
 use std::collections::BTreeMap;
 
 use highwater_base::ids::PartitionIndex;
-use highwater_connect_api::{Context, Error, OffsetChange, Result, SinkOffsets, TopicPartition};
+use highwater_connect_api::{
+    Context, Error, ErrorKind, OffsetChange, Result, SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
+};
 
 use super::settings::Settings;
 use super::tables;
-use crate::database::Connection;
+use crate::database::{Column, Connection, find_column};
 use crate::dialect::{Dialect, TableName};
 
 /// After this long without a statement the server ends a transaction, so that a frozen task releases its locks.
 const IDLE_SECONDS_MAX: u32 = 20;
+const TOPIC_ID: &str = "topic_id varchar(36)";
 const KEY: [&str; 4] = ["group_id", "connector", "topic", "partition_id"];
 
 /// The rows of one connector.
@@ -29,6 +33,7 @@ pub struct OffsetTable {
     owner: [String; 2],
     /// The epochs of the partitions that this task has taken over.
     epochs: BTreeMap<TopicPartition, i64>,
+    warnings: Warnings,
 }
 
 /// A partition's epoch and offset.
@@ -38,7 +43,14 @@ impl OffsetTable {
     pub fn new(context: &Context, settings: &Settings) -> Self {
         let (dialect, name) = (settings.dialect, settings.offsets_table.clone());
         let owner = [&context.group, &context.connector].map(|text| dialect.text(text));
-        Self { dialect, table: dialect.table(&name), name, owner, epochs: BTreeMap::new() }
+        Self {
+            dialect,
+            table: dialect.table(&name),
+            name,
+            owner,
+            epochs: BTreeMap::new(),
+            warnings: context.warnings.clone(),
+        }
     }
 
     /// Fences the earlier owners of partitions, and returns the offsets that they have committed.
@@ -46,13 +58,18 @@ impl OffsetTable {
         &mut self,
         connection: &mut Connection,
         partitions: &[TopicPartition],
+        topic_ids: &TopicIds,
     ) -> Result<SinkOffsets> {
         if partitions.is_empty() {
             return Ok(SinkOffsets::new());
         }
-        self.create(connection).await?;
+        let has_topic_ids = self.create(connection).await?;
         self.begin(connection).await?;
-        connection.execute(&self.fence(partitions.iter())).await?;
+        let mut statements = vec![self.fence(partitions.iter())];
+        for partition in partitions.iter().filter(|_| has_topic_ids) {
+            statements.extend(topic_ids.get(&partition.topic).map(|id| self.bind(partition, Some(id))));
+        }
+        connection.execute(&statements.join("; ")).await?;
         let stored = self.lock(connection, partitions.iter()).await?;
         self.end(connection, "COMMIT").await?;
         self.epochs.extend(stored.iter().map(|(partition, (epoch, _))| (partition.clone(), *epoch)));
@@ -87,7 +104,7 @@ impl OffsetTable {
 
     /// Applies a user's change, and fences any task that still runs.
     pub async fn alter(&self, connection: &mut Connection, change: &OffsetChange) -> Result<()> {
-        let statements = match change {
+        let mut statements = match change {
             OffsetChange::Sink(offsets) if !offsets.is_empty() => {
                 let store = self.store(offsets.iter().map(|(partition, offset)| (partition, *offset)));
                 format!("{}; {store}", self.fence(offsets.iter().map(|(partition, _)| partition)))
@@ -97,19 +114,45 @@ impl OffsetTable {
             }
             OffsetChange::Sink(_) | OffsetChange::Source(_) => return Ok(()),
         };
-        self.create(connection).await?;
+        let has_topic_ids = self.create(connection).await?;
+        if let (true, OffsetChange::Sink(offsets)) = (has_topic_ids, change) {
+            // The user means the topic that has the name now.
+            for (partition, _) in offsets {
+                statements += &format!("; {}", self.bind(partition, None));
+            }
+        }
         self.begin(connection).await?;
         self.end(connection, &format!("{statements}; COMMIT")).await
     }
 
-    async fn create(&self, connection: &mut Connection) -> Result<()> {
+    /// Creates or extends the table, and returns whether it has the column of topic ids.
+    async fn create(&self, connection: &mut Connection) -> Result<bool> {
         let text = if self.dialect == Dialect::Postgres { "text" } else { "varbinary(1000)" };
         let definition = format!(
             "group_id {text} NOT NULL, connector {text} NOT NULL, topic {text} NOT NULL, partition_id integer NOT NULL, \
-             next_offset bigint, epoch bigint NOT NULL, PRIMARY KEY ({})",
+             next_offset bigint, epoch bigint NOT NULL, {TOPIC_ID}, PRIMARY KEY ({})",
             KEY.join(", ")
         );
-        tables::ensure(connection, &self.name, &definition).await
+        let has_topic_ids = |columns: &[Column]| find_column(columns, "topic_id").is_some();
+        if has_topic_ids(&tables::ensure(connection, &self.name, &definition).await?.columns) {
+            return Ok(true);
+        }
+
+        // Another task may be faster, and a user who does not own the table keeps working without the column.
+        let statement = format!("ALTER TABLE {} ADD COLUMN {TOPIC_ID}", self.table);
+        match connection.execute(&statement).await {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind == ErrorKind::Config => {
+                let message =
+                    format!("the start of a re-created topic would be skipped. As the table's owner, run {statement}.");
+                self.warnings.raise(WarningKind::WeakDelivery, &self.table, message);
+                Ok(false)
+            }
+            Err(error) => {
+                let columns = connection.describe_table(&self.name).await?.unwrap_or_default();
+                if has_topic_ids(&columns) { Ok(true) } else { Err(error) }
+            }
+        }
     }
 
     async fn begin(&self, connection: &mut Connection) -> Result<()> {
@@ -119,13 +162,13 @@ impl OffsetTable {
             }
             Dialect::MySql => format!("SET SESSION wait_timeout = {IDLE_SECONDS_MAX}; BEGIN"),
         };
-        connection.execute(&statements).await
+        connection.begin(&statements).await
     }
 
     async fn end(&self, connection: &mut Connection, statements: &str) -> Result<()> {
         match self.dialect {
-            Dialect::Postgres => connection.execute(statements).await,
-            Dialect::MySql => connection.execute(&format!("{statements}; SET SESSION wait_timeout = DEFAULT")).await,
+            Dialect::Postgres => connection.end(statements).await,
+            Dialect::MySql => connection.end(&format!("{statements}; SET SESSION wait_timeout = DEFAULT")).await,
         }
     }
 
@@ -162,6 +205,19 @@ impl OffsetTable {
             Dialect::MySql => "ON DUPLICATE KEY UPDATE epoch = epoch + 1".to_owned(),
         };
         format!("{} {conflict}", self.insert(partitions.map(|partition| (partition, None))))
+    }
+
+    /// The statement that sets a row's topic id, and discards an offset that was stored with another.
+    fn bind(&self, partition: &TopicPartition, topic_id: Option<&str>) -> String {
+        let id = topic_id.map_or("NULL".to_owned(), |id| self.dialect.text(id));
+        format!(
+            "UPDATE {} SET next_offset = CASE WHEN topic_id <> {id} THEN NULL ELSE next_offset END, topic_id = {id} \
+             WHERE {} AND topic = {} AND partition_id = {}",
+            self.table,
+            self.is_own(),
+            self.dialect.text(&partition.topic),
+            partition.index
+        )
     }
 
     /// The statement that sets the offsets of existing rows.

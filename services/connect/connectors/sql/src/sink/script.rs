@@ -16,7 +16,7 @@ use crate::dialect::Dialect;
 pub const SCRIPT_BYTES: usize = 256 * 1024;
 
 /// The scripts that make these writes, in order.
-pub fn scripts(dialect: Dialect, writes: &[Write]) -> Vec<String> {
+pub fn scripts(dialect: Dialect, writes: &[&Write]) -> Vec<String> {
     let mut scripts: Vec<String> = Vec::new();
     let mut rest = writes;
     while let Some(first) = rest.first() {
@@ -34,7 +34,7 @@ pub fn scripts(dialect: Dialect, writes: &[Write]) -> Vec<String> {
 }
 
 /// How many writes from the start share a statement.
-fn run_length(writes: &[Write]) -> usize {
+fn run_length(writes: &[&Write]) -> usize {
     let first = &writes[0];
     let is_plain = |write: &Write| !write.reads && write.before.is_empty() && write.after.is_empty();
     let can_share = match first.action {
@@ -52,11 +52,11 @@ fn run_length(writes: &[Write]) -> usize {
             (write.action, write.key_length, &write.columns) == (first.action, first.key_length, &first.columns);
         bytes < SCRIPT_BYTES && Rc::ptr_eq(&write.table, &first.table) && is_alike && is_plain(write)
     };
-    1 + writes[1..].iter().take_while(joins).count()
+    1 + writes[1..].iter().copied().take_while(joins).count()
 }
 
 /// None for an update that has nothing but a key.
-fn statement(dialect: Dialect, run: &[Write]) -> Option<String> {
+fn statement(dialect: Dialect, run: &[&Write]) -> Option<String> {
     let first = &run[0];
     let table = &first.table.name;
     Some(match first.action {
@@ -78,13 +78,13 @@ fn statement(dialect: Dialect, run: &[Write]) -> Option<String> {
     })
 }
 
-fn insert(dialect: Dialect, run: &[Write]) -> String {
+fn insert(dialect: Dialect, run: &[&Write]) -> String {
     let first = &run[0];
     let is_upsert = first.action == Action::Upsert;
     let names: Vec<_> = first.columns.iter().map(|column| first.table.quoted[*column].as_str()).collect();
     let overriding = if dialect == Dialect::Postgres { " OVERRIDING SYSTEM VALUE" } else { "" };
     let mut statement = format!("INSERT INTO {} ({}){overriding} VALUES ", first.table.name, names.join(", "));
-    let rows = if is_upsert && dialect == Dialect::Postgres { last_of_each_key(run) } else { run.iter().collect() };
+    let rows = if is_upsert && dialect == Dialect::Postgres { last_of_each_key(run) } else { run.to_vec() };
     for (index, write) in rows.into_iter().enumerate() {
         statement.extend([if index == 0 { "(" } else { ",(" }, &write.values.join(","), ")"]);
     }
@@ -95,9 +95,9 @@ fn insert(dialect: Dialect, run: &[Write]) -> String {
     statement
 }
 
-fn last_of_each_key(run: &[Write]) -> Vec<&Write> {
+fn last_of_each_key<'a>(run: &[&'a Write]) -> Vec<&'a Write> {
     let (mut rows, mut places) = (Vec::with_capacity(run.len()), BTreeMap::new());
-    for write in run {
+    for &write in run {
         match places.entry(write.key()) {
             Entry::Occupied(place) => rows[*place.get()] = write,
             Entry::Vacant(place) => {

@@ -1,6 +1,7 @@
 //! The sink's keys, and what they mean together.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use highwater_connect_api::{Access, Config, Error, Importance, Key, KeyType, Problem};
 use jiff::tz::TimeZone;
@@ -57,7 +58,12 @@ pub const KEYS: &[Key] = &[
     .default("false"),
     Key::new("topics.to.tables.mapping", KeyType::List, "Pairs `TOPIC:TABLE` that take precedence over the format."),
     Key::new("auto.create", KeyType::Boolean, "Whether missing tables are created.").default("false"),
-    Key::new("auto.evolve", KeyType::Boolean, "Whether missing columns are added.").default("false"),
+    Key::new(
+        "auto.evolve",
+        KeyType::Boolean,
+        "Whether missing columns are added, narrow ones are widened, and captured renames and keys are followed.",
+    )
+    .default("false"),
     Key::new(
         "schema.evolution",
         KeyType::Choice(&["none", "basic"]),
@@ -79,6 +85,12 @@ pub const KEYS: &[Key] = &[
     .default("__debezium_unavailable_value"),
     Key::new("offsets.table.name", KeyType::String, "The table of the sink's offsets, as `NAME` or `SCHEMA.NAME`.")
         .default(OFFSETS_TABLE),
+    Key::new(
+        "foreign.key.wait.ms",
+        KeyType::Integer(0, i32::MAX as i64),
+        "How long a record that violates a foreign key waits for other records before it is rejected. By default, five \
+         minutes, or 0 if `topics` names one topic.",
+    ),
     keys::TIME_ZONE,
     keys::QUOTING,
     Key::new("collection.naming.strategy", KeyType::Class, "Only Debezium's default class is accepted.")
@@ -94,6 +106,7 @@ pub const KEYS: &[Key] = &[
 
 /// The default of `offsets.table.name`.
 pub const OFFSETS_TABLE: &str = "highwater_connect_offsets";
+const FOREIGN_KEY_WAIT: Duration = Duration::from_secs(300);
 const COORDINATES: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
 
 /// What a record does to its table.
@@ -130,6 +143,8 @@ pub struct Settings {
     pub placeholder: String,
     pub offsets_table: TableName,
     pub zone: TimeZone,
+    pub foreign_key_wait: Duration,
+    pub has_one_task: bool,
     format: Format,
     formats_by_topic: BTreeMap<String, Format>,
     normalizes: bool,
@@ -168,6 +183,8 @@ impl Settings {
             placeholder: config.string("unavailable.value.placeholder").to_owned(),
             offsets_table: offsets_table(config, dialect)?,
             zone: keys::time_zone(config)?,
+            foreign_key_wait: foreign_key_wait(config),
+            has_one_task: config.properties().get("tasks.max").is_none_or(|count| count.trim() == "1"),
             format: Format::parse("table.name.format", config.string("table.name.format"))?,
             formats_by_topic: formats_by_topic(config)?,
             normalizes: config.boolean("table.name.normalize"),
@@ -201,6 +218,11 @@ impl Settings {
             Some(key) => Err(Problem::new(key, "cannot load a Java class; use a name format or a transform")),
             None => Ok(()),
         }
+    }
+
+    /// Whether a table has one row for each of the records' whole keys.
+    pub fn has_source_key(&self) -> bool {
+        self.key_mode == KeyMode::Key && self.key_fields.is_empty() && self.action != Action::Insert
     }
 
     /// Whether the table of a topic's records depends on their envelopes.
@@ -286,6 +308,12 @@ fn action(config: &Config) -> Action {
         "update" => Action::Update,
         _ => Action::Insert,
     }
+}
+
+fn foreign_key_wait(config: &Config) -> Duration {
+    let has_one_topic = config.properties().get("topics").is_some_and(|list| !list.is_empty() && !list.contains(','));
+    let default = if has_one_topic { Duration::ZERO } else { FOREIGN_KEY_WAIT };
+    config.optional_integer("foreign.key.wait.ms").map_or(default, Duration::from_millis)
 }
 
 fn key_mode(config: &Config) -> KeyMode {

@@ -1,28 +1,38 @@
-//! The target tables: described, created and extended.
+//! The target tables: described, created and migrated.
 //!
 //! Definitions change outside the transaction of the rows, because MySQL would commit it. Tasks race to make them, so
 //! a statement that fails counts only if a new description still lacks what it should have added.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Error, Result};
+use highwater_connect_api::{Error, ErrorKind, Result, WarningKind, Warnings};
 
 use super::change::{Change, ROUTER_FIELD};
 use super::column_type::{column_type, make_indexable};
 use super::datum::Datum;
-use super::literal::Encoder;
+use super::hints::Lineage;
+use super::literal::{Encoder, is_json};
+use super::migration::{Mark, Migration, Step, comment_clause};
 use super::settings::{Action, Settings};
 use crate::database::{Class, Column, Connection, find_column};
 use crate::dialect::{Dialect, TableName};
 
 /// The most descriptions that are kept. Records can name any number of tables.
 const TABLES_MAX: usize = 10_000;
+/// The most steps for one record: three for each column that a table can have.
+const STEPS_MAX: usize = 4800;
 
-/// The tables that a task has described. `None` is one that did not exist.
+/// The tables that a task has described.
 #[derive(Default)]
-pub struct Tables(BTreeMap<TableName, Option<Rc<Table>>>);
+pub struct Tables {
+    /// `None` is a table that did not exist.
+    described: BTreeMap<TableName, Option<Rc<Table>>>,
+    /// The tables on whose columns the user cannot comment.
+    unmarkable: BTreeSet<TableName>,
+    warnings: Warnings,
+}
 
 /// A target table.
 pub struct Table {
@@ -31,108 +41,207 @@ pub struct Table {
     pub columns: Vec<Column>,
     /// The name of each column, quoted.
     pub quoted: Vec<String>,
+    /// The source of each column, if its comment names one.
+    pub marks: Vec<Option<Mark>>,
+    pub is_markable: bool,
+    /// The columns of each unique index.
+    pub unique_keys: Vec<BTreeSet<usize>>,
     positions: BTreeMap<String, usize>,
+    positions_by_id: BTreeMap<u64, usize>,
+}
+
+/// The table of a change.
+pub enum Target {
+    /// It has a column for each field.
+    Ready(Rc<Table>),
+    /// It does not exist, and only rows would be deleted.
+    Missing,
+    /// It has to be altered, after the earlier writes to it are committed.
+    InUse,
 }
 
 impl Tables {
+    pub fn new(warnings: Warnings) -> Self {
+        Self { warnings, ..Self::default() }
+    }
+
     /// Forgets all descriptions.
     pub fn clear(&mut self) {
-        self.0.clear();
+        self.described.clear();
+        self.unmarkable.clear();
     }
 
-    /// Forgets which tables were missing, since another task may create them.
-    pub fn forget_missing(&mut self) {
-        self.0.retain(|_, table| table.is_some());
+    /// Forgets what another task may have changed: that a table is missing, and the names of marked columns.
+    pub fn forget_volatile(&mut self, settings: &Settings) {
+        let is_stable = |table: &Rc<Table>| settings.has_one_task || table.positions_by_id.is_empty();
+        self.described.retain(|_, table| table.as_ref().is_some_and(is_stable));
     }
 
-    /// The table with a column for each field of `change`; none if it is missing and only rows would be deleted.
+    /// Creates or alters the table of a change, as far as the settings allow.
     pub async fn prepare(
         &mut self,
         connection: &mut Connection,
         settings: &Settings,
         change: &mut Change<'_>,
-    ) -> Result<Option<Rc<Table>>> {
-        let known = match self.0.get(&change.table) {
+        is_in_use: bool,
+    ) -> Result<Target> {
+        let known = match self.described.get(&change.table) {
             Some(known) => known.clone(),
             None => self.describe(connection, &change.table).await?,
         };
         let is_removal = matches!(change.action, Action::Delete | Action::Truncate);
-        let mut table = match known {
+        let table = match known {
             Some(table) => table,
             None if !settings.creates => return Err(missing_table(settings.dialect, &change.table)),
-            None if is_removal => return Ok(None),
+            None if is_removal => return Ok(Target::Missing),
             None => {
                 let statement = create_statement(settings, change, connection.table_options())?;
-                self.define(connection, &change.table, &statement, |_| true).await?
+                self.create(connection, &change.table, &statement).await?
             }
         };
         for key in [&mut change.key].into_iter().chain(&mut change.other_key) {
             key.retain(|(name, _)| *name != ROUTER_FIELD || table.position(name).is_some());
         }
-        for (name, datum) in change.fields() {
-            if table.position(name).is_some() {
-                continue;
-            }
-            let Some(statement) = add_statement(settings, &table, name, datum)? else { continue };
-            table = self.define(connection, &change.table, &statement, |it| it.position(name).is_some()).await?;
+
+        match (Migration { settings, table: &table, change }).next_step()? {
+            None => Ok(Target::Ready(table)),
+            Some(_) if is_in_use => Ok(Target::InUse),
+            Some(_) => self.migrate(connection, settings, change).await.map(Target::Ready),
         }
-        Ok(Some(table))
     }
 
-    /// Runs a statement after which `is_done` holds, unless another task was faster.
-    async fn define(
+    async fn migrate(
         &mut self,
         connection: &mut Connection,
-        name: &TableName,
-        statement: &str,
-        is_done: impl Fn(&Table) -> bool,
+        settings: &Settings,
+        change: &Change<'_>,
     ) -> Result<Rc<Table>> {
+        let mut previous: Option<(Step, Result<()>)> = None;
+        for _ in 0..STEPS_MAX {
+            let table = self.describe(connection, &change.table).await?;
+            let table = table.ok_or_else(|| missing_table(settings.dialect, &change.table))?;
+            let Some(step) = Migration { settings, table: &table, change }.next_step()? else { return Ok(table) };
+
+            let Some((_, outcome)) = previous.take().filter(|(previous, _)| *previous == step) else {
+                if matches!(step, Step::Add(_)) {
+                    self.warn_of_possible_rename(&table, change);
+                }
+                let outcome = connection.execute(step.statement()).await;
+                previous = Some((step, outcome));
+                continue;
+            };
+            let error = outcome.err().unwrap_or_else(|| without_effect(step.statement()));
+            match step {
+                Step::Mark(_) if error.kind != ErrorKind::Unavailable => {
+                    _ = self.unmarkable.insert(change.table.clone())
+                }
+                Step::Alter(statement) if error.kind != ErrorKind::Unavailable => {
+                    return Err(Error::config(format_args!("{}, in: {statement}", error.cause))
+                        .with_remedy("Alter the table as its source was altered."));
+                }
+                Step::Add(_) | Step::Alter(_) | Step::Mark(_) => return Err(error),
+            }
+        }
+        Err(Error::data("the record's fields compete for the same columns"))
+    }
+
+    /// Without a mark, a renamed column looks like one that was dropped and one that was added.
+    fn warn_of_possible_rename(&self, table: &Table, change: &Change<'_>) {
+        let is_followed = table.lineage_of(change).is_some();
+        let written: BTreeSet<_> = change.fields().filter_map(|(name, _)| table.column_of(change, name)).collect();
+        let is_abandoned =
+            |column: &usize| !(written.contains(column) || is_followed && table.marks[*column].is_some());
+        let Some(old) = (0..table.columns.len()).find(is_abandoned).filter(|_| change.is_envelope) else { return };
+        let message = format!(
+            "{} gets a new column, and its records lack {}. If the source has renamed that, copy its values.",
+            table.name, table.quoted[old]
+        );
+        self.warnings.raise(WarningKind::Other, &table.name, message);
+    }
+
+    async fn create(&mut self, connection: &mut Connection, name: &TableName, statement: &str) -> Result<Rc<Table>> {
         let outcome = connection.execute(statement).await;
         match (self.describe(connection, name).await, outcome) {
-            (Ok(Some(table)), _) if is_done(&table) => Ok(table),
+            (Ok(Some(table)), _) => Ok(table),
             (_, Err(error)) | (Err(error), _) => Err(error),
-            (Ok(_), Ok(())) => Err(Error::unavailable(format_args!("this had no lasting effect: {statement}"))),
+            (Ok(None), Ok(())) => Err(without_effect(statement)),
         }
     }
 
     async fn describe(&mut self, connection: &mut Connection, name: &TableName) -> Result<Option<Rc<Table>>> {
         let columns = connection.describe_table(name).await?;
         connection.check_transactional(name).await?;
-        let table = columns.map(|columns| Rc::new(Table::new(connection.dialect(), name, columns)));
-        if self.0.len() >= TABLES_MAX {
+        let dialect = connection.dialect();
+        let is_markable = dialect == Dialect::Postgres && !self.unmarkable.contains(name);
+        let table = columns.map(|columns| Rc::new(Table { is_markable, ..Table::new(dialect, name, columns) }));
+        if self.described.len() >= TABLES_MAX {
             self.clear();
         }
-        self.0.insert(name.clone(), table.clone());
+        self.described.insert(name.clone(), table.clone());
         Ok(table)
     }
 }
 
 impl Table {
     pub fn new(dialect: Dialect, name: &TableName, columns: Vec<Column>) -> Self {
+        let mut unique_keys: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (position, column) in columns.iter().enumerate() {
+            for index in &column.unique_indexes {
+                unique_keys.entry(index.clone()).or_default().insert(position);
+            }
+        }
+
+        let marks: Vec<_> = columns.iter().map(|column| Mark::parse(&column.comment)).collect();
         Self {
             name: dialect.table(name),
             quoted: columns.iter().map(|column| dialect.name(&column.name)).collect(),
+            unique_keys: unique_keys.into_values().collect(),
             positions: columns.iter().map(|column| column.name.clone()).zip(0..).collect(),
+            positions_by_id: marks
+                .iter()
+                .zip(0..)
+                .filter_map(|(mark, column)| Some((mark.as_ref()?.id, column)))
+                .collect(),
+            is_markable: false,
+            marks,
             columns,
         }
     }
 
-    /// The column of a field.
+    /// The column with a field's name.
     pub fn position(&self, field: &str) -> Option<usize> {
         self.positions.get(field).copied().or_else(|| find_column(&self.columns, field))
+    }
+
+    /// The column that copies the source's column `id`.
+    pub fn marked(&self, id: u64) -> Option<usize> {
+        self.positions_by_id.get(&id).copied()
+    }
+
+    /// The lineage of a change, if it comes from the table that this one follows.
+    pub fn lineage_of<'a>(&self, change: &Change<'a>) -> Option<&'a Lineage> {
+        change.lineage.filter(|lineage| self.marks.iter().flatten().any(|mark| mark.table == lineage.table))
+    }
+
+    /// The column of a field: the one that is marked for it, or else the one with its name.
+    pub fn column_of(&self, change: &Change<'_>, field: &str) -> Option<usize> {
+        let Some(id) = self.lineage_of(change).and_then(|lineage| lineage.ids.get(field)) else {
+            return self.position(field);
+        };
+        self.marked(*id).or_else(|| self.position(field).filter(|column| self.marks[*column].is_none()))
     }
 }
 
 /// Creates one of the sink's own tables, unless it exists: the user may have no right to create any.
-pub async fn ensure(connection: &mut Connection, name: &TableName, definition: &str) -> Result<()> {
+pub async fn ensure(connection: &mut Connection, name: &TableName, definition: &str) -> Result<Rc<Table>> {
     let mut tables = Tables::default();
-    if tables.describe(connection, name).await?.is_some() {
-        return Ok(());
+    if let Some(table) = tables.describe(connection, name).await? {
+        return Ok(table);
     }
     let table = connection.dialect().table(name);
     let statement = format!("CREATE TABLE IF NOT EXISTS {table} ({definition}){}", connection.table_options());
-    let created = tables.define(connection, name, &statement, |_| true).await;
-    created.map(drop).map_err(|error| error.about(format_args!("cannot create the sink's table {table}")))
+    let created = tables.create(connection, name, &statement).await;
+    created.map_err(|error| error.about(format_args!("cannot create the sink's table {table}")))
 }
 
 /// Columns outside the key are nullable, so that the source may drop a field or make it optional.
@@ -144,9 +253,12 @@ pub fn create_statement(settings: &Settings, change: &Change<'_>, options: &str)
     }
     let key = change.key.iter().map(|(name, _)| Ok(dialect.name(&settings.new_name(name)?)));
     let key = key.collect::<Result<Vec<_>>>()?;
-    let mut parts: Vec<_> = key.iter().zip(key_types).map(|(name, ty)| format!("{name} {ty} NOT NULL")).collect();
+    let mut parts = Vec::new();
+    for ((name, ty), (field, _)) in key.iter().zip(key_types).zip(&change.key) {
+        parts.push(format!("{name} {ty} NOT NULL{}", mark_clause(dialect, Mark::of(change, field))));
+    }
     for (name, datum) in &change.values {
-        parts.extend(definition(settings, name, *datum)?);
+        parts.extend(definition(settings, change, name, *datum, Mark::of(change, name))?);
     }
     let mut names: Vec<_> = change.fields().map(|(name, _)| name.to_lowercase()).collect();
     names.sort_unstable();
@@ -161,42 +273,64 @@ pub fn create_statement(settings: &Settings, change: &Change<'_>, options: &str)
     Ok(format!("CREATE TABLE IF NOT EXISTS {} ({}){options}", dialect.table(&change.table), parts.join(", ")))
 }
 
-/// None for a null without a schema, which tells no type and needs no column.
-fn add_statement(settings: &Settings, table: &Table, name: &str, datum: Datum<'_>) -> Result<Option<String>> {
-    let Some(definition) = definition(settings, name, datum)? else { return Ok(None) };
-    if !settings.evolves {
-        return Err(Error::data(format_args!(
-            "the table {} has no column {}",
-            table.name,
-            settings.dialect.name(name)
-        ))
-        .with_remedy("Add the column, set auto.evolve=true, or list the field in field.exclude.list."));
-    }
-    Ok(Some(format!("ALTER TABLE {} ADD COLUMN {definition}", table.name)))
-}
-
-/// With the field's default, which the rows that the source had before the field got without an event.
-fn definition(settings: &Settings, name: &str, datum: Datum<'_>) -> Result<Option<String>> {
+/// The definition of a column outside the key. A null without a schema has none.
+pub fn definition(
+    settings: &Settings,
+    change: &Change<'_>,
+    name: &str,
+    datum: Datum<'_>,
+    mark: Option<Mark>,
+) -> Result<Option<String>> {
     let dialect = settings.dialect;
     let Some(ty) = column_type(dialect, datum) else { return Ok(None) };
-    let mut definition = format!("{} {ty}", dialect.name(&settings.new_name(name)?));
-    let default = datum.ty().and_then(|ty| ty.default.as_ref());
-    let class = match (default, ty.as_str()) {
-        (None | Some(Value::Null), _) => return Ok(Some(definition)),
-        (Some(Value::Array(_)), ty) if ty.ends_with("[]") => Class::Array(Box::new(Class::Other)),
+
+    // The schema has the default of today, which older rows need not have.
+    let default = match change.lineage.map(|lineage| lineage.missing.get(name)) {
+        Some(None) => String::new(),
+        Some(Some(text)) if dialect == Dialect::Postgres && is_notation_of(&ty, text) => {
+            format!(" DEFAULT {}", dialect.text(text))
+        }
+        Some(Some(_)) | None => default_clause(settings, &ty, datum)?,
+    };
+    let name = dialect.name(&settings.new_name(name)?);
+    Ok(Some(format!("{name} {ty}{default}{}", mark_clause(dialect, mark))))
+}
+
+/// Whether a column reads the source's text. It does not where `hstore` has become JSON, or `money` a number.
+fn is_notation_of(ty: &str, text: &str) -> bool {
+    match ty {
+        "jsonb" => is_json(text),
+        "numeric" | "double precision" => text.parse::<f64>().is_ok(),
+        _ => ty != "jsonb[]",
+    }
+}
+
+/// PostgreSQL's columns are marked by a statement of their own.
+fn mark_clause(dialect: Dialect, mark: Option<Mark>) -> String {
+    mark.filter(|_| dialect == Dialect::MySql).map(|mark| comment_clause(&mark.to_string())).unwrap_or_default()
+}
+
+/// The field's default, which the rows that the source had before the field got without an event.
+pub fn default_clause(settings: &Settings, ty: &str, datum: Datum<'_>) -> Result<String> {
+    let default = datum.ty().and_then(|ty| ty.default.as_ref()).unwrap_or(&Value::Null);
+    let class = match (default, ty) {
+        (Value::Null, _) => return Ok(String::new()),
+        (Value::Array(_), ty) if ty.ends_with("[]") => Class::Array(Box::new(Class::Other)),
         (_, "bytea" | "longblob") => Class::Bytes,
         (_, "varbit") => Class::Bits,
         (_, "boolean" | "bigint") => Class::Integer(64),
         (_, "json" | "jsonb") => Class::Json,
         (_, "datetime(6)") => Class::Timestamp { digits: 6, is_zoned: false },
+        (_, "timestamptz") => Class::Timestamp { digits: 6, is_zoned: true },
         (_, "time(6)") => Class::Time(6),
         _ => Class::Other,
     };
-    let encoder = Encoder { dialect, zone: &settings.zone, is_envelope: false };
-    if let Some(default) = default {
-        definition += &format!(" DEFAULT ({})", encoder.literal(datum.with_value(default), &class)?);
-    }
-    Ok(Some(definition))
+    let encoder = Encoder { dialect: settings.dialect, zone: &settings.zone, is_envelope: false };
+    Ok(format!(" DEFAULT ({})", encoder.literal(datum.with_value(default), &class)?))
+}
+
+fn without_effect(statement: &str) -> Error {
+    Error::unavailable(format_args!("this had no lasting effect: {statement}"))
 }
 
 fn missing_table(dialect: Dialect, name: &TableName) -> Error {

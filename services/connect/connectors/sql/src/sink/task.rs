@@ -1,102 +1,222 @@
 //! A running sink task.
 //!
-//! Nothing is buffered: when `put` returns, its rows and its offsets are committed. Records are rejected outside any
-//! transaction, since the dead-letter topic may be slow, and before the commit that passes them.
+//! When `put` returns, its rows and its offsets are committed, except in a partition that waits for a foreign key.
+//! Records are rejected outside any transaction, since the dead-letter topic may be slow, and before the commit that
+//! passes them.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use highwater_connect_api::{
-    Error, ErrorKind, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets, TopicIds,
-    TopicPartition,
+    Backlog, Error, ErrorKind, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets,
+    TopicIds, TopicPartition, WarningKind, Warnings,
 };
 
 use super::change::{Change, Extras};
+use super::isolation::{self, Entry, Failures};
 use super::moved;
 use super::offsets::OffsetTable;
-use super::script::{SCRIPT_BYTES, scripts};
+use super::queue::{Queue, origin};
+use super::script::SCRIPT_BYTES;
 use super::settings::Settings;
-use super::tables::Tables;
+use super::tables::{Tables, Target};
 use super::write::Write;
 use crate::database::Connection;
-use crate::dialect::Dialect;
+use crate::dialect::TableName;
 
 /// How often an idle session is tested, which keeps it open and shows a vanished server in the status.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
+/// How long the other partitions are written before those that wait for a foreign key are tried again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// After this long, the wait for a foreign key is reported.
+const WAIT_WARNING: Duration = Duration::from_secs(5);
 
 pub struct SinkTask {
-    connection: Connection,
-    settings: Settings,
+    writer: Writer,
     offsets: OffsetTable,
-    tables: Tables,
-    has_moved_table: bool,
+    queue: Queue,
     /// The offsets that were committed since the last flush.
     committed: SinkOffsets,
     last_used: Instant,
+    last_retried: Instant,
 }
 
-/// The records of a batch that have an effect, and those that cannot have one.
+/// Turns records into writes, and prepares their tables.
+struct Writer {
+    connection: Connection,
+    settings: Settings,
+    tables: Tables,
+    has_moved_table: bool,
+    warnings: Warnings,
+}
+
+/// What one transaction does with the records below `ends`.
 #[derive(Default)]
-struct Prepared<'a> {
-    writes: Vec<Write>,
-    /// For each write.
-    origins: Vec<&'a Origin>,
-    rejected: Vec<(&'a Origin, Error)>,
+struct Prepared {
+    ends: SinkOffsets,
+    entries: Vec<Entry>,
+    /// The tables of the entries, which must not be altered before the commit.
+    tables: BTreeSet<TableName>,
+    rejected: Vec<(Origin, Error)>,
+    skipped: Vec<Origin>,
+    /// Whether a partition ends early, at a record that alters one of the tables.
+    precedes_migration: bool,
 }
 
 impl SinkTask {
-    pub fn new(connection: Connection, settings: Settings, offsets: OffsetTable) -> Self {
-        let (tables, committed, last_used) = (Tables::default(), SinkOffsets::new(), Instant::now());
-        Self { connection, settings, offsets, tables, has_moved_table: false, committed, last_used }
+    pub fn new(connection: Connection, settings: Settings, offsets: OffsetTable, warnings: Warnings) -> Self {
+        let tables = Tables::new(warnings.clone());
+        Self {
+            writer: Writer { connection, settings, tables, has_moved_table: false, warnings },
+            offsets,
+            queue: Queue::default(),
+            committed: SinkOffsets::new(),
+            last_used: Instant::now(),
+            last_retried: Instant::now(),
+        }
     }
 
-    async fn write_batch(&mut self, batch: &SinkBatch, rejections: &mut dyn Rejections) -> Result<()> {
-        self.tables.forget_missing();
-        let mut prepared = self.prepare(&batch.records).await?;
-        if !prepared.rejected.is_empty() {
-            // Someone may have altered a table to take these records.
-            self.tables.clear();
-            prepared = self.prepare(&batch.records).await?;
-        }
-        // Each attempt commits or removes a write.
+    /// Writes what it can of the queue, apart from the partitions in `waiting`.
+    async fn drain(&mut self, waiting: &SinkOffsets, rejections: &mut dyn Rejections) -> Result<()> {
+        self.writer.tables.forget_volatile(&self.writer.settings);
         loop {
-            for (origin, error) in prepared.rejected.drain(..) {
-                rejections.reject(origin, error).await?;
-            }
-            let refused = self.attempt(&prepared.writes, &batch.ends).await?;
-            if refused.is_empty() {
+            let mut ends = self.queue.ends();
+            ends.retain(|partition, _| !waiting.contains_key(partition));
+            if ends.is_empty() {
                 return Ok(());
             }
-            for (index, error) in refused.into_iter().rev() {
-                let table = prepared.writes.remove(index).table;
-                prepared.rejected.push((prepared.origins.remove(index), error.about(&table.name)));
+
+            let mut prepared = self.writer.prepare(&self.queue, &ends).await?;
+            if !prepared.rejected.is_empty() {
+                // Someone may have altered a table to take these records.
+                self.writer.tables.clear();
+                prepared = self.writer.prepare(&self.queue, &ends).await?;
+            }
+            self.commit(&mut prepared, rejections).await?;
+
+            let skipped = prepared.skipped.iter().filter(|origin| origin.offset < prepared.ends[&origin.partition]);
+            let reason = "deletes, truncations or messages, by delete.enabled and truncate.enabled";
+            self.writer.warnings.skip(skipped.count() as u64, reason);
+
+            let has_advanced = self.queue.advance(&prepared.ends);
+            self.committed.extend(prepared.ends);
+            self.last_used = Instant::now();
+            if !has_advanced || !prepared.precedes_migration {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Each attempt commits, rejects a record, or ends a partition before a record that has to wait.
+    async fn commit(&mut self, prepared: &mut Prepared, rejections: &mut dyn Rejections) -> Result<()> {
+        let mut is_shortened = false;
+        loop {
+            for (origin, error) in prepared.rejected.drain(..) {
+                rejections.reject(&origin, error).await?;
+                self.queue.remove(&origin);
+            }
+            let failures = self.attempt(prepared).await?;
+            if failures.is_empty() {
+                return Ok(());
+            }
+
+            // A violation is final only if every other write has had its chance.
+            let Failures { mut refused, mut violations, .. } = failures;
+            if refused.is_empty() && !is_shortened {
+                let wait = self.writer.settings.foreign_key_wait;
+                let is_overdue = |position: usize| self.queue.age(&prepared.entries[position].origin) >= wait;
+                refused.extend(violations.extract_if(.., |(position, _)| is_overdue(*position)));
+            }
+            if refused.is_empty() {
+                self.postpone(prepared, &violations);
+                is_shortened = true;
+            }
+            for (position, error) in refused.into_iter().rev() {
+                prepared.rejected.push((prepared.entries.remove(position).origin, error));
             }
             prepared.rejected.reverse();
         }
     }
 
-    async fn prepare<'a>(&mut self, records: &'a [Record]) -> Result<Prepared<'a>> {
-        let mut prepared = Prepared::default();
-        for record in records {
-            let origin = record.origin.as_ref().expect("a sink's record has an origin");
-            match self.prepare_record(record).await {
-                Ok(None) => {}
-                Ok(Some(write)) => {
-                    prepared.writes.push(write);
-                    prepared.origins.push(origin);
+    /// Ends each partition before its first violation of a foreign key.
+    fn postpone(&self, prepared: &mut Prepared, violations: &[(usize, Error)]) {
+        for (position, error) in violations.iter().rev() {
+            let origin @ Origin { partition, offset } = &prepared.entries[*position].origin;
+            prepared.ends.insert(TopicPartition::clone(partition), *offset);
+            if self.queue.age(origin) >= WAIT_WARNING {
+                let message = format!("offset {offset} of {partition} waits for a record of another topic: {error}");
+                self.writer.warnings.raise(WarningKind::StalledInput, &partition.to_string(), message);
+            }
+        }
+        prepared.entries.retain(|entry| entry.origin.offset < prepared.ends[&entry.origin.partition]);
+    }
+
+    /// Commits the writes with the offsets, or else nothing.
+    async fn attempt(&mut self, Prepared { entries, ends, .. }: &Prepared) -> Result<Failures> {
+        let connection = &mut self.writer.connection;
+        self.offsets.begin_for(connection, ends).await?;
+        let outcome = match isolation::apply(connection, entries.iter()).await {
+            Ok(()) => self.offsets.commit(connection, ends).await,
+            Err(error) => Err(error),
+        };
+        match outcome {
+            Err(error) if error.kind == ErrorKind::Data => self.offsets.roll_back(connection).await?,
+            other => return other.map(|()| Failures::default()),
+        }
+
+        self.offsets.begin_for(connection, ends).await?;
+        let failures = isolation::isolate(connection, entries).await?;
+        if failures.is_empty() {
+            self.offsets.commit(connection, ends).await?;
+        } else {
+            self.offsets.roll_back(connection).await?;
+        }
+        Ok(failures)
+    }
+
+    fn clear_ended_waits(&self) {
+        let waiting: BTreeSet<_> = self.queue.ends().keys().map(TopicPartition::to_string).collect();
+        self.writer.warnings.retain(WarningKind::StalledInput, |partition| waiting.contains(partition));
+    }
+}
+
+impl Writer {
+    async fn prepare(&mut self, queue: &Queue, ends: &SinkOffsets) -> Result<Prepared> {
+        let mut prepared = Prepared { ends: ends.clone(), ..Prepared::default() };
+        for partition in ends.keys() {
+            for record in queue.records(partition) {
+                match self.prepare_record(record, &mut prepared).await {
+                    Ok(true) => {}
+                    Ok(false) => {
+                        prepared.ends.insert(partition.clone(), origin(record).offset);
+                        prepared.precedes_migration = true;
+                        break;
+                    }
+                    Err(error) if error.kind == ErrorKind::Data => {
+                        prepared.rejected.push((origin(record).clone(), error))
+                    }
+                    Err(error) => return Err(error),
                 }
-                Err(error) if error.kind == ErrorKind::Data => prepared.rejected.push((origin, error)),
-                Err(error) => return Err(error),
             }
         }
         Ok(prepared)
     }
 
-    async fn prepare_record(&mut self, record: &Record) -> Result<Option<Write>> {
+    /// Returns false if the record has to wait for the next transaction.
+    async fn prepare_record(&mut self, record: &Record, prepared: &mut Prepared) -> Result<bool> {
         let Self { connection, settings, tables, .. } = self;
-        let extras = Extras::new(record, settings);
-        let Some(mut change) = Change::new(record, &extras, settings)? else { return Ok(None) };
-        let Some(table) = tables.prepare(connection, settings, &mut change).await? else { return Ok(None) };
-        let write = Write::new(table, &change, settings)?;
+        let extras = Extras::new(record, settings)?;
+        let Some(mut change) = Change::new(record, &extras, settings)? else {
+            prepared.skipped.push(origin(record).clone());
+            return Ok(true);
+        };
+        let is_in_use = prepared.tables.contains(&change.table);
+        let write = match tables.prepare(connection, settings, &mut change, is_in_use).await? {
+            Target::Ready(table) => Write::new(table, &change, settings)?,
+            Target::Missing => return Ok(true),
+            Target::InUse => return Ok(false),
+        };
+
         // The server would close the connection. The margin is for the rest of the statement.
         if write.bytes() > connection.statement_bytes_max().saturating_sub(SCRIPT_BYTES).max(SCRIPT_BYTES) {
             return Err(Error::data(format_args!("the row has {} bytes, more than the server takes", write.bytes()))
@@ -106,59 +226,15 @@ impl SinkTask {
             moved::prepare(connection, settings).await?;
             self.has_moved_table = true;
         }
-        Ok(Some(write))
-    }
+        for column in &write.approximated {
+            let subject = format!("{}.{}", write.table.name, write.table.quoted[*column]);
+            let message = format!("the type of {subject} cannot hold a value of its source exactly");
+            self.warnings.raise(WarningKind::Other, &subject, message);
+        }
 
-    /// Commits the writes with the offsets, or else nothing, and returns those that the database refuses, in order.
-    async fn attempt(&mut self, writes: &[Write], ends: &SinkOffsets) -> Result<Vec<(usize, Error)>> {
-        self.offsets.begin_for(&mut self.connection, ends).await?;
-        let outcome = match self.apply(writes).await {
-            Ok(()) => self.offsets.commit(&mut self.connection, ends).await,
-            Err(error) => Err(error),
-        };
-        match outcome {
-            Err(error) if error.kind == ErrorKind::Data => self.offsets.roll_back(&mut self.connection).await?,
-            other => return other.map(|()| Vec::new()),
-        }
-        self.offsets.begin_for(&mut self.connection, ends).await?;
-        let refused = self.isolate(writes).await?;
-        if refused.is_empty() {
-            self.offsets.commit(&mut self.connection, ends).await?;
-        } else {
-            self.offsets.roll_back(&mut self.connection).await?;
-        }
-        Ok(refused)
-    }
-
-    /// Applies the writes in order, halving every part that fails, and returns those that fail alone.
-    async fn isolate(&mut self, writes: &[Write]) -> Result<Vec<(usize, Error)>> {
-        if self.settings.dialect == Dialect::Postgres {
-            // A deferred constraint would fail only at the commit, where no record can be blamed.
-            self.connection.execute("SET CONSTRAINTS ALL IMMEDIATE").await?;
-        }
-        let (mut parts, mut refused) = (Vec::from([(0, writes.len())]), Vec::new());
-        while let Some((start, end)) = parts.pop() {
-            self.connection.execute("SAVEPOINT part").await?;
-            match self.apply(&writes[start..end]).await {
-                Ok(()) => self.connection.execute("RELEASE SAVEPOINT part").await?,
-                Err(error) if error.kind == ErrorKind::Data => {
-                    self.connection.execute("ROLLBACK TO SAVEPOINT part; RELEASE SAVEPOINT part").await?;
-                    match start.midpoint(end) {
-                        middle if middle == start => refused.push((start, error)),
-                        middle => parts.extend([(middle, end), (start, middle)]),
-                    }
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(refused)
-    }
-
-    async fn apply(&mut self, writes: &[Write]) -> Result<()> {
-        for script in scripts(self.settings.dialect, writes) {
-            self.connection.execute(&script).await?;
-        }
-        Ok(())
+        prepared.tables.insert(change.table);
+        prepared.entries.push(Entry { write, origin: origin(record).clone() });
+        Ok(true)
     }
 }
 
@@ -167,10 +243,10 @@ impl Sink for SinkTask {
         &'a mut self,
         partitions: &'a [TopicPartition],
         _: &'a SinkOffsets,
-        _: &'a TopicIds,
+        topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
-            let stored = self.offsets.take_over(&mut self.connection, partitions).await?;
+            let stored = self.offsets.take_over(&mut self.writer.connection, partitions, topic_ids).await?;
             // The earlier owner may have ended between its two commits.
             self.committed.extend(stored.clone());
             Ok(stored)
@@ -179,21 +255,27 @@ impl Sink for SinkTask {
 
     fn put<'a>(&'a mut self, batch: SinkBatch, rejections: &'a mut dyn Rejections) -> Pending<'a, Result<()>> {
         Box::pin(async move {
-            if batch.ends.is_empty() {
-                assert!(batch.records.is_empty(), "a record moves the offset of its partition");
-                return Ok(());
+            let is_retry_due = self.last_retried.elapsed() >= RETRY_INTERVAL;
+            let waiting = if is_retry_due { SinkOffsets::new() } else { self.queue.ends() };
+            self.queue.push(batch);
+            self.drain(&waiting, rejections).await?;
+
+            if is_retry_due {
+                self.last_retried = Instant::now();
             }
-            self.write_batch(&batch, rejections).await?;
-            self.committed.extend(batch.ends);
-            self.last_used = Instant::now();
+            self.clear_ended_waits();
             Ok(())
         })
+    }
+
+    fn backlogs(&self) -> Vec<Backlog> {
+        self.queue.backlogs()
     }
 
     fn flush(&mut self, flush: Flush) -> Pending<'_, Result<SinkOffsets>> {
         Box::pin(async move {
             if flush == Flush::Due && self.last_used.elapsed() >= PING_INTERVAL {
-                self.connection.execute("SELECT 1").await?;
+                self.writer.connection.execute("SELECT 1").await?;
                 self.last_used = Instant::now();
             }
             Ok(std::mem::take(&mut self.committed))
@@ -202,6 +284,8 @@ impl Sink for SinkTask {
 
     fn close(&mut self, partitions: &[TopicPartition]) {
         self.offsets.release(partitions);
+        self.queue.close(partitions);
+        self.clear_ended_waits();
         self.committed.retain(|partition, _| !partitions.contains(partition));
     }
 }

@@ -9,9 +9,10 @@ use highwater_formats::json::JsonCodec;
 
 use super::SqlSink;
 use super::change::{Change, Extras};
-use super::column_type::column_type;
+use super::column_type::{column_type, widened};
 use super::datum::Datum;
 use super::literal::Encoder;
+use super::migration::Migration;
 use super::script::{SCRIPT_BYTES, scripts};
 use super::settings::{KEYS, Settings};
 use super::tables::{Table, create_statement};
@@ -38,17 +39,19 @@ fn record(id: usize, value: &str) -> Record {
 /// The scripts for the table `t (id integer primary key, v text)`, without quotes around names.
 fn run(pairs: &[(&str, &str)], records: &[Record]) -> Result<Vec<String>> {
     let settings = settings(SqlSink::Confluent, pairs);
-    let columns =
-        vec![Column { is_unique: true, ..Column::new("id", Class::Integer(32)) }, Column::new("v", Class::Text)];
+    let columns = vec![
+        Column { unique_indexes: vec!["key".to_owned()], ..Column::new("id", Class::Integer(32)) },
+        Column::new("v", Class::Text),
+    ];
     let table = Rc::new(Table::new(settings.dialect, &TableName { schema: None, name: "t".to_owned() }, columns));
     let mut writes = Vec::new();
     for record in records {
-        let extras = Extras::new(record, &settings);
+        let extras = Extras::new(record, &settings)?;
         let Some(change) = Change::new(record, &extras, &settings)? else { continue };
         writes.push(Write::new(Rc::clone(&table), &change, &settings)?);
     }
     let plain = |script: &String| script.replace(['"', '`'], "").replace(" OVERRIDING SYSTEM VALUE", "");
-    Ok(scripts(settings.dialect, &writes).iter().map(plain).collect())
+    Ok(scripts(settings.dialect, &writes.iter().collect::<Vec<_>>()).iter().map(plain).collect())
 }
 
 #[test]
@@ -117,7 +120,7 @@ fn a_changed_key_is_recognised_behind_the_table_router() {
     let mut record = Record::new("t".into(), key, json("{}"));
     record.headers.push(Header { key: "__debezium.oldkey".to_owned(), data: json(r#"{"id":1}"#) });
     let settings = settings(SqlSink::Debezium, &UPSERT);
-    let extras = Extras::new(&record, &settings);
+    let extras = Extras::new(&record, &settings).unwrap();
     let old = Change::new(&record, &extras, &settings).unwrap().unwrap().other_key.unwrap();
     assert_eq!((old[0].1.integer(), old[1].1.text()), (Some(1), Some("a")));
 }
@@ -219,9 +222,111 @@ fn a_created_table_has_the_key_the_types_and_the_defaults() {
         (MYSQL.1, "a varchar(350) NOT NULL, b varchar(350) NOT NULL, price decimal(5,0) DEFAULT ('1'), tags json"),
     ] {
         let settings = settings(SqlSink::Confluent, &[("connection.url", url), ("pk.mode", "record_key")]);
-        let extras = Extras::new(&record, &settings);
+        let extras = Extras::new(&record, &settings).unwrap();
         let statement = create_statement(&settings, &Change::new(&record, &extras, &settings).unwrap().unwrap(), "");
         let expected = format!("CREATE TABLE IF NOT EXISTS t ({expected}, PRIMARY KEY (a, b))");
         assert_eq!(statement.unwrap().replace(['"', '`'], ""), expected);
+    }
+}
+
+fn with_hint(mut record: Record, name: &str, json: &str) -> Record {
+    let data = Data::schemaless(Value::String(json.to_owned()));
+    record.headers.push(Header { key: format!("__highwater.{name}"), data });
+    record
+}
+
+/// The copy of the source's table 7, with the columns 1 to 3 as of LSN 50. The first `key_length` are its primary key.
+fn marked_table(key_length: usize) -> Table {
+    let column = |(name, id)| Column {
+        is_primary: id <= key_length,
+        unique_indexes: Vec::from_iter((id <= key_length).then(|| "key".to_owned())),
+        comment: format!("highwater:7:{id}:50:20:-1"),
+        ..Column::new(name, Class::Integer(64))
+    };
+    let columns = ["id", "a", "b"].into_iter().zip(1..).map(column).collect();
+    Table::new(Dialect::Postgres, &TableName { schema: None, name: "t".to_owned() }, columns)
+}
+
+/// A delete whose key had lost a column removed every row that shared the other.
+#[test]
+fn no_row_is_selected_by_a_part_of_its_key() {
+    for (mode, value) in [("upsert", "null"), ("update", r#"{"a":1}"#), ("upsert", r#"{"b":1}"#)] {
+        let settings = settings(SqlSink::Debezium, &[&UPSERT[..], &[("insert.mode", mode)]].concat());
+        let record = record(1, value);
+        let extras = Extras::new(&record, &settings).unwrap();
+        let change = Change::new(&record, &extras, &settings).unwrap().unwrap();
+        let error = Write::new(Rc::new(marked_table(2)), &change, &settings).err().unwrap();
+        assert_eq!(error.cause, r#"the record's key is only a part of the key of "t""#);
+    }
+}
+
+#[test]
+fn columns_follow_their_ids_unless_the_record_is_older() {
+    let settings = settings(SqlSink::Debezium, &[&UPSERT[..], &[("auto.evolve", "true")]].concat());
+    for (table, lsn, ids, expected) in [
+        (7, 60, r#"{"id":1,"a":2}"#, None),
+        (7, 60, r#"{"id":1,"c":2}"#, Some("RENAME COLUMN a TO c; COMMENT ON COLUMN t.c IS 'highwater:7:2:60:20:-1'")),
+        (7, 40, r#"{"id":1,"c":2}"#, None),
+        (7, 60, r#"{"id":1,"c":4}"#, Some("ADD COLUMN c bigint")),
+        (8, 60, r#"{"id":1,"c":2}"#, Some("ADD COLUMN c bigint")),
+        (
+            7,
+            50,
+            r#"{"id":1,"a":4}"#,
+            Some("RENAME COLUMN a TO a_dropped_1; COMMENT ON COLUMN t.a_dropped_1 IS 'highwater:7:2:50:20:-1'"),
+        ),
+    ] {
+        let record = record(1, &format!(r#"{{"op":"u","source":{{"lsn":{lsn}}},"after":{ids}}}"#));
+        let record = with_hint(record, "columns", &format!(r#"{{"table":{table},"ids":{ids}}}"#));
+        let extras = Extras::new(&record, &settings).unwrap();
+        let change = Change::new(&record, &extras, &settings).unwrap().unwrap();
+        let step = Migration { settings: &settings, table: &marked_table(1), change: &change }.next_step().unwrap();
+        let statement = step.map(|step| step.statement().replace('"', ""));
+        assert_eq!(statement, expected.map(|action| format!("ALTER TABLE t {action}")), "{ids} at {lsn}");
+    }
+}
+
+#[test]
+fn headers_keep_or_correct_a_value() {
+    for (value, name, hint, expected) in [
+        ("null", "unchanged", r#"["v"]"#, "(SELECT v FROM"),
+        ("null", "exact", r#"{"v":"NaN"}"#, "'NaN'"),
+        (r#"["a,}",null]"#, "exact", r#"{"v":"{{\"a,}\"},{NULL}}"}"#, r#"'[[a,}],[null]]'"#),
+    ] {
+        let script =
+            run(&UPSERT, &[with_hint(record(1, &format!(r#"{{"v":{value}}}"#)), name, hint)]).unwrap().remove(0);
+        assert!(script.contains(&format!("VALUES ('1',{expected}")), "{script}");
+    }
+}
+
+#[test]
+fn a_value_is_written_exactly_or_rejected() {
+    let encoder = Encoder { dialect: Dialect::Postgres, zone: &jiff::tz::TimeZone::UTC, is_envelope: true };
+    let at = Class::Timestamp { digits: 6, is_zoned: true };
+    for (text, class, expected) in [
+        ("+10000-01-01T04:59:59Z", &at, Some("'10000-01-01 04:59:59.000000'")),
+        ("0000-12-31T22:00:00.5Z", &at, Some("'0001-12-31 22:00:00.500000 BC'")),
+        ("-0043-03-15T12:00:00Z", &at, Some("'0044-03-15 12:00:00.000000 BC'")),
+        (r#"{"a":"1","b":null}"#, &Class::Hstore, Some(r#"'"a"=>"1","b"=>NULL'"#)),
+        ("1.2300", &Class::Decimal(Some((6, 2))), Some("'1.23'")),
+        ("1.2345", &Class::Decimal(Some((6, 2))), None),
+    ] {
+        let literal = encoder.literal(Datum::schemaless(&Value::String(text.to_owned())), class);
+        assert_eq!(literal.ok().as_deref(), expected);
+    }
+}
+
+#[test]
+fn a_widened_column_holds_the_old_values_too() {
+    let decimal = |precision, scale| Kind::Decimal { precision: Some(precision), scale };
+    for (column, field, expected) in [
+        (Class::Decimal(Some((10, 2))), decimal(6, 4), Some("numeric(12,4)")),
+        (Class::Decimal(Some((10, 2))), decimal(6, 1), None),
+        (Class::Integer(32), decimal(3, 1), Some("numeric(11,1)")),
+        (Class::Integer(32), Kind::Int64, Some("bigint")),
+        (Class::Integer(64), Kind::Float64, None),
+    ] {
+        let data = Data::new(&Arc::new(Schema::new(field)), Value::Null);
+        assert_eq!(widened(Dialect::Postgres, &column, Datum::of(&data)).as_deref(), expected);
     }
 }

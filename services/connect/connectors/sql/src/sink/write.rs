@@ -9,6 +9,7 @@ use super::literal::Encoder;
 use super::moved::{self, Move};
 use super::settings::{Action, Settings};
 use super::tables::Table;
+use crate::database::Class;
 
 /// One row to write or to delete.
 pub struct Write {
@@ -24,45 +25,80 @@ pub struct Write {
     /// Statements to run before and after it, for a row whose key has changed.
     pub before: Vec<String>,
     pub after: Vec<String>,
+    /// The columns that get less than the exact value of their source.
+    pub approximated: Vec<usize>,
 }
 
 impl Write {
     pub fn new(table: Rc<Table>, change: &Change<'_>, settings: &Settings) -> Result<Self> {
         let encoder = Encoder { dialect: settings.dialect, zone: &settings.zone, is_envelope: change.is_envelope };
-        let mut write = Self::of_key(table, change.action, &change.key, encoder)?;
+        let mut write = Self::of_key(table, change, &change.key, encoder)?;
+        write.use_exact_key(change, encoder);
         // A header that does not fit the key only loses the values that the source did not send.
         let other = change.other_key.as_ref().filter(|_| change.action != Action::Truncate);
-        let other = other.and_then(|key| Self::of_key(Rc::clone(&write.table), change.action, key, encoder).ok());
+        let other = other.and_then(|key| Self::of_key(Rc::clone(&write.table), change, key, encoder).ok());
         let other = other.map(|other| other.condition()).filter(|other| *other != write.condition());
         if let (Action::Delete, Some(new)) = (change.action, &other) {
             write.before =
                 Move { settings, table: &write.table, old: &write.condition(), new }.save(write.key_columns());
         }
         for (name, datum) in &change.values {
-            let position = write.table.position(name);
+            let position = write.table.column_of(change, name);
             let Some(column) = position.filter(|column| !write.table.columns[*column].is_generated) else { continue };
-            if datum.is_placeholder(&settings.placeholder) {
+            if change.keeps(name) || datum.is_placeholder(&settings.placeholder) {
                 write.keep(column, other.as_deref(), settings)?;
                 continue;
             }
-            let literal = encoder.literal(*datum, &write.table.columns[column].class);
+
+            let class = &write.table.columns[column].class;
+            let text = change.hints.exact.get(*name);
+            let exact = text.and_then(|text| encoder.exact(text, *datum, class));
+            if text.is_some() && exact.is_none() {
+                write.approximated.push(column);
+            }
+            let literal = exact.map_or_else(|| encoder.literal(*datum, class), Ok);
             write.push(column, literal)?;
         }
         if let (Some(old), false) = (&other, change.action == Action::Delete) {
             write.after =
                 Move { settings, table: &write.table, old, new: &write.condition() }.discard(write.key_columns());
         }
-        write.check().map(|()| write)
+        write.check()?;
+        if change.selects_rows() {
+            write.check_whole_key()?;
+        }
+        Ok(write)
     }
 
-    fn of_key(table: Rc<Table>, action: Action, key: &Fields<'_>, encoder: Encoder<'_>) -> Result<Self> {
-        let (columns, values, before, after) = Default::default();
-        let mut write = Self { table, action, columns, values, key_length: key.len(), reads: false, before, after };
+    fn of_key(table: Rc<Table>, change: &Change<'_>, key: &Fields<'_>, encoder: Encoder<'_>) -> Result<Self> {
+        let mut write = Self {
+            table,
+            action: change.action,
+            columns: Vec::new(),
+            values: Vec::new(),
+            key_length: key.len(),
+            reads: false,
+            before: Vec::new(),
+            after: Vec::new(),
+            approximated: Vec::new(),
+        };
         for (name, datum) in key {
-            let column = write.table.position(name).expect("the table was prepared for the change");
+            let column = write.table.column_of(change, name).expect("the table was prepared for the change");
             write.push(column, encoder.literal(*datum, &write.table.columns[column].class))?;
         }
         Ok(write)
+    }
+
+    fn use_exact_key(&mut self, change: &Change<'_>, encoder: Encoder<'_>) {
+        for (index, (name, datum)) in change.key.iter().enumerate() {
+            let class = &self.table.columns[self.columns[index]].class;
+            // Both halves of a changed key must write it alike, and trailing zeros select no other row.
+            let is_needed = change.other_key.is_none() || !matches!(class, Class::Decimal(_));
+            let text = change.hints.exact.get(*name).filter(|_| is_needed);
+            if let Some(literal) = text.and_then(|text| encoder.exact(text, *datum, class)) {
+                self.values[index] = literal;
+            }
+        }
     }
 
     fn push(&mut self, column: usize, value: Result<String>) -> Result<()> {
@@ -90,7 +126,7 @@ impl Write {
     fn check(&self) -> Result<()> {
         let name = &self.table.name;
         // MySQL would add a row for every record.
-        if self.action == Action::Upsert && !self.key_columns().iter().any(|it| self.table.columns[*it].is_unique) {
+        if self.action == Action::Upsert && !self.has_indexed_key() {
             return Err(Error::config(format_args!("the table {name} has no unique index on the key's columns"))
                 .with_remedy("Add a primary key to the table, or correct pk.fields."));
         }
@@ -98,6 +134,28 @@ impl Write {
             return Err(Error::data(format_args!("the record has no value for any column of {name}")));
         }
         Ok(())
+    }
+
+    /// A part of a unique key would select other rows too.
+    fn check_whole_key(&self) -> Result<()> {
+        let is_plain_upsert = self.action == Action::Upsert && !self.reads;
+        let known = if is_plain_upsert { &self.columns } else { self.key_columns() };
+        let is_whole = self.table.unique_keys.iter().any(|key| key.iter().all(|column| known.contains(column)));
+        if is_whole || !self.has_indexed_key() {
+            return Ok(());
+        }
+        Err(Error::data(format_args!("the record's key is only a part of the key of {}", self.table.name))
+            .with_remedy("Correct pk.fields, or give the table the key of its source."))
+    }
+
+    fn has_indexed_key(&self) -> bool {
+        self.key_columns().iter().any(|column| !self.table.columns[*column].unique_indexes.is_empty())
+    }
+
+    /// Whether the two may concern the same row.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let is_truncated = [self.action, other.action].contains(&Action::Truncate);
+        (is_truncated || self.key() == other.key()) && self.table.name == other.table.name
     }
 
     pub fn key_columns(&self) -> &[usize] {

@@ -38,6 +38,8 @@ pub struct Order {
     dialect: Dialect,
     /// With the zone of its values.
     timestamp: Option<(String, TimeZone)>,
+    /// Whether the timestamp's columns have no time zone.
+    is_local: bool,
     pub counter: Option<String>,
     digest: Option<(usize, String)>,
 }
@@ -100,12 +102,19 @@ impl Order {
         let timestamp = settings.uses_timestamp.then(|| timestamp(settings, names, columns, is_checked)).transpose()?;
         let identity = if primary.is_empty() { columns.iter().collect() } else { primary.clone() };
         let digest = (timestamp.is_some() && counter.is_none()).then(|| (identity.len(), digest(dialect, &identity)));
-        Ok(Self { dialect, timestamp, counter: counter.map(|column| reference(dialect, column)), digest })
+        let first = settings.timestamp_columns.of(names).first().and_then(|name| find(columns, name).ok());
+        let is_local = first.is_some_and(|column| matches!(column.class, Class::Timestamp { is_zoned: false, .. }));
+        Ok(Self { dialect, timestamp, is_local, counter: counter.map(|column| reference(dialect, column)), digest })
+    }
+
+    /// The expression of the timestamp, if it is a reading of a wall clock.
+    pub fn local_timestamp(&self) -> Option<&str> {
+        self.timestamp.as_ref().filter(|_| self.is_local).map(|(expression, _)| expression.as_str())
     }
 
     /// The query for the rows after `position` and within `bound`. Its last columns are the row's place.
     pub fn query(&self, relation: &str, columns: &[Column], position: &Position, bound: Bound) -> String {
-        let list: Vec<_> = columns.iter().map(|column| reference(self.dialect, column)).collect();
+        let list: Vec<_> = columns.iter().map(|column| selection(self.dialect, column)).collect();
         let order = self.expressions().collect::<Vec<_>>().join(", ");
         if order.is_empty() {
             return format!("SELECT {} FROM {relation}", list.join(", "));
@@ -220,6 +229,12 @@ fn find<'a>(columns: &'a [Column], name: &str) -> Result<&'a Column> {
 
 fn reference(dialect: Dialect, column: &Column) -> String {
     format!("t.{}", dialect.name(&column.name))
+}
+
+/// MySQL prints only six digits of a float, but all those of a double.
+fn selection(dialect: Dialect, column: &Column) -> String {
+    let is_rounded = dialect == Dialect::MySql && column.class == Class::Float32;
+    reference(dialect, column) + if is_rounded { " + 0e0" } else { "" }
 }
 
 fn digest(dialect: Dialect, columns: &[&Column]) -> String {

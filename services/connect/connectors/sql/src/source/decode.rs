@@ -1,13 +1,13 @@
 //! Rows as structs.
 //!
-//! A value that its field's type cannot hold becomes null: an infinite or zero date, a decimal NaN, or a time beyond a
-//! day. A type that Connect lacks is a string in the server's notation.
+//! A value that its field's type cannot hold becomes null, with a warning: an infinite or zero date, a decimal NaN, or a
+//! time beyond a day. A type that Connect lacks is a string in the server's notation.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Decimal, Field, Kind, Schema, SchemaBuilder, Type, Value};
-use highwater_connect_api::{Data, Error, Result};
+use highwater_connect_api::{Data, Error, Result, WarningKind, Warnings};
 
 use super::settings::{Granularity, NumericMapping, Settings};
 use crate::calendar::{self, DAY};
@@ -17,6 +17,7 @@ use crate::dialect::{Dialect, excerpt};
 /// The columns of a table, and the schema of its records.
 pub struct Decoder {
     pub columns: Vec<Column>,
+    name: String,
     kinds: Vec<Kind>,
     schema: Arc<Schema>,
 }
@@ -36,16 +37,24 @@ impl Decoder {
         let mut builder = SchemaBuilder::default();
         let id = builder.declare(name);
         builder.define(id, columns.iter().zip(&kinds).map(field).collect());
-        Ok(Self { columns, kinds, schema: Arc::new(builder.finish(Kind::Struct(id))) })
+        Ok(Self { columns, name: name.to_owned(), kinds, schema: Arc::new(builder.finish(Kind::Struct(id))) })
     }
 
     /// The value of a row, and its size in the server's format.
-    pub fn decode(&self, row: &Row, settings: &Settings) -> Result<(Data, usize)> {
+    pub fn decode(&self, row: &Row, settings: &Settings, warnings: &Warnings) -> Result<(Data, usize)> {
         let (mut values, mut size) = (Vec::with_capacity(self.columns.len()), 0);
         for (index, (column, kind)) in self.columns.iter().zip(&self.kinds).enumerate() {
             let bytes = row.bytes(index);
             size += size_of::<Value>() + bytes.map_or(0, <[u8]>::len);
             let value = bytes.map_or(Some(Value::Null), |bytes| value_of(bytes, &column.class, kind, settings));
+            if bytes.is_some() && value == Some(Value::Null) {
+                let subject = format!("{}.{}", self.name, column.name);
+                let message = format!(
+                    "a value of {subject} does not fit its field and is sent as null. Cast the column to text in a \
+                     view or a query."
+                );
+                warnings.raise(WarningKind::OmittedColumn, &subject, message);
+            }
             values.push(value.ok_or_else(|| {
                 let text = String::from_utf8_lossy(bytes.unwrap_or_default());
                 Error::failed(format_args!("cannot read {:?} in the column {}", excerpt(&text), column.name))
@@ -76,7 +85,7 @@ fn kind_of(class: &Class, settings: &Settings) -> Kind {
             Granularity::Long(_) => Kind::Int64,
             Granularity::String(_) | Granularity::Iso(_) => Kind::String,
         },
-        Class::Text | Class::Bits | Class::Json | Class::Array(_) | Class::Other => Kind::String,
+        Class::Text | Class::Bits | Class::Json | Class::Hstore | Class::Array(_) | Class::Other => Kind::String,
     }
 }
 

@@ -5,7 +5,8 @@
 //! Where PostgreSQL tells when they began, timestamps before the oldest are safe at once.
 //!
 //! PostgreSQL shows every transaction in `pg_locks`, to any user. MySQL shows one only after it has reached InnoDB, and
-//! only to a user with the PROCESS privilege.
+//! only to a user with the PROCESS privilege. A standby knows a transaction of its primary only from the WAL, and so not
+//! before its first write.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -37,9 +38,13 @@ pub struct Bound {
 pub struct Horizon {
     /// The clock when they were listed, or the start of the oldest.
     time: i64,
+    /// The transaction whose start is `time`, and its age.
+    pub oldest: Option<(String, Duration)>,
     pending: BTreeSet<String>,
     /// Whether the prepared transactions are included that those of the first list have turned into.
     has_prepared: bool,
+    /// On a standby: the transactions below this id have to end.
+    primary_xid_end: Option<i64>,
 }
 
 /// The server's clock, in microseconds since the epoch.
@@ -57,20 +62,55 @@ pub async fn is_visible(connection: &mut Connection) -> Result<bool> {
     }
 }
 
+/// Whether the server is a standby of PostgreSQL.
+pub async fn is_standby(connection: &mut Connection) -> Result<bool> {
+    Ok(connection.dialect() == Dialect::Postgres && connection.exists("SELECT 1 WHERE pg_is_in_recovery()").await?)
+}
+
 impl Horizon {
     /// Notes the clock, and then the open transactions.
     pub async fn new(connection: &mut Connection, settings: &Settings) -> Result<Self> {
-        let mut horizon = Self { time: now(connection).await?, pending: BTreeSet::new(), has_prepared: true };
+        let mut horizon = Self {
+            time: now(connection).await?,
+            oldest: None,
+            pending: BTreeSet::new(),
+            has_prepared: true,
+            primary_xid_end: None,
+        };
         if !settings.awaits_transactions {
             return Ok(horizon);
         }
+        if is_standby(connection).await? {
+            return horizon.on_standby(connection).await;
+        }
         let open = open_transactions(connection, !settings.uses_timestamp).await?;
         match open.iter().map(|(_, start)| *start).collect::<Option<Vec<_>>>() {
-            Some(starts) if settings.uses_timestamp => horizon.time = starts.into_iter().fold(horizon.time, i64::min),
+            Some(starts) if settings.uses_timestamp => {
+                if let Some((start, (name, _))) = starts.into_iter().zip(open).min() {
+                    horizon.oldest =
+                        u64::try_from(horizon.time - start).ok().map(|age| (name, Duration::from_micros(age)));
+                    horizon.time = horizon.time.min(start);
+                }
+            }
             _ => horizon.pending = open.into_iter().map(|(name, _)| name).collect(),
         }
         horizon.has_prepared = horizon.pending.is_empty();
         Ok(horizon)
+    }
+
+    /// Notes the transactions that the WAL has shown so far. While replay lags, the clock is that of its last commit.
+    async fn on_standby(mut self, connection: &mut Connection) -> Result<Self> {
+        // A snapshot ends after the last completed transaction, and `age` counts those that have begun since.
+        let query = "SELECT xid_end + age((xid_end % 4294967296)::text::xid), \
+            CASE WHEN pg_last_wal_replay_lsn() >= pg_last_wal_receive_lsn() AND EXISTS (TABLE pg_stat_wal_receiver) \
+            THEN NULL ELSE pg_last_xact_replay_timestamp() END FROM txid_snapshot_xmax(txid_current_snapshot()) xid_end";
+        let row = connection.query(query).await?.pop().ok_or_else(|| Error::failed("the standby has no snapshot"))?;
+        if let Some(replayed) = row.text(1).and_then(calendar::parse_timestamp) {
+            self.time = self.time.min(replayed);
+        }
+        self.primary_xid_end = row.integer(0);
+        self.refresh(connection).await?;
+        Ok(self)
     }
 
     /// A transaction that has to end before rows can be read, for messages.
@@ -80,6 +120,13 @@ impl Horizon {
 
     /// Forgets the transactions that have ended.
     pub async fn refresh(&mut self, connection: &mut Connection) -> Result<()> {
+        if let Some(end) = self.primary_xid_end {
+            let rows = connection.query("SELECT txid_snapshot_xmin(txid_current_snapshot())").await?;
+            let oldest = rows.iter().filter_map(|row| row.integer(0)).filter(|oldest| *oldest < end);
+            self.pending = oldest.map(|oldest| format!("transaction {oldest} of the primary")).collect();
+            return Ok(());
+        }
+
         let open: BTreeSet<_> = open_transactions(connection, false).await?.into_iter().map(|(name, _)| name).collect();
         self.pending.retain(|name| open.contains(name));
         if self.pending.is_empty() && !std::mem::replace(&mut self.has_prepared, true) {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use highwater_connect_api::{
     Context, Data, Error, Lag, Object, Record, Result, SourceBatch, SourceOffset, SourceOffsets, SourcePartition,
+    WarningKind, Warnings,
 };
 use tokio::sync::mpsc::Sender;
 
@@ -16,6 +17,7 @@ use super::decode::Decoder;
 use super::horizon::{self, Bound, Horizon};
 use super::settings::Settings;
 use super::tables;
+use super::zone::LocalColumn;
 use crate::database::{Connection, Purpose};
 use crate::dialect::TableName;
 
@@ -24,14 +26,17 @@ const BATCH_ROWS_MAX: usize = 10_000;
 const BATCH_BYTES_MAX: usize = 4 << 20;
 /// The pause between two looks at the open transactions starts at the first and grows to the second.
 const WAIT_STEP: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
-/// After this long, the transaction that holds the task back is logged.
+/// After this long, the transaction that holds the task back is reported.
 const WAIT_WARNING: Duration = Duration::from_secs(30);
+/// The subject of the warnings about open transactions.
+const TRANSACTIONS: &str = "open transactions";
 
 pub struct Reader {
     connection: Connection,
     settings: Settings,
     inputs: Vec<Input>,
     batches: Sender<SourceBatch>,
+    warnings: Warnings,
 }
 
 /// A table or the query.
@@ -57,12 +62,8 @@ impl Reader {
     pub async fn open(context: &Context, offsets: &SourceOffsets, batches: Sender<SourceBatch>) -> Result<Self> {
         let mut settings = Settings::new(&context.config, &context.access)?;
         let mut connection = Connection::open(context, Purpose::Read).await?;
-        if settings.awaits_transactions && !settings.is_bulk() && !horizon::is_visible(&mut connection).await? {
-            tracing::warn!(
-                connector = context.connector,
-                "rows that commit late can be lost: grant PROCESS to the user, so that it sees open transactions"
-            );
-            settings.awaits_transactions = false;
+        if settings.awaits_transactions && !settings.is_bulk() {
+            settings.awaits_transactions = can_await_transactions(&mut connection, context).await?;
         }
         let mut initial = Position::default();
         initial.place.counter = settings.initial_counter.filter(|_| settings.uses_counter);
@@ -77,7 +78,7 @@ impl Reader {
                 tables::of_task(&context.config)?.into_iter().map(input).collect::<Result<_>>()?
             }
         };
-        Ok(Self { connection, settings, inputs, batches })
+        Ok(Self { connection, settings, inputs, batches, warnings: context.warnings.clone() })
     }
 
     /// Polls until something fails.
@@ -106,7 +107,7 @@ impl Reader {
             scans.iter_mut().for_each(|scan| scan.bound.timestamp = timestamp);
         }
         for (input, scan) in self.inputs.iter_mut().zip(scans) {
-            let read = input.read(&scan, &mut self.connection, &self.settings, &self.batches).await;
+            let read = input.read(&scan, &mut self.connection, &self.settings, &self.batches, &self.warnings).await;
             read.map_err(|error| input.locate(error, &self.settings))?;
         }
         send(&self.batches, behind_by(Duration::ZERO)).await;
@@ -114,19 +115,27 @@ impl Reader {
     }
 
     async fn await_horizon(&mut self) -> Result<Horizon> {
-        let (start, mut has_warned) = (Instant::now(), false);
+        let start = Instant::now();
         let mut horizon = Horizon::new(&mut self.connection, &self.settings).await?;
         while let Some(blocker) = horizon.blocker() {
-            if start.elapsed() > WAIT_WARNING && !std::mem::replace(&mut has_warned, true) {
-                tracing::warn!(
-                    "the SQL source reads nothing until {blocker} ends; end it, or set open.transactions=ignore"
-                );
+            if start.elapsed() > WAIT_WARNING {
+                self.warn_of(blocker);
             }
             send(&self.batches, behind_by(start.elapsed())).await;
             tokio::time::sleep(start.elapsed().clamp(WAIT_STEP.0, WAIT_STEP.1)).await;
             horizon.refresh(&mut self.connection).await?;
         }
+
+        match &horizon.oldest {
+            Some((blocker, age)) if *age > WAIT_WARNING => self.warn_of(blocker),
+            _ => self.warnings.clear(WarningKind::StalledInput, TRANSACTIONS),
+        }
         Ok(horizon)
+    }
+
+    fn warn_of(&self, blocker: &str) {
+        let message = format!("no new row is read until {blocker} ends. End it, or set open.transactions=ignore.");
+        self.warnings.raise(WarningKind::StalledInput, TRANSACTIONS, message);
     }
 }
 
@@ -178,8 +187,15 @@ impl Input {
         connection: &mut Connection,
         settings: &Settings,
         batches: &Sender<SourceBatch>,
+        warnings: &Warnings,
     ) -> Result<()> {
-        let query = order.query(&self.relation, &decoder.columns, &self.position, *bound);
+        let mut bound = *bound;
+        if let Some(expression) = order.local_timestamp() {
+            let column = LocalColumn { expression, relation: &self.relation, topic: &self.topic, zone: &settings.zone };
+            bound.timestamp = column.safe_bound(bound.timestamp, connection, warnings).await?;
+        }
+
+        let query = order.query(&self.relation, &decoder.columns, &self.position, bound);
         let mut rows = connection.stream(&format!("{query} {}", settings.suffix)).await?;
         let (mut records, mut bytes) = (Vec::new(), 0);
         // The place of the latest row, and how many rows it has had.
@@ -198,7 +214,7 @@ impl Input {
             }
             (last, count) = (place, if is_boundary { 1 } else { count + 1 });
             if count > skipped || last != resumed {
-                let (value, size) = decoder.decode(&row, settings)?;
+                let (value, size) = decoder.decode(&row, settings, warnings)?;
                 records.push(Record::new(Arc::clone(&self.topic), Data::NULL, value));
                 bytes += size;
             }
@@ -225,6 +241,27 @@ impl Input {
             None => error.about("the query"),
         }
     }
+}
+
+/// Whether the server lists open transactions at all. It warns if the list is missing or incomplete.
+async fn can_await_transactions(connection: &mut Connection, context: &Context) -> Result<bool> {
+    if horizon::is_standby(connection).await? {
+        let problem = Error::config("rows that commit late can be lost, since a standby does not see all transactions")
+            .with_remedy("For exactly-once delivery, read from the primary.");
+        let support = context.config.properties().get("exactly.once.support");
+        if support.is_some_and(|support| support.trim().eq_ignore_ascii_case("required")) {
+            return Err(problem);
+        }
+        context.warnings.raise(WarningKind::WeakDelivery, TRANSACTIONS, problem);
+    }
+
+    let is_visible = horizon::is_visible(connection).await?;
+    if !is_visible {
+        let message =
+            "rows that commit late can be lost. Grant PROCESS to the user, so that it sees open transactions.";
+        context.warnings.raise(WarningKind::WeakDelivery, TRANSACTIONS, message);
+    }
+    Ok(is_visible)
 }
 
 fn start(offset: Option<&Object>, initial: &Position) -> Result<Position> {

@@ -1,0 +1,61 @@
+//! What change data capture sends in headers, because Debezium's envelope cannot express it.
+
+use std::collections::BTreeMap;
+
+use highwater_connect_api::model::Value;
+use highwater_connect_api::{Error, Record, Result};
+use serde_json::Value as Json;
+
+/// The `__highwater.*` headers of one record. All names are those of fields.
+#[derive(Default)]
+pub struct Hints {
+    /// The large values that the source has not sent, because they have not changed.
+    pub unchanged: Vec<String>,
+    /// PostgreSQL's text of the values that their fields only approximate.
+    pub exact: BTreeMap<String, String>,
+    pub lineage: Option<Lineage>,
+}
+
+/// Identifies the source's columns across renames.
+pub struct Lineage {
+    pub table: u64,
+    pub ids: BTreeMap<String, u64>,
+    pub types: BTreeMap<String, SourceType>,
+    /// For a column that was added with a default, the text of the value in the rows that are older than it.
+    pub missing: BTreeMap<String, String>,
+}
+
+/// The OID and the modifier of a type in PostgreSQL.
+pub type SourceType = (u32, i32);
+
+impl Hints {
+    pub fn of(record: &Record) -> Result<Self> {
+        let mut hints = Self::default();
+        for header in &record.headers {
+            let (Some(name), Value::String(json)) = (header.key.strip_prefix("__highwater."), &header.data.value)
+            else {
+                continue;
+            };
+            hints
+                .read(name, json)
+                .ok_or_else(|| Error::data(format_args!("the header {} is malformed", header.key)))?;
+        }
+        Ok(hints)
+    }
+
+    fn read(&mut self, name: &str, json: &str) -> Option<()> {
+        match name {
+            "unchanged" => self.unchanged = serde_json::from_str(json).ok()?,
+            "exact" => self.exact = serde_json::from_str(json).ok()?,
+            "columns" => {
+                let mut columns: Json = serde_json::from_str(json).ok()?;
+                let ids = serde_json::from_value(columns.get_mut("ids")?.take()).ok()?;
+                let types = serde_json::from_value::<Option<_>>(columns["types"].take()).ok()?.unwrap_or_default();
+                let missing = serde_json::from_value::<Option<_>>(columns["missing"].take()).ok()?.unwrap_or_default();
+                self.lineage = Some(Lineage { table: columns["table"].as_u64()?, ids, types, missing });
+            }
+            _ => {}
+        }
+        Some(())
+    }
+}
