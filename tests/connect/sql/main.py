@@ -10,6 +10,7 @@ import failures
 import round_trip
 import sink
 import source
+import surroundings
 from servers import Broker, MariaDb, Postgres, Worker
 from setting import Setting
 
@@ -35,11 +36,13 @@ def run(server, checks):
 
 
 def main():
-    checks = [*source.CHECKS, *sink.CHECKS, *round_trip.CHECKS, *capture.CHECKS, *failures.CHECKS]
+    checks = [*source.CHECKS, *sink.CHECKS, *round_trip.CHECKS, *capture.CHECKS, *surroundings.CHECKS,
+              *failures.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"
+    portable = [check for check in checks if check not in surroundings.POSTGRES_ONLY]
     with ThreadPoolExecutor() as pool:
-        sys.exit(not all(list(pool.map(run, (Postgres, MariaDb), (checks, checks)))))
+        sys.exit(not all(list(pool.map(run, (Postgres, MariaDb), (checks, portable)))))
 
 
 if __name__ == "__main__":

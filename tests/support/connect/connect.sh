@@ -4,7 +4,7 @@
 #
 #   connect_python     builds the programs and prepares Python; sets PYTHON. An argument replaces requirements.txt
 #   need_java_connect  Java's Connect and Debezium; sets CONNECT_CLASSPATH and DEBEZIUM
-#   need_postgres, need_mariadb, need_minio
+#   need_postgres, need_pgbouncer, need_mariadb, need_minio
 
 DEBEZIUM_VERSION=3.7.1.Final
 
@@ -40,6 +40,11 @@ need_postgres() {
   compgen -G '/usr/lib/postgresql/*/bin/pgbench' > /dev/null || need pgbench-of-a-server postgresql
   POSTGRES_BIN=${POSTGRES_BIN:-$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -1)}
   export POSTGRES_BIN
+}
+
+need_pgbouncer() {
+  export PATH=$PATH:/usr/sbin
+  need pgbouncer pgbouncer
 }
 
 need_mariadb() {

@@ -180,6 +180,9 @@ class Postgres(Server):
         self.jdbc = f"jdbc:postgresql://127.0.0.1:{self.port}/postgres"
         (self.dir / "password").write_text("secret")
         shutil.chown(self.dir, self.user or getpass.getuser())
+        self.create_data()
+
+    def create_data(self) -> None:
         subprocess.run([self.bin / "initdb", "-D", "data", "-U", "postgres", "-A", "scram-sha-256", "-E", "UTF8",
                         "--no-sync", "--pwfile", "password"], cwd=self.dir, user=self.user, check=True,
                        stdout=subprocess.DEVNULL)
@@ -211,6 +214,43 @@ class Postgres(Server):
         return {"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "topic.prefix": prefix,
                 "database.hostname": "127.0.0.1", "database.port": self.port, "database.user": "postgres",
                 "database.password": "secret", "database.dbname": "postgres"}
+
+
+class Standby(Postgres):
+    """A hot standby that streams from `primary`."""
+
+    def __init__(self, primary: Postgres) -> None:
+        self.primary = primary
+        super().__init__()
+
+    def create_data(self) -> None:
+        subprocess.run([self.bin / "pg_basebackup", "--dbname", self.primary.uri, "--pgdata", "data", "--no-sync",
+                        "--write-recovery-conf", "--checkpoint=fast"], cwd=self.dir, user=self.user, check=True)
+
+
+class PgBouncer(Server):
+    """PgBouncer in transaction mode. Successive transactions of a client get different server connections."""
+
+    user = Postgres.user
+
+    def __init__(self, postgres: Postgres, pool_size: int = 5) -> None:
+        super().__init__()
+        self.jdbc = f"jdbc:postgresql://127.0.0.1:{self.port}/postgres"
+        settings = {"listen_addr": "127.0.0.1", "listen_port": self.port, "unix_socket_dir": "", "auth_type": "md5",
+                    "auth_file": "users", "pool_mode": "transaction", "default_pool_size": pool_size,
+                    "server_round_robin": 1}
+        lines = ["[databases]", f"* = host=127.0.0.1 port={postgres.port}", "[pgbouncer]",
+                 *(f"{key} = {value}" for key, value in settings.items())]
+        (self.dir / "pgbouncer.ini").write_text("\n".join(lines) + "\n")
+        (self.dir / "users").write_text('"postgres" "secret"\n')
+        shutil.chown(self.dir, self.user or getpass.getuser())
+
+    def command(self) -> list[str]:
+        return ["pgbouncer", "pgbouncer.ini"]
+
+    def connect(self, database: str) -> psycopg.Connection:
+        return psycopg.connect(f"postgresql://postgres:secret@127.0.0.1:{self.port}/{database}", autocommit=True,
+                               prepare_threshold=None)
 
 
 class MariaDb(Server):
