@@ -73,12 +73,15 @@ impl Server {
 
     fn tls(&self, access: &Access) -> Result<Tls> {
         let mut keys = self.ssl_keys.clone();
-        match self.ssl_mode.as_str() {
-            "verify-full" => {}
-            "verify-ca" => _ = keys.insert("ssl.endpoint.identification.algorithm".to_owned(), String::new()),
+        // As in libpq, a CA that is given is checked in every mode.
+        match (self.ssl_mode.as_str(), keys.contains_key("ssl.ca.location")) {
+            ("verify-full", _) => {}
+            ("verify-ca", _) | (_, true) => {
+                _ = keys.insert("ssl.endpoint.identification.algorithm".to_owned(), String::new())
+            }
             _ => return Tls::unverified(access, &keys),
         }
-        Tls::new(access, &keys)
+        Tls::for_database(access, &keys)
     }
 }
 

@@ -1,15 +1,18 @@
 //! TLS for outgoing connections.
 
+mod database;
+
 use std::sync::Arc;
 
 use highwater_base::config::TlsConfig;
-use highwater_client::tls::{self, TrustPolicy, Verifier};
+use highwater_client::tls::{self, Trust};
 use highwater_connect_api::{Access, Error, Properties, Result};
 use rustls::ClientConfig;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use self::database::DatabaseVerifier;
 use crate::socket::CONNECT_TIMEOUT;
 use crate::{Stream, allowed_path};
 
@@ -26,9 +29,18 @@ impl Tls {
 
     /// Like [`new`](Self::new), but it accepts any server: the `require` mode of database clients, which only encrypts.
     pub fn unverified(access: &Access, keys: &Properties) -> Result<Self> {
+        Self::with_trust(&parse(access, keys)?, None)
+    }
+
+    /// Like [`new`](Self::new), but it also accepts the older kinds of certificates that database clients accept.
+    pub fn for_database(access: &Access, keys: &Properties) -> Result<Self> {
         let config = parse(access, keys)?;
+        Self::with_trust(&config, Some(Trust::of(&config).map_err(Error::config)?))
+    }
+
+    fn with_trust(config: &TlsConfig, trust: Option<Trust>) -> Result<Self> {
         let own = config.keystore.as_ref().map(tls::certified_key).transpose().map_err(Error::config)?;
-        let client = tls::client_config_with(&config, own, Verifier::new(Arc::new(AnyServer)));
+        let client = tls::client_config_with(config, own, Arc::new(DatabaseVerifier::new(trust, config.checks_names)));
         Ok(Self(Arc::new(client.map_err(Error::config)?)))
     }
 
@@ -51,28 +63,4 @@ fn parse(access: &Access, keys: &Properties) -> Result<TlsConfig> {
     let config = TlsConfig::of_client(&keys).map_err(Error::config)?.expect("the protocol has TLS");
     config.files().try_for_each(|file| allowed_path(access, file).map(drop))?;
     Ok(config)
-}
-
-#[derive(Debug)]
-struct AnyServer;
-
-impl TrustPolicy for AnyServer {
-    fn verify_server(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: UnixTime,
-    ) -> std::result::Result<(), rustls::Error> {
-        Ok(())
-    }
-
-    fn verify_client(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: UnixTime,
-    ) -> std::result::Result<(), rustls::Error> {
-        Err(rustls::Error::General("a client verifies no clients".to_owned()))
-    }
 }
