@@ -26,17 +26,30 @@ pub struct Listed {
     pub name: String,
     pub has_identity: bool,
     is_partitioned: bool,
+    /// Whether the user may read all columns, without which LOCK is denied.
+    is_lockable: bool,
+}
+
+/// Which tables the filters are applied to.
+#[derive(Clone, Copy)]
+pub enum Scope<'a> {
+    /// Those of these publications.
+    Published(&'a [String]),
+    /// All but partitions.
+    Roots,
+    /// All but partitioned tables.
+    Leaves,
 }
 
 /// A column as it is now.
 #[derive(Clone)]
 pub struct Definition {
     pub attribute: Attribute,
-    pub is_required: bool,
+    pub number: i16,
     /// An SQL expression, or empty.
     pub default: String,
-    /// Its place in the primary key, or else in the index of the replica identity.
-    pub key_position: Option<u32>,
+    /// Whether the user may select it.
+    pub is_readable: bool,
     /// Its place in the unique index whose columns every change has.
     pub order_position: Option<u32>,
     /// Its type, as a cast names it.
@@ -64,26 +77,36 @@ pub fn has_identity() -> String {
     )
 }
 
-/// The tables that the filters allow, by OID. If `publications` has names, only the tables that they publish.
-pub async fn tables(connection: &mut Connection, settings: &Settings, publications: &[String]) -> Result<Vec<Listed>> {
-    let names = publications.iter().map(|name| escape_literal(name)).collect::<Vec<_>>().join(", ");
-    let scope = if !publications.is_empty() {
-        format!(
-            "(n.nspname, c.relname) IN (SELECT schemaname, tablename FROM pg_publication_tables WHERE pubname IN ({names}))"
-        )
-    } else if settings.config.boolean("publish.via.partition.root") {
-        "NOT c.relispartition".to_owned()
-    } else {
-        "c.relkind = 'r'".to_owned()
+/// A list of string literals.
+pub fn literals(texts: &[String]) -> String {
+    texts.iter().map(|text| escape_literal(text)).collect::<Vec<_>>().join(", ")
+}
+
+/// The tables that the filters allow, by OID.
+pub async fn tables(connection: &mut Connection, settings: &Settings, scope: Scope<'_>) -> Result<Vec<Listed>> {
+    let scope = match scope {
+        Scope::Published(names) => format!(
+            "(n.nspname, c.relname) IN (SELECT schemaname, tablename FROM pg_publication_tables WHERE pubname IN ({}))",
+            literals(names)
+        ),
+        Scope::Roots => "NOT c.relispartition".to_owned(),
+        Scope::Leaves => "c.relkind = 'r'".to_owned(),
     };
     let sql = format!(
-        "SELECT c.oid, n.nspname, c.relname, {}, c.relkind = 'p' FROM pg_class c \
+        "SELECT c.oid, n.nspname, c.relname, {}, c.relkind = 'p', has_table_privilege(c.oid, 'SELECT') FROM pg_class c \
          JOIN pg_namespace n ON n.oid = c.relnamespace WHERE {USER_TABLE} AND {scope} ORDER BY 1",
         has_identity()
     );
     let listed = |row: &Row| {
         let (schema, name) = (row.text(1).to_owned(), row.text(2).to_owned());
-        Ok(Listed { oid: row.parse(0)?, schema, name, has_identity: row.is_true(3), is_partitioned: row.is_true(4) })
+        Ok(Listed {
+            oid: row.parse(0)?,
+            schema,
+            name,
+            has_identity: row.is_true(3),
+            is_partitioned: row.is_true(4),
+            is_lockable: row.is_true(5),
+        })
     };
     let rows = connection.query(&sql).await?;
     rows.iter().filter(|row| settings.captures(row.text(1), row.text(2))).map(listed).collect()
@@ -103,49 +126,56 @@ pub async fn larger_than(
     connection.query_patiently(&sql).await?.iter().map(|row| row.parse(0)).collect()
 }
 
-/// Fails if `table.include.list` has a plain name that is not among `tables`, or matches nothing.
-pub fn check_included(settings: &Settings, tables: &[Listed], place: &str) -> Result<()> {
+/// The plain names of `table.include.list` that are not among `tables`, or all its entries if nothing matches.
+pub fn missing(settings: &Settings, tables: &[Listed]) -> Result<Vec<(String, Error)>> {
+    let mut missing = Vec::new();
     for entry in settings.config.list("table.include.list") {
         let is_plain = !entry.replace(r"\.", ".").contains(|it| r"\[](){}*+?|^$".contains(it));
         let pattern = Pattern::ignoring_case(entry)?;
         if (is_plain || tables.is_empty()) && !tables.iter().any(|table| pattern.matches(&table.to_string())) {
-            return Err(Error::config(format_args!("{place} has no table {entry} to capture"))
-                .with_remedy("Add the table, or correct table.include.list, whose entries are SCHEMA.TABLE."));
+            let remedy = "Add the table, or correct table.include.list, whose entries are SCHEMA.TABLE. An unlogged \
+                          table cannot be captured, and a partitioned one needs publish.via.partition.root.";
+            let problem = Error::config(format_args!("the database has no table {entry} to capture"));
+            missing.push((entry.to_owned(), problem.with_remedy(remedy)));
         }
     }
-    Ok(())
+    Ok(missing)
+}
+
+/// Whether one of `tables` was truncated or rewritten after the transaction's view was taken, and so looks empty in it.
+pub async fn is_rewritten(connection: &mut Connection, tables: impl IntoIterator<Item = &Listed>) -> Result<bool> {
+    let oids = tables.into_iter().map(|table| table.oid.to_string()).collect::<Vec<_>>().join(",");
+    let sql = format!(
+        "SELECT FROM unnest('{{{oids}}}'::oid[]) t LEFT JOIN pg_partition_tree(t) ON true \
+         JOIN pg_class c ON c.oid = coalesce(relid::oid, t) WHERE relfilenode <> pg_relation_filenode(c.oid)"
+    );
+    Ok(!connection.query(&sql).await?.is_empty())
 }
 
 /// The columns that the stream has, in order; none if the table was dropped.
 pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Definition>> {
-    let position = |condition: &str, preference: &str| {
-        format!(
-            "(SELECT array_position((indkey::int2[])[0:indnkeyatts - 1], a.attnum) FROM pg_index \
-              WHERE indrelid = a.attrelid AND {condition} ORDER BY {preference} DESC LIMIT 1)"
-        )
-    };
     let sql = format!(
-        "SELECT a.attname, a.atttypid, a.atttypmod, a.attnotnull, pg_get_expr(d.adbin, d.adrelid), {}, {}, \
+        "SELECT a.attname, a.atttypid, a.atttypmod, a.attnum, pg_get_expr(d.adbin, d.adrelid), \
+           has_column_privilege(a.attrelid, a.attnum, 'SELECT'), \
+           (SELECT array_position((indkey::int2[])[0:indnkeyatts - 1], a.attnum) FROM pg_index \
+             WHERE indrelid = a.attrelid AND (indisprimary OR indisreplident) AND indimmediate \
+               AND NOT EXISTS (SELECT FROM pg_attribute g \
+                 WHERE g.attrelid = indrelid AND g.attnum = ANY (indkey) AND g.attgenerated <> '') \
+             ORDER BY indisreplident DESC LIMIT 1), \
            format_type(a.atttypid, a.atttypmod), \
            (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation \
              WHERE oid = a.attcollation), \
            a.atttypid < 16384 OR (SELECT typtype = 'e' FROM pg_type WHERE oid = a.atttypid) \
          FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum \
          WHERE a.attrelid = {table} AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '' ORDER BY a.attnum",
-        position("(indisprimary OR indisreplident)", "indisprimary"),
-        position(
-            "(indisprimary OR indisreplident) AND indimmediate AND NOT EXISTS (SELECT FROM pg_attribute g \
-                  WHERE g.attrelid = indrelid AND g.attnum = ANY (indkey) AND g.attgenerated <> '')",
-            "indisreplident"
-        ),
     );
     let definition = |row: &Row| {
         let name = row.text(0).to_owned();
         Ok(Definition {
             attribute: Attribute { name, type_oid: row.parse(1)?, modifier: row.parse(2)?, is_identity: false },
-            is_required: row.is_true(3),
+            number: row.parse(3)?,
             default: row.text(4).to_owned(),
-            key_position: row.text(5).parse().ok(),
+            is_readable: row.is_true(5),
             order_position: row.text(6).parse().ok(),
             cast: row.text(7).to_owned(),
             collation: row.text(8).to_owned(),
@@ -187,6 +217,13 @@ pub async fn types(connection: &mut Connection, relation: &Relation) -> Result<V
 }
 
 impl Listed {
+    /// Statements that keep `tables` from being altered. LOCK comes first, since it takes no view.
+    pub fn locks<'a>(tables: impl Iterator<Item = &'a Self>) -> String {
+        let (lockable, others): (Vec<_>, Vec<_>) = tables.partition(|table| table.is_lockable);
+        let locks = lockable.iter().map(|table| format!("LOCK {} IN ACCESS SHARE MODE; ", table.sql()));
+        locks.chain(others.iter().map(|table| format!("SELECT FROM {} LIMIT 0; ", table.sql()))).collect()
+    }
+
     /// The table in a statement, without the tables that inherit from it.
     pub fn sql(&self) -> String {
         format!("{}{}.{}", if self.is_partitioned { "" } else { "ONLY " }, quote(&self.schema), quote(&self.name))

@@ -13,6 +13,7 @@ use crate::pgoutput::{Begin, Cell, Change, Lsn};
 use crate::snapshot::{Order, Progress};
 use crate::table::Table;
 use crate::task::Shared;
+use crate::trigger::MESSAGE_PREFIX;
 
 /// The tables that the stream has described, by OID; `None` if one is not captured.
 pub type Tables = BTreeMap<u32, Option<Table>>;
@@ -44,20 +45,20 @@ impl<'w> Writer<'w> {
             Change::Delete { table, old } => (table, Some(old), None, "d"),
             Change::Truncate { tables: oids } => return oids.iter().try_for_each(|oid| self.truncate(*oid, tables)),
             Change::Message { prefix, content } => {
-                if self.shared.settings.messages.allows(prefix) {
+                if self.shared.settings.messages.allows(prefix) && !prefix.starts_with(MESSAGE_PREFIX) {
                     let block = self.count(|| "message".to_owned());
                     self.out.push(self.shared.envelopes.message(prefix, content, &self.provenance(), block));
                 }
                 return Ok(());
             }
         };
-        let Some(table) = find(tables, oid)?.filter(|_| !self.shared.settings.skips(op)) else { return Ok(()) };
+        let Some(table) = find(tables, oid)?.filter(|_| !self.skips(op)) else { return Ok(()) };
         old.iter().chain(&new).try_for_each(|row| table.check_width(row))?;
         match (old, new) {
             (Some(old), Some(new)) => self.update(table, &old, new).await?,
             (None, Some(new)) if self.is_sent(table, &new).await? => {
                 let (key, after) = table.new_row(&new)?;
-                self.push(table, op, key, [Value::Null, after]);
+                self.push(table, op, key, [Value::Null, after]).headers.extend(table.row_headers(&new));
             }
             (Some(old), None) if self.is_sent(table, &old).await? => self.delete(table, &old, None)?,
             _ => {}
@@ -73,51 +74,83 @@ impl<'w> Writer<'w> {
         }
         match (self.is_sent(table, old).await?, self.is_sent(table, &new).await?) {
             (true, true) if table.changes_key(old, &new) => {
-                let ((key, after), (old_key, _)) = (table.new_row(&new)?, table.old_row(old)?);
-                self.delete(table, old, Some(Header { key: "__debezium.newkey".to_owned(), data: key.clone() }))?;
-                let created = self.push(table, "c", key, [Value::Null, after]);
+                let (key, _) = table.new_row(&new)?;
+                let (old_key, _) = table.old_row(old)?;
+                self.delete(table, old, Some(Header { key: "__debezium.newkey".to_owned(), data: key }))?;
+
+                // A repeated snapshot may not have sent the old row yet.
+                let is_known = self.snapshot_of(table).is_none_or(|(progress, _)| !progress.is_repeat);
+                let created = self.create(table, &new, is_known).await?;
                 created.headers.push(Header { key: "__debezium.oldkey".to_owned(), data: old_key });
             }
             (true, true) => {
                 let ((key, after), (_, before)) = (table.new_row(&new)?, table.old_row(old)?);
-                self.push(table, "u", key, [before, after]);
+                self.push(table, "u", key, [before, after]).headers.extend(table.row_headers(&new));
             }
             (true, false) => self.delete(table, old, None)?,
-            (false, true) => self.create_whole(table, &new).await?,
+            (false, true) => {
+                self.create(table, &new, false).await?;
+            }
             (false, false) => {}
         }
         Ok(())
     }
 
-    /// No earlier record has the row's unchanged TOAST values, so they are read from the table.
-    async fn create_whole(&mut self, table: &mut Table, row: &[Cell<'_>]) -> Result<()> {
-        let columns = || table.relation.columns.iter().zip(row);
-        let missing: Vec<_> =
-            columns().filter(|(_, it)| **it == Cell::Unchanged).map(|(it, _)| quote(&it.name)).collect();
-        let mut found = Vec::new();
-        if !missing.is_empty() && !table.definitions.is_empty() {
-            let equals = |name, text| format!("{} = {}", quote(name), escape_literal(text));
-            let key = columns()
-                .filter(|(it, _)| it.is_identity)
-                .filter_map(|(it, cell)| Some(equals(&it.name, cell.text()?)));
-            let name = format!("{}.{}", quote(&table.relation.schema), quote(&table.relation.name));
-            let sql =
-                format!("SELECT {} FROM {name} WHERE {}", missing.join(", "), key.collect::<Vec<_>>().join(" AND "));
-            found = self.shared.connection.query(&sql).await?.pop().map_or(found, |row| row.0);
-        }
+    /// Unless an earlier record has the row's unchanged TOAST values, they are read from the table.
+    async fn create(&mut self, table: &mut Table, row: &[Cell<'_>], is_known: bool) -> Result<&mut Record> {
+        let is_missing = |index: &usize| !is_known && row[*index] == Cell::Unchanged && table.uses(*index);
+        let missing: Vec<_> = (0..row.len()).filter(is_missing).collect();
+        let found = if missing.is_empty() { Vec::new() } else { self.read_columns(table, row, &missing).await? };
+
         // A value that is null by now has changed, and a later record says so.
-        let mut found = found.iter().map(|text| if text.is_empty() { Cell::Unchanged } else { Cell::Text(text) });
-        let row: Vec<_> =
-            row.iter().map(|it| if *it == Cell::Unchanged { found.next().unwrap_or(*it) } else { *it }).collect();
+        let mut row = row.to_vec();
+        for (index, text) in missing.iter().zip(&found).filter(|(_, text)| !text.is_empty()) {
+            row[*index] = Cell::Text(text);
+        }
+
         let (key, after) = table.new_row(&row)?;
-        self.push(table, "c", key, [Value::Null, after]);
-        Ok(())
+        let created = self.push(table, "c", key, [Value::Null, after]);
+        created.headers.extend(table.row_headers(&row));
+        Ok(created)
+    }
+
+    /// The current values of some columns of a row; none if the row or a column is gone.
+    async fn read_columns(&mut self, table: &Table, row: &[Cell<'_>], indexes: &[usize]) -> Result<Vec<String>> {
+        let name = |index: usize| Some(quote(&table.definition(index)?.attribute.name));
+        let equals = |index: usize| Some(format!("{} = {}", name(index)?, escape_literal(row[index].text()?)));
+        let identity = (0..row.len()).filter(|index| table.relation.columns[*index].is_identity);
+        let key: Option<Vec<_>> = identity.map(equals).collect();
+        let names: Option<Vec<_>> = indexes.iter().map(|index| name(*index)).collect();
+
+        let Shared { connection, history, .. } = &mut *self.shared;
+        let oid = table.relation.oid;
+        if let Some((key, names)) = key.zip(names) {
+            let source = connection.query_one(&format!("SELECT {oid}::regclass")).await?;
+            let sql = format!("SELECT {} FROM {} WHERE {}", names.join(", "), source.text(0), key.join(" AND "));
+            if let Some(found) = connection.query(&sql).await?.pop() {
+                return Ok(found.0);
+            }
+        }
+        history.note_gap(oid, "the large values of a row whose key changed during the snapshot were not found", false);
+        Ok(Vec::new())
+    }
+
+    /// Whether `skipped.operations` drops a change, which is then counted.
+    fn skips(&self, op: &str) -> bool {
+        let is_skipped = self.shared.settings.skips(op);
+        if is_skipped {
+            let reason =
+                if op == "t" { "truncations, by skipped.operations" } else { "changes, by skipped.operations" };
+            self.shared.context.warnings.skip(1, reason);
+        }
+        is_skipped
     }
 
     fn delete(&mut self, table: &Table, old: &[Cell], header: Option<Header>) -> Result<()> {
         let (key, before) = table.old_row(old)?;
-        let has_tombstones = self.shared.settings.has_tombstones;
+        let has_tombstones = self.shared.settings.has_tombstones && table.has_key(old);
         let deleted = self.push(table, "d", key, [before, Value::Null]);
+        deleted.headers.extend(table.key_headers(old));
         deleted.headers.extend(header);
         if has_tombstones {
             let tombstone = Record::new(table.topic.clone(), deleted.key.clone(), Data::NULL);
@@ -128,7 +161,7 @@ impl<'w> Writer<'w> {
     }
 
     fn truncate(&mut self, oid: u32, tables: &mut Tables) -> Result<()> {
-        let Some(table) = find(tables, oid)?.filter(|_| !self.shared.settings.skips("t")) else { return Ok(()) };
+        let Some(table) = find(tables, oid)?.filter(|_| !self.skips("t")) else { return Ok(()) };
         let is_sent = self.snapshot_of(table).is_none_or(|(progress, begin)| {
             let (bounded, rest) = progress.verdicts(oid, &begin);
             bounded.first().map_or(rest, |(_, is_sent)| *is_sent)
@@ -145,7 +178,9 @@ impl<'w> Writer<'w> {
         let (bounded, rest) = progress.verdicts(table.relation.oid, &begin);
         for (bound, is_sent) in bounded {
             // A change that cannot be placed is repeated rather than lost.
-            let Some(order) = Order::of_bound(table, bound) else { return Ok(true) };
+            let Some(order) = Order::of_bound(table, bound).filter(|order| order.places_changes_of(table)) else {
+                return Ok(true);
+            };
             if order.is_within(row, bound, &mut self.shared.connection).await? {
                 return Ok(is_sent);
             }
@@ -183,7 +218,9 @@ impl<'w> Writer<'w> {
 
     /// The snapshot, if it is in progress and has this table, and the transaction to judge by it.
     fn snapshot_of(&self, table: &Table) -> Option<(&'w Progress, Begin)> {
-        let progress = self.progress.filter(|_| self.shared.settings.snapshot_tables.allows(&table.name()))?;
+        let progress = self.progress.filter(|progress| {
+            progress.covers(table.relation.oid) && self.shared.settings.snapshot_tables.allows(&table.name())
+        })?;
         Some((progress, self.transaction.as_ref()?.begin))
     }
 }

@@ -22,24 +22,26 @@ const READ_BYTES: usize = 256 << 10;
 /// The most bytes of a result that is held in memory.
 const RESULT_BYTES_MAX: usize = 64 << 20;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// They fix how values are printed, and turn rows that a policy would hide into an error.
-const SESSION: [(&str, &str); 9] = [
-    ("client_encoding", "UTF8"),
-    ("DateStyle", "ISO"),
-    ("TimeZone", "UTC"),
-    ("IntervalStyle", "iso_8601"),
-    ("extra_float_digits", "3"),
-    ("bytea_output", "hex"),
-    ("row_security", "off"),
-    ("statement_timeout", "0"),
-    ("idle_in_transaction_session_timeout", "0"),
-];
+/// They fix how values are printed.
+pub const FORMATS: [&str; 5] =
+    ["DateStyle = ISO", "TimeZone = 'UTC'", "IntervalStyle = iso_8601", "extra_float_digits = 3", "bytea_output = hex"];
+/// The first turns rows that a policy would hide into an error.
+const SETTINGS: [&str; 4] =
+    ["row_security = off", "jit = off", "statement_timeout = 0", "idle_in_transaction_session_timeout = 0"];
+/// It is below the default `deadlock_timeout`, so the connector gives way before the application is aborted.
+pub const LOCK_TIMEOUT: &str = "lock_timeout = 500";
 
 pub struct Connection {
     pub input: Input,
     pub output: WriteHalf<Box<dyn Stream>>,
     /// The server's major version.
     pub version: u32,
+    /// Whether statements fail instead of waiting for a lock.
+    pub has_lock_timeout: bool,
+    /// Precedes each statement. A pooler rejects settings at login, and passes those of a session on to other clients.
+    preamble: String,
+    /// Whether a query was abandoned, whose responses could be mistaken for those of the next.
+    is_broken: bool,
 }
 
 /// The messages from the server.
@@ -56,13 +58,25 @@ impl Connection {
     pub async fn open(server: &Server, context: &Context, is_replication: bool) -> Result<Self> {
         let (socket, output) = tokio::io::split(server.open(&context.access).await?);
         let input = Input { socket, buffer: BytesMut::new(), server: server.to_string() };
-        let mut connection = Self { input, output, version: 0 };
+        let mut connection =
+            Self { input, output, version: 0, has_lock_timeout: false, preamble: String::new(), is_broken: false };
         let name = application_name(context);
         let own = [("user", &*server.user), ("database", &server.database), ("application_name", &name)];
-        let parameters = own.into_iter().chain(SESSION).chain(is_replication.then_some(("replication", "database")));
+        let parameters = own
+            .into_iter()
+            .chain([("client_encoding", "UTF8")])
+            .chain(is_replication.then_some(("replication", "database")));
         connection.send(|out| frontend::startup_message(parameters, out)).await?;
         let login = timeout(LOGIN_TIMEOUT, connection.log_in(server)).await;
         login.unwrap_or_else(|_| Err(Error::unavailable("the login timed out"))).map_err(|it| it.about(server))?;
+
+        // A replication command must stand alone, and its session is never shared.
+        let settings = [&FORMATS[..], &SETTINGS].concat();
+        if is_replication {
+            connection.query(&format!("SET {}", settings.join("; SET "))).await?;
+        } else {
+            connection.preamble = format!("SET LOCAL {};", settings.join("; SET LOCAL "));
+        }
         Ok(connection)
     }
 
@@ -121,10 +135,15 @@ impl Connection {
 
     /// Sends statements. The caller reads the responses from `input`.
     pub async fn submit(&mut self, sql: &str) -> Result<()> {
-        self.send(|out| frontend::query(sql, out)).await
+        if self.is_broken {
+            return Err(self.input.lost("a query was abandoned"));
+        }
+        let limit = if self.has_lock_timeout { format!("SET LOCAL {LOCK_TIMEOUT};") } else { String::new() };
+        let sql = format!("{}{limit}{sql}", self.preamble);
+        self.send(|out| frontend::query(&sql, out)).await
     }
 
-    /// Returns the rows of all statements. After an error the connection is of no use.
+    /// Returns the rows of all statements. An error rolls back the open transaction.
     pub async fn query(&mut self, sql: &str) -> Result<Vec<Row>> {
         timeout(QUERY_TIMEOUT, self.query_patiently(sql)).await.unwrap_or_else(|_| {
             Err(Error::unavailable(format_args!("{} has not responded for a minute", self.input.server))
@@ -135,7 +154,26 @@ impl Connection {
     /// The same without a timeout.
     pub async fn query_patiently(&mut self, sql: &str) -> Result<Vec<Row>> {
         self.submit(sql).await?;
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        self.is_broken = true;
+        let rows = self.read_rows().await;
+        self.is_broken = rows.is_err() && self.recover().await.is_err();
+        rows
+    }
+
+    /// Reads the rest of a failed query's responses, and ends its transaction.
+    async fn recover(&mut self) -> Result<()> {
+        loop {
+            match self.input.next().await? {
+                (b'Z', status) if *status == *b"I" => return Ok(()),
+                (b'Z', _) => self.send(|out| frontend::query("ROLLBACK", out)).await?,
+                _ => {}
+            }
+        }
+    }
+
+    async fn read_rows(&mut self) -> Result<Vec<Row>> {
+        let mut rows = Vec::new();
+        let mut bytes = 0;
         loop {
             match self.input.next().await? {
                 (b'D', _) if bytes > RESULT_BYTES_MAX => return Err(Error::failed("a result is larger than 64 MiB")),

@@ -99,7 +99,8 @@ impl Envelopes {
         let source = self.source(&table.relation.schema, &table.relation.name, at);
         let [ms, us, ns] = [now / 1_000_000, now / 1000, now].map(Value::Int64);
         let value = Value::Struct(vec![before, after, source, block, string(op), ms, us, ns]);
-        Record::new(Arc::clone(&table.topic), key, Data::new(&table.envelope, value))
+        let record = Record::new(Arc::clone(&table.topic), key, Data::new(&table.envelope, value));
+        Record { headers: table.columns_header.iter().cloned().collect(), ..record }
     }
 
     pub fn message(&self, prefix: &str, content: &[u8], at: &Provenance, block: Value) -> Record {

@@ -4,6 +4,7 @@
 //! * The committed offset alone determines the next record, also inside a transaction and inside the snapshot.
 //! * The slot is told only positions that are committed in the log.
 //! * A change is either contained in a row of the snapshot or sent as an event, never both: see `snapshot::progress`.
+//! * A record's key and columns are those of its table as of the change: see `history`.
 //!
 //! Source: PostgreSQL's "Streaming Replication Protocol" and "Logical Replication Message Formats".
 //! Deliberately absent: other output plug-ins than `pgoutput`, and standbys.
@@ -14,15 +15,19 @@ mod catalog;
 mod changes;
 mod connection;
 mod envelope;
+mod history;
 mod offset;
 mod pgoutput;
 mod publication;
 mod settings;
+mod shape;
 mod slot;
 mod snapshot;
 mod stream;
+mod survey;
 mod table;
 mod task;
+mod trigger;
 mod types;
 
 use std::sync::Arc;
@@ -32,6 +37,7 @@ use highwater_connect_api::{
     Result, SourceOffsets, Task,
 };
 
+use self::history::{Entry, History};
 use self::offset::Offset;
 use self::settings::{KEYS, Settings};
 use self::task::Capture;
@@ -71,8 +77,13 @@ impl Connector for PostgresConnector {
     fn alter_offsets<'a>(&'a self, context: &'a Context, change: &'a OffsetChange) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             let OffsetChange::Source(offsets) = change else { return Ok(()) };
-            let own = Settings::new(&context.config, &context.access)?.partition();
+            let settings = Settings::new(&context.config, &context.access)?;
+            let own = settings.partition();
             for (partition, offset) in offsets.iter().filter_map(|it| Some((&it.partition, it.offset.as_ref()?))) {
+                if History::owns(&settings.prefix, partition) {
+                    Entry::parse(offset)?;
+                    continue;
+                }
                 if *partition != own {
                     return Err(Error::config(format_args!("the partition must be {own}, not {partition}")));
                 }

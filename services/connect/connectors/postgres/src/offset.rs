@@ -16,6 +16,8 @@ pub struct Offset {
     pub partial: Option<Partial>,
     /// There until the snapshot is complete and the stream has passed it.
     pub snapshot: Option<Progress>,
+    /// A hash of the filters by which the history's tables were chosen. `None` if there is no history yet.
+    pub filters: Option<String>,
 }
 
 /// What is delivered of a transaction after [`Offset::resume`].
@@ -34,7 +36,7 @@ impl Offset {
         let number = |name: &str| fields.get(name).and_then(Value::as_u64);
         let text = |name: &str| fields.get(name).and_then(Value::as_str);
         let lsn = Lsn(number("lsn").ok_or_else(|| invalid("lsn"))?);
-        let mut offset = Self { resume: lsn, ..Self::default() };
+        let mut offset = Self { resume: lsn, filters: text("table_filters").map(str::to_owned), ..Self::default() };
         if let Some(commit) = number("partial_commit_lsn") {
             let changes = number("partial_changes").ok_or_else(|| invalid("partial_changes"))?;
             offset.partial = Some(Partial::Counted { commit: Lsn(commit), changes });
@@ -78,6 +80,9 @@ impl Offset {
         if let Some(progress) = &self.snapshot {
             fields.insert("snapshot_progress".into(), json!(progress).to_string().into());
         }
+        if let Some(filters) = &self.filters {
+            fields.insert("table_filters".into(), json!(filters));
+        }
         fields
     }
 }
@@ -93,7 +98,8 @@ mod tests {
     #[test]
     fn an_offset_survives_printing() {
         let partial = Some(Partial::Counted { commit: Lsn(9), changes: 3 });
-        let offset = Offset { resume: Lsn(5), partial, snapshot: Some(Progress::default()) };
+        let offset =
+            Offset { resume: Lsn(5), partial, snapshot: Some(Progress::default()), filters: Some("a1".into()) };
         assert_eq!(Offset::parse(&offset.print()), Ok(offset));
     }
 
@@ -101,7 +107,7 @@ mod tests {
     fn debeziums_offsets_resume_at_their_last_commit() {
         let inside = json!({"lsn": 7, "lsn_proc": 7, "lsn_commit": 8, "txId": 3, "messageType": "INSERT"});
         let partial = Some(Partial::Inherited { xid: 3, lsn: Lsn(7), changes: 1 });
-        assert_eq!(parse(&inside), Offset { resume: Lsn(8), partial, snapshot: None });
+        assert_eq!(parse(&inside), Offset { resume: Lsn(8), partial, ..Offset::default() });
         assert_eq!(Offset::parse(&parse(&inside).print()), Ok(parse(&inside)));
         let between = json!({"lsn": 8, "lsn_proc": 8, "lsn_commit": 8, "txId": 3, "messageType": "COMMIT"});
         assert_eq!(parse(&between), Offset { resume: Lsn(8), ..Offset::default() });

@@ -49,7 +49,17 @@ pub struct Relation {
     pub oid: u32,
     pub schema: String,
     pub name: String,
+    pub identity: ReplicaIdentity,
     pub columns: Vec<Attribute>,
+}
+
+/// Which columns an old row has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicaIdentity {
+    /// Those of the primary key, or none.
+    Default,
+    Index,
+    Full,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -124,11 +134,16 @@ impl<'a> Cell<'a> {
 impl<'a> Fields<'a> {
     fn relation(&mut self) -> Result<Relation> {
         let (oid, schema, name) = (self.u32()?, self.string()?.to_owned(), self.string()?.to_owned());
-        let columns = self.skip(1)?.list(|fields| {
+        let identity = match self.u8()? {
+            b'f' => ReplicaIdentity::Full,
+            b'i' => ReplicaIdentity::Index,
+            _ => ReplicaIdentity::Default,
+        };
+        let columns = self.list(|fields| {
             let (is_identity, name) = (fields.u8()? & 1 != 0, fields.string()?.to_owned());
             Ok(Attribute { is_identity, name, type_oid: fields.u32()?, modifier: fields.u32()?.cast_signed() })
         })?;
-        Ok(Relation { oid, schema, name, columns })
+        Ok(Relation { oid, schema, name, identity, columns })
     }
 
     fn change(&mut self, tag: u8) -> Result<Change<'a>> {

@@ -1,118 +1,190 @@
 //! Publications that do not break the application.
 //!
 //! PostgreSQL rejects an UPDATE or DELETE of a table that has no replica identity, if a publication would send it. So
-//! the connector creates two: one lists the tables that have an identity, and the other publishes only inserts and
-//! truncations. For `all_tables`, an event trigger keeps that list current within the transaction that changes a table.
+//! the connector creates two: one lists the captured tables that have an identity, and the other publishes only inserts
+//! and truncations. The event trigger keeps the lists current within the transaction that changes a table.
+
+use std::collections::BTreeMap;
 
 use highwater_connect_api::{Error, Result};
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
-use crate::catalog::{Listed, USER_TABLE, has_identity};
-use crate::connection::Connection;
-use crate::settings::{INSERTS_SUFFIX, Settings};
+use crate::catalog::{self, Listed, Scope};
+use crate::connection::{Connection, Row, malformed};
+use crate::settings::Settings;
+use crate::trigger;
 
-/// Creates or updates the publications for `tables`, and returns the names to stream from. `is_first` says whether the
-/// connector has no offset yet.
-pub async fn prepare(
-    connection: &mut Connection,
-    settings: &Settings,
-    tables: &[Listed],
-    is_first: bool,
-) -> Result<Vec<String>> {
-    let names = [settings.publication.clone(), format!("{}{INSERTS_SUFFIX}", settings.publication)];
-    let [main, inserts] = names.each_ref().map(|name| escape_literal(name));
-    let found = format!(
-        "SELECT bool_or(pubname = {main}), bool_or(pubname = {inserts}), bool_or(pubname = {main} AND puballtables), \
-           bool_or(pubname = {inserts} AND puballtables) FROM pg_publication"
-    );
-    let found = connection.query_one(&found).await?;
-    let (exists, is_pair, is_complete) = (found.is_true(0), found.is_true(1), found.is_true(2) || found.is_true(3));
-    let mode = settings.config.string("publication.autocreate.mode");
-    if !exists {
-        // pgoutput looks a publication up as of each change, so a new one cannot serve the changes before it.
-        if mode == "disabled" || !is_first {
-            return Err(Error::config(format_args!("publication {} does not exist", names[0]))
-                .with_remedy("Create it. If it was dropped, drop the slot too and reset the connector's offsets."));
-        }
-        connection.query(&creation(settings, &names, mode)).await.map_err(|error| {
-            let remedy = "Only a superuser can publish all tables: set publication.autocreate.mode=filtered, or create \
-                          the publication. The user needs CREATE on the database and must own the tables.";
-            error.about("cannot create the publication").with_remedy(remedy)
-        })?;
-    }
-    let names = if exists && !is_pair { &names[..1] } else { &names[..] };
-    if mode == "filtered" && !is_complete {
-        extend(connection, names, tables).await?;
-    }
-    Ok(names.to_vec())
+/// The publications of a connector.
+pub struct Publications {
+    /// Those that exist: none, an administrator's, or the connector's pair.
+    pub names: Vec<String>,
+    pub is_via_root: bool,
+    pub has_trigger: bool,
+    /// For each name, whether it is FOR ALL TABLES.
+    has_all_tables: Vec<bool>,
 }
 
-/// Statements that run as one transaction.
-fn creation(settings: &Settings, names: &[String; 2], mode: &str) -> String {
-    let [main, inserts] = names.each_ref().map(|name| quote(name));
+/// The part of a table that is published.
+#[derive(Default)]
+pub struct Restriction {
+    pub columns: Option<Vec<String>>,
+    /// An SQL condition.
+    pub rows: Option<String>,
+}
+
+impl Publications {
+    pub async fn find(connection: &mut Connection, settings: &Settings) -> Result<Self> {
+        let sql = format!(
+            "SELECT pubname, puballtables, to_jsonb(p) ->> 'pubviaroot' = 'true' FROM pg_publication p \
+             WHERE pubname IN ({}) ORDER BY 1",
+            catalog::literals(&settings.publications())
+        );
+        let mut rows = connection.query(&sql).await?;
+        if rows.first().is_some_and(|row| row.text(0) != settings.publication) {
+            rows.clear();
+        }
+
+        let is_via_root = settings.config.boolean("publish.via.partition.root");
+        Ok(Self {
+            names: rows.iter().map(|row| row.text(0).to_owned()).collect(),
+            is_via_root: rows.first().map_or(is_via_root, |row| row.is_true(2)),
+            has_trigger: false,
+            has_all_tables: rows.iter().map(|row| row.is_true(1)).collect(),
+        })
+    }
+
+    /// Creates what is missing. `is_first` says whether the connector has no position in the stream yet.
+    pub async fn prepare(&mut self, connection: &mut Connection, settings: &Settings, is_first: bool) -> Result<()> {
+        if self.names.is_empty() {
+            create(connection, settings, is_first).await?;
+            *self = Self::find(connection, settings).await?;
+        }
+
+        let is_superuser = connection.query_one("SELECT current_setting('is_superuser')::bool").await?.is_true(0);
+        self.has_trigger = is_superuser && self.names.len() == 2 && self.is_maintained(settings);
+        if self.has_trigger {
+            let is_alone = trigger::install(connection, settings).await?;
+            if is_alone && self.has_all_tables[1] {
+                remove_uncaptured(connection, settings).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The statements that add the missing `tables`. Other connectors may share a publication, so a table is removed
+    /// only if it has lost its identity.
+    pub async fn updates<'a>(
+        &self,
+        connection: &mut Connection,
+        settings: &Settings,
+        tables: &'a [Listed],
+    ) -> Result<Vec<(&'a Listed, Result<String>)>> {
+        let mut updates = Vec::new();
+        for (index, name) in self.names.iter().enumerate() {
+            if self.has_all_tables[index] || !self.is_maintained(settings) {
+                continue;
+            }
+
+            let listed = listed(connection, name).await?;
+            for table in tables {
+                let alter = |action| Ok(format!("ALTER PUBLICATION {} {action} TABLE {}", quote(name), table.sql()));
+                let update = match (listed.contains_key(&table.oid), table.has_identity || index > 0) {
+                    (false, true) => alter("ADD"),
+                    (true, false) if self.names.len() == 2 => alter("DROP"),
+                    (false, false) if self.names.len() == 1 => {
+                        let cause = format!("to add {table} to publication {name} would make its updates fail");
+                        let remedy = "Give the table a primary key or REPLICA IDENTITY FULL, or leave it out.";
+                        Err(Error::config(cause).with_remedy(remedy))
+                    }
+                    _ => continue,
+                };
+                updates.push((table, update));
+            }
+        }
+        Ok(updates)
+    }
+
+    /// The column list and the row filter of a table, which exist since PostgreSQL 15.
+    pub async fn restriction(&self, connection: &mut Connection, schema: &str, table: &str) -> Result<Restriction> {
+        if self.names.is_empty() || connection.version < 15 {
+            return Ok(Restriction::default());
+        }
+        let sql = format!(
+            "SELECT DISTINCT coalesce(to_jsonb(attnames), 'null'), rowfilter FROM pg_publication_tables \
+             WHERE pubname IN ({names}) AND schemaname = {} AND tablename = {} \
+               AND EXISTS (SELECT FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid \
+                 WHERE p.pubname IN ({names}) AND (prqual IS NOT NULL OR prattrs IS NOT NULL))",
+            escape_literal(schema),
+            escape_literal(table),
+            names = catalog::literals(&self.names),
+        );
+        match &connection.query(&sql).await?[..] {
+            [] => Ok(Restriction::default()),
+            [row] => Ok(Restriction {
+                columns: serde_json::from_str(row.text(0)).map_err(malformed)?,
+                rows: Some(row.text(1).to_owned()).filter(|filter| !filter.is_empty()),
+            }),
+            // The stream would have the rows that either of them publishes.
+            _ => {
+                let cause = format!("publications {} restrict {schema}.{table} differently", self.names.join(" and "));
+                Err(Error::config(cause).with_remedy("Give the table the same column list and row filter in both."))
+            }
+        }
+    }
+
+    /// The tables that could be published.
+    pub fn candidates(&self) -> Scope<'static> {
+        if self.is_via_root { Scope::Roots } else { Scope::Leaves }
+    }
+
+    /// Whether the connector decides which tables are listed.
+    fn is_maintained(&self, settings: &Settings) -> bool {
+        settings.config.string("publication.autocreate.mode") == "filtered" || self.has_all_tables == [false, true]
+    }
+}
+
+async fn create(connection: &mut Connection, settings: &Settings, is_first: bool) -> Result<()> {
+    let mode = settings.config.string("publication.autocreate.mode");
+    // pgoutput looks a publication up as of each change, so a new one cannot serve the changes before it.
+    if mode == "disabled" || !is_first {
+        return Err(Error::config(format_args!("publication {} does not exist", settings.publication))
+            .with_remedy("Create it. If it was dropped, drop the slot too and reset the connector's offsets."));
+    }
+
+    let [main, inserts] = settings.publications().map(|name| quote(&name));
     let via_root = settings.config.boolean("publish.via.partition.root");
     let root = if via_root { ", publish_via_partition_root = true" } else { "" };
-    let create = |scope| {
-        format!(
-            "CREATE PUBLICATION {main} WITH (publish = 'insert, update, delete, truncate'{root}); \
-             CREATE PUBLICATION {inserts} {scope} WITH (publish = 'insert, truncate'{root});"
-        )
-    };
-    if mode != "all_tables" {
-        return create("");
-    }
-    let (body, function) = (escape_literal(&list_update(&names[0], via_root)), format!("highwater.{main}()"));
-    format!(
-        "{} DO {body}; CREATE SCHEMA IF NOT EXISTS highwater; DROP FUNCTION IF EXISTS {function} CASCADE; \
-         CREATE FUNCTION {function} RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER \
-           SET search_path = pg_catalog, pg_temp AS {body}; \
-         CREATE EVENT TRIGGER {main} ON ddl_command_end \
-           WHEN TAG IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO', 'ALTER TABLE', 'DROP INDEX', 'CREATE SCHEMA') \
-           EXECUTE FUNCTION {function}; \
-         ALTER EVENT TRIGGER {main} ENABLE ALWAYS",
-        create("FOR ALL TABLES")
-    )
+    let scope = if mode == "all_tables" { "FOR ALL TABLES" } else { "" };
+    let sql = format!(
+        "CREATE PUBLICATION {main} WITH (publish = 'insert, update, delete, truncate'{root}); \
+         CREATE PUBLICATION {inserts} {scope} WITH (publish = 'insert, truncate'{root});"
+    );
+    connection.query(&sql).await.map(drop).map_err(|error| {
+        let remedy = "Only a superuser can publish all tables: set publication.autocreate.mode=filtered, or create \
+                      the publication. The user needs CREATE on the database and must own the tables.";
+        error.about("cannot create the publication").with_remedy(remedy)
+    })
 }
 
-/// A PL/pgSQL block that makes the publication list exactly the tables with a replica identity.
-fn list_update(publication: &str, via_root: bool) -> String {
-    let kind =
-        if via_root { "(c.relkind = 'r' OR c.relkind = 'p' AND NOT c.relispartition)" } else { "c.relkind = 'r'" };
-    format!(
-        "DECLARE stale record; BEGIN \
-           FOR stale IN SELECT p.pubname, c.oid::regclass AS name, r.oid IS NULL AS is_missing \
-             FROM pg_publication p CROSS JOIN pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
-             LEFT JOIN pg_publication_rel r ON r.prpubid = p.oid AND r.prrelid = c.oid \
-             WHERE p.pubname = {} AND {USER_TABLE} AND (r.oid IS NULL) = ({kind} AND {}) \
-           LOOP EXECUTE format('ALTER PUBLICATION %I %s TABLE ONLY %s', stale.pubname, \
-             CASE WHEN stale.is_missing THEN 'ADD' ELSE 'DROP' END, stale.name); \
-           END LOOP; END",
-        escape_literal(publication),
-        has_identity()
-    )
-}
-
-/// Adds the tables that are missing. Other connectors may share a publication, so a table is removed only if it has
-/// lost its identity.
-async fn extend(connection: &mut Connection, names: &[String], tables: &[Listed]) -> Result<()> {
-    for (name, needs_identity) in names.iter().zip([true, false]) {
-        let sql = "SELECT prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = ";
-        let listed = connection.query(&format!("{sql}{}", escape_literal(name))).await?;
-        let listed = listed.iter().map(|row| row.parse(0)).collect::<Result<std::collections::BTreeSet<u32>>>()?;
-        for table in tables {
-            let action = match (listed.contains(&table.oid), table.has_identity || !needs_identity) {
-                (false, true) => "ADD",
-                (true, false) if names.len() == 2 => "DROP",
-                (false, false) if names.len() == 1 => {
-                    let cause = format!("to add {table} to publication {name} would make its updates fail");
-                    return Err(Error::config(cause)
-                        .with_remedy("Give the table a primary key or REPLICA IDENTITY FULL, or leave it out."));
-                }
-                _ => continue,
-            };
-            connection.query(&format!("ALTER PUBLICATION {} {action} TABLE {}", quote(name), table.sql())).await?;
+/// PostgreSQL rejects some statements on a listed table, such as SET UNLOGGED.
+async fn remove_uncaptured(connection: &mut Connection, settings: &Settings) -> Result<()> {
+    for (schema, table) in listed(connection, &settings.publication).await?.values() {
+        if !settings.captures(schema, table) {
+            let [publication, schema, table] = [&settings.publication, schema, table].map(|name| quote(name));
+            connection.query(&format!("ALTER PUBLICATION {publication} DROP TABLE ONLY {schema}.{table}")).await?;
         }
     }
     Ok(())
+}
+
+/// The schema and the name of each table that a publication lists, by OID.
+async fn listed(connection: &mut Connection, publication: &str) -> Result<BTreeMap<u32, (String, String)>> {
+    let sql = format!(
+        "SELECT c.oid, nspname, relname FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid \
+         JOIN pg_class c ON c.oid = prrelid JOIN pg_namespace n ON n.oid = relnamespace WHERE pubname = {}",
+        escape_literal(publication)
+    );
+    let entry = |row: &Row| Ok((row.parse(0)?, (row.text(1).to_owned(), row.text(2).to_owned())));
+    connection.query(&sql).await?.iter().map(entry).collect()
 }

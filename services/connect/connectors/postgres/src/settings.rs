@@ -1,19 +1,20 @@
 //! The keys, and what they mean together.
 
+use std::convert::identity;
 use std::time::Duration;
 
 use highwater_connect_api::{
     Access, Config, Importance, Key, KeyType, Pattern, Problem, Properties, SourcePartition, with_prefix,
 };
 use highwater_connect_net::postgres::{SSL_MODES, Server};
+use postgres_protocol::authentication::md5_hash;
 
 const INT_MAX: i64 = i32::MAX as i64;
 /// PostgreSQL truncates longer names.
 const NAME_BYTES_MAX: usize = 63;
 /// Follows the name of the publication in the name of the one that has only inserts.
-pub const INSERTS_SUFFIX: &str = "_inserts";
-/// Keys of Debezium that hide data. To ignore one would publish that data.
-const UNSUPPORTED: [&str; 4] = ["column.mask.", "column.truncate.", "snapshot.select.", "post.processors"];
+const INSERTS_SUFFIX: &str = "_inserts";
+const MASKS: &str = "Use `column.exclude.list`, or a transform such as MaskField.";
 const QUEUES: &str = "Batches are bounded by their size, and nothing is queued.";
 
 pub const KEYS: &[Key] = &[
@@ -41,13 +42,24 @@ pub const KEYS: &[Key] = &[
     )
     .default("all_tables"),
     Key::new("publish.via.partition.root", KeyType::Boolean, "Whether a new publication merges a table's partitions."),
-    Key::new("schema.include.list", KeyType::List, "Patterns for the schemas to capture."),
-    Key::new("schema.exclude.list", KeyType::List, "Patterns for the schemas to leave out."),
+    Key::new(
+        "replica.identity.autoset.values",
+        KeyType::List,
+        "Replica identities to set, as `TABLE:FULL`, or with `DEFAULT`, `NOTHING` or `INDEX NAME`.",
+    ),
+    Key::new("schema.include.list", KeyType::List, "Patterns for the schemas to capture.")
+        .aliases(&["schema.whitelist"]),
+    Key::new("schema.exclude.list", KeyType::List, "Patterns for the schemas to leave out.")
+        .aliases(&["schema.blacklist"]),
     Key::new("table.include.list", KeyType::List, "Patterns for the tables to capture, as `SCHEMA.TABLE`.")
+        .aliases(&["table.whitelist"])
         .importance(Importance::High),
-    Key::new("table.exclude.list", KeyType::List, "Patterns for the tables to leave out."),
-    Key::new("column.include.list", KeyType::List, "Patterns for the columns to capture, as `SCHEMA.TABLE.COLUMN`."),
-    Key::new("column.exclude.list", KeyType::List, "Patterns for the columns to leave out of values."),
+    Key::new("table.exclude.list", KeyType::List, "Patterns for the tables to leave out.")
+        .aliases(&["table.blacklist"]),
+    Key::new("column.include.list", KeyType::List, "Patterns for the columns to capture, as `SCHEMA.TABLE.COLUMN`.")
+        .aliases(&["column.whitelist"]),
+    Key::new("column.exclude.list", KeyType::List, "Patterns for the columns to leave out of values.")
+        .aliases(&["column.blacklist"]),
     Key::new("message.prefix.include.list", KeyType::List, "Patterns for the logical messages to capture."),
     Key::new("message.prefix.exclude.list", KeyType::List, "Patterns for the logical messages to leave out."),
     Key::new("message.key.columns", KeyType::String, "Keys other than the primary, as `TABLE:COLUMN,COLUMN;...`."),
@@ -78,8 +90,12 @@ pub const KEYS: &[Key] = &[
     Key::new("topic.heartbeat.prefix", KeyType::String, "Starts the name of the heartbeats' topic.")
         .default("__debezium-heartbeat"),
     Key::new("topic.transaction", KeyType::String, "Ends the name of the transactions' topic.").default("transaction"),
-    Key::new("status.update.interval.ms", KeyType::Integer(1, INT_MAX), "How often an idle slot is advanced.")
-        .default("10000"),
+    Key::new(
+        "status.update.interval.ms",
+        KeyType::Integer(1, INT_MAX),
+        "How often an idle slot is advanced, and the catalog is checked.",
+    )
+    .default("10000"),
     Key::new("decimal.handling.mode", KeyType::Choice(&["precise", "double", "string"]), "The type of decimals.")
         .default("precise"),
     Key::new("money.fraction.digits", KeyType::Integer(0, 10), "The scale of `money`.").default("2"),
@@ -105,12 +121,25 @@ pub const KEYS: &[Key] = &[
         .default("none"),
     Key::new("field.name.adjustment.mode", KeyType::Choice(&["none", "avro"]), "Makes fields' names valid in Avro.")
         .default("none"),
+    Key::new("extended.headers.enabled", KeyType::Boolean, "Whether records have the header `__highwater.columns`.")
+        .default("true"),
     Key::ignored("plugin.name", "The slot always uses `pgoutput`."),
     Key::ignored("max.batch.size", QUEUES),
     Key::ignored("max.queue.size", QUEUES).aliases(&["max.queue.size.in.bytes"]),
     Key::ignored("snapshot.fetch.size", QUEUES),
     Key::ignored("poll.interval.ms", "Changes are read as they arrive."),
-    Key::ignored("extended.headers.enabled", "Records have no `__debezium.context` headers."),
+    Key::ignored("include.schema.changes", "PostgreSQL's stream has no DDL."),
+    Key::ignored("include.schema.comments", "Schemas have no comments."),
+    Key::unsupported("column.mask.*", MASKS),
+    Key::unsupported("column.truncate.*", MASKS),
+    Key::unsupported("post.processors*", MASKS),
+    Key::unsupported("snapshot.select.*", "Use a publication with a row filter."),
+    Key::unsupported("slot.stream.params", "Use `table.include.list`, or a publication."),
+    Key::unsupported("database.initial.statements", "Use `ALTER ROLE ... SET` for the connector's user.")
+        .aliases(&["database.options", "driver.options"]),
+    Key::unsupported("database.channelBinding", "Use `database.sslmode=verify-full`.")
+        .aliases(&["driver.channelBinding", "database.gssEncMode", "driver.gssEncMode"])
+        .accepting(&["disable", "allow", "prefer"]),
 ];
 
 /// A checked configuration.
@@ -128,6 +157,8 @@ pub struct Settings {
     pub has_transactions: bool,
     pub heartbeat_interval: Duration,
     pub status_interval: Duration,
+    /// For a table, the replica identity to give it.
+    pub identities: Vec<(Pattern, Identity)>,
     schemas: Filter,
     tables: Filter,
     /// For a table, its key's columns.
@@ -144,7 +175,16 @@ pub enum SnapshotMode {
     WhenNeeded,
 }
 
+/// A value of `replica.identity.autoset.values`.
+pub enum Identity {
+    Default,
+    Full,
+    Nothing,
+    Index(String),
+}
+
 /// An include list and an exclude list. Case is ignored.
+#[derive(Default)]
 pub struct Filter {
     include: Vec<Pattern>,
     exclude: Vec<Pattern>,
@@ -175,6 +215,7 @@ impl Settings {
             has_transactions: config.boolean("provide.transaction.metadata"),
             heartbeat_interval: millis("heartbeat.interval.ms"),
             status_interval: millis("status.update.interval.ms"),
+            identities: identities(config)?,
             schemas: Filter::new(config, "schema")?,
             tables: Filter::new(config, "table")?,
             keys: message_keys(config)?,
@@ -184,6 +225,18 @@ impl Settings {
 
     pub fn partition(&self) -> SourcePartition {
         SourcePartition::new([("server", self.prefix.as_str())])
+    }
+
+    /// The names of the publication for all changes, and of the one for inserts.
+    pub fn publications(&self) -> [String; 2] {
+        [self.publication.clone(), format!("{}{INSERTS_SUFFIX}", self.publication)]
+    }
+
+    /// A hash of the keys that choose tables.
+    pub fn filters_hash(&self) -> String {
+        let keys = ["schema.include.list", "schema.exclude.list", "table.include.list", "table.exclude.list"];
+        let lists = keys.map(|key| self.config.list(key).join(",")).join("\n");
+        md5_hash(lists.as_bytes(), b"", [0; 4])[3..19].to_owned()
     }
 
     pub fn captures(&self, schema: &str, table: &str) -> bool {
@@ -215,6 +268,12 @@ impl Filter {
         Ok(Self { include: list(&include)?, exclude: list(&exclude)? })
     }
 
+    /// Whether a column is allowed. A list applies to it if it has any of the `names` that the column has had.
+    pub fn allows_column<'a>(&self, table: &str, names: impl IntoIterator<Item = &'a str>) -> bool {
+        let mut verdicts = names.into_iter().map(|name| self.allows(&format!("{table}.{name}")));
+        if self.include.is_empty() { verdicts.all(identity) } else { verdicts.any(identity) }
+    }
+
     pub fn allows(&self, name: &str) -> bool {
         let is_in = |patterns: &[Pattern]| patterns.iter().any(|pattern| pattern.matches(name));
         (self.include.is_empty() || is_in(&self.include)) && !is_in(&self.exclude)
@@ -226,10 +285,6 @@ fn is_topic_character(character: char) -> bool {
 }
 
 fn check(config: &Config) -> Result<(), Problem> {
-    let is_unsupported = |key: &&String| UNSUPPORTED.iter().any(|prefix| key.starts_with(prefix));
-    if let Some(key) = config.properties().keys().find(is_unsupported) {
-        return Err(Problem::new(key, "is not supported; use column.exclude.list or a transform such as MaskField"));
-    }
     if !config.string("topic.prefix").chars().all(is_topic_character) {
         return Err(Problem::new("topic.prefix", "may have only letters, digits, '.', '_' and '-'"));
     }
@@ -273,6 +328,24 @@ fn server(config: &Config, access: &Access) -> Result<Server, Problem> {
 
 fn patterns<'a>(key: &str, texts: impl IntoIterator<Item = &'a str>) -> Result<Vec<Pattern>, Problem> {
     texts.into_iter().map(|text| Pattern::ignoring_case(text.trim()).map_err(|it| Problem::new(key, it))).collect()
+}
+
+fn identities(config: &Config) -> Result<Vec<(Pattern, Identity)>, Problem> {
+    const KEY: &str = "replica.identity.autoset.values";
+    let invalid = || Problem::new(KEY, "must list TABLE:DEFAULT, TABLE:FULL, TABLE:NOTHING or TABLE:INDEX NAME");
+    let parse = |entry: &str| {
+        let (table, value) = entry.rsplit_once(':').ok_or_else(invalid)?;
+        let (kind, index) = value.trim().split_once(' ').unwrap_or((value.trim(), ""));
+        let identity = match (kind.to_uppercase().as_str(), index.trim()) {
+            ("DEFAULT", "") => Identity::Default,
+            ("FULL", "") => Identity::Full,
+            ("NOTHING", "") => Identity::Nothing,
+            ("INDEX", index) if !index.is_empty() => Identity::Index(index.to_owned()),
+            _ => return Err(invalid()),
+        };
+        Ok((patterns(KEY, [table])?.remove(0), identity))
+    };
+    config.list(KEY).into_iter().map(parse).collect()
 }
 
 fn message_keys(config: &Config) -> Result<Vec<(Pattern, Vec<Pattern>)>, Problem> {

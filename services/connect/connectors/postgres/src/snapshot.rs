@@ -8,17 +8,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Error, Result};
+use highwater_connect_api::{Data, Error, ErrorKind, Result};
 use highwater_connect_net::postgres::quote;
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub use self::order::Order;
 pub use self::progress::{Bound, Cursor, Progress, View};
-use crate::catalog::{self, Listed};
-use crate::connection::{Connection, malformed};
+use crate::catalog::{self, Listed, Scope};
+use crate::connection::{Connection, LOCK_TIMEOUT, malformed};
 use crate::envelope::{Provenance, now_ns};
-use crate::pgoutput::{Fields, Lsn, Relation};
-use crate::table::Table;
+use crate::pgoutput::{Fields, Lsn};
+use crate::shape::Shape;
+use crate::table::{Description, Table};
 use crate::task::{Batch, Shared};
 
 /// The rows of one query by an index. A slice can end only between queries.
@@ -28,8 +29,8 @@ const SMALL_TABLE_BYTES_MAX: u64 = 16 << 20;
 /// How often, and how far apart, the server is asked whether it has flushed a view's WAL.
 const FLUSH_CHECKS_MAX: u32 = 3000;
 const FLUSH_PAUSE: Duration = Duration::from_millis(20);
-/// How often a view is opened again because tables were created or dropped meanwhile.
-const OPEN_ATTEMPTS_MAX: u32 = 10;
+/// How often a view is opened again because tables were locked, created or dropped meanwhile.
+const OPEN_ATTEMPTS_MAX: u32 = 100;
 
 /// One database transaction of the snapshot.
 pub struct Slice {
@@ -51,6 +52,8 @@ struct Scan {
     rank: u64,
     table: Table,
     order: Order,
+    /// The publication's row filter.
+    condition: Option<String>,
     /// The last row received. It is sent once it is known whether it is the last, or equal to the next.
     held: Option<Bytes>,
     /// The rows received for the current query.
@@ -68,8 +71,7 @@ pub enum Stop {
 }
 
 impl Slice {
-    /// `streams` says whether a stream will be judged by the view.
-    pub async fn open(shared: &mut Shared, progress: &mut Progress, streams: bool) -> Result<Self> {
+    pub async fn open(shared: &mut Shared, progress: &mut Progress) -> Result<Self> {
         let mut connection = Connection::open(&shared.settings.server, &shared.context, false).await?;
         if progress.cursor().is_none() {
             let tables = unread(shared, &mut connection, progress).await?;
@@ -77,13 +79,19 @@ impl Slice {
         }
         for _ in 0..OPEN_ATTEMPTS_MAX {
             let tables = unread(shared, &mut connection, progress).await?;
-            // A table that is truncated or rewritten after a view was taken looks empty in it. LOCK takes no view.
-            let locks: String = tables.iter().map(|it| format!("LOCK {} IN ACCESS SHARE MODE; ", it.sql())).collect();
-            let begin =
-                format!("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; {locks}SELECT txid_current_snapshot()");
-            let mut view: View = connection.query_one(&begin).await?.parse(0)?;
-            if unread(shared, &mut connection, progress).await? == tables {
-                if streams {
+            let begin = format!(
+                "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL {LOCK_TIMEOUT}; {} \
+                 SET LOCAL lock_timeout = 0; SELECT txid_current_snapshot()",
+                Listed::locks(tables.iter())
+            );
+            let mut view: View = match connection.query_one(&begin).await {
+                Err(error) if error.kind == ErrorKind::Unavailable => continue,
+                row => row?.parse(0)?,
+            };
+
+            let is_current = unread(shared, &mut connection, progress).await? == tables;
+            if is_current && !catalog::is_rewritten(&mut connection, &tables).await? {
+                if shared.streams() {
                     view.lsn = flushed_position(&mut shared.connection).await?;
                 }
                 let (time_us, is_first) = (now_ns() / 1000, progress.cursor().is_none());
@@ -91,11 +99,12 @@ impl Slice {
             }
             connection.query("ROLLBACK").await?;
         }
-        Err(Error::unavailable("the list of tables changes too often to begin a snapshot"))
+        Err(Error::unavailable("the tables are locked, or change too often to begin a snapshot")
+            .with_remedy("Look for a migration in pg_stat_activity."))
     }
 
     /// Adds rows to the batch, and notes them in `progress`.
-    pub async fn read(&mut self, shared: &Shared, progress: &mut Progress, batch: &mut Batch) -> Result<Stop> {
+    pub async fn read(&mut self, shared: &mut Shared, progress: &mut Progress, batch: &mut Batch) -> Result<Stop> {
         let since = *self.reading_since.get_or_insert_with(Instant::now);
         let limit = Duration::from_millis(shared.settings.config.integer("snapshot.slice.ms"));
         loop {
@@ -104,7 +113,7 @@ impl Slice {
                     progress.advance(&self.view, Cursor::END);
                     return Ok(Stop::Slice);
                 };
-                self.scan = Some(self.start(listed, shared, progress).await?);
+                self.scan = Some(self.start(listed, shared, progress, batch).await?);
                 continue;
             };
             if !self.receive(&mut scan, shared, progress, batch).await? {
@@ -126,14 +135,53 @@ impl Slice {
         }
     }
 
-    async fn start(&mut self, listed: Listed, shared: &Shared, progress: &mut Progress) -> Result<Scan> {
-        let columns = catalog::columns(&mut self.connection, listed.oid).await?;
-        let columns = columns.into_iter().map(|column| column.attribute).collect();
-        let relation = Relation { oid: listed.oid, schema: listed.schema.clone(), name: listed.name.clone(), columns };
-        let table = Table::load(&mut self.connection, &shared.settings, relation).await?;
-        let mut order = Order::of(&table);
+    /// Returns the published part of a table, with its row filter. If the table is read from its first row, a
+    /// truncation replaces the outdated rows in its topic.
+    async fn load(
+        &mut self,
+        listed: &Listed,
+        is_resumed: bool,
+        shared: &mut Shared,
+        progress: &Progress,
+        batch: &mut Batch,
+    ) -> Result<(Table, Option<String>)> {
+        let shape = Shape::read(&mut self.connection, [listed.oid]).await?.pop();
+        let shape = shape.ok_or_else(|| malformed("a locked table does not exist"))?;
+        let restriction = shared.publications.restriction(&mut self.connection, &listed.schema, &listed.name).await?;
+        let relation = shape.relation(|name| restriction.columns.as_ref().is_none_or(|names| names.contains(name)));
+        let description = Description::read(&mut self.connection, &relation).await?;
+
+        let mut is_outdated = false;
+        if shared.streams() {
+            shared.history.observe(shape, self.view.lsn, None, &shared.settings.columns);
+            is_outdated = !is_resumed && shared.history.begin_snapshot(listed.oid, self.view.lsn);
+        }
+        let table = Table::new(&relation, description, shared);
+        if is_outdated && progress.is_repeat && !shared.settings.skips("t") {
+            let at = self.provenance("true");
+            batch.records.push(shared.envelopes.change(
+                &table,
+                "t",
+                Data::NULL,
+                [Value::Null, Value::Null],
+                &at,
+                Value::Null,
+            ));
+        }
+        Ok((table, restriction.rows))
+    }
+
+    async fn start(
+        &mut self,
+        listed: Listed,
+        shared: &mut Shared,
+        progress: &mut Progress,
+        batch: &mut Batch,
+    ) -> Result<Scan> {
         let rank = progress.rank(listed.oid);
         let mut bound = progress.cursor().filter(|it| it.table == rank).and_then(|it| it.key.clone());
+        let (table, condition) = self.load(&listed, bound.is_some(), shared, progress, batch).await?;
+        let mut order = Order::of(&table);
         if let Some(old) = &bound {
             match Order::of_bound(&table, old).filter(|it| it.is_hashed || it.sql() == order.sql()) {
                 Some(same) => order = same,
@@ -141,7 +189,7 @@ impl Slice {
                 None => (bound, progress.is_repeat) = (None, true),
             }
         }
-        let scan = Scan { listed, rank, table, order, held: None, rows: 0, is_first: bound.is_none() };
+        let scan = Scan { listed, rank, table, order, condition, held: None, rows: 0, is_first: bound.is_none() };
         self.connection.submit(&scan.query(bound.as_ref())).await?;
         Ok(scan)
     }
@@ -189,7 +237,7 @@ impl Slice {
     async fn finish(
         &mut self,
         mut scan: Scan,
-        shared: &Shared,
+        shared: &mut Shared,
         progress: &mut Progress,
         batch: &mut Batch,
     ) -> Result<()> {
@@ -197,10 +245,14 @@ impl Slice {
             progress.advance(&self.view, Cursor { table: scan.rank, key: None });
             return Ok(());
         };
-        while let Some(next) = self.tables.front() {
-            if !self.connection.query_patiently(&format!("SELECT FROM {} LIMIT 1", next.sql())).await?.is_empty() {
+        while let Some(next) = self.tables.front().cloned() {
+            let restriction = shared.publications.restriction(&mut self.connection, &next.schema, &next.name).await?;
+            let sql =
+                format!("SELECT FROM {} WHERE {} LIMIT 1", next.sql(), restriction.rows.as_deref().unwrap_or("true"));
+            if !self.connection.query_patiently(&sql).await?.is_empty() {
                 break;
             }
+            self.load(&next, false, shared, progress, batch).await?;
             self.tables.pop_front();
         }
         let is_last = self.tables.is_empty();
@@ -226,13 +278,30 @@ impl Slice {
         let cells = Fields(row).data_row()?;
         let cells = cells.get(scan.order.width()..).unwrap_or_default();
         scan.table.check_width(cells)?;
-        let (key, after) = scan.table.new_row(cells)?;
-        (scan.is_first, self.is_first) = (false, false);
-        let (lsn, xid, snapshot) = (self.view.lsn, Some(self.view.xmax), Some(mark));
-        let at = Provenance { lsn, last_commit: None, xid, time_us: self.time_us, snapshot, origin: None };
-        batch.records.push(shared.envelopes.change(&scan.table, "r", key, [Value::Null, after], &at, Value::Null));
         batch.bytes += row.len();
+        let (key, after) = match scan.table.new_row(cells) {
+            Ok(row) => row,
+            Err(error) => return batch.reject(error),
+        };
+        (scan.is_first, self.is_first) = (false, false);
+
+        let at = self.provenance(mark);
+        let mut record = shared.envelopes.change(&scan.table, "r", key, [Value::Null, after], &at, Value::Null);
+        record.headers.extend(scan.table.row_headers(cells));
+        batch.records.push(record);
         Ok(())
+    }
+
+    fn provenance(&self, mark: &'static str) -> Provenance<'static> {
+        let View { lsn, xmax, .. } = self.view;
+        Provenance {
+            lsn,
+            last_commit: None,
+            xid: Some(xmax),
+            time_us: self.time_us,
+            snapshot: Some(mark),
+            origin: None,
+        }
     }
 }
 
@@ -248,7 +317,8 @@ impl Scan {
             )
             .collect();
         let order = self.order.sql();
-        let filter = after.map_or(String::new(), |bound| format!("WHERE ({order}) > ({})", self.order.literals(bound)));
+        let rest = after.map_or(String::new(), |bound| format!("AND ({order}) > ({})", self.order.literals(bound)));
+        let filter = format!("WHERE ({}) {rest}", self.condition.as_deref().unwrap_or("true"));
         let positions = (1..=self.order.width()).map(|it| it.to_string()).collect::<Vec<_>>().join(", ");
         let limit = if self.order.is_hashed { String::new() } else { format!("LIMIT {CHUNK_ROWS}") };
         format!("SELECT {order}{columns} FROM {} {filter} ORDER BY {positions} {limit}", self.listed.sql())
@@ -261,7 +331,10 @@ impl Scan {
 }
 
 async fn unread(shared: &Shared, connection: &mut Connection, progress: &Progress) -> Result<VecDeque<Listed>> {
-    let mut tables = catalog::tables(connection, &shared.settings, &shared.publications).await?;
+    let publications = &shared.publications;
+    let scope = if shared.streams() { Scope::Published(&publications.names) } else { publications.candidates() };
+    let mut tables = catalog::tables(connection, &shared.settings, scope).await?;
+    tables.retain(|table| progress.covers(table.oid));
     let is_unread = |rank| progress.cursor().is_none_or(|it| rank > it.table || rank == it.table && it.key.is_some());
     tables.retain(|it| is_unread(progress.rank(it.oid)) && shared.settings.snapshot_tables.allows(&it.to_string()));
     tables.sort_by_key(|it| progress.rank(it.oid));

@@ -9,11 +9,12 @@ use tokio::time::{Instant, timeout_at};
 use crate::changes::{Tables, Transaction, Writer};
 use crate::envelope::Counts;
 use crate::offset::{Offset, Partial};
-use crate::pgoutput::{Change, Event, Lsn};
+use crate::pgoutput::{Begin, Change, Event, Lsn};
 use crate::slot::Replication;
 use crate::snapshot::View;
-use crate::table::Table;
+use crate::table::{Description, Table};
 use crate::task::{Batch, Shared};
+use crate::trigger;
 
 /// How long a batch that has records waits for another message.
 const LINGER: Duration = Duration::from_millis(5);
@@ -41,6 +42,15 @@ pub enum Stop {
     Idle,
     /// The view does not include the next transaction.
     View,
+}
+
+/// What a change means for the history.
+enum Effect<'a> {
+    /// A message that claims to be from the event trigger.
+    Migration(&'a [u8]),
+    Truncation(Vec<u32>),
+    /// A change of a table whose columns could not be identified.
+    UnknownColumns(u32),
 }
 
 impl Stream {
@@ -143,7 +153,10 @@ impl Stream {
             Event::Relation(relation) => {
                 let (oid, mut table) = (relation.oid, None);
                 if shared.settings.captures(&relation.schema, &relation.name) {
-                    table = Some(Table::load(&mut shared.connection, &shared.settings, relation).await?);
+                    // It fails if one publication would reveal what the other hides.
+                    shared.publications.restriction(&mut shared.connection, &relation.schema, &relation.name).await?;
+                    let description = Description::read(&mut shared.connection, &relation).await?;
+                    table = Some(Table::new(&relation, description, shared));
                 }
                 self.tables.insert(oid, table);
             }
@@ -163,13 +176,14 @@ impl Stream {
         batch: &mut Batch,
     ) -> Result<()> {
         let before = batch.records.len();
+        let effect = self.effect(&change, shared);
         let (transaction, progress) = (self.transaction.as_mut(), offset.snapshot.as_ref());
         let mut writer =
             Writer { shared, transaction, progress, lsn, last_commit: offset.resume, out: &mut batch.records };
-        writer.write(change, &mut self.tables).await?;
+        let written = writer.write(change, &mut self.tables).await;
         let Some(Transaction { begin, .. }) = self.transaction else {
             offset.advance(lsn);
-            return Ok(());
+            return written;
         };
         self.changes += 1;
         let is_delivered = match &mut self.delivered {
@@ -184,10 +198,56 @@ impl Stream {
             Some(Partial::Inherited { xid, lsn: last, .. }) => *xid == begin.xid && lsn < *last,
             None => false,
         };
-        if is_delivered {
+        if is_delivered || written.is_err() {
             batch.records.truncate(before);
-        } else {
-            offset.partial = Some(Partial::Counted { commit: begin.commit, changes: self.changes });
+        }
+        if is_delivered {
+            return Ok(());
+        }
+
+        written.or_else(|error| batch.reject(error))?;
+        offset.partial = Some(Partial::Counted { commit: begin.commit, changes: self.changes });
+        if let Some(effect) = effect {
+            effect.apply(&begin, batch.records.len() > before, shared).await?;
+        }
+        Ok(())
+    }
+
+    fn effect<'a>(&self, change: &Change<'a>, shared: &Shared) -> Option<Effect<'a>> {
+        match change {
+            Change::Message { prefix, content } => {
+                let is_own = prefix.strip_prefix(trigger::MESSAGE_PREFIX)? == shared.settings.slot;
+                (is_own && shared.publications.has_trigger).then_some(Effect::Migration(content))
+            }
+            Change::Truncate { tables } => Some(Effect::Truncation(tables.clone())),
+            Change::Insert { table, .. } | Change::Update { table, .. } | Change::Delete { table, .. } => {
+                self.tables.get(table)?.as_ref()?.numbers.is_none().then_some(Effect::UnknownColumns(*table))
+            }
+        }
+    }
+}
+
+impl Effect<'_> {
+    async fn apply(self, begin: &Begin, is_sent: bool, shared: &mut Shared) -> Result<()> {
+        let Shared { connection, history, settings, .. } = shared;
+        match self {
+            Self::Migration(message) => {
+                let verified = trigger::verify(connection, message, begin.xid).await?;
+                if let Some((shape, migration)) =
+                    verified.filter(|(shape, _)| settings.captures(&shape.schema, &shape.name))
+                {
+                    history.observe(shape, begin.commit, Some(&migration), &settings.columns);
+                }
+            }
+            Self::Truncation(tables) => {
+                for table in tables {
+                    history.note_truncation(table, begin);
+                }
+            }
+            Self::UnknownColumns(table) if is_sent => {
+                history.note_gap(table, "its columns changed several times while the connector was behind", false);
+            }
+            Self::UnknownColumns(_) => {}
         }
         Ok(())
     }

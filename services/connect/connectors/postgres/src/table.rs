@@ -1,16 +1,21 @@
 //! A captured table: its topic, its schemas, and its rows as values.
 
+mod layout;
+
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, SchemaBuilder, Type, Value};
-use highwater_connect_api::{Data, Error, Result};
+use highwater_connect_api::{Config, Data, Error, Header, Object, Result, WarningKind, Warnings};
+use serde_json::json;
 
+use self::layout::Layout;
 use crate::catalog::{self, Definition};
 use crate::connection::{Connection, malformed};
 use crate::envelope;
 use crate::pgoutput::{Cell, Relation};
-use crate::settings::Settings;
-use crate::types::Mapping;
+use crate::shape::Shape;
+use crate::task::Shared;
+use crate::types::{Mapping, SqlType};
 
 pub struct Table {
     pub relation: Relation,
@@ -18,11 +23,23 @@ pub struct Table {
     pub envelope: Arc<Schema>,
     /// What the catalog had when the table was loaded. It may be ahead of the stream.
     pub definitions: Vec<Definition>,
+    /// The number of each of the relation's columns, if they could be identified.
+    pub numbers: Option<Vec<i16>>,
+    /// The header with those numbers.
+    pub columns_header: Option<Header>,
+    warnings: Warnings,
     /// Starts the names of its schemas.
     stem: String,
     key_schema: Option<Arc<Schema>>,
     key: Vec<Column>,
     value: Vec<Column>,
+}
+
+/// What the catalog has about a relation now.
+pub struct Description {
+    shape: Option<Shape>,
+    definitions: Vec<Definition>,
+    types: Vec<SqlType>,
 }
 
 #[derive(Clone)]
@@ -38,50 +55,79 @@ struct Column {
 }
 
 impl Table {
-    pub async fn load(connection: &mut Connection, settings: &Settings, relation: Relation) -> Result<Self> {
-        let definitions = catalog::columns(connection, relation.oid).await?;
-        let types = catalog::types(connection, &relation).await?;
-        let (config, name) = (&settings.config, format!("{}.{}", relation.schema, relation.name));
-        let custom_key = settings.key_columns(&name);
-        // A dropped table has no catalog entry, but the stream marks its key.
-        let has_marked_key = definitions.is_empty() && !relation.columns.iter().all(|it| it.is_identity);
-        let (mut key, mut value) = (Vec::new(), Vec::new());
-        for (index, (attribute, ty)) in relation.columns.iter().zip(&types).enumerate() {
-            let definition = definitions.iter().find(|it| it.attribute.name == attribute.name);
-            let key_position = match custom_key {
-                Some(patterns) => patterns.iter().position(|it| it.matches(&attribute.name)).map(|it| it as u32),
-                None if has_marked_key => attribute.is_identity.then_some(0),
-                None => definition.and_then(|it| it.key_position),
-            };
-            // A key without one of its columns would merge different rows.
-            let Some(mapping) = Mapping::new(ty, config).or(key_position.map(|_| Mapping::Text(""))) else { continue };
-            let column = Column {
-                index,
-                field: adjusted(&attribute.name, config.string("field.name.adjustment.mode")),
-                is_required: definition.map_or(has_marked_key && attribute.is_identity, |it| it.is_required),
-                is_identity: attribute.is_identity,
-                default: definition.and_then(|it| mapping.default(&it.default)),
-                placeholder: mapping.placeholder(config.string("unavailable.value.placeholder")),
-                mapping,
-            };
-            key.extend(key_position.map(|position| (position, column.clone())));
-            value.extend(settings.columns.allows(&format!("{name}.{}", attribute.name)).then_some(column));
-        }
-        key.sort_by_key(|(position, _)| *position);
+    pub fn new(relation: &Relation, description: Description, shared: &Shared) -> Self {
+        let Shared { settings, history, context, .. } = shared;
         let topic = settings.topic(&[&settings.prefix, &relation.schema, &relation.name]);
-        let parts = topic.split('.').map(|part| adjusted(part, config.string("schema.name.adjustment.mode")));
+        let parts = topic.split('.').map(|part| adjusted(part, settings.config.string("schema.name.adjustment.mode")));
+        let layout = Layout::new(relation, history.entry(relation.oid), description.shape.as_ref(), settings);
         let mut table = Self {
+            relation: relation.clone(),
             stem: parts.collect::<Vec<_>>().join("."),
             topic: topic.into(),
             envelope: Arc::new(Schema::new(Kind::Any)),
+            definitions: description.definitions,
+            numbers: layout.numbers.clone(),
+            columns_header: None,
+            warnings: context.warnings.clone(),
             key_schema: None,
-            key: key.into_iter().map(|(_, column)| column).collect(),
-            relation,
-            definitions,
-            value,
+            key: Vec::new(),
+            value: Vec::new(),
         };
+        table.add_columns(&layout, &description.types, &settings.config);
         table.build_schemas();
-        Ok(table)
+
+        if settings.config.boolean("extended.headers.enabled") {
+            table.columns_header = table.describe_columns(&layout);
+        }
+        table
+    }
+
+    fn describe_columns(&self, layout: &Layout) -> Option<Header> {
+        let numbers = self.numbers.as_ref()?;
+        let mut content = json!({"table": self.relation.oid, "ids": {}});
+        for column in self.columns() {
+            content["ids"][&column.field] = numbers[column.index].into();
+            if let Some(text) = layout.missing(column.index) {
+                content["missing"][&column.field] = text.into();
+            }
+        }
+        Some(header("columns", &content))
+    }
+
+    fn add_columns(&mut self, layout: &Layout, types: &[SqlType], config: &Config) {
+        let key = layout.key(&self.warnings);
+        let mut omitted: Vec<_> = layout.generated().map(|name| format!("{name} (generated)")).collect();
+        for (index, (attribute, ty)) in layout.relation.columns.iter().zip(types).enumerate() {
+            let is_key = key.contains(&index);
+            let is_captured = layout.is_captured(index);
+            let Some(mapping) = Mapping::new(ty, config).or(is_key.then_some(Mapping::Text(""))) else {
+                omitted.extend(is_captured.then(|| format!("{} (needs include.unknown.datatypes)", attribute.name)));
+                continue;
+            };
+
+            let definition = self.definitions.iter().find(|definition| Some(definition.number) == layout.number(index));
+            let column = Column {
+                index,
+                field: adjusted(&attribute.name, config.string("field.name.adjustment.mode")),
+                is_required: layout.is_required(index),
+                is_identity: attribute.is_identity,
+                default: definition.and_then(|definition| mapping.default(&definition.default)),
+                placeholder: mapping.placeholder(config.string("unavailable.value.placeholder")),
+                mapping,
+            };
+            self.key.extend(is_key.then(|| column.clone()));
+            self.value.extend(is_captured.then_some(column));
+        }
+        self.key.sort_by_key(|column| key.iter().position(|index| *index == column.index));
+
+        let name = self.name();
+        if omitted.is_empty() {
+            self.warnings.clear(WarningKind::OmittedColumn, &name);
+        } else {
+            let remedy = "If that is intended, list them in column.exclude.list.";
+            let message = format!("Records of {name} lack these columns: {}. {remedy}", omitted.join(", "));
+            self.warnings.raise(WarningKind::OmittedColumn, &name, message);
+        }
     }
 
     fn build_schemas(&mut self) {
@@ -104,12 +150,34 @@ impl Table {
 
     /// Whether records have this column.
     pub fn uses(&self, index: usize) -> bool {
-        self.key.iter().chain(&self.value).any(|column| column.index == index)
+        self.columns().any(|column| column.index == index)
+    }
+
+    /// The column at `index` as the catalog has it now, if it still has the same type.
+    pub fn definition(&self, index: usize) -> Option<&Definition> {
+        let number = self.numbers.as_ref()?[index];
+        let definition = self.definitions.iter().find(|definition| definition.number == number)?;
+        (definition.attribute.type_oid == self.relation.columns[index].type_oid).then_some(definition)
+    }
+
+    /// Whether an old row has the whole key. A partition may log less than the identity of its root promises.
+    pub fn has_key(&self, old: &[Cell]) -> bool {
+        self.key.iter().all(|column| column.is_identity && (!column.is_required || old[column.index] != Cell::Null))
+    }
+
+    /// The headers that say what the fields cannot say about a row.
+    pub fn row_headers(&self, row: &[Cell]) -> Vec<Header> {
+        value_headers(self.columns(), row)
+    }
+
+    /// The same for the key alone. A tombstone has them too, and must not keep the values of a deleted row.
+    pub fn key_headers(&self, row: &[Cell]) -> Vec<Header> {
+        value_headers(self.key.iter(), row)
     }
 
     /// Whether an update changes the record's key. An old row has only the columns of the replica identity.
     pub fn changes_key(&self, old: &[Cell], new: &[Cell]) -> bool {
-        self.key.iter().all(|column| column.is_identity) && self.key.iter().any(|it| old[it.index] != new[it.index])
+        self.has_key(old) && self.key.iter().any(|it| old[it.index] != new[it.index])
     }
 
     pub fn check_width(&self, row: &[Cell]) -> Result<()> {
@@ -144,7 +212,12 @@ impl Table {
             };
             Ok::<_, Error>(self.values(columns, row)?.into_iter().zip(columns).map(complete).collect())
         };
-        Ok((self.key_of(completed(&self.key)?), Value::Struct(completed(&self.value)?)))
+        let key = if self.has_key(row) { self.key_of(completed(&self.key)?) } else { Data::NULL };
+        Ok((key, Value::Struct(completed(&self.value)?)))
+    }
+
+    fn columns(&self) -> impl Iterator<Item = &Column> {
+        self.key.iter().chain(&self.value)
     }
 
     fn key_of(&self, values: Vec<Value>) -> Data {
@@ -154,16 +227,43 @@ impl Table {
     fn values(&self, columns: &[Column], row: &[Cell]) -> Result<Vec<Value>> {
         let mut values = Vec::with_capacity(columns.len());
         for column in columns {
-            values.push(match row[column.index] {
+            let value = match row[column.index] {
                 Cell::Null => Value::Null,
                 Cell::Unchanged => column.placeholder.clone(),
                 Cell::Text(text) => column.mapping.value(text).ok_or_else(|| {
-                    Error::failed(format_args!("a value of {}.{} is out of range", self.name(), column.field))
+                    Error::data(format_args!("a value of {}.{} is out of range", self.name(), column.field))
                         .with_remedy("For a number, set decimal.handling.mode=string. Otherwise exclude the column.")
                 })?,
-            });
+            };
+            if matches!(value, Value::Null) && row[column.index] != Cell::Null {
+                self.report_null(column, row[column.index]);
+            }
+            values.push(value);
         }
         Ok(values)
+    }
+
+    /// Consumers that ignore the headers take such a field for NULL.
+    fn report_null(&self, column: &Column, cell: Cell) {
+        let (what, remedy) = if cell == Cell::Unchanged {
+            ("an unchanged large value", "__highwater.unchanged, set the table's REPLICA IDENTITY to FULL")
+        } else {
+            ("a number that is no decimal", "__highwater.exact, set decimal.handling.mode=string")
+        };
+        let name = format!("{}.{}", self.name(), column.field);
+        let message =
+            format!("Field {name} is null in place of {what}. For consumers that ignore the header {remedy}.");
+        self.warnings.raise(WarningKind::OmittedColumn, &name, message);
+    }
+}
+
+impl Description {
+    pub async fn read(connection: &mut Connection, relation: &Relation) -> Result<Self> {
+        Ok(Self {
+            shape: Shape::read(connection, [relation.oid]).await?.pop(),
+            definitions: catalog::columns(connection, relation.oid).await?,
+            types: catalog::types(connection, relation).await?,
+        })
     }
 }
 
@@ -172,6 +272,28 @@ impl Column {
         let ty = Type { optional: !self.is_required, default: self.default.clone(), ..self.mapping.ty(structs) };
         Field::new(&self.field, ty)
     }
+}
+
+fn value_headers<'a>(columns: impl Iterator<Item = &'a Column>, row: &[Cell]) -> Vec<Header> {
+    let mut unchanged = Vec::new();
+    let mut exact = Object::new();
+    for column in columns {
+        match row[column.index] {
+            Cell::Unchanged => unchanged.push(&column.field),
+            Cell::Text(text) if column.mapping.is_lossy(text) => {
+                exact.insert(column.field.clone(), text.into());
+            }
+            Cell::Text(_) | Cell::Null => {}
+        }
+    }
+
+    let unchanged = (!unchanged.is_empty()).then(|| header("unchanged", &json!(unchanged)));
+    let exact = (!exact.is_empty()).then(|| header("exact", &exact.into()));
+    unchanged.into_iter().chain(exact).collect()
+}
+
+fn header(name: &str, content: &serde_json::Value) -> Header {
+    Header { key: format!("__highwater.{name}"), data: Data::schemaless(Value::String(content.to_string())) }
 }
 
 fn adjusted(name: &str, mode: &str) -> String {

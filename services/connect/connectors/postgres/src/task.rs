@@ -1,21 +1,25 @@
 //! The one task of a connector. It alternates between the snapshot and the stream until all rows are read.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_connect_api::{
     Committed, Context, Error, ErrorKind, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffset,
-    SourceOffsets,
+    SourceOffsets, WarningKind,
 };
 use tokio::time::{Instant, sleep};
 
+use crate::catalog;
 use crate::connection::Connection;
 use crate::envelope::{Envelopes, now_ns};
+use crate::history::History;
 use crate::offset::{Offset, Partial};
+use crate::publication::Publications;
 use crate::settings::{Settings, SnapshotMode};
 use crate::slot::{self, Replication, Slot};
 use crate::snapshot::{self, Progress, Slice};
 use crate::stream::{self, Stream};
-use crate::{catalog, publication};
+use crate::survey::{self, Problems, Survey};
 
 const BATCH_RECORDS_MAX: usize = 1024;
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -40,6 +44,11 @@ pub struct Capture {
     next_status: Instant,
     next_heartbeat: Instant,
     retained_bytes: Option<u64>,
+    /// The last survey, until the stream has reached it.
+    survey: Option<Survey>,
+    next_survey: Instant,
+    /// Whether the history may have tables that are due for a snapshot.
+    has_gaps_to_check: bool,
 }
 
 /// What the snapshot and the stream both use.
@@ -49,8 +58,10 @@ pub struct Shared {
     pub envelopes: Envelopes,
     /// For short queries.
     pub connection: Connection,
-    /// Empty if there is only a snapshot.
-    pub publications: Vec<String>,
+    pub publications: Publications,
+    pub history: History,
+    /// The tables whose publication the task has changed, until a survey has noted that in the history.
+    pub newly_published: BTreeSet<u32>,
 }
 
 /// The records of one poll.
@@ -58,6 +69,7 @@ pub struct Batch {
     pub records: Vec<Record>,
     /// What was received for them.
     pub bytes: usize,
+    unreadable: Vec<Error>,
     deadline: Instant,
 }
 
@@ -66,21 +78,31 @@ impl Capture {
         let settings = Settings::new(&context.config, &context.access)?;
         let stored = offsets.get(&settings.partition()).map(Offset::parse).transpose()?;
         let mut connection = Connection::open(&settings.server, &context, false).await?;
-        let tables = catalog::tables(&mut connection, &settings, &[]).await?;
-        if stored.is_none() {
-            catalog::check_included(&settings, &tables, "the database")?;
-        }
-        let envelopes = Envelopes::new(&settings);
-        let mut shared = Shared { context, settings, envelopes, connection, publications: Vec::new() };
-        let (offset, stream) = if shared.context.is_trial || shared.settings.snapshot_mode == SnapshotMode::InitialOnly
-        {
-            (stored.clone().unwrap_or(Offset { snapshot: Some(Progress::default()), ..Offset::default() }), None)
-        } else {
-            let (offset, stream) = shared.open_stream(stored.clone(), &tables).await?;
-            (offset, Some(stream))
+        let mut shared = Shared {
+            envelopes: Envelopes::new(&settings),
+            publications: Publications::find(&mut connection, &settings).await?,
+            history: History::load(&settings.prefix, offsets)?,
+            newly_published: BTreeSet::new(),
+            context,
+            settings,
+            connection,
         };
+
+        let (offset, stream, survey) = if shared.streams() {
+            let (mut offset, stream, problems) = shared.open_stream(stored.as_ref()).await?;
+            let survey = shared.first_survey(&mut offset, problems).await?;
+            (offset, Some(stream), Some(survey))
+        } else if let Some(offset) = &stored {
+            (offset.clone(), None, None)
+        } else {
+            shared.check_included().await?;
+            (Offset { snapshot: Some(Progress::default()), ..Offset::default() }, None, None)
+        };
+        shared.history.report(&shared.context.warnings);
+
         let now = Instant::now();
         let mut capture = Self {
+            next_survey: now + shared.settings.status_interval,
             shared,
             offset,
             reported: stored,
@@ -90,6 +112,8 @@ impl Capture {
             next_status: now,
             next_heartbeat: now,
             retained_bytes: None,
+            survey,
+            has_gaps_to_check: true,
         };
         // The first view precedes every change that is made once the task is reported as running.
         capture.maybe_open_slice().await?;
@@ -122,14 +146,14 @@ impl Capture {
 
     async fn maybe_open_slice(&mut self) -> Result<()> {
         let Some(progress) = self.offset.snapshot.as_mut().filter(|it| !it.is_read()) else { return Ok(()) };
-        self.slice = Some(Slice::open(&mut self.shared, progress, self.stream.is_some()).await?);
+        self.slice = Some(Slice::open(&mut self.shared, progress).await?);
         self.is_caught_up = self.stream.is_none();
         Ok(())
     }
 
     async fn next_batch(&mut self) -> Result<SourceBatch> {
         let now = Instant::now();
-        let mut batch = Batch { records: Vec::new(), bytes: 0, deadline: now + POLL_WAIT };
+        let mut batch = Batch { records: Vec::new(), bytes: 0, unreadable: Vec::new(), deadline: now + POLL_WAIT };
         let was_caught_up = self.is_caught_up;
         let has_more = self.read(&mut batch).await?;
         let is_stuck = self.offset.snapshot.as_ref().is_some_and(|it| it.open_slices() >= SLICES_MAX);
@@ -144,16 +168,72 @@ impl Capture {
             self.next_status = now + self.shared.settings.status_interval;
             self.measure_slot().await?;
         }
-        let mut offsets = Vec::new();
+
+        self.maybe_survey(now).await;
+        let mut offsets = self.shared.history.take_offsets();
+        if !offsets.is_empty() {
+            self.shared.history.report(&self.shared.context.warnings);
+            self.has_gaps_to_check = true;
+        }
+        self.maybe_repeat_snapshot();
+
+        let has_content = !batch.records.is_empty() || !batch.unreadable.is_empty() || !offsets.is_empty();
         let has_moved = self.reported.as_ref().is_none_or(|it| it.snapshot != self.offset.snapshot);
-        if (is_due || has_moved || !batch.records.is_empty()) && self.reported.as_ref() != Some(&self.offset) {
+        if (is_due || has_moved || has_content) && self.reported.as_ref() != Some(&self.offset) {
             self.reported = Some(self.offset.clone());
             offsets
                 .push(SourceOffset { partition: self.shared.settings.partition(), offset: Some(self.offset.print()) });
         }
         let is_partial = matches!(self.offset.partial, Some(Partial::Counted { .. }));
         let lag = Lag { records: None, bytes: self.retained_bytes, ms: self.lag_ms() };
-        Ok(SourceBatch { records: batch.records, unreadable: Vec::new(), offsets, has_more, is_partial, lag })
+        Ok(SourceBatch { records: batch.records, unreadable: batch.unreadable, offsets, has_more, is_partial, lag })
+    }
+
+    async fn maybe_survey(&mut self, now: Instant) {
+        let shared = &mut self.shared;
+        if let Some(survey) = self.survey.take_if(|survey| survey.end <= self.offset.resume) {
+            survey.apply(shared);
+        }
+        if self.stream.is_none() || now < self.next_survey {
+            return;
+        }
+
+        // A migration that holds its locks for long must not hold up the stream.
+        shared.connection.has_lock_timeout = true;
+        let survey = match survey::publish(shared).await {
+            Ok(problems) => Survey::take(shared, problems).await,
+            Err(error) => Err(error),
+        };
+        shared.connection.has_lock_timeout = false;
+        self.next_survey = Instant::now() + shared.settings.status_interval;
+
+        let warnings = &shared.context.warnings;
+        match survey {
+            Ok(survey) => {
+                warnings.clear(WarningKind::StalledInput, "catalog");
+                // A stream that stays behind would never reach the newest survey.
+                self.survey.get_or_insert(survey);
+            }
+            Err(error) => {
+                warnings.raise(WarningKind::StalledInput, "catalog", error.about("cannot look for new tables"))
+            }
+        }
+    }
+
+    /// Begins a snapshot of the tables that need one, as far as the mode allows.
+    fn maybe_repeat_snapshot(&mut self) {
+        let is_busy = self.offset.snapshot.is_some() || self.offset.partial.is_some();
+        if self.stream.is_none() || is_busy || !std::mem::take(&mut self.has_gaps_to_check) {
+            return;
+        }
+
+        let Shared { history, settings, .. } = &self.shared;
+        let unread = history.unread(settings.snapshot_mode == SnapshotMode::WhenNeeded);
+        let allowed = unread.filter(|shape| settings.snapshot_tables.allows(&shape.qualified_name()));
+        let tables: Vec<_> = allowed.map(|shape| shape.oid).collect();
+        if !tables.is_empty() {
+            self.offset.snapshot = Some(Progress::repeating_only(tables));
+        }
     }
 
     async fn maybe_add_heartbeat(&mut self, now: Instant, batch: &mut Batch) -> Result<()> {
@@ -191,7 +271,9 @@ impl Source for Capture {
 
     fn confirm<'a>(&'a mut self, committed: &'a Committed) -> Pending<'a, Result<()>> {
         Box::pin(async move {
-            if let (Some(stream), Some(offset)) = (&self.stream, committed.offsets.values().next()) {
+            if let (Some(stream), Some(offset)) =
+                (&self.stream, committed.offsets.get(&self.shared.settings.partition()))
+            {
                 stream.replication.confirm(Offset::parse(offset)?.resume);
             }
             Ok(())
@@ -200,14 +282,51 @@ impl Source for Capture {
 }
 
 impl Shared {
+    /// False if there is only a snapshot.
+    pub fn streams(&self) -> bool {
+        !self.context.is_trial && self.settings.snapshot_mode != SnapshotMode::InitialOnly
+    }
+
+    /// Reports the listed tables that are missing. A snapshot without any table and without a stream is an error.
+    async fn check_included(&mut self) -> Result<()> {
+        let tables = catalog::tables(&mut self.connection, &self.settings, self.publications.candidates()).await?;
+        for (table, problem) in catalog::missing(&self.settings, &tables)? {
+            if tables.is_empty() {
+                return Err(problem);
+            }
+            self.context.warnings.raise(WarningKind::UncapturedTable, &table, problem);
+        }
+        Ok(())
+    }
+
+    /// Begins the history if there is none, and adds the tables that changed filters have included.
+    async fn first_survey(&mut self, offset: &mut Offset, problems: Problems) -> Result<Survey> {
+        let survey = Survey::take(self, problems).await?;
+        let filters = self.settings.filters_hash();
+        match offset.filters.replace(filters.clone()) {
+            None => survey.adopt(self, None),
+            Some(earlier) if earlier != filters => {
+                let wants_rows = self.settings.snapshot_mode != SnapshotMode::NoData;
+                self.newly_published.retain(|table| self.history.entry(*table).is_some());
+                survey.adopt(self, wants_rows.then_some("it was included after the first snapshot"));
+            }
+            Some(_) => {}
+        }
+        Ok(survey)
+    }
+
     /// Prepares the publications and the slot, and returns the offset to start from.
-    async fn open_stream(&mut self, stored: Option<Offset>, tables: &[catalog::Listed]) -> Result<(Offset, Stream)> {
+    async fn open_stream(&mut self, stored: Option<&Offset>) -> Result<(Offset, Stream, Problems)> {
         let Self { context, settings, connection, .. } = self;
         slot::check_server(connection).await?;
-        let mut replication = Connection::open(&settings.server, context, true).await?;
+        let mut replication = Connection::open(&settings.server, context, true).await.map_err(|error| {
+            let remedy =
+                "Check max_wal_senders. A pooler must pass replication connections on, as PgBouncer 1.23 does.";
+            Error { remedy: error.remedy.or_else(|| Some(remedy.to_owned())), ..error }
+        })?;
         let slot = Slot::acquire(connection, settings, context).await?;
         let mode = settings.snapshot_mode;
-        let mut offset = stored.clone().unwrap_or_default();
+        let mut offset = stored.cloned().unwrap_or_default();
         if stored.is_none() {
             offset.snapshot = (mode != SnapshotMode::NoData).then(Progress::default);
         } else if let Err(lost) = slot.check_reaches(offset.resume, connection, settings).await {
@@ -215,25 +334,47 @@ impl Shared {
             if !may_start_over || lost.kind != ErrorKind::Config {
                 return Err(lost);
             }
+            let remedy = "A new snapshot is taken, which has no records for rows that were deleted meanwhile.";
+            context.warnings.raise(WarningKind::LostInput, &settings.slot, lost.with_remedy(remedy));
             offset = Offset { snapshot: Some(Progress::repeating()), ..Offset::default() };
         } else if mode == SnapshotMode::Always && offset.snapshot.as_ref().is_none_or(Progress::is_read) {
             offset.snapshot = Some(Progress::repeating());
         }
         let is_first = stored.is_none() || !matches!(slot, Slot::Confirmed(_));
-        self.publications = publication::prepare(connection, settings, tables, is_first).await?;
-        if stored.is_none() {
-            let published = catalog::tables(connection, settings, &self.publications).await?;
-            catalog::check_included(settings, &published, &format!("publication {}", settings.publication))?;
+        self.publications.prepare(connection, settings, is_first).await?;
+        let mut problems = survey::publish(self).await?;
+        if is_first {
+            self.newly_published.clear();
+            self.history.rewind();
         }
+
+        // A new connector is rejected before it holds WAL. One that has run goes on with its other tables.
+        if stored.is_none() && slot == Slot::Missing {
+            if let Some((_, problem)) = problems.pop_first() {
+                return Err(problem);
+            }
+            survey::check_keys(self).await?;
+        }
+
+        let settings = &self.settings;
         let confirmed = slot.ensure(&mut replication, settings).await?;
         offset.resume = offset.resume.max(confirmed);
-        let replication = Replication::start(replication, settings, &self.publications, offset.resume).await?;
+        let replication = Replication::start(replication, settings, &self.publications.names, offset.resume).await?;
         let stream = Stream::new(replication, &offset);
-        Ok((offset, stream))
+        Ok((offset, stream, problems))
     }
 }
 
 impl Batch {
+    /// Leaves a row that has no record to `errors.tolerance`. Any other error is returned.
+    pub fn reject(&mut self, error: Error) -> Result<()> {
+        if error.kind != ErrorKind::Data {
+            return Err(error);
+        }
+        self.unreadable.push(error);
+        Ok(())
+    }
+
     pub fn is_full(&self) -> bool {
         self.records.len() >= BATCH_RECORDS_MAX || self.bytes >= BATCH_BYTES_MAX
     }

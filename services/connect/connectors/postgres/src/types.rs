@@ -1,14 +1,15 @@
 //! Debezium's type for each of PostgreSQL's, and its values from their text.
 
-mod syntax;
+pub mod syntax;
 mod time;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use highwater_connect_api::Config;
-use highwater_connect_api::model::{Decimal, Field, Kind, SchemaBuilder, Type, Value};
+use highwater_connect_api::model::{DECIMAL_DIGITS_MAX, Decimal, Field, Kind, SchemaBuilder, Type, Value};
 
 use self::time::Temporal;
+use crate::shape;
 
 /// What Debezium sends for an unchanged array of UUIDs, with the default placeholder.
 const UUID_PLACEHOLDER: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
@@ -88,9 +89,8 @@ impl Mapping {
             ("float8", _) => Self::Float64,
             ("numeric", ..4) => decimal(Self::VariableDecimal),
             ("numeric", modifier) => {
-                // The precision is in the upper half, and the scale in 11 bits with a sign.
-                let (precision, scale) = ((modifier - 4) >> 16, (((modifier - 4) & 0x7ff) ^ 0x400) - 0x400);
-                decimal(Self::Decimal { precision: Some(precision.cast_unsigned()), scale })
+                let precision = Some((modifier - 4).cast_unsigned() >> 16);
+                decimal(Self::Decimal { precision, scale: shape::scale(modifier) })
             }
             ("money", _) => {
                 let scale = config.integer("money.fraction.digits");
@@ -155,7 +155,7 @@ impl Mapping {
         }
     }
 
-    /// `None` if the text is not of this type. A decimal that is no number, such as NaN, is null.
+    /// `None` if the text is not of this type. A decimal that is no number, such as NaN, or too long is null.
     pub fn value(&self, text: &str) -> Option<Value> {
         Some(match self {
             Self::Boolean => Value::Boolean(matches!(text, "t" | "true" | "1")),
@@ -169,6 +169,7 @@ impl Mapping {
                 Value::Null
             }
             Self::Decimal { scale, .. } => Value::Decimal(text.parse::<Decimal>().ok()?.fit(None, *scale).ok()?),
+            Self::VariableDecimal if is_too_long(text) => Value::Null,
             Self::VariableDecimal => {
                 let trimmed = if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text };
                 let decimal: Decimal = trimmed.parse().ok()?;
@@ -201,6 +202,24 @@ impl Mapping {
                 Value::Array(syntax::items(&text[text.find('{')?..])?.iter().map(value).collect::<Option<_>>()?)
             }
         })
+    }
+
+    /// Whether the text cannot be restored from its [value](Self::value).
+    pub fn is_lossy(&self, text: &str) -> bool {
+        let is_special = || matches!(text, "NaN" | "Infinity" | "-Infinity");
+        match self {
+            Self::Decimal { .. } => is_special(),
+            Self::VariableDecimal => is_special() || text.ends_with('0') && text.contains('.') || is_too_long(text),
+            Self::Bits(length) => usize::try_from(*length) != Ok(text.len()),
+            Self::Boolean => text.is_empty(),
+            Self::Temporal(temporal) => temporal.is_lossy(text),
+            // Bounds are printed if one does not start at 1.
+            Self::Array(_) if text.starts_with('[') || text.starts_with("{{") => true,
+            Self::Array(element) => syntax::items(text).iter().flatten().flatten().any(|item| element.is_lossy(item)),
+            Self::Int16 | Self::Int32 | Self::Int64 | Self::Float32 | Self::Float64 | Self::Money { .. } => false,
+            Self::Text(_) | Self::Enum(_) | Self::DecimalText(_) | Self::Binary { .. } => false,
+            Self::Point | Self::Hstore { .. } => false,
+        }
     }
 
     /// What a required column holds in an old row that has only the key.
@@ -294,6 +313,10 @@ pub fn versioned(structs: &mut SchemaBuilder, name: &str, fields: Vec<Field>) ->
     Type { version: Some(1), ..Kind::Struct(id).into() }
 }
 
+fn is_too_long(number: &str) -> bool {
+    number.len() > DECIMAL_DIGITS_MAX as usize && number.parse::<Decimal>().is_err()
+}
+
 fn hstore(items: &[Option<String>], is_map: bool) -> Option<Value> {
     let (pairs, []) = items.as_chunks::<2>() else { return None };
     let string = |text: &Option<String>| text.clone().map_or(Value::Null, Value::String);
@@ -303,4 +326,27 @@ fn hstore(items: &[Option<String>], is_map: bool) -> Option<Value> {
         let pair = |[key, value]: &[_; 2]| format!("{}:{}", serde_json::json!(key), serde_json::json!(value));
         Value::String(format!("{{{}}}", pairs.iter().map(pair).collect::<Vec<_>>().join(",")))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_that_lose_something_are_recognized() {
+        let array = |element| Mapping::Array(Box::new(element));
+        for (mapping, whole, lossy) in [
+            (array(Mapping::Text("")), r#"{"{a}"}"#, "{{a},{b}}"),
+            (array(Mapping::Int32), "{1}", "[0:0]={1}"),
+            (array(Mapping::VariableDecimal), "{10,NULL}", "{1,NaN}"),
+            (Mapping::VariableDecimal, "1.5", "1.50"),
+            (Mapping::VariableDecimal, &"9".repeat(1000), &"9".repeat(1001)),
+            (Mapping::Bits(4), "0011", "011"),
+            (Mapping::Temporal(Temporal::Interval { is_text: false }), "PT1M", "P1M"),
+            (Mapping::Temporal(Temporal::ZonedTime), "01:00:00+00", "01:00:00+02"),
+        ] {
+            assert!(!mapping.is_lossy(whole) && mapping.is_lossy(lossy), "{lossy}");
+            assert!(mapping.value(lossy).is_some(), "{lossy}");
+        }
+    }
 }

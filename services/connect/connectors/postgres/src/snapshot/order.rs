@@ -24,8 +24,16 @@ pub struct Order {
 impl Order {
     /// `table` must be as the catalog has it.
     pub fn of(table: &Table) -> Self {
-        let all = || table.definitions.iter().cloned().enumerate();
+        let all = || {
+            let published =
+                (0..table.relation.columns.len()).filter_map(|index| Some((index, table.definition(index)?.clone())));
+            published.filter(|(_, column)| column.is_readable)
+        };
         let mut columns: Vec<_> = all().filter(|(_, column)| column.order_position.is_some()).collect();
+        // A part of an index is not unique.
+        if columns.len() < table.definitions.iter().filter(|column| column.order_position.is_some()).count() {
+            columns.clear();
+        }
         columns.sort_by_key(|(_, column)| column.order_position);
         let is_hashed = columns.is_empty() || columns.iter().any(|(_, column)| !column.is_builtin);
         Self { columns: if columns.is_empty() { all().collect() } else { columns }, is_hashed }
@@ -35,9 +43,16 @@ impl Order {
     pub fn of_bound(table: &Table, bound: &Bound) -> Option<Self> {
         let column = |name: &String| {
             let index = table.relation.columns.iter().position(|it| it.name == *name)?;
-            Some((index, table.definitions.iter().find(|it| it.attribute.name == *name)?.clone()))
+            Some((index, table.definition(index)?.clone()))
         };
         Some(Self { columns: bound.columns.iter().map(column).collect::<Option<_>>()?, is_hashed: bound.is_hashed })
+    }
+
+    /// Whether old rows have the order's columns, which they may not after a change of the replica identity.
+    pub fn places_changes_of(&self, table: &Table) -> bool {
+        let attributes = &table.relation.columns;
+        let has_old_rows = attributes.iter().any(|attribute| attribute.is_identity);
+        !has_old_rows || self.columns.iter().all(|(index, _)| attributes[*index].is_identity)
     }
 
     /// The expressions to sort by.

@@ -27,6 +27,9 @@ pub struct Progress {
     slices: Vec<Slice>,
     /// Whether the topics may have rows from before. No change is dropped then, since it may delete such a row.
     pub is_repeat: bool,
+    /// The OIDs of the tables to read, if not all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    only: Option<Vec<u32>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -67,6 +70,15 @@ impl Cursor {
 impl Progress {
     pub fn repeating() -> Self {
         Self { is_repeat: true, ..Self::default() }
+    }
+
+    /// A new snapshot of some tables.
+    pub fn repeating_only(tables: Vec<u32>) -> Self {
+        Self { only: Some(tables), ..Self::repeating() }
+    }
+
+    pub fn covers(&self, table: u32) -> bool {
+        self.only.as_ref().is_none_or(|tables| tables.contains(&table))
     }
 
     /// Small tables come first, so that the first view has them all. A row that comes and goes before its table is read

@@ -84,6 +84,15 @@ impl Temporal {
         }
     }
 
+    /// Whether the value lacks a zone or the units of an interval. Precision that a mode gives up does not count.
+    pub fn is_lossy(self, text: &str) -> bool {
+        match self {
+            Self::ZonedTime => !text.ends_with("+00") || text.starts_with("24"),
+            Self::Interval { is_text } => !is_text && !text.starts_with("PT"),
+            Self::Date { .. } | Self::Time(_) | Self::Timestamp(_) | Self::ZonedTimestamp(_) => false,
+        }
+    }
+
     pub fn value(self, text: &str) -> Option<Value> {
         Some(match self {
             Self::Date { is_connect } => {

@@ -1,0 +1,300 @@
+//! The shape of each captured table as of the stream's position, and whether its topic lacks changes.
+//!
+//! Each table has an offset of its own, which is committed with the records and written only when it changes. Shapes
+//! come from the event trigger at their exact place in the stream, and from surveys of the catalog.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_connect_api::{
+    Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::pgoutput::{Begin, Lsn};
+use crate::settings::Filter;
+use crate::shape::{Column, Partition, Shape};
+
+/// The most former names of columns that a table remembers.
+const FORMER_NAMES_MAX: usize = 256;
+
+pub struct History {
+    prefix: String,
+    entries: BTreeMap<u32, Entry>,
+    /// The tables whose offsets are not yet in a batch.
+    changed: BTreeSet<u32>,
+}
+
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Entry {
+    pub shape: Shape,
+    /// The shape includes the migrations that have committed before this position.
+    since: Lsn,
+    former_names: Vec<(i16, String)>,
+    /// [`Migration::writes`] when the table lost its replica identity.
+    writes: Option<String>,
+    /// The transaction that has truncated all partitions since the shape was read.
+    truncated_by: Option<u32>,
+    gap: Option<Gap>,
+}
+
+/// Why a table needs a new snapshot.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Gap {
+    reason: String,
+    /// Whether the table has never been read, so that every mode with an initial snapshot reads it.
+    is_initial: bool,
+}
+
+/// What the event trigger knows about a statement that has changed a table.
+#[derive(Default, Deserialize)]
+pub struct Migration {
+    pub has_rows: bool,
+    /// Whether it has computed the values of a column by a USING clause.
+    pub is_recomputed: bool,
+    /// The partitions whose rows it has copied to new files, as they were before.
+    pub rewritten: Vec<Partition>,
+    /// Whether it has created the table, with its inserts published from the start.
+    pub is_complete: bool,
+    /// Identifies the transaction, and how many rows of the table it has updated or deleted so far.
+    pub writes: Option<String>,
+}
+
+impl History {
+    pub fn load(prefix: &str, offsets: &SourceOffsets) -> Result<Self> {
+        let mut entries = BTreeMap::new();
+        for (_, offset) in offsets.iter().filter(|(partition, _)| Self::owns(prefix, partition)) {
+            let entry = Entry::parse(offset)?;
+            entries.insert(entry.shape.oid, entry);
+        }
+        Ok(Self { prefix: prefix.to_owned(), entries, changed: BTreeSet::new() })
+    }
+
+    /// Whether a source partition is that of a table.
+    pub fn owns(prefix: &str, partition: &SourcePartition) -> bool {
+        partition.fields().get("topic_prefix").is_some_and(|own| own == prefix)
+    }
+
+    pub fn entry(&self, oid: u32) -> Option<&Entry> {
+        self.entries.get(&oid)
+    }
+
+    /// Notes a table's shape as of `lsn`, and what the way there has done to its rows. A survey has no `migration`.
+    pub fn observe(&mut self, mut shape: Shape, lsn: Lsn, migration: Option<&Migration>, columns: &Filter) {
+        let oid = shape.oid;
+        let known = self.entries.get(&oid);
+        if let Some(entry) = known {
+            shape.inherit(&entry.shape);
+        }
+        if known.is_some_and(|entry| lsn < entry.since || migration.is_none() && entry.shape == shape) {
+            return;
+        }
+
+        let is_namesake = |entry: &Entry| entry.shape.name == shape.name && entry.shape.schema == shape.schema;
+        let reason = match known {
+            Some(entry) => entry.unlogged_change(&shape, migration, columns),
+            None if self.entries.values().any(is_namesake) => Some("it has replaced another table".to_owned()),
+            None => migration
+                .filter(|migration| migration.has_rows && !migration.is_complete)
+                .map(|_| "it had rows before it was captured".to_owned()),
+        };
+
+        let had_identity = known.is_none_or(|entry| entry.shape.has_identity);
+        let entry = self.replace(shape, lsn);
+        if had_identity {
+            entry.writes = migration.and_then(|migration| migration.writes.clone());
+        }
+        if let Some(reason) = reason {
+            self.note_gap(oid, &reason, false);
+        }
+    }
+
+    /// Notes that a snapshot reads the table from its first row. Returns whether its topic has outdated rows.
+    pub fn begin_snapshot(&mut self, oid: u32, lsn: Lsn) -> bool {
+        let Some(entry) = self.entries.get_mut(&oid) else { return false };
+        self.changed.insert(oid);
+        entry.since = entry.since.max(lsn);
+        entry.gap.take().is_some_and(|gap| !gap.is_initial)
+    }
+
+    /// Notes that a table needs a new snapshot. The first reason is kept.
+    pub fn note_gap(&mut self, oid: u32, reason: &str, is_initial: bool) {
+        if let Some(entry) = self.entries.get_mut(&oid).filter(|entry| entry.gap.is_none()) {
+            entry.gap = Some(Gap { reason: reason.to_owned(), is_initial });
+            self.changed.insert(oid);
+        }
+    }
+
+    /// Notes a truncation in the stream, which explains why the table's partitions have new files.
+    pub fn note_truncation(&mut self, oid: u32, begin: &Begin) {
+        let Some(entry) = self.entries.get_mut(&oid) else { return };
+        if entry.since <= begin.commit && !entry.shape.partitions.is_empty() {
+            entry.truncated_by = Some(begin.xid);
+            entry.since = begin.commit;
+            self.changed.insert(oid);
+        }
+    }
+
+    /// Removes the tables that were no longer captured at `lsn`.
+    pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn) {
+        let is_gone = |oid: &u32, entry: &mut Entry| entry.since < lsn && !captured.contains(oid);
+        self.changed.extend(self.entries.extract_if(.., is_gone).map(|(oid, _)| oid));
+    }
+
+    /// Makes every shape older than the stream, which starts anew and perhaps on another server.
+    pub fn rewind(&mut self) {
+        for (oid, entry) in &mut self.entries {
+            entry.since = Lsn(0);
+            self.changed.insert(*oid);
+        }
+    }
+
+    /// The tables that wait for their first snapshot and, if `repeats`, those that need another.
+    pub fn unread(&self, repeats: bool) -> impl Iterator<Item = &Shape> {
+        let is_due = move |entry: &&Entry| entry.gap.as_ref().is_some_and(|gap| gap.is_initial || repeats);
+        self.entries.values().filter(is_due).map(|entry| &entry.shape)
+    }
+
+    /// Shows exactly the tables that need a new snapshot.
+    pub fn report(&self, warnings: &Warnings) {
+        let gaps = self.entries.values().filter_map(|entry| Some((entry.gap.as_ref()?, entry.shape.qualified_name())));
+        let reasons: BTreeMap<_, _> = gaps.map(|(gap, name)| (name, &gap.reason)).collect();
+        warnings.retain(WarningKind::SnapshotNeeded, |name| reasons.contains_key(name));
+
+        for (name, reason) in &reasons {
+            let remedy = "Set snapshot.mode=when_needed, which reads only such tables again.";
+            let message = format!("Table {name} needs a new snapshot, since {reason}. {remedy}");
+            warnings.raise(WarningKind::SnapshotNeeded, name, message);
+        }
+    }
+
+    /// The offsets that have changed since the last call.
+    pub fn take_offsets(&mut self) -> Vec<SourceOffset> {
+        let changed = std::mem::take(&mut self.changed);
+        let offset = |oid: u32| SourceOffset {
+            partition: SourcePartition::new([("table", json!(oid)), ("topic_prefix", json!(self.prefix))]),
+            offset: self.entries.get(&oid).map(Entry::print),
+        };
+        changed.into_iter().map(offset).collect()
+    }
+
+    fn replace(&mut self, shape: Shape, lsn: Lsn) -> &mut Entry {
+        self.changed.insert(shape.oid);
+        let entry = self.entries.entry(shape.oid).or_default();
+
+        for old in &entry.shape.columns {
+            let former = (old.number, old.name.clone());
+            let is_renamed = shape.column(old.number).is_some_and(|new| new.name != old.name);
+            if is_renamed && !entry.former_names.contains(&former) {
+                entry.former_names.push(former);
+            }
+        }
+        entry.former_names.retain(|(number, _)| shape.column(*number).is_some());
+        entry.former_names.truncate(FORMER_NAMES_MAX);
+
+        entry.shape = shape;
+        entry.truncated_by = None;
+        entry.since = lsn;
+        entry
+    }
+}
+
+impl Entry {
+    pub fn parse(offset: &Object) -> Result<Self> {
+        let text = offset.get("state").and_then(|state| state.as_str()).unwrap_or_default();
+        serde_json::from_str(text).map_err(|_| Error::config("the offset of a table has no valid 'state'"))
+    }
+
+    /// The names that a column has had.
+    pub fn names(&self, number: i16) -> impl Iterator<Item = &str> {
+        let former = self.former_names.iter().filter(move |(own, _)| *own == number).map(|(_, name)| name.as_str());
+        former.chain(self.shape.column(number).map(|column| column.name.as_str()))
+    }
+
+    fn print(&self) -> Object {
+        Object::from_iter([("state".to_owned(), json!(self).to_string().into())])
+    }
+
+    fn unlogged_change(&self, next: &Shape, migration: Option<&Migration>, columns: &Filter) -> Option<String> {
+        let writes = migration.and_then(|migration| migration.writes.as_ref());
+        let is_untouched = writes.is_some() && writes == self.writes.as_ref();
+        let reason = match migration {
+            Some(Migration { has_rows: false, .. }) => return None,
+            Some(Migration { is_recomputed: true, .. }) => "a column was converted with USING",
+            _ if !self.shape.has_identity && next.has_identity && !is_untouched => {
+                "its updates and deletes were not logged while it had no replica identity"
+            }
+            None if next.columns.iter().any(|column| self.replaces_column(column)) => {
+                "a column has taken the name of another at an unknown position"
+            }
+            _ => {
+                let table = next.qualified_name();
+                let is_captured = |column: &Column| {
+                    columns.allows_column(&table, self.names(column.number).chain([column.name.as_str()]))
+                };
+                return self
+                    .shape
+                    .unlogged_change(next, is_captured)
+                    .or_else(|| self.partition_change(next, migration));
+            }
+        };
+        Some(reason.to_owned())
+    }
+
+    fn partition_change(&self, next: &Shape, migration: Option<&Migration>) -> Option<String> {
+        let rewritten = migration.map_or(&[][..], |migration| &migration.rewritten);
+        let is_explained = |old: &Partition, new: &Partition| {
+            let is_truncation = |writers: &[u32]| self.truncated_by.is_some_and(|xid| writers.contains(&xid));
+            let copied = rewritten.iter().find(|copied| copied.oid == old.oid).unwrap_or(new);
+            copied.file == old.file || is_truncation(&copied.writers)
+        };
+        self.shape.partition_change(next, is_explained).map(|change| format!("a partition was {change}"))
+    }
+
+    fn replaces_column(&self, new: &Column) -> bool {
+        self.shape.columns.iter().any(|old| old.name == new.name && old.number != new.number)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shape::tests::shape;
+
+    /// The history after each shape, which comes from the trigger if it has `writes`.
+    fn after(steps: Vec<(Shape, Option<&str>)>) -> History {
+        let mut history = History::load("db", &SourceOffsets::new()).unwrap();
+        history.observe(shape("ab"), Lsn(1), None, &Filter::default());
+        for (shape, writes) in steps {
+            let migration = Migration { has_rows: true, writes: writes.map(str::to_owned), ..Migration::default() };
+            history.observe(shape, Lsn(2), writes.map(|_| &migration), &Filter::default());
+        }
+        history
+    }
+
+    #[test]
+    fn a_snapshot_is_needed_only_if_changes_may_be_missing() {
+        let keyless = || Shape { has_identity: false, ..shape("ab") };
+        for (steps, gaps) in [
+            (vec![(shape("axc"), None)], 0),
+            (vec![(shape("a-b"), Some("7:0"))], 0),
+            (vec![(shape("a-b"), None)], 1),
+            (vec![(keyless(), Some("7:0")), (shape("ab"), Some("7:0"))], 0),
+            (vec![(keyless(), Some("7:0")), (keyless(), Some("7:1")), (shape("ab"), Some("7:1"))], 1),
+            (vec![(keyless(), None), (shape("ab"), None)], 1),
+        ] {
+            assert_eq!(after(steps.clone()).unread(true).count(), gaps, "{steps:?}");
+        }
+    }
+
+    #[test]
+    fn gaps_and_former_names_survive_a_restart() {
+        let offsets = after(vec![(shape("x-b"), None)]).take_offsets();
+        let stored = offsets.into_iter().map(|offset| (offset.partition, offset.offset.unwrap())).collect();
+        let mut history = History::load("db", &stored).unwrap();
+
+        assert_eq!(history.entry(0).unwrap().names(1).collect::<Vec<_>>(), ["a", "x"]);
+        assert!(history.begin_snapshot(0, Lsn(3)));
+        assert_eq!(history.unread(true).count(), 0);
+    }
+}

@@ -1,0 +1,339 @@
+//! A table's definition at one moment, and what a change of it does to the rows.
+
+use highwater_connect_api::Result;
+use serde::{Deserialize, Serialize};
+
+use crate::catalog::has_identity;
+use crate::connection::{Connection, malformed};
+use crate::pgoutput::{Attribute, Relation, ReplicaIdentity};
+
+/// The longest constant of an added column that each record repeats.
+const MISSING_LENGTH_MAX: usize = 256;
+/// The OIDs of built-in types.
+const INT8: u32 = 20;
+const INT2: u32 = 21;
+const INT4: u32 = 23;
+const TEXT: u32 = 25;
+const FLOAT4: u32 = 700;
+const FLOAT8: u32 = 701;
+const VARCHAR: u32 = 1043;
+const NUMERIC: u32 = 1700;
+const NUMERIC_ARRAY: u32 = 1231;
+/// The types whose modifier is only an upper limit, each with its array: `varchar`, `varbit`, times and timestamps.
+const LIMITED: [u32; 12] = [VARCHAR, 1015, 1562, 1563, 1083, 1183, 1266, 1270, 1114, 1115, 1184, 1185];
+
+/// What the catalog has about a table. Columns are identified by their numbers, which a rename does not change.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Shape {
+    pub oid: u32,
+    pub schema: String,
+    pub name: String,
+    pub columns: Vec<Column>,
+    /// The highest number that a column has ever had.
+    pub last_number: i16,
+    pub primary_key: Vec<i16>,
+    /// The columns of the replica identity, if it is an index.
+    pub identity: Vec<i16>,
+    pub is_identity_full: bool,
+    pub has_identity: bool,
+    pub is_key_deferrable: bool,
+    /// The leaves of a partitioned table.
+    pub partitions: Vec<Partition>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Column {
+    pub number: i16,
+    pub name: String,
+    pub type_oid: u32,
+    pub modifier: i32,
+    pub is_required: bool,
+    pub is_generated: bool,
+    /// Whether adding it gives the existing rows a value.
+    pub is_filled: bool,
+    /// That value as an array of one item, if it is a short constant.
+    pub missing: Option<String>,
+    /// A hash of each label of its enum.
+    pub labels: Vec<i32>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Partition {
+    pub oid: u32,
+    /// Its file node, which a truncation replaces.
+    pub file: u32,
+    /// The transactions that last changed it, its indexes and its TOAST table. A truncation changes them all.
+    pub writers: Vec<u32>,
+    /// Whether it may have had rows before it became a partition.
+    pub is_filled: bool,
+}
+
+/// What is wrong with a table's key, as the predicate of a sentence, and the remedy.
+pub type KeyProblem = (&'static str, &'static str);
+
+impl Shape {
+    /// The shapes of those of the tables that exist.
+    pub async fn read(connection: &mut Connection, tables: impl IntoIterator<Item = u32>) -> Result<Vec<Self>> {
+        let oids: Vec<_> = tables.into_iter().map(|oid| oid.to_string()).collect();
+        let sql = format!(
+            "SELECT {} FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = ANY ('{{{}}}')",
+            Self::sql(&is_attached("l")),
+            oids.join(",")
+        );
+        connection.query(&sql).await?.iter().map(|row| serde_json::from_str(row.text(0)).map_err(malformed)).collect()
+    }
+
+    /// The shape of `pg_class c` in `pg_namespace n` as JSON. `is_filled` is a condition on its partition `pg_class l`.
+    pub fn sql(is_filled: &str) -> String {
+        let index = |condition: &str| {
+            format!(
+                "coalesce((SELECT (indkey::int2[])[0:indnkeyatts - 1] FROM pg_index \
+                   WHERE indrelid = c.oid AND {condition} LIMIT 1), '{{}}')"
+            )
+        };
+        format!(
+            "json_build_object('oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname, 'last_number', c.relnatts, \
+               'primary_key', {}, 'identity', {}, 'is_identity_full', c.relreplident = 'f', 'has_identity', {}, \
+               'is_key_deferrable', \
+                 EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND NOT indimmediate), \
+               'columns', ARRAY(SELECT json_build_object('number', attnum, 'name', attname, \
+                   'type_oid', atttypid::int8, 'modifier', atttypmod, 'is_required', attnotnull, \
+                   'is_generated', attgenerated <> '', \
+                   'is_filled', atthasmissing OR atthasdef OR attnotnull OR typdefault IS NOT NULL, \
+                   'missing', CASE WHEN length(attmissingval::text) <= {MISSING_LENGTH_MAX} THEN attmissingval::text END, \
+                   'labels', ARRAY(SELECT hashtext(e.oid || ':' || enumlabel) FROM pg_enum e \
+                     WHERE enumtypid IN (t.oid, typelem, typbasetype) ORDER BY 1)) \
+                 FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
+                 WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum), \
+               'partitions', ARRAY(SELECT {} \
+                 FROM pg_partition_tree(c.oid) JOIN pg_class l ON l.oid = relid \
+                 WHERE c.relkind = 'p' AND isleaf ORDER BY l.oid))",
+            index("indisprimary"),
+            index("indimmediate AND CASE c.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END"),
+            has_identity(),
+            Partition::sql(is_filled),
+        )
+    }
+
+    /// `SCHEMA.TABLE`.
+    pub fn qualified_name(&self) -> String {
+        format!("{}.{}", self.schema, self.name)
+    }
+
+    pub fn column(&self, number: i16) -> Option<&Column> {
+        self.columns.iter().find(|column| column.number == number)
+    }
+
+    /// The columns that identify a row in every change.
+    pub fn key(&self) -> &[i16] {
+        if self.identity.is_empty() { &self.primary_key } else { &self.identity }
+    }
+
+    /// Why changes cannot be sent with the table's primary key.
+    pub fn key_problem(&self) -> Option<KeyProblem> {
+        let is_generated = |number: &i16| self.column(*number).is_some_and(|column| column.is_generated);
+        if self.key().iter().any(is_generated) {
+            let remedy = "Set its REPLICA IDENTITY to FULL, and name other columns in message.key.columns.";
+            return Some(("has a generated column in its key, which PostgreSQL does not send", remedy));
+        }
+        if self.is_key_deferrable && !self.has_identity {
+            let remedy = "Set its REPLICA IDENTITY to FULL.";
+            return Some(("has a deferrable primary key, so PostgreSQL does not send its updates and deletes", remedy));
+        }
+        if !self.primary_key.iter().all(|number| self.key().contains(number)) {
+            let remedy =
+                "Set its REPLICA IDENTITY to DEFAULT or FULL, or name that index's columns in message.key.columns.";
+            return Some(("identifies deleted rows by an index that is not its primary key", remedy));
+        }
+        None
+    }
+
+    /// The table as the stream would describe it, with the columns that `is_published` accepts.
+    pub fn relation(&self, is_published: impl Fn(&String) -> bool) -> Relation {
+        let attribute = |column: &Column| Attribute {
+            name: column.name.clone(),
+            type_oid: column.type_oid,
+            modifier: column.modifier,
+            is_identity: self.is_identity_full || self.identity.contains(&column.number),
+        };
+        let identity = match (self.is_identity_full, self.key() == self.primary_key) {
+            (true, _) => ReplicaIdentity::Full,
+            (false, true) => ReplicaIdentity::Default,
+            (false, false) => ReplicaIdentity::Index,
+        };
+        let columns = self.streamed().filter(|column| is_published(&column.name)).map(attribute).collect();
+        Relation { oid: self.oid, schema: self.schema.clone(), name: self.name.clone(), identity, columns }
+    }
+
+    /// Finds the shape that `relation` describes, and the number of each of its columns. The relation is no older than
+    /// `known` and no newer than `current`.
+    pub fn resolve<'a>(
+        relation: &Relation,
+        known: Option<&'a Self>,
+        current: Option<&'a Self>,
+    ) -> Option<(&'a Self, Vec<i16>)> {
+        let width = relation.columns.len();
+        let candidates = || known.into_iter().chain(current);
+        let by_name = |shape: &'a Self| Some((shape, shape.numbers_by_name(relation)?));
+        let by_position = || {
+            let (known, current) = known.zip(current)?;
+            let has_same_positions = !known.loses_columns(current) && width >= known.streamed().count();
+            let numbers: Vec<_> = current.streamed().map(|column| column.number).take(width).collect();
+            (has_same_positions && numbers.len() == width).then_some((known, numbers))
+        };
+
+        // A publication's column list makes the relation narrower than its table.
+        let whole = candidates().filter(|shape| shape.streamed().count() == width).find_map(by_name);
+        whole.or_else(by_position).or_else(|| candidates().find_map(by_name))
+    }
+
+    /// Keeps the constants of added columns, which the catalog drops when it rewrites a table.
+    pub fn inherit(&mut self, earlier: &Self) {
+        for column in self.columns.iter_mut().filter(|column| column.missing.is_none()) {
+            column.missing = earlier.column(column.number).and_then(|old| old.missing.clone());
+        }
+    }
+
+    /// Whether a column is dropped on the way to `next`, even one that neither shape has.
+    pub fn loses_columns(&self, next: &Self) -> bool {
+        let numbers = self.columns.iter().map(|column| column.number);
+        numbers.chain(self.last_number + 1..=next.last_number).any(|number| next.column(number).is_none())
+    }
+
+    /// How the migration to `next` changes rows without logging them, if it does.
+    pub fn unlogged_change(&self, next: &Self, is_captured: impl Fn(&Column) -> bool) -> Option<String> {
+        if self.qualified_name() != next.qualified_name() {
+            return Some(format!("it was renamed from {}", self.qualified_name()));
+        }
+
+        for column in next.streamed().filter(|column| is_captured(column)) {
+            let change = match self.column(column.number) {
+                None if column.is_filled => "was added with a default",
+                Some(old) if old.is_generated => "is no longer generated",
+                Some(old) if !old.widens_to(column) => "was converted to another type",
+                Some(old) if !old.labels.iter().all(|label| column.labels.contains(label)) => "has a renamed label",
+                _ => continue,
+            };
+            return Some(format!("its column {} {change}", column.name));
+        }
+        None
+    }
+
+    /// What has happened to a partition on the way to `next`. `is_explained` says whether its new file is expected.
+    pub fn partition_change(
+        &self,
+        next: &Self,
+        is_explained: impl Fn(&Partition, &Partition) -> bool,
+    ) -> Option<&'static str> {
+        for old in &self.partitions {
+            let Some(new) = next.partition(old.oid) else { return Some("detached or dropped") };
+            if old.file != new.file && !is_explained(old, new) {
+                return Some("truncated or rewritten");
+            }
+        }
+        next.partitions.iter().any(|new| new.is_filled && self.partition(new.oid).is_none()).then_some("attached")
+    }
+
+    fn partition(&self, oid: u32) -> Option<&Partition> {
+        let index = self.partitions.binary_search_by_key(&oid, |partition| partition.oid).ok()?;
+        self.partitions.get(index)
+    }
+
+    fn streamed(&self) -> impl Iterator<Item = &Column> {
+        self.columns.iter().filter(|column| !column.is_generated)
+    }
+
+    fn numbers_by_name(&self, relation: &Relation) -> Option<Vec<i16>> {
+        let mut rest = self.columns.iter();
+        let number = |attribute: &Attribute| Some(rest.find(|column| column.name == attribute.name)?.number);
+        relation.columns.iter().map(number).collect()
+    }
+}
+
+impl Partition {
+    /// The partition `pg_class l` as JSON.
+    pub fn sql(is_filled: &str) -> String {
+        format!(
+            "json_build_object('oid', l.oid::int8, 'file', l.relfilenode::int8, \
+               'writers', ARRAY(SELECT DISTINCT w.xmin::text::int8 FROM pg_class w WHERE w.oid = ANY \
+                 (ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = l.oid) || l.oid || l.reltoastrelid)), \
+               'is_filled', {is_filled})"
+        )
+    }
+}
+
+impl Column {
+    /// Whether every value keeps its meaning in the type of `next`.
+    fn widens_to(&self, next: &Self) -> bool {
+        let is_same_type = self.type_oid == next.type_oid;
+        match (self.type_oid, next.type_oid) {
+            _ if is_same_type && self.modifier == next.modifier => true,
+            (INT2, INT4 | INT8) | (INT4, INT8) | (FLOAT4, FLOAT8) | (VARCHAR, TEXT) => true,
+            (INT2 | INT4 | INT8, NUMERIC) => scale(next.modifier) >= 0,
+            (NUMERIC | NUMERIC_ARRAY, _) if is_same_type => scale(next.modifier) >= scale(self.modifier),
+            (TEXT, VARCHAR) => next.modifier < 0,
+            // No limit is -1, and so the largest as an unsigned number.
+            (oid, _) if is_same_type && LIMITED.contains(&oid) => {
+                next.modifier.cast_unsigned() >= self.modifier.cast_unsigned()
+            }
+            _ => false,
+        }
+    }
+}
+
+/// A condition on a row of `pg_class`: it became a partition after the transaction that created it.
+pub fn is_attached(table: &str) -> String {
+    format!(
+        "EXISTS (SELECT FROM pg_inherits i JOIN pg_type y ON y.oid = {table}.reltype \
+           WHERE inhrelid = {table}.oid AND NOT i.xmin = y.xmin)"
+    )
+}
+
+/// The digits after the point that a `numeric` keeps. Its modifier has them in 11 bits with a sign.
+pub fn scale(modifier: i32) -> i32 {
+    if modifier < 4 { i32::MAX } else { (((modifier - 4) & 0x7ff) ^ 0x400) - 0x400 }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+
+    /// A table with a column for each letter, in which `-` is a dropped one.
+    pub fn shape(names: &str) -> Shape {
+        let live = (1..).zip(names.chars()).filter(|(_, name)| *name != '-');
+        let columns = live.map(|(number, name)| Column { number, name: name.into(), ..Column::default() }).collect();
+        Shape { columns, last_number: names.len() as i16, has_identity: true, ..Shape::default() }
+    }
+
+    #[test]
+    fn columns_are_identified_between_two_shapes() {
+        for (known, streamed, current, expected) in [
+            ("ab", "ab", "ax", Some(vec![1, 2])),
+            ("ab", "ba", "ba", Some(vec![1, 2])),
+            ("ab", "axc", "aycd", Some(vec![1, 2, 3])),
+            ("abc", "ab", "a-b", Some(vec![1, 3])),
+            ("abc", "ac", "abc", Some(vec![1, 3])),
+            ("ab", "ax", "a-y", None),
+        ] {
+            let relation = shape(streamed).relation(|_| true);
+            let shapes = [known, current].map(shape);
+            let found = Shape::resolve(&relation, Some(&shapes[0]), Some(&shapes[1]));
+            assert_eq!(found.map(|(_, numbers)| numbers), expected, "{known} {streamed} {current}");
+        }
+    }
+
+    #[test]
+    fn only_a_wider_type_keeps_all_values() {
+        let numeric = |precision: i32, scale: i32| (NUMERIC, (precision << 16 | scale) + 4);
+        for pair in [
+            [(INT4, -1), numeric(12, 2)],
+            [numeric(6, 2), numeric(10, 4)],
+            [numeric(6, 2), (NUMERIC, -1)],
+            [(VARCHAR, 14), (VARCHAR, -1)],
+            [(FLOAT4, -1), (FLOAT8, -1)],
+        ] {
+            let [narrow, wide] = pair.map(|(type_oid, modifier)| Column { type_oid, modifier, ..Column::default() });
+            assert!(narrow.widens_to(&wide) && !wide.widens_to(&narrow), "{pair:?}");
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! A periodic look at the catalog. It publishes new tables, reports what is not captured, and finds the migrations that
+//! no event trigger has logged.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_connect_api::{Error, Result, WarningKind};
+use highwater_connect_net::postgres::quote;
+use postgres_protocol::escape::escape_literal;
+
+use crate::catalog::{self, Listed, Scope};
+use crate::pgoutput::Lsn;
+use crate::settings::{Identity, SnapshotMode};
+use crate::shape::{Shape, is_attached};
+use crate::task::Shared;
+
+/// The captured tables at some moment between two positions.
+pub struct Survey {
+    start: Lsn,
+    /// The survey is ahead of the stream until that has reached this position.
+    pub end: Lsn,
+    shapes: Vec<Shape>,
+    /// The tables that may have had rows before they were published.
+    late: BTreeSet<u32>,
+}
+
+/// Why tables are not captured, by their names.
+pub type Problems = BTreeMap<String, Error>;
+
+impl Survey {
+    /// Reads the catalog, and shows what is not captured together with `problems`.
+    pub async fn take(shared: &mut Shared, mut problems: Problems) -> Result<Self> {
+        let Shared { connection, settings, publications, context, .. } = shared;
+        let position = "SELECT pg_current_wal_insert_lsn()";
+        let start = connection.query_one(position).await?.parse(0)?;
+        let wanted = catalog::tables(connection, settings, publications.candidates()).await?;
+        let published = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
+        let shapes = Shape::read(connection, published.iter().map(|table| table.oid)).await?;
+        let names = catalog::literals(&publications.names);
+        let sql = format!(
+            "SELECT prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname IN ({names}) \
+             UNION SELECT c.oid FROM pg_class c WHERE c.relispartition AND {} \
+               AND NOT EXISTS (SELECT FROM pg_publication WHERE pubname IN ({names}) AND puballtables)",
+            is_attached("c")
+        );
+        let late = connection.query(&sql).await?.iter().map(|row| row.parse(0)).collect::<Result<_>>()?;
+        let end = connection.query_one(position).await?.parse(0)?;
+
+        for table in &wanted {
+            let problem = if published.binary_search_by_key(&table.oid, |table| table.oid).is_err() {
+                Error::config(format_args!("table {table} is not in publication {}", settings.publication))
+                    .with_remedy("Add it, or leave it out with table.include.list.")
+            } else if !table.has_identity {
+                Error::config(format_args!("updates and deletes of {table} are not captured"))
+                    .with_remedy("Give it a primary key that is not deferrable, or REPLICA IDENTITY FULL.")
+            } else {
+                continue;
+            };
+            problems.entry(table.to_string()).or_insert(problem);
+        }
+        problems.extend(catalog::missing(settings, &[wanted, published].concat())?);
+
+        context.warnings.retain(WarningKind::UncapturedTable, |table| problems.contains_key(table));
+        for (table, problem) in &problems {
+            context.warnings.raise(WarningKind::UncapturedTable, table, problem);
+        }
+        Ok(Self { start, end, shapes, late })
+    }
+
+    /// Adds the tables that the history lacks, without waiting for the stream. `gap` is why they need a snapshot.
+    pub fn adopt(&self, shared: &mut Shared, gap: Option<&str>) {
+        for shape in &self.shapes {
+            if shared.history.entry(shape.oid).is_some() {
+                continue;
+            }
+            shared.history.observe(shape.clone(), self.start, None, &shared.settings.columns);
+            if let Some(reason) = gap {
+                shared.history.note_gap(shape.oid, reason, false);
+            }
+        }
+    }
+
+    /// Compares the survey with the history. The stream must have reached [`Self::end`].
+    pub fn apply(self, shared: &mut Shared) {
+        let Shared { history, settings, newly_published, .. } = shared;
+        let captured = self.shapes.iter().map(|shape| shape.oid).collect();
+        for shape in self.shapes {
+            let oid = shape.oid;
+            let is_new = history.entry(oid).is_none();
+            history.observe(shape, self.start, None, &settings.columns);
+
+            let is_ours = newly_published.remove(&oid);
+            if is_ours || is_new && self.late.contains(&oid) {
+                let is_initial = is_ours && is_new && settings.snapshot_mode != SnapshotMode::NoData;
+                history.note_gap(oid, "it may have changed before it was published", is_initial);
+            }
+        }
+        history.retain(&captured, self.start);
+    }
+}
+
+/// Brings the publications up to date. A table that cannot be published does not hold up the others.
+pub async fn publish(shared: &mut Shared) -> Result<Problems> {
+    let mut problems = set_identities(shared).await?;
+    let Shared { connection, settings, publications, newly_published, .. } = shared;
+
+    // In one view, a migration and what the trigger has done about it are visible together.
+    connection.query("BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
+    let tables = catalog::tables(connection, settings, publications.candidates()).await?;
+    let updates = publications.updates(connection, settings, &tables).await?;
+    connection.query("COMMIT").await?;
+
+    for (table, update) in updates {
+        let outcome = async { connection.query(&update?).await };
+        if let Err(error) = outcome.await {
+            problems.insert(table.to_string(), error.about(format_args!("cannot publish {table}")));
+        } else {
+            newly_published.insert(table.oid);
+        }
+    }
+    Ok(problems)
+}
+
+/// Applies `replica.identity.autoset.values`.
+async fn set_identities(shared: &mut Shared) -> Result<Problems> {
+    let Shared { connection, settings, .. } = shared;
+    let mut problems = Problems::new();
+    if settings.identities.is_empty() {
+        return Ok(problems);
+    }
+
+    for table in catalog::tables(connection, settings, shared.publications.candidates()).await? {
+        let name = table.to_string();
+        let Some((_, identity)) = settings.identities.iter().find(|(pattern, _)| pattern.matches(&name)) else {
+            continue;
+        };
+        let (differing, clause) = identity_change(&table, identity);
+        for row in connection.query(&differing).await? {
+            let sql = format!("ALTER TABLE ONLY {} REPLICA IDENTITY {clause}", row.text(0));
+            if let Err(error) = connection.query(&sql).await {
+                problems.insert(name.clone(), error.about(format_args!("cannot set the replica identity of {name}")));
+            }
+        }
+    }
+    Ok(problems)
+}
+
+/// Fails if the changes of a table would lack its primary key, unless the configuration accepts that.
+pub async fn check_keys(shared: &mut Shared) -> Result<()> {
+    let Shared { connection, settings, publications, .. } = shared;
+    if settings.config.properties().get("errors.tolerance").is_some_and(|value| value.eq_ignore_ascii_case("all")) {
+        return Ok(());
+    }
+
+    let tables = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
+    for shape in Shape::read(connection, tables.iter().map(|table| table.oid)).await? {
+        let name = shape.qualified_name();
+        if let Some((problem, remedy)) = shape.key_problem().filter(|_| settings.key_columns(&name).is_none()) {
+            return Err(Error::config(format_args!("table {name} {problem}")).with_remedy(remedy));
+        }
+    }
+    Ok(())
+}
+
+/// A query for those of a table and its partitions that lack the identity, and the clause that sets it.
+fn identity_change(table: &Listed, identity: &Identity) -> (String, String) {
+    let oid = table.oid;
+    let lacking = |code: char| {
+        format!(
+            "oid IN (SELECT {oid}::oid UNION SELECT relid FROM pg_partition_tree({oid})) AND relreplident <> '{code}'"
+        )
+    };
+    let (condition, clause) = match identity {
+        Identity::Default => (lacking('d'), "DEFAULT".to_owned()),
+        Identity::Full => (lacking('f'), "FULL".to_owned()),
+        Identity::Nothing => (lacking('n'), "NOTHING".to_owned()),
+        Identity::Index(index) => {
+            let condition = format!(
+                "oid = {oid} AND NOT EXISTS (SELECT FROM pg_index JOIN pg_class i ON i.oid = indexrelid \
+                   WHERE indrelid = {oid} AND indisreplident AND i.relname = {})",
+                escape_literal(index)
+            );
+            (condition, format!("USING INDEX {}", quote(index)))
+        }
+    };
+    (format!("SELECT oid::regclass FROM pg_class WHERE {condition}"), clause)
+}

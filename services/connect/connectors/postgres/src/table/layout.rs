@@ -1,0 +1,160 @@
+//! Which columns a table's records have, as of one position of the stream.
+//!
+//! A key is whole or absent: a key without one of its columns would merge different rows.
+
+use highwater_connect_api::{Pattern, WarningKind, Warnings};
+
+use crate::history::Entry;
+use crate::pgoutput::{Relation, ReplicaIdentity};
+use crate::settings::Settings;
+use crate::shape::{KeyProblem, Shape};
+use crate::types::syntax;
+
+/// A relation, with what the history and the catalog add to it.
+pub struct Layout<'a> {
+    pub relation: &'a Relation,
+    /// The number of each column, if the relation could be matched with a shape.
+    pub numbers: Option<Vec<i16>>,
+    /// That shape, or else the nearest.
+    shape: Option<&'a Shape>,
+    entry: Option<&'a Entry>,
+    settings: &'a Settings,
+    name: String,
+}
+
+impl<'a> Layout<'a> {
+    pub fn new(
+        relation: &'a Relation,
+        entry: Option<&'a Entry>,
+        current: Option<&'a Shape>,
+        settings: &'a Settings,
+    ) -> Self {
+        let known = entry.map(|entry| &entry.shape);
+        let (shape, numbers) = Shape::resolve(relation, known, current).unzip();
+        let name = format!("{}.{}", relation.schema, relation.name);
+        Self { relation, numbers, shape: shape.or(known).or(current), entry, settings, name }
+    }
+
+    /// The number of the column at `index`. It is a guess by the name if the relation matches no shape.
+    pub fn number(&self, index: usize) -> Option<i16> {
+        if let Some(numbers) = &self.numbers {
+            return Some(numbers[index]);
+        }
+        let name = &self.relation.columns[index].name;
+        Some(self.shape?.columns.iter().find(|column| column.name == *name)?.number)
+    }
+
+    pub fn is_required(&self, index: usize) -> bool {
+        let column = self.number(index).and_then(|number| self.shape?.column(number));
+        self.is_marked(index) || column.is_some_and(|column| column.is_required)
+    }
+
+    /// The text of the value that a column has in the rows that are older than the column.
+    pub fn missing(&self, index: usize) -> Option<String> {
+        let column = self.shape?.column(self.number(index)?)?;
+        syntax::items(column.missing.as_ref()?)?.pop()?
+    }
+
+    /// Whether the filters allow a column. A rename neither reveals nor removes one.
+    pub fn is_captured(&self, index: usize) -> bool {
+        self.settings.columns.allows_column(&self.name, self.names(index))
+    }
+
+    /// The places of the key's columns in a row.
+    pub fn key(&self, warnings: &Warnings) -> Vec<usize> {
+        let (key, problem) = match self.settings.key_columns(&self.name) {
+            Some(patterns) => self.custom_key(patterns),
+            None => self.own_key(),
+        };
+        match problem {
+            Some((problem, remedy)) => {
+                warnings.raise(WarningKind::Other, &self.name, format!("Table {} {problem}. {remedy}", self.name));
+            }
+            None => warnings.clear(WarningKind::Other, &self.name),
+        }
+        key
+    }
+
+    /// The columns that the filters allow and that PostgreSQL does not send.
+    pub fn generated(&self) -> impl Iterator<Item = &str> {
+        let columns = self.shape.into_iter().flat_map(|shape| &shape.columns);
+        let unsent = columns.filter(|column| column.is_generated && self.index(column.number).is_none());
+        unsent
+            .map(|column| column.name.as_str())
+            .filter(|name| self.settings.columns.allows_column(&self.name, [*name]))
+    }
+
+    fn custom_key(&self, patterns: &[Pattern]) -> (Vec<usize>, Option<KeyProblem>) {
+        let position = |index| patterns.iter().position(|pattern| self.names(index).any(|name| pattern.matches(name)));
+        let mut key: Vec<_> = self.indexes().filter(|index| position(*index).is_some()).collect();
+        key.sort_by_key(|index| position(*index));
+
+        let is_found = |pattern: &Pattern| key.iter().any(|index| self.names(*index).any(|name| pattern.matches(name)));
+        if !patterns.iter().all(is_found) {
+            let problem = "lacks a column of message.key.columns, so its records have no key";
+            return (Vec::new(), Some((problem, "Correct that key.")));
+        }
+        let is_logged = key.iter().all(|index| self.relation.columns[*index].is_identity);
+        let problem = "does not log the columns of message.key.columns for old rows, so its deletes have no key";
+        (key, (!is_logged).then_some((problem, "Set its REPLICA IDENTITY to FULL.")))
+    }
+
+    fn own_key(&self) -> (Vec<usize>, Option<KeyProblem>) {
+        let mut marked: Vec<_> = self.indexes().filter(|index| self.is_marked(*index)).collect();
+        let Some(shape) = self.shape else { return (marked, None) };
+        let primary: Option<Vec<_>> = shape.primary_key.iter().map(|number| self.index(*number)).collect();
+        let is_unsent = |number: &i16| {
+            let is_generated = shape.column(*number).is_some_and(|column| column.is_generated);
+            self.index(*number).is_none() && (is_generated || self.has_only_columns_of(&marked, shape.key()))
+        };
+
+        // The stream's marks are exact, whereas the shape may be older or newer without the event trigger.
+        let key = match primary {
+            primary if marked.is_empty() => primary,
+            Some(primary) if self.relation.identity == ReplicaIdentity::Index && is_within(&primary, &marked) => {
+                Some(primary)
+            }
+            _ if shape.key().iter().any(is_unsent) => None,
+            _ if self.would_reveal(&marked, shape) => None,
+            _ => {
+                marked.sort_by_key(|index| shape.key().iter().position(|number| self.number(*index) == Some(*number)));
+                Some(marked)
+            }
+        };
+        let problem = "has a key column that is not captured, so its records have no key";
+        let missing = key.is_none().then_some((problem, "Capture that column, or set message.key.columns."));
+        (key.unwrap_or_default(), shape.key_problem().or(missing))
+    }
+
+    /// Whether an identity index would bring an excluded column into the key in place of the primary key.
+    fn would_reveal(&self, marked: &[usize], shape: &Shape) -> bool {
+        let is_substitute = self.relation.identity == ReplicaIdentity::Index && !shape.primary_key.is_empty();
+        is_substitute && !marked.iter().all(|index| self.is_captured(*index))
+    }
+
+    fn has_only_columns_of(&self, indexes: &[usize], key: &[i16]) -> bool {
+        indexes.iter().all(|index| self.number(*index).is_some_and(|number| key.contains(&number)))
+    }
+
+    /// Whether the stream says that a column belongs to the index of the replica identity.
+    fn is_marked(&self, index: usize) -> bool {
+        self.relation.identity != ReplicaIdentity::Full && self.relation.columns[index].is_identity
+    }
+
+    fn names(&self, index: usize) -> impl Iterator<Item = &str> {
+        let former = self.entry.zip(self.number(index)).into_iter().flat_map(|(entry, number)| entry.names(number));
+        former.chain([self.relation.columns[index].name.as_str()])
+    }
+
+    fn index(&self, number: i16) -> Option<usize> {
+        self.indexes().find(|index| self.number(*index) == Some(number))
+    }
+
+    fn indexes(&self) -> std::ops::Range<usize> {
+        0..self.relation.columns.len()
+    }
+}
+
+fn is_within(key: &[usize], columns: &[usize]) -> bool {
+    !key.is_empty() && key.iter().all(|index| columns.contains(index))
+}
