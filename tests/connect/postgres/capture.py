@@ -54,6 +54,12 @@ class Capture:
             return any(all(phrase in task.get("trace", "") for phrase in phrases) for task in tasks)
         wait_for(lambda: f"{phrases} in {self.worker.status('db')}", explained)
 
+    def expect_warnings(self, kind: str, subjects: set[str]) -> None:
+        def found() -> list[set[str]]:
+            running = [task for task in self.worker.status("db").get("tasks", []) if task["state"] == "RUNNING"]
+            return [{it["subject"] for it in task.get("warnings", []) if it["kind"] == kind} for task in running]
+        wait_for(lambda: f"{kind} for {subjects} in {self.worker.status('db')}", lambda: found() == [subjects])
+
     @contextmanager
     def load(self, *writers):
         """Calls each function again and again, with a connection of its own."""

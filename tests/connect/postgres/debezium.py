@@ -43,7 +43,8 @@ def normalized(message, prefix):
         fields.update({"id": fields["id"].split(":")[0]} if fields else {})
     if payload.get("data_collections"):
         payload["data_collections"].sort(key=str)
-    return {"key": key, "value": value, "headers": {name: parse(data) for name, data in message.headers() or []}}
+    headers = {name: parse(data) for name, data in message.headers() or [] if not name.startswith("__highwater.")}
+    return {"key": key, "value": value, "headers": headers}
 
 
 def differences(ours, javas, path=""):
@@ -110,7 +111,7 @@ def take_over(it, settings, is_time_to_kill):
     ids = Counter(event["after"]["id"] for event in events)
     assert set(ids) == {id for (id,) in it.sql("SELECT id FROM items")}, "rows are lost"
     assert [event["op"] for event in events].count("r") == 1, "the snapshot was repeated"
-    javas = sum(bool(message.headers()) for message in messages)
+    javas = sum("__highwater.columns" not in dict(message.headers()) for message in messages)
     print(f"postgres: Debezium wrote {javas} of {len(messages)} records, and {len(messages) - len(ids)} are repeated")
     return ids, javas
 

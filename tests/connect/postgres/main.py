@@ -5,7 +5,9 @@ import time
 import traceback
 from contextlib import ExitStack
 
+import certificates
 import debezium
+import migrations
 import operation
 import pasted
 import snapshot
@@ -25,7 +27,8 @@ def has_passed(check):
 
 
 def main():
-    checks = [*pasted.CHECKS, *operation.CHECKS, *snapshot.CHECKS, *debezium.CHECKS]
+    checks = [check for part in (pasted, operation, migrations, certificates, snapshot, debezium)
+              for check in part.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"
     sys.exit([has_passed(check) for check in checks].count(False))

@@ -17,7 +17,8 @@ def bad_input_names_its_cause_and_remedy(it):
         ({"database.dbname": "absent"}, ['"absent" does not exist']),
         ({"database.user": "reader"}, ["replication role", "Grant this privilege"]),
         ({"database.user": "streamer"}, ["cannot create the publication", "autocreate.mode=filtered"]),
-        ({"table.include.list": "public.itmes"}, ["no table public.itmes", "correct table.include.list"]),
+        ({"table.include.list": "public.itmes", "snapshot.mode": "initial_only"},
+         ["no table public.itmes", "correct table.include.list"]),
         ({"publication.autocreate.mode": "disabled"}, ["publication dbz_publication does not exist", "Create it"]),
     ]:
         it.start(keys)

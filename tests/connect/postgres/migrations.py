@@ -1,0 +1,150 @@
+"""Records follow their table as of each change, and a migration that changes rows unlogged is reported."""
+
+import json
+
+from capture import Capture
+from servers import consume, wait_for, wait_for_messages
+
+QUICK = {"status.update.interval.ms": 500, "skipped.operations": "none"}
+COLUMNS = "(id int PRIMARY KEY, n int NOT NULL, note text)"
+REKEY = "ALTER TABLE {0} DROP CONSTRAINT {0}_pkey; %s; ALTER TABLE {0} ADD PRIMARY KEY (id, n)"
+# Each table's migration, as a list of transactions. Tables whose names start with `p_` are partitioned.
+LOGGED = {
+    "widened": ["ALTER TABLE {0} ALTER n TYPE bigint"],
+    "replaced": ["ALTER TABLE {0} DROP note, ADD note text"],
+    "rekeyed": [REKEY % "SELECT 1"],
+    "vacuumed": ["VACUUM FULL {0}"],
+    "p_extended": ["CREATE TABLE {0}_2 PARTITION OF {0} DEFAULT", "INSERT INTO {0} VALUES (2, 2)"],
+    "p_emptied": ["TRUNCATE {0}", "ALTER TABLE {0} ALTER n TYPE bigint"],
+    "p_rekeyed": [REKEY % "SELECT 1"],
+}
+UNLOGGED = {
+    "filled": ["ALTER TABLE {0} ADD more int DEFAULT 7"],
+    "recomputed": ["ALTER TABLE {0} ALTER n TYPE int USING n + 1"],
+    "converted": ["ALTER TABLE {0} ALTER n TYPE text"],
+    "unkeyed": [REKEY % "DELETE FROM {0}"],
+    "relabelled": ["CREATE TYPE size AS ENUM ('s'); ALTER TABLE {0} ADD size size", "UPDATE {0} SET size = 's'",
+                   "ALTER TYPE size RENAME VALUE 's' TO 'small'"],
+    "p_attached": ["CREATE TABLE {0}_2 (LIKE {0}); INSERT INTO {0}_2 VALUES (2, 2)",
+                   "ALTER TABLE {0} ATTACH PARTITION {0}_2 DEFAULT"],
+    "p_dropped": ["DROP TABLE {0}_1"],
+    "p_truncated": ["TRUNCATE {0}", "INSERT INTO {0} VALUES (1, 1)", "TRUNCATE {0}_1",
+                    "ALTER TABLE {0} ALTER n TYPE bigint"],
+}
+
+
+def rows_in_topic(it: Capture, table: str) -> list[dict]:
+    rows = {}
+    for event in it.events(table):
+        if event["op"] == "t":
+            rows.clear()
+        else:
+            rows[event["after"]["id"]] = event["after"]
+    return [rows[key] for key in sorted(rows)]
+
+
+def unlogged_changes_are_reported_and_repaired(it: Capture) -> None:
+    keys = QUICK | {"publish.via.partition.root": True}
+    for table in LOGGED | UNLOGGED:
+        parts = f"PARTITION BY LIST (id); CREATE TABLE {table}_1 PARTITION OF {table} FOR VALUES IN (1)"
+        it.sql(f"CREATE TABLE {table} {COLUMNS} {parts * table.startswith('p_')}; INSERT INTO {table} VALUES (1, 1)")
+    it.start(keys)
+    it.expect("p_truncated", [("r", 1)])
+    it.stop()
+
+    for table, transactions in (LOGGED | UNLOGGED).items():
+        for transaction in transactions:
+            it.sql(transaction.format(table))
+    for _ in range(2):
+        it.resume()
+        it.expect_warnings("snapshot_needed", {f"public.{table}" for table in UNLOGGED})
+        it.stop()
+
+    it.start(keys | {"snapshot.mode": "when_needed"})
+    it.resume()
+    for table in UNLOGGED:
+        rows = [row for (row,) in it.sql(f"SELECT to_json(t) FROM {table} t ORDER BY id")]
+        wait_for(f"{rows} in {table}", lambda table=table, rows=rows: rows_in_topic(it, table) == rows)
+    it.expect_warnings("snapshot_needed", set())
+    it.expect("widened", [("r", 1)])
+    assert not consume(it.bootstrap, "db.message")
+
+
+def keys_and_filters_follow_the_table_as_of_the_change(it: Capture) -> None:
+    it.sql("CREATE TABLE t (id int PRIMARY KEY, code int NOT NULL UNIQUE, pin text);"
+           "ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t SELECT n, -n, 'hidden' FROM generate_series(1, 4) n")
+    it.start({"column.blacklist": "public.t.pin", "tombstones.on.delete": False})
+    wait_for_messages(it.bootstrap, "db.public.t", 4)
+    it.stop()
+
+    migrations = ["RENAME pin TO digits", "RENAME id TO item", "DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (code, item)",
+                  "REPLICA IDENTITY USING INDEX t_code_key"]
+    for number, migration in enumerate(migrations, 1):
+        it.sql(f"ALTER TABLE t {migration}; DELETE FROM t WHERE code = -{number}")
+    it.sql("DROP TABLE t")
+    it.resume()
+
+    messages = wait_for_messages(it.bootstrap, "db.public.t", 8)
+    keys = [json.loads(message.key()) for message in messages[4:]]
+    assert keys == [{"id": 1}, {"item": 2}, {"code": -3, "item": 3}, {"code": -4}], keys
+    assert json.loads(dict(messages[-1].headers())["__highwater.columns"])["ids"] == {"item": 1, "code": 2}
+    assert not any(b"hidden" in message.value() for message in messages)
+
+
+def a_new_connector_rejects_keys_that_are_not_logged(it: Capture) -> None:
+    it.sql("CREATE TABLE computed (id int, twice int GENERATED ALWAYS AS (id * 2) STORED, PRIMARY KEY (id, twice));"
+           "CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); INSERT INTO deferred VALUES (1)")
+    for table, cause in [("computed", "generated column"), ("deferred", "deferrable")]:
+        it.start({"table.include.list": f"public.{table}"})
+        it.expect_failure(cause, "FULL")
+
+    it.start({"table.include.list": "public.deferred", "replica.identity.autoset.values": "public.*:FULL"})
+    it.expect("deferred", [("r", 1)])
+    it.sql("DELETE FROM deferred")
+    it.expect("deferred", [("r", 1), ("d", 1)])
+
+
+def an_owner_without_the_trigger_captures_later_tables(it: Capture) -> None:
+    it.sql("CREATE ROLE app LOGIN REPLICATION PASSWORD 'secret'; GRANT CREATE ON DATABASE postgres TO app")
+    it.start(QUICK | {"database.user": "app", "publication.autocreate.mode": "filtered",
+                      "table.include.list": "public.later"})
+    it.expect_warnings("uncaptured_table", {"public.later"})
+
+    it.sql(f"CREATE TABLE later {COLUMNS}; ALTER TABLE later OWNER TO app; INSERT INTO later VALUES (1, 1)")
+    it.expect("later", [("r", 1)])
+    it.expect_warnings("uncaptured_table", set())
+    it.sql("UPDATE later SET n = 2; ALTER TABLE later RENAME id TO item; ALTER TABLE later ADD more int DEFAULT 7")
+    it.expect("later", [("r", 1), ("u", 1)])
+    it.expect_warnings("snapshot_needed", {"public.later"})
+
+
+def the_snapshot_has_only_what_is_published_and_granted(it: Capture) -> None:
+    it.sql(f"CREATE TABLE t {COLUMNS}; INSERT INTO t VALUES (1, 0, 'hidden'), (2, 1, 'hidden');"
+           "CREATE ROLE app LOGIN REPLICATION PASSWORD 'secret'; GRANT SELECT (id, n) ON t TO app;"
+           "CREATE PUBLICATION dbz_publication FOR TABLE t (id, n) WHERE (n > 0)")
+    it.start({"database.user": "app"})
+    it.expect("t", [("r", 2)])
+    it.sql("INSERT INTO t VALUES (3, 1, 'hidden')")
+    it.expect("t", [("r", 2), ("c", 3)])
+    assert rows_in_topic(it, "t") == [{"id": 2, "n": 1}, {"id": 3, "n": 1}]
+
+
+def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
+    """Earlier releases listed every table, by a trigger with the publication's name."""
+    it.sql(f"CREATE TABLE t {COLUMNS}; CREATE TABLE other {COLUMNS}; INSERT INTO t VALUES (1, 1);"
+           "CREATE PUBLICATION dbz_publication FOR TABLE t, other; CREATE SCHEMA highwater;"
+           "CREATE PUBLICATION dbz_publication_inserts FOR ALL TABLES WITH (publish = 'insert, truncate');"
+           "CREATE FUNCTION highwater.dbz_publication() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END';"
+           "CREATE EVENT TRIGGER dbz_publication ON ddl_command_end EXECUTE FUNCTION highwater.dbz_publication()")
+    it.start(QUICK | {"table.include.list": "public.t"})
+    it.expect("t", [("r", 1)])
+    assert not it.sql("SELECT 1 FROM pg_event_trigger WHERE evtname = 'dbz_publication'")
+    it.sql(f"ALTER TABLE other SET UNLOGGED; CREATE TABLE new {COLUMNS}; ALTER TABLE new SET UNLOGGED")
+
+    it.sql("CREATE UNIQUE INDEX i ON t (id); ALTER TABLE t REPLICA IDENTITY USING INDEX i; DROP INDEX i; DELETE FROM t")
+    it.expect_warnings("uncaptured_table", {"public.t"})
+
+
+CHECKS = [unlogged_changes_are_reported_and_repaired, keys_and_filters_follow_the_table_as_of_the_change,
+          a_new_connector_rejects_keys_that_are_not_logged, an_owner_without_the_trigger_captures_later_tables,
+          the_snapshot_has_only_what_is_published_and_granted, a_publication_that_lists_all_tables_is_narrowed]
