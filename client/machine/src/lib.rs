@@ -162,6 +162,15 @@ impl Client {
         self.handle(now, Input::Timeout, out);
     }
 
+    /// Leaves decompression to a driver that budgets its memory.
+    ///
+    /// Each record of a [`Completion::Fetched`] then stands for one visible batch. Its value is the batch as it was
+    /// fetched, with an unverified checksum, and its offset is the first that is to be read of the batch.
+    #[doc(hidden)]
+    pub fn deliver_whole_batches(&mut self) {
+        self.consumer.decode = consumer::decode::split;
+    }
+
     /// Returns whether there may be something to send now.
     fn take(&mut self, now: Now, input: Input, out: &mut Outbox) -> bool {
         let arrival = match input {

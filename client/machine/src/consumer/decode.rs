@@ -20,6 +20,9 @@ pub struct Decoded {
     pub next_offset: Offset,
 }
 
+/// [`decode`] or [`split`].
+pub(crate) type Decode = fn(Bytes, Offset, Isolation, &[AbortedTransaction]) -> Result<Decoded, ConsumeError>;
+
 /// Decodes the records from `from` on. An incomplete last batch is left for the next fetch.
 ///
 /// # Errors
@@ -35,6 +38,31 @@ pub fn decode(
     for batch in Batches(bytes) {
         let result = batch.and_then(|(header, batch)| decoded.add(&header, &batch, from, &mut transactions));
         result.map_err(|error| ConsumeError::Damaged { offset: decoded.next_offset, reason: error.to_string() })?;
+    }
+    Ok(decoded)
+}
+
+/// Like [`decode`], with each visible batch as the value of one record.
+pub(crate) fn split(
+    bytes: Bytes,
+    from: Offset,
+    isolation: Isolation,
+    aborted: &[AbortedTransaction],
+) -> Result<Decoded, ConsumeError> {
+    let mut decoded = Decoded { records: Vec::new(), next_offset: from };
+    let mut transactions = Transactions::new(isolation, aborted);
+    for batch in Batches(bytes) {
+        let offset = decoded.next_offset;
+        let damaged = |error: BatchError| ConsumeError::Damaged { offset, reason: error.to_string() };
+        let (header, batch) = batch.map_err(damaged)?;
+        if transactions.hides(&header, &batch).map_err(damaged)? || header.next_offset() <= from.0 {
+            // The driver verifies only what it receives.
+            verify_crc(&batch).map_err(damaged)?;
+        } else {
+            let offset = header.base_offset.max(from.0);
+            decoded.records.push(Record { offset, value: Some(batch), ..Record::default() });
+        }
+        decoded.next_offset = offset.max(Offset(header.next_offset()));
     }
     Ok(decoded)
 }
@@ -169,6 +197,16 @@ mod tests {
         assert_eq!(seen, (vec!["other producer".to_owned(), "next transaction".to_owned()], 4));
         let all = values(&bytes, 0, Isolation::ReadUncommitted, &[(7, 0)]);
         assert_eq!(all.0.len(), 3);
+    }
+
+    #[test]
+    fn splitting_keeps_the_visible_batches_whole() {
+        let visible = batch(0, &["a", "b"]).build();
+        let bytes = [visible.clone(), transactional(2, 7, "aborted"), marker(3, 7, ControlType::Abort)].concat();
+        let aborted = [AbortedTransaction { producer_id: 7, first_offset: 2 }];
+        let found = split(bytes.into(), Offset(1), Isolation::ReadCommitted, &aborted).unwrap();
+        let records = vec![Record { offset: 1, value: Some(visible), ..Record::default() }];
+        assert_eq!(found, Decoded { records, next_offset: Offset(4) });
     }
 
     #[test]

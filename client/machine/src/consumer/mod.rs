@@ -47,6 +47,7 @@ pub(super) struct Consumer {
     /// The partitions that are not fetched.
     paused: BTreeSet<TopicPartition>,
     pub lane: Lane,
+    pub decode: decode::Decode,
 }
 
 /// A partition that is read.
@@ -95,6 +96,7 @@ impl Consumer {
             is_paused: false,
             paused: BTreeSet::new(),
             lane: Lane::Main,
+            decode: decode::decode,
         }
     }
 
@@ -316,7 +318,8 @@ impl Consumer {
             None => {
                 (assigned.failures, assigned.high_watermark) = (0, Some((broker, Offset(row.high_watermark))));
                 assigned.portable_start = None;
-                if let Err(error) = assigned.take(partition, want.offset, row, self.config.isolation, out) {
+                if let Err(error) = assigned.take(partition, want.offset, row, self.config.isolation, self.decode, out)
+                {
                     self.fail(partition, error, out);
                 }
             }
@@ -413,6 +416,7 @@ impl Assigned {
         from: Offset,
         row: PartitionData,
         isolation: Isolation,
+        decode: decode::Decode,
         out: &mut Outbox,
     ) -> Result<(), ConsumeError> {
         let high_watermark = Offset(row.high_watermark);
@@ -424,7 +428,7 @@ impl Assigned {
             Records::Inline(bytes) => bytes,
             Records::Null | Records::Gap { .. } => bytes::Bytes::new(),
         };
-        let decoded = decode::decode(bytes, from, isolation, row.aborted_transactions.as_deref().unwrap_or_default())?;
+        let decoded = decode(bytes, from, isolation, row.aborted_transactions.as_deref().unwrap_or_default())?;
         self.move_to(Place::At(decoded.next_offset));
         if !decoded.records.is_empty() {
             out.completions.push(Completion::Fetched {
