@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use highwater_console::Console;
-use highwater_http::{Request, Response, Stream};
+use highwater_http::{Method, Request, Response, Stream};
 use highwater_http_server::{BrowserPolicy, Config, Credentials, Rejection, Service};
 use highwater_registry::api;
 use highwater_rest::Proxy;
@@ -151,6 +151,12 @@ impl Service for Services {
             Some(proxy) => proxy.respond(request, self.tls.is_some()).await,
             None => self.registry.respond(request).await,
         }
+    }
+
+    /// A change through the proxy or the console can take several requests to brokers, and must not stop halfway.
+    fn is_cancellable(&self, request: &Request) -> bool {
+        let is_for_registry = self.console_for(request).is_none() && self.proxy_for(request).is_none();
+        is_for_registry || request.method == Method::Get
     }
 
     fn is_streamed(&self, request: &Request) -> bool {

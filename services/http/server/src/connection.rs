@@ -17,6 +17,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::body::SMALL_BODY_BYTES_MAX;
 use crate::slots::Slot;
+use crate::socket::{Hangup, Socket};
 use crate::{Config, Server, Service};
 
 /// The smallest read buffer that hyper accepts.
@@ -28,6 +29,7 @@ pub(crate) struct Connection<S> {
     pub(crate) address: IpAddr,
     pub(crate) certificates: Arc<[CertificateDer<'static>]>,
     pub(crate) slot: Arc<Slot>,
+    pub(crate) hangup: Hangup,
 }
 
 /// Serves a connection until it closes. Its errors are the client's, and are not reported.
@@ -35,8 +37,9 @@ pub(crate) async fn serve<S: Service>(server: Rc<Server<S>>, stream: TcpStream, 
     if stream.set_nodelay(true).is_err() {
         return;
     }
+    let (stream, hangup) = Socket::new(stream);
     let Some(tls) = server.service.tls() else {
-        return Connection { server, address, certificates: Arc::default(), slot }.run(stream).await;
+        return Connection { server, address, certificates: Arc::default(), slot, hangup }.run(stream).await;
     };
     let mut tls = Arc::unwrap_or_clone(tls);
     tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
@@ -47,7 +50,7 @@ pub(crate) async fn serve<S: Service>(server: Rc<Server<S>>, stream: TcpStream, 
     };
     let Ok(Ok(stream)) = outcome else { return };
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default().into();
-    Connection { server, address, certificates, slot }.run(stream).await;
+    Connection { server, address, certificates, slot, hangup }.run(stream).await;
 }
 
 impl<S: Service> Connection<S> {

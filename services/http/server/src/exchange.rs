@@ -43,9 +43,29 @@ impl<S: Service> Connection<S> {
             return self.stream(exchange, request, body).await;
         }
         match self.server.bodies.read(&mut body).await {
-            Ok((body, _share)) => self.send(exchange, service.respond(Request { body, ..request }).await, None),
+            Ok((body, _share)) => {
+                let response = self.respond(&mut exchange, Request { body, ..request }).await;
+                self.send(exchange, response, None);
+            }
             Err(failure) => self.send(exchange, self.fail(&failure), Some(body)),
         }
+    }
+
+    async fn respond(&self, exchange: &mut Exchange, request: Request) -> Response {
+        let service = &self.server.service;
+        if !service.is_cancellable(&request) {
+            return service.respond(request).await;
+        }
+        tokio::select! {
+            biased;
+            () = exchange.reply.closed() => {}
+            response = service.respond(request) => return response,
+            () = self.hangup.wait() => {}
+        }
+        self.fail(&Failure::new(
+            408,
+            "the request is cancelled, because the client has closed its side of the connection",
+        ))
     }
 
     /// The request with its caller and without its body, or the response to a request that does not reach the service.
@@ -114,6 +134,10 @@ impl<S: Service> Connection<S> {
         }
         if response.status != StatusCode::NO_CONTENT && rest.is_none() {
             builder = builder.header(CONTENT_LENGTH, response.body.len());
+        }
+        // By default, nginx holds chunks back until its buffer is full.
+        if rest.is_some() {
+            builder = builder.header("x-accel-buffering", "no");
         }
         if head.method == hyper::Method::HEAD {
             return builder.body(Either::Left(Full::default()));

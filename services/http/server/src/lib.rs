@@ -7,7 +7,7 @@
 //! Invariants:
 //! * Every request is authenticated, before its body is read, unless it is a GET of a public path without a body. A
 //!   stream is authenticated again at intervals.
-//! * A call to the service is never cancelled, and counts against the limits until it returns.
+//! * A call to the service counts against the limits until it ends. It is cancelled only if the service allows that.
 //! * A stream does not keep its connection from being evicted: it fails instead.
 //! * Every wait for a client has a timeout, and every buffer a maximum: see [`Config`].
 //!
@@ -21,6 +21,7 @@ mod credentials;
 mod exchange;
 mod pipe;
 mod slots;
+mod socket;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -77,6 +78,11 @@ pub trait Service: 'static {
 
     /// Responds to a request.
     fn respond(&self, request: Request) -> impl Future<Output = Response>;
+
+    /// Whether the future of [`respond`](Self::respond) is dropped when the client has gone.
+    fn is_cancellable(&self, _request: &Request) -> bool {
+        false
+    }
 
     /// Whether a request, whose body is not read yet, goes to [`stream`](Self::stream) instead.
     fn is_streamed(&self, _request: &Request) -> bool {

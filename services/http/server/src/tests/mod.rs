@@ -107,6 +107,10 @@ impl Service for Echo {
         Response::new(200, "text/plain", text)
     }
 
+    fn is_cancellable(&self, request: &Request) -> bool {
+        request.query == "cancellable"
+    }
+
     fn is_streamed(&self, request: &Request) -> bool {
         request.path.starts_with("/stream/")
     }

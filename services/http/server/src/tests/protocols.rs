@@ -144,6 +144,16 @@ fn a_reset_stream_counts_until_the_service_has_finished_it() {
     assert!(client.request(3, ["GET", "localhost", "/"], "").data(3).starts_with("error: too many requests"));
 }
 
+#[test]
+fn the_end_of_the_clients_input_cancels_a_slow_request_but_no_quick_one() {
+    let server = Fixture::start(patient());
+    for (path, status) in [("/", 200), ("/hold", 408)] {
+        let mut client = server.send(format!("GET {path}?cancellable HTTP/1.1\r\n\r\n"));
+        client.0.get_ref().shutdown(std::net::Shutdown::Write).unwrap();
+        assert_eq!(client.response().status, status);
+    }
+}
+
 /// A server and a client that use and trust the same certificate.
 fn tls() -> (Arc<ServerConfig>, ClientConfig) {
     let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();

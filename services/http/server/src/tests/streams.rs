@@ -30,6 +30,14 @@ fn open(server: &Fixture, head: &str) -> Client<std::net::TcpStream> {
 }
 
 #[test]
+fn only_a_streamed_response_turns_a_proxys_buffering_off() {
+    let server = Fixture::start(patient());
+    let streamed = server.send("GET /stream/quiet HTTP/1.1\r\n\r\n").head();
+    assert_eq!(streamed.headers.get("x-accel-buffering"), Some("no"));
+    assert_eq!(server.get("").headers.get("x-accel-buffering"), None);
+}
+
+#[test]
 fn a_stream_is_full_duplex_and_leaves_its_connection_usable() {
     let server = Fixture::start(Config { body_bytes_max: 1, ..patient() });
     let mut client = open(&server, ECHO);
