@@ -15,6 +15,9 @@ use crate::services;
 const NO_THREAD_PANICS: [&str; 3] =
     ["OS can't spawn worker thread", "failed to spawn thread", "failed to allocate an alternative stack"];
 
+/// The beginnings of the names of the threads that run the services and their jobs.
+const SERVICE_THREADS: [&str; 2] = [services::THREAD, "registry"];
+
 /// With less free address space, an abort is attributed to its limit. Other threads may free some meanwhile.
 const EXHAUSTED_BYTES: usize = 256 << 20;
 
@@ -61,7 +64,8 @@ pub fn end_on_panic() {
             exit_exhausted("cannot create a thread");
         }
         report(panic);
-        if std::thread::current().name() != Some(services::THREAD) {
+        let is_service = |name: &str| SERVICE_THREADS.iter().any(|prefix| name.starts_with(prefix));
+        if !std::thread::current().name().is_some_and(is_service) {
             std::process::abort();
         }
     }));

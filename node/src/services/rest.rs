@@ -41,6 +41,10 @@ impl Host for ProxyHost {
         tokio::task::spawn_local(task);
     }
 
+    fn offload(&self, job: Box<dyn FnOnce() + Send>) {
+        tokio::task::spawn_blocking(job);
+    }
+
     fn own_address(&self) -> Address {
         connections::own_address()
     }

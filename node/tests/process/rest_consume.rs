@@ -184,6 +184,33 @@ fn values(records: &Value) -> Value {
 }
 
 #[test]
+fn keys_can_have_a_format_of_their_own() {
+    let (_fixture, client) = start("1", "");
+    let record = json!({"key": STANDARD.encode("plain"), "value": STANDARD.encode("[1]")});
+    assert_eq!(client.send("POST /topics/t", json!({"records": [record]})).0, 200);
+
+    let consumer =
+        client.create("g", json!({"format": "json", "key.format": "string", "auto.offset.reset": "earliest"}));
+    consumer.ok("POST /subscription", json!({"topics": ["t"]}));
+    let records = consumer.take(1);
+    assert_eq!((column(&records, "key"), values(&records)), (json!(["plain"]), json!([[1]])));
+    assert_eq!(client.send("POST /consumers/g", json!({"key.format": "xml"})).1["error_code"], 42204);
+}
+
+#[test]
+fn a_request_whose_caller_has_gone_takes_no_records() {
+    let (fixture, client) = start("1", "");
+    let consumer = client.subscribe("g", true);
+    let mut stream = TcpStream::connect(&client.address).unwrap();
+    write!(stream, "GET {}/records?timeout=30000 HTTP/1.0\r\nHost: localhost\r\n\r\n", consumer.path).unwrap();
+    stream.shutdown(std::net::Shutdown::Write).unwrap();
+    assert!(std::io::read_to_string(stream).unwrap().starts_with("HTTP/1.0 408"));
+
+    produce(&fixture, "1\n");
+    assert_eq!(values(&consumer.take(1)), json!([1]));
+}
+
+#[test]
 fn a_head_request_takes_no_records() {
     let (_fixture, client) = start("1", "1\n");
     let consumer = client.subscribe("g", true);

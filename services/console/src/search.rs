@@ -19,11 +19,14 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_base::time::Instant;
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
 use highwater_http::Stream;
-use highwater_rest::internal::{Decoder, Failure, Session, fetch_failure};
+use highwater_rest::internal::{
+    Backlog, Decoder, Failure, FetchEvent, Fetcher, Session, decode_failure, fetch_failure,
+};
 use highwater_wire::records::Record;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -37,6 +40,8 @@ use crate::topics;
 const LIMIT_MAX: usize = 500;
 /// The most offsets in the windows of one round. A backward round reports its hits only at its end.
 const ROUND_OFFSETS_MAX: usize = 200_000;
+/// The largest key and value of a record that is returned whole.
+const WHOLE_BYTES_MAX: usize = 8 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// The time without a fetch after which a search fails.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
@@ -96,7 +101,7 @@ struct Window {
     /// Where it began.
     start: i64,
     /// The newest hits of a backward search, with their offsets.
-    kept: VecDeque<(i64, Value)>,
+    kept: VecDeque<(i64, Bytes)>,
     hits: usize,
 }
 
@@ -190,20 +195,25 @@ impl Search<'_> {
             Window { start: offsets.start, offsets, kept: VecDeque::new(), hits: 0 }
         };
         let mut windows: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (*index, window(left))).collect();
-        let mut session = self.session(&windows);
+        let mut fetcher = self.fetcher(&windows);
         while !windows.is_empty() {
-            let (partition, records, position) = match self.next(&mut session).await? {
-                Completion::Fetched { partition, records, .. } => (partition, records, 0),
-                Completion::ReachedEnd { partition, offset } => (partition, Vec::new(), offset.0),
-                Completion::ConsumeFailed { partition, error } => return Err(fetch_failure(&partition, &error).into()),
-                _ => continue,
+            let (partition, backlog, position) = match self.next(&mut fetcher).await? {
+                FetchEvent::Records(backlog) => (backlog.partition().clone(), Some(backlog), 0),
+                FetchEvent::Rejected(failure) => return Err(failure.into()),
+                FetchEvent::Other(Completion::ReachedEnd { partition, offset }) => (partition, None, offset.0),
+                FetchEvent::Other(Completion::ConsumeFailed { partition, error }) => {
+                    return Err(fetch_failure(&partition, &error).into());
+                }
+                FetchEvent::Other(_) => continue,
             };
             let index = partition.index.0;
             let Some(window) = windows.get_mut(&index) else { continue };
-            self.scan(index, window, &records, quota).await?;
+            if let Some(backlog) = backlog {
+                self.scan(&mut fetcher, window, backlog, quota).await?;
+            }
             self.advance(window, position);
             if window.offsets.is_empty() || !is_backward && window.hits == quota {
-                session.submit([Command::Unassign(partition)]);
+                fetcher.submit([Command::Unassign(partition)]);
                 self.close(index, windows.remove(&index).expect("it was just used")).await?;
             }
         }
@@ -211,7 +221,7 @@ impl Search<'_> {
     }
 
     /// A round has a session of its own, so that no fetch of the last one is taken for its own.
-    fn session(&self, windows: &BTreeMap<i32, Window>) -> Session {
+    fn fetcher(&self, windows: &BTreeMap<i32, Window>) -> Fetcher {
         let host = self.call.host();
         let mut config = Session::config(&**host);
         config.client_id = "console".to_owned();
@@ -222,41 +232,67 @@ impl Search<'_> {
         if self.query.from != Start::Live {
             config.consumer.fetch_wait_max = FETCH_WAIT;
         }
-        let mut session = Session::new(Rc::clone(host), &self.call.request.caller, &config);
-        session.submit(windows.iter().map(|(index, window)| Command::Assign {
+        let mut fetcher = Fetcher::new(&self.call.console.proxy, &self.call.request.caller, &config);
+        fetcher.submit(windows.iter().map(|(index, window)| Command::Assign {
             partition: TopicPartition::new(&self.query.topic, PartitionIndex(*index)),
             from: Position::Offset(Offset(window.start)),
         }));
-        session
+        fetcher
     }
 
     async fn scan(
         &mut self,
-        index: i32,
+        fetcher: &mut Fetcher,
         window: &mut Window,
-        records: &[Record],
+        mut backlog: Backlog,
         quota: usize,
     ) -> Result<(), Interruption> {
-        let (proxy, is_backward) = (Rc::clone(&self.call.console.proxy), self.query.from == Start::Newest);
-        for record in records {
-            if !is_backward && window.hits == quota {
-                break;
-            }
+        let is_backward = self.query.from == Start::Newest;
+        while !window.offsets.is_empty() && (is_backward || window.hits < quota) {
+            fetcher.wait_for_client(self.stream, &mut backlog).await.map_err(|_| Interruption::Disconnected)?;
+            let Some(record) = backlog.next(&self.call.console.proxy).await? else { break };
             let is_inside = window.offsets.contains(&record.offset);
             self.advance(window, record.offset.saturating_add(1));
-            if !is_inside || !self.filter.matches(&proxy, &mut self.decoder, record).await {
+            if !is_inside {
                 continue;
             }
-            let row = row::of(&proxy, &mut self.decoder, index, record, self.query.is_whole).await;
+
+            let line = self.line_of(backlog.partition().index.0, &record).await;
+            let Some(line) = line.map_err(|failure| decode_failure(backlog.partition(), record.offset, failure))?
+            else {
+                self.maybe_report().await?;
+                continue;
+            };
             window.hits += 1;
             if is_backward {
                 window.kept.pop_front_if(|_| window.hits > quota);
-                window.kept.push_back((record.offset, row));
+                window.kept.push_back((record.offset, line));
             } else {
-                self.hit(row).await?;
+                self.hit(line).await?;
             }
         }
         Ok(())
+    }
+
+    /// The line of the response for a record, if it is a hit.
+    async fn line_of(&mut self, index: i32, record: &Record) -> Result<Option<Bytes>, Failure> {
+        let proxy = &self.call.console.proxy;
+        let is_hit = self.filter.matches(proxy, &mut self.decoder, record).await;
+        self.decoder.finish_record()?;
+        if !is_hit {
+            return Ok(None);
+        }
+
+        let bytes: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();
+        if self.query.is_whole && bytes > WHOLE_BYTES_MAX {
+            let reason = format!("The record is too large: the console opens up to {WHOLE_BYTES_MAX} bytes");
+            return Err(Failure::new(422, format_args!("{reason}. Use highwater consume.")));
+        }
+        let row = row::of(proxy, &mut self.decoder, index, record, self.query.is_whole).await;
+        let _converted = self.decoder.finish_record()?;
+        let line = format!("{{\"record\":{row}}}\n");
+        drop(row);
+        Ok(Some(proxy.reserve_response(line.len()).await?.attach(line.into_bytes())))
     }
 
     fn advance(&mut self, window: &mut Window, position: i64) {
@@ -282,40 +318,50 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// The next completion. Reports progress meanwhile, which is also how a browser that has gone is noticed.
-    async fn next(&mut self, session: &mut Session) -> Result<Completion, Interruption> {
+    /// The next event. Reports progress meanwhile, which is also how a browser that has gone is noticed.
+    async fn next(&mut self, fetcher: &mut Fetcher) -> Result<FetchEvent, Interruption> {
         let host = Rc::clone(self.call.host());
         let deadline = host.now().mono + SILENCE_MAX;
         loop {
-            if self.report_at <= host.now().mono {
-                self.report_at = host.now().mono + PROGRESS_INTERVAL;
-                self.write(&json!({"scanned": self.scanned, "total": self.total})).await?;
-            }
+            self.maybe_report().await?;
             if self.query.from != Start::Live && deadline <= host.now().mono {
                 return Err(Failure::new(503, "A partition's leader does not respond.").into());
             }
             let mut timer = host.sleep_until(self.report_at);
-            let next = poll_fn(|context| match session.poll_next(context) {
-                Poll::Ready(completion) => Poll::Ready(Some(completion)),
+            let next = poll_fn(|context| match fetcher.poll_next(context) {
+                Poll::Ready(event) => Poll::Ready(Some(event)),
                 Poll::Pending => timer.as_mut().poll(context).map(|()| None),
             });
-            if let Some(completion) = next.await {
-                return Ok(completion);
+            if let Some(event) = next.await {
+                return Ok(event);
             }
         }
     }
 
-    async fn hit(&mut self, row: Value) -> Result<(), Interruption> {
+    async fn maybe_report(&mut self) -> Result<(), Interruption> {
+        let now = self.call.host().now().mono;
+        if now < self.report_at {
+            return Ok(());
+        }
+        self.report_at = now + PROGRESS_INTERVAL;
+        self.write(&json!({"scanned": self.scanned, "total": self.total})).await
+    }
+
+    async fn hit(&mut self, line: Bytes) -> Result<(), Interruption> {
         self.hits += 1;
-        self.write(&json!({"record": row})).await
+        self.send(line).await
     }
 
     async fn write(&mut self, line: &Value) -> Result<(), Interruption> {
+        self.send(format!("{line}\n").into()).await
+    }
+
+    async fn send(&mut self, line: Bytes) -> Result<(), Interruption> {
         if !std::mem::replace(&mut self.has_begun, true) {
             self.stream.begin(lines_head(200));
         }
         poll_fn(|context| self.stream.poll_writable(context)).await.map_err(|_| Interruption::Disconnected)?;
-        self.stream.write(format!("{line}\n").into());
+        self.stream.write(line);
         Ok(())
     }
 

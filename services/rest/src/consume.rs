@@ -2,17 +2,23 @@
 //!
 //! A handler in [`consumers`] parses a request and queues it in [`instances`]. The task of an [`instance`] serves it
 //! from its [`feed`]. [`partition`] has the reads without an instance.
+//! Both get a [`backlog`] from a [`fetcher`].
 
 mod api;
+mod backlog;
 mod cluster;
 mod consumers;
 mod feed;
+mod fetcher;
 mod instance;
 mod instances;
+mod page;
 mod partition;
 mod settings;
 
 pub(crate) use self::api::{ROUTES, SCHEMAS};
-pub use self::cluster::{Cluster, coordinator, fetch_failure};
+pub use self::backlog::Backlog;
+pub use self::cluster::{Cluster, coordinator, decode_failure, fetch_failure};
+pub use self::fetcher::{FetchEvent, Fetcher};
 pub(crate) use self::instances::Instances;
 pub use self::settings::format_name;

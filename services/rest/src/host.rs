@@ -31,6 +31,9 @@ pub trait Host {
     /// Runs a task in the background.
     fn spawn(&self, task: Task<'static, ()>);
 
+    /// Runs a job on another thread. If it panics, the process continues.
+    fn offload(&self, job: Box<dyn FnOnce() + Send>);
+
     /// The address at which a [`Transport`] reaches this broker.
     fn own_address(&self) -> Address;
 

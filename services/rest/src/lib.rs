@@ -13,11 +13,13 @@ mod call;
 mod consume;
 mod failure;
 mod host;
+mod memory;
 mod pool;
 mod produce;
 mod records;
 mod routes;
 mod session;
+mod workers;
 
 use std::rc::Rc;
 
@@ -28,14 +30,19 @@ use highwater_metadata::features;
 use self::call::Call;
 use self::failure::Failure;
 pub use self::host::{Host, Task, Transport};
+use self::memory::{Memory, Reservation};
 use self::pool::{Lease, Pool};
 use self::routes::{Handler, Operation};
+use self::workers::Workers;
 
 /// What the console shares with the proxy.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::consume::{Cluster, coordinator, fetch_failure, format_name};
+    pub use crate::consume::{
+        Backlog, Cluster, FetchEvent, Fetcher, coordinator, decode_failure, fetch_failure, format_name,
+    };
     pub use crate::failure::Failure;
+    pub use crate::memory::Reservation;
     pub use crate::pool::Lease;
     pub use crate::records::{Decoder, Format, Part};
     pub use crate::session::Session;
@@ -48,6 +55,8 @@ pub struct Proxy {
     pool: Rc<Pool>,
     instances: consume::Instances,
     schemas: records::Schemas,
+    memory: Memory,
+    workers: Workers,
 }
 
 impl Proxy {
@@ -55,6 +64,8 @@ impl Proxy {
     pub fn new(host: Rc<dyn Host>) -> Rc<Self> {
         let pool = Pool::new(Rc::clone(&host));
         Rc::new(Self {
+            memory: Memory::new(&host),
+            workers: Workers::new(Rc::clone(&host)),
             host,
             api: routes::api(),
             pool,
@@ -106,6 +117,14 @@ impl Proxy {
     /// Too many requests are in progress, or a broker of the cluster cannot act for a caller yet.
     pub fn session(&self, caller: &Caller) -> Result<Lease, Failure> {
         self.check_upgraded().and_then(|()| self.pool.lease(caller))
+    }
+
+    /// Waits for the memory of a response with records.
+    ///
+    /// # Errors
+    /// The response is too large, or other requests keep the memory for too long.
+    pub async fn reserve_response(&self, bytes: usize) -> Result<Reservation, Failure> {
+        self.memory.responses.reserve(bytes).await
     }
 
     /// The target of a request that any broker can handle. This one is preferred, so that a caller reads its own

@@ -1,6 +1,7 @@
 //! Keys and values: between their JSON form in the API and their bytes in a topic.
 
 mod choice;
+mod cost;
 mod schemas;
 #[cfg(test)]
 mod tests;
@@ -9,6 +10,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -16,17 +18,20 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use highwater_base::time::Instant;
 use highwater_formats::framing::{Framed, KEY_HEADER, SchemaRef, VALUE_HEADER};
-use highwater_formats::transcoder::{FramingEncoder, Transcoder};
+use highwater_formats::transcoder::{FramingEncoder, JsonForm, Transcoder};
 use highwater_formats::{SchemaType, json};
 use highwater_http::Caller;
 use highwater_metadata::config::SubjectNameStrategy;
 use highwater_wire::records::Record;
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::RawValue;
 
+pub(crate) use self::cost::ESCAPE_BYTES_MAX;
 use self::schemas::Registry;
 pub(crate) use self::schemas::Schemas;
 use crate::Proxy;
 use crate::failure::Failure;
+use crate::memory::Reservation;
+use crate::workers::Lane;
 
 /// The error code for data that does not fit its schema.
 const CONVERSION_FAILED: u32 = 42203;
@@ -102,7 +107,7 @@ pub(crate) struct Encoder(Encoding);
 
 enum Encoding {
     Schemaless(Format),
-    Schema { part: Part, schema: ChosenSchema, encoder: FramingEncoder },
+    Schema { part: Part, schema: ChosenSchema, encoder: Arc<FramingEncoder> },
 }
 
 impl Encoder {
@@ -120,9 +125,12 @@ impl Encoder {
         choice: &SchemaChoice,
     ) -> Result<Self, Failure> {
         let (schema, transcoder) = choice::choose(Registry { proxy, caller }, topic, part, choice).await?;
-        let encoder = transcoder.borrow_mut().encoder(schema.id, choice::FIRST_MESSAGE).map_err(|error| {
-            Failure::new(INVALID_SCHEMA, format_args!("Schema {} cannot be used: {error}", schema.id))
-        })?;
+        let id = schema.id;
+        let build = move |transcoder: &mut Transcoder| transcoder.encoder(id, choice::FIRST_MESSAGE);
+        let encoder =
+            lend(proxy, lane_for(schema.kind, 0), &transcoder, build).await?.map(Arc::new).map_err(|error| {
+                Failure::new(INVALID_SCHEMA, format_args!("Schema {} cannot be used: {error}", schema.id))
+            })?;
         Ok(Self(Encoding::Schema { part, schema, encoder }))
     }
 
@@ -134,7 +142,8 @@ impl Encoder {
     }
 
     /// The bytes of a key or value; `None` for JSON's null.
-    pub(crate) fn encode(&self, data: &RawValue) -> Result<Option<Bytes>, Failure> {
+    pub(crate) async fn encode(&self, proxy: &Proxy, data: &RawValue) -> Result<Option<Bytes>, Failure> {
+        proxy.workers.maybe_yield().await;
         let string = || serde_json::from_str::<String>(data.get()).ok();
         Ok(Some(match &self.0 {
             _ if data.get() == "null" => return Ok(None),
@@ -150,7 +159,10 @@ impl Encoder {
                 return Err(Failure::new(422, format_args!("{kind} data needs a schema")));
             }
             Encoding::Schema { part, schema, encoder } => {
-                let framed = encoder.encode(data.get().as_bytes());
+                let turn = proxy.workers.turn(lane_for(schema.kind, data.get().len())).await?;
+                let encoder = Arc::clone(encoder);
+                let text = data.get().as_bytes().to_vec();
+                let framed = turn.run(move || cost::check_tree(&text).map(|()| encoder.encode(&text))).await??;
                 framed.map_err(|error| does_not_fit(*part, schema.id, error))?.into()
             }
         }))
@@ -163,7 +175,14 @@ pub struct Decoder {
     topic: Rc<str>,
     is_for_display: bool,
     lookups: BTreeMap<(SchemaRef, Part, Rc<str>), Lookup>,
+    /// The memory of the current record's key and value as JSON.
+    converted: [Reservation; 2],
+    /// Why [`detect`](Self::detect) has no result for the current record.
+    failure: Option<Failure>,
 }
+
+/// A key or value as JSON, with its format.
+type Converted = Result<(Format, Box<RawValue>), Failure>;
 
 /// What the registry has responded for a schema. Failures count too, or every record would repeat the request.
 struct Lookup {
@@ -175,7 +194,14 @@ struct Lookup {
 impl Decoder {
     /// A decoder that looks schemas up with the caller's permissions.
     pub fn new(caller: &Caller) -> Self {
-        Self { caller: caller.clone(), topic: Rc::default(), is_for_display: false, lookups: BTreeMap::new() }
+        Self {
+            caller: caller.clone(),
+            topic: Rc::default(),
+            is_for_display: false,
+            lookups: BTreeMap::new(),
+            converted: Default::default(),
+            failure: None,
+        }
     }
 
     /// A decoder for the records of `topic` that writes values as [`Transcoder::display`] does.
@@ -199,50 +225,103 @@ impl Decoder {
         part: Part,
     ) -> Result<Option<Box<RawValue>>, Failure> {
         let Some(bytes) = bytes_of(record, part) else { return Ok(None) };
-        Ok(Some(match format {
-            Format::Binary => quoted(&STANDARD.encode(bytes)),
-            Format::String => quoted(str::from_utf8(bytes).map_err(|error| is_not(part, "UTF-8", error))?),
-            Format::Json => raw(json::one_line(bytes).map_err(|error| is_not(part, "JSON", error))?),
-            Format::Schema(kind) => self.decode_framed(proxy, Some(kind), record, part, bytes).await?.1,
-        }))
+        Ok(Some(self.convert_within_budget(proxy, Some(format), record, part, bytes).await?.1))
     }
 
-    /// The key or value in the first format that fits: its schema's, JSON, a string, binary. `None` if it is null.
+    /// The key or value in the first format that fits: its schema's, JSON, a string, binary. `None` if it is null, or
+    /// after a failure that [`finish_record`](Self::finish_record) will return.
     pub async fn detect(&mut self, proxy: &Proxy, record: &Record, part: Part) -> Option<(Format, Box<RawValue>)> {
-        let bytes = bytes_of(record, part)?;
-        if let Ok((kind, json)) = self.decode_framed(proxy, None, record, part, bytes).await {
-            return Some((Format::Schema(kind), json));
+        let bytes = bytes_of(record, part).filter(|_| self.failure.is_none())?;
+        match self.convert_within_budget(proxy, None, record, part, bytes).await {
+            Ok(converted) => Some(converted),
+            Err(failure) => {
+                self.failure = Some(failure);
+                None
+            }
         }
-        // Numbers and framed payloads are often valid UTF-8 too.
-        let is_text = |text: &&str| !text.contains(|it: char| it.is_control() && !matches!(it, '\t' | '\n' | '\r'));
-        Some(match (json::one_line(bytes), str::from_utf8(bytes).ok().filter(is_text)) {
-            (Ok(json), _) => (Format::Json, raw(json)),
-            (Err(_), Some(text)) => (Format::String, quoted(text)),
-            (Err(_), None) => (Format::Binary, quoted(&STANDARD.encode(bytes))),
-        })
     }
 
-    async fn decode_framed(
+    /// Ends a record. Returns the memory of its converted key and value, which is to be held as long as they are.
+    ///
+    /// # Errors
+    /// [`detect`](Self::detect) has failed: the record is too large, or the broker too busy.
+    pub fn finish_record(&mut self) -> Result<[Reservation; 2], Failure> {
+        let converted = std::mem::take(&mut self.converted);
+        self.failure.take().map_or(Ok(converted), Err)
+    }
+
+    async fn convert_within_budget(
+        &mut self,
+        proxy: &Proxy,
+        format: Option<Format>,
+        record: &Record,
+        part: Part,
+        bytes: &Bytes,
+    ) -> Converted {
+        let budget = &proxy.memory.converted;
+        let mut reservation = std::mem::take(&mut self.converted[part as usize]);
+        let mut converted = self.convert(proxy, format, record, part, bytes).await?;
+
+        // The size is known only now, and a result must not wait for the memory that it already takes.
+        let size = converted.1.get().len();
+        if !budget.try_resize(&mut reservation, size) {
+            drop((converted, reservation));
+            reservation = budget.reserve(size).await?;
+            converted = self.convert(proxy, format, record, part, bytes).await?;
+            if !budget.try_resize(&mut reservation, converted.1.get().len()) {
+                return Err(budget.exhausted());
+            }
+        }
+        self.converted[part as usize] = reservation;
+        Ok(converted)
+    }
+
+    /// Without a format, it takes the first that fits.
+    async fn convert(
+        &mut self,
+        proxy: &Proxy,
+        format: Option<Format>,
+        record: &Record,
+        part: Part,
+        bytes: &Bytes,
+    ) -> Converted {
+        let transcoder = match format {
+            Some(Format::Schema(kind)) => Some(self.transcoder_of(proxy, Some(kind), record, part).await?),
+            Some(Format::Binary | Format::String | Format::Json) => None,
+            None => self.transcoder_of(proxy, None, record, part).await.ok(),
+        };
+        if let Some(transcoder) = transcoder {
+            let lane = lane_for(transcoder.borrow().schema().kind(), bytes.len());
+            let record = record.clone();
+            let is_for_display = self.is_for_display;
+            let converted =
+                lend(proxy, lane, &transcoder, move |lent| decode_framed(lent, &record, part, is_for_display)).await?;
+            if converted.is_ok() || format.is_some() {
+                return converted;
+            }
+        }
+
+        let turn = proxy.workers.turn(Lane::for_linear(bytes.len())).await?;
+        let bytes = bytes.clone();
+        turn.run(move || decode_schemaless(format, part, &bytes)).await?
+    }
+
+    /// The transcoder of the schema that a key or value names.
+    async fn transcoder_of(
         &mut self,
         proxy: &Proxy,
         wanted: Option<SchemaType>,
         record: &Record,
         part: Part,
-        bytes: &[u8],
-    ) -> Result<(SchemaType, Box<RawValue>), Failure> {
-        let header = if part == Part::Key { KEY_HEADER } else { VALUE_HEADER };
-        let framed = Framed::new(&record.headers, header, bytes)
-            .map_err(|error| Failure::new(CONVERSION_FAILED, format_args!("The {part} names no schema: {error}")))?;
+    ) -> Result<Rc<RefCell<Transcoder>>, Failure> {
+        let framed = framed(record, part)?;
         let transcoder = self.transcoder(proxy, framed.schema, part).await?;
-        let mut transcoder = transcoder.borrow_mut();
-        let kind = transcoder.schema().kind();
+        let kind = transcoder.borrow().schema().kind();
         if let Some(wanted) = wanted.filter(|&wanted| wanted != kind) {
             let message = format!("The {part} has schema {}, whose type is {kind} and not {wanted}", framed.schema);
             return Err(Failure::new(CONVERSION_FAILED, message));
         }
-        let json = if self.is_for_display { transcoder.display(&framed) } else { transcoder.decode(&framed) };
-        let json = json.map_err(|error| does_not_fit(part, framed.schema, error))?;
-        Ok((kind, raw(json)))
+        Ok(transcoder)
     }
 
     async fn transcoder(
@@ -268,15 +347,86 @@ impl Decoder {
     }
 }
 
-fn bytes_of(record: &Record, part: Part) -> Option<&[u8]> {
+/// A JSON Schema's patterns and alternatives can be slow on any document.
+fn lane_for(kind: SchemaType, bytes: usize) -> Lane {
+    match kind {
+        SchemaType::Json => Lane::for_slow(bytes),
+        SchemaType::Avro | SchemaType::Protobuf => Lane::for_linear(bytes),
+    }
+}
+
+/// Runs a job with a shared transcoder. While another thread has it, a new one stands in.
+async fn lend<T: Send + 'static>(
+    proxy: &Proxy,
+    lane: Lane,
+    shared: &RefCell<Transcoder>,
+    job: impl FnOnce(&mut Transcoder) -> T + Send + 'static,
+) -> Result<T, Failure> {
+    let turn = proxy.workers.turn(lane).await?;
+    if lane == Lane::Inline {
+        return Ok(job(&mut shared.borrow_mut()));
+    }
+    let mut lent = shared.replace_with(|original| Transcoder::new(original.schema().clone(), JsonForm::Standard));
+    let (result, lent) = turn.run(move || (job(&mut lent), lent)).await?;
+    shared.replace(lent);
+    Ok(result)
+}
+
+/// The JSON form of bytes in a format without a schema, by default in the first that fits.
+fn decode_schemaless(format: Option<Format>, part: Part, bytes: &[u8]) -> Converted {
+    cost::check_text(bytes.len())?;
+    let Some(format) = format else {
+        // Numbers and framed payloads are often valid UTF-8 too.
+        let is_text = |text: &str| !text.contains(|it: char| it.is_control() && !matches!(it, '\t' | '\n' | '\r'));
+        return decode_schemaless(Some(Format::Json), part, bytes).or_else(|_| {
+            let format = if str::from_utf8(bytes).is_ok_and(is_text) { Format::String } else { Format::Binary };
+            decode_schemaless(Some(format), part, bytes)
+        });
+    };
+    let json = match format {
+        Format::Binary => {
+            cost::check_text(bytes.len().div_ceil(3) * 4)?;
+            quoted(&STANDARD.encode(bytes))
+        }
+        Format::String => {
+            let text = str::from_utf8(bytes).map_err(|error| is_not(part, "UTF-8", error))?;
+            cost::check_string(text)?;
+            quoted(text)
+        }
+        Format::Json => raw(json::one_line(bytes).map_err(|error| is_not(part, "JSON", error))?),
+        Format::Schema(_) => unreachable!("a format with a schema needs a transcoder"),
+    };
+    Ok((format, json))
+}
+
+fn decode_framed(transcoder: &mut Transcoder, record: &Record, part: Part, is_for_display: bool) -> Converted {
+    let kind = transcoder.schema().kind();
+    let framed = framed(record, part)?;
+    let misfit = |error| does_not_fit(part, framed.schema, error);
+    cost::check_payload(kind, framed.payload(kind).map_err(misfit)?.1)?;
+    let json = if is_for_display { transcoder.display(&framed) } else { transcoder.decode(&framed) };
+    let json = json.map_err(misfit)?;
+    Ok((Format::Schema(kind), raw(json)))
+}
+
+fn framed(record: &Record, part: Part) -> Result<Framed<'_>, Failure> {
+    let header = if part == Part::Key { KEY_HEADER } else { VALUE_HEADER };
+    Framed::new(&record.headers, header, bytes_of(record, part).map_or(&[], |bytes| bytes))
+        .map_err(|error| Failure::new(CONVERSION_FAILED, format_args!("The {part} names no schema: {error}")))
+}
+
+fn bytes_of(record: &Record, part: Part) -> Option<&Bytes> {
     match part {
-        Part::Key => record.key.as_deref(),
-        Part::Value => record.value.as_deref(),
+        Part::Key => record.key.as_ref(),
+        Part::Value => record.value.as_ref(),
     }
 }
 
 fn quoted(text: &str) -> Box<RawValue> {
-    to_raw_value(text).expect("every string has a JSON form")
+    // Without the capacity, the closing quote would double a large buffer.
+    let mut json = Vec::with_capacity(text.len() + 2);
+    serde_json::to_writer(&mut json, text).expect("every string has a JSON form");
+    raw(String::from_utf8(json).expect("JSON is written in UTF-8"))
 }
 
 fn raw(json: String) -> Box<RawValue> {

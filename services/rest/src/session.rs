@@ -6,9 +6,11 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use highwater_base::ids::CommandId;
+use highwater_base::ids::{CommandId, Offset};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Client, ClientConfig, Command, Completion, Input, Outbox, Target};
+use highwater_client_machine::{
+    Client, ClientConfig, Command, Completion, Input, Outbox, Position, Target, TopicPartition,
+};
 use highwater_http::Caller;
 use highwater_security::Principal;
 use highwater_wire::{ActAsRequest, AnyRequest, RequestMessage, Uuid};
@@ -21,7 +23,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a record is retried.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The bytes of one fetch response, unless its first batch is larger.
-const FETCH_BYTES_MAX: i32 = 1 << 20;
+pub(crate) const FETCH_BYTES_MAX: i32 = 1 << 20;
 
 /// A client that acts as one caller. Nothing happens while it is not polled.
 pub struct Session {
@@ -32,6 +34,8 @@ pub struct Session {
     completions: VecDeque<Completion>,
     timer: Option<(Instant, Task<'static, ()>)>,
     next_command: u64,
+    /// Whether the client may send fetches.
+    is_fetching: bool,
     /// The records and calls whose completion has not been taken.
     outstanding: usize,
     /// The id and the partition count of each topic that the client has produced to.
@@ -39,7 +43,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// The configuration that [`new`](Self::new) needs, with the proxy's defaults.
+    /// The configuration that a session needs, with the proxy's defaults.
     pub fn config(host: &dyn Host) -> ClientConfig {
         let mut config = ClientConfig::new(vec![host.own_address()]);
         config.client_id = "rest-proxy".to_owned();
@@ -56,14 +60,17 @@ impl Session {
     }
 
     /// It connects with its first command.
-    pub fn new(host: Rc<dyn Host>, caller: &Caller, config: &ClientConfig) -> Self {
+    pub(crate) fn new(host: Rc<dyn Host>, caller: &Caller, config: &ClientConfig) -> Self {
         let user = ActAsRequest {
             user: caller.principal.name().expect("no node calls over HTTP").to_string(),
             is_administrator: matches!(caller.principal, Principal::Administrator(_)),
             host: caller.address.to_string(),
         };
+        let mut client = Client::acting_as(config, user);
+        client.deliver_whole_batches();
         Self {
-            client: Client::acting_as(config, user),
+            client,
+            is_fetching: true,
             transport: host.transport(),
             host,
             out: Outbox::default(),
@@ -94,10 +101,31 @@ impl Session {
         self.deliver();
     }
 
-    /// See [`Client::pause_fetching`].
-    pub(crate) fn pause_fetching(&mut self, is_paused: bool) {
-        self.client.pause_fetching(self.host.now(), is_paused, &mut self.out);
-        self.deliver();
+    /// Fetches a partition again from an earlier offset, unless it has failed or been revoked.
+    pub(crate) fn rewind(&mut self, rewound: &TopicPartition, offset: Offset) {
+        self.completions.retain(
+            |completion| !matches!(completion, Completion::ReachedEnd { partition, .. } if partition == rewound),
+        );
+        if self.client.position(rewound).is_some() {
+            self.submit([Command::Assign { partition: rewound.clone(), from: Position::Offset(offset) }]);
+        }
+    }
+
+    /// Like [`poll_next`](Self::poll_next), but sends fetches only if `may_fetch`, and once every completion is taken.
+    pub(crate) fn poll_consuming(&mut self, context: &mut Context<'_>, may_fetch: bool) -> Poll<Completion> {
+        while self.completions.is_empty() {
+            if self.is_fetching != may_fetch {
+                self.set_fetching(may_fetch);
+                continue;
+            }
+            let input = std::task::ready!(self.poll_arrival(context));
+            // The client would follow a response with the next fetch, for which there may be no memory.
+            if matches!(input, Input::Frame(..)) {
+                self.set_fetching(false);
+            }
+            self.handle(input);
+        }
+        Poll::Ready(self.take_completion(0))
     }
 
     /// Drives the client until it has a completion.
@@ -153,16 +181,26 @@ impl Session {
 
     /// Handles one input.
     fn poll_input(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let input = match self.transport.poll_next(context) {
-            Poll::Ready((connection, input)) => input.on(connection),
-            Poll::Pending => {
-                std::task::ready!(self.poll_timer(context));
-                Input::Timeout
-            }
-        };
+        self.poll_arrival(context).map(|input| self.handle(input))
+    }
+
+    fn poll_arrival(&mut self, context: &mut Context<'_>) -> Poll<Input> {
+        match self.transport.poll_next(context) {
+            Poll::Ready((connection, input)) => Poll::Ready(input.on(connection)),
+            Poll::Pending => self.poll_timer(context).map(|()| Input::Timeout),
+        }
+    }
+
+    fn handle(&mut self, input: Input) {
         self.client.handle(self.host.now(), input, &mut self.out);
         self.deliver();
-        Poll::Ready(())
+    }
+
+    fn set_fetching(&mut self, is_fetching: bool) {
+        if std::mem::replace(&mut self.is_fetching, is_fetching) != is_fetching {
+            self.client.pause_fetching(self.host.now(), !is_fetching, &mut self.out);
+            self.deliver();
+        }
     }
 
     fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<()> {

@@ -29,7 +29,7 @@ const NOT_FOUND: Reply =
     Reply::status(404, "The instance (40403), a topic (40401) or a partition (40402) does not exist.");
 const CONFLICT: Reply = Reply::status(409, "The state of the instance or of its group does not allow this.");
 const INVALID: Reply = Reply::status(422, "The body is not valid.");
-const UNDECODABLE: Reply = Reply::status(422, "The next record does not have the format.");
+const UNDECODABLE: Reply = Reply::status(422, "The next record does not have the format, or is too large.");
 const BROKEN: Reply = Reply::status(500, "A broker or the schema registry has failed.");
 const CHANGE_REPLIES: &[Reply] = &[DONE, NOT_FOUND, CONFLICT, INVALID, BROKEN];
 
@@ -148,6 +148,7 @@ pub(crate) const SCHEMAS: &[NamedSchema] = &[
         json: r##"{"type": "object", "properties": {
             "name": {"type": ["string", "null"], "minLength": 1, "maxLength": 255},
             "format": {"enum": ["binary", "json", "avro", "jsonschema", "protobuf", null]},
+            "key.format": {"enum": ["binary", "string", "json", "avro", "jsonschema", "protobuf", null]},
             "auto.offset.reset": {"enum": ["earliest", "latest", "smallest", "largest", null]},
             "auto.commit.enable": {"enum": [true, false, "true", "false", null]},
             "fetch.min.bytes": {"$ref": "#/components/schemas/ConsumerNumber"},

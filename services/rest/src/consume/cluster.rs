@@ -200,7 +200,7 @@ pub fn fetch_failure(partition: &TopicPartition, error: &ConsumeError) -> Failur
 }
 
 /// Adds the record's place to the reason why it cannot be decoded.
-pub(super) fn decode_failure(partition: &TopicPartition, offset: i64, failure: Failure) -> Failure {
+pub fn decode_failure(partition: &TopicPartition, offset: i64, failure: Failure) -> Failure {
     let (TopicPartition { topic, index }, reason) = (partition, &failure.message);
     let message = format!("Cannot decode the record at topic {topic}, partition {index}, offset {offset}: {reason}");
     // A schema that is not found must not look like an instance or a topic that is not found.

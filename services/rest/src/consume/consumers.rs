@@ -22,6 +22,9 @@ use crate::failure::Failure;
 use crate::records::Format;
 use crate::routes::V2_MEDIA_TYPES;
 
+/// The largest body that creates an instance. Its tree can take a hundred times as much.
+const SETTINGS_BYTES_MAX: usize = 64 << 10;
+
 #[derive(Deserialize)]
 struct Subscription {
     topics: Option<BTreeSet<String>>,
@@ -54,6 +57,9 @@ struct OffsetRow {
 }
 
 pub(super) async fn create(call: Call) -> Outcome {
+    if call.request.body.len() > SETTINGS_BYTES_MAX {
+        return Err(Failure::new(413, format_args!("The settings may have {SETTINGS_BYTES_MAX} bytes.")));
+    }
     let settings = Settings::parse(&optional_body(&call)?)?;
     let (host, caller, group) = (&call.proxy.host, &call.request.caller, call.path("group_name"));
     let name = settings.name.clone().unwrap_or_else(|| format!("rest-consumer-{:016x}", host.random()));

@@ -4,23 +4,25 @@
 //! * A partition's position passes a record only when that is handed out, or by a seek or a reset.
 //! * An acknowledged offset is an earlier position, so a commit never skips a buffered record.
 //! * No fetch is sent while the buffer is full.
+//! * The buffer is a cache: dropping it changes no position.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::ops::Bound;
 use std::pin::pin;
-use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::ids::Offset;
+use highwater_base::ids::{Offset, TopicId};
 use highwater_client_machine::{
     Command, Completion, ConsumeError, GroupOffsets, MemberError, OutOfRange, Position, TopicPartition,
 };
 use highwater_wire::records::Record;
 
+use super::backlog::Backlog;
 use super::cluster::{Boundary, Cluster, Commits, Partitions, fetch_failure};
+use super::fetcher::{FetchEvent, Fetcher};
 use super::settings::Settings;
 use crate::failure::Failure;
 use crate::session::Session;
@@ -34,12 +36,15 @@ const METADATA_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// See the [module](self). It serves one assignment, or one membership of a group.
 pub(super) struct Feed {
-    session: Session,
+    fetcher: Fetcher,
     reset: Boundary,
     phase: Phase,
     partitions: BTreeMap<TopicPartition, Partition>,
+    /// The partition that was read last.
+    reading: Option<TopicPartition>,
     buffered_bytes: usize,
-    is_paused: bool,
+    /// Whether fetching waits for the next request for records, because memory was short.
+    is_dormant: bool,
     /// A failure of the whole feed that has not been reported.
     failure: Option<Failure>,
 }
@@ -59,7 +64,10 @@ pub(super) enum Phase {
 
 #[derive(Default)]
 struct Partition {
-    records: VecDeque<Record>,
+    /// None of them is empty.
+    records: VecDeque<Backlog>,
+    /// The topic that `records` are from.
+    topic_id: Option<TopicId>,
     /// The offset after what has been fetched; unknown until the first fetch of a group's member.
     fetched_end: Option<Offset>,
     /// The offset below which the caller has processed everything.
@@ -84,12 +92,13 @@ impl Feed {
             Boundary::End => OutOfRange::Latest,
         };
         Self {
-            session: Session::new(Rc::clone(host), &cluster.caller, &config),
+            fetcher: Fetcher::new(&cluster.proxy, &cluster.caller, &config),
             reset: settings.reset,
             phase: Phase::Standalone,
             partitions: BTreeMap::new(),
+            reading: None,
             buffered_bytes: 0,
-            is_paused: false,
+            is_dormant: false,
             failure: None,
         }
     }
@@ -99,7 +108,7 @@ impl Feed {
     }
 
     pub(super) fn member(&self) -> Option<GroupOffsets> {
-        self.session.client().group_offsets()
+        self.fetcher.client().group_offsets()
     }
 
     pub(super) fn partitions(&self) -> Partitions {
@@ -113,7 +122,7 @@ impl Feed {
             Boundary::End => Position::Latest,
         };
         self.phase = Phase::Joining;
-        self.session.submit([Command::Join { group, topics, from }]);
+        self.fetcher.submit([Command::Join { group, topics, from }]);
     }
 
     /// Gives up the revoked partitions, and joins the next generation.
@@ -121,7 +130,7 @@ impl Feed {
         if self.phase == Phase::Revoked {
             self.phase = Phase::Joining;
             self.partitions.clear();
-            self.session.submit([Command::Release]);
+            self.fetcher.submit([Command::Release]);
         }
     }
 
@@ -134,7 +143,7 @@ impl Feed {
     pub(super) fn unassign(&mut self, partition: &TopicPartition) {
         self.drop_records(partition);
         self.partitions.remove(partition);
-        self.session.submit([Command::Unassign(partition.clone())]);
+        self.fetcher.submit([Command::Unassign(partition.clone())]);
     }
 
     /// Whether a partition is assigned, and not revoked.
@@ -147,7 +156,7 @@ impl Feed {
         self.drop_records(partition);
         let Some(state) = self.partitions.get_mut(partition).filter(|_| self.phase != Phase::Revoked) else { return };
         (state.fetched_end, state.is_stopped, state.failure) = (Some(offset), false, None);
-        self.session.submit([Command::Assign { partition: partition.clone(), from: Position::Offset(offset) }]);
+        self.fetcher.submit([Command::Assign { partition: partition.clone(), from: Position::Offset(offset) }]);
     }
 
     /// Whether this many bytes are buffered, or as many as will be.
@@ -162,14 +171,45 @@ impl Feed {
         after.chain(&self.partitions).find(|(_, state)| !state.records.is_empty()).map(|(it, _)| it.clone())
     }
 
-    pub(super) fn peek(&self, partition: &TopicPartition) -> Option<&Record> {
-        self.partitions.get(partition)?.records.front()
+    /// A cursor at a partition's position. Reading from it moves nothing before [`advance`](Self::advance).
+    pub(super) fn cursor(&self, partition: &TopicPartition) -> Option<Backlog> {
+        self.partitions.get(partition)?.records.front().cloned()
     }
 
-    /// Moves past the record that [`peek`](Self::peek) has returned. Returns false if it has been revoked since.
-    pub(super) fn pop(&mut self, partition: &TopicPartition) -> bool {
-        let record = self.partitions.get_mut(partition).and_then(|state| state.records.pop_front());
-        record.inspect(|record| self.buffered_bytes -= footprint(record)).is_some()
+    /// Moves a position from `start` to a cursor's. Returns false if the records have been dropped since.
+    pub(super) fn advance(&mut self, start: Offset, cursor: Backlog) -> bool {
+        let Some(state) = self.partitions.get_mut(cursor.partition()) else { return false };
+        let Some(former) = state.records.pop_front_if(|front| front.position() == start) else { return false };
+        self.buffered_bytes = self.buffered_bytes + cursor.bytes() - former.bytes();
+        if !cursor.is_empty() {
+            state.records.push_front(cursor);
+        }
+        true
+    }
+
+    /// Prepares to read a partition. Only one keeps a decompressed batch, or a feed could wait for its own memory.
+    pub(super) fn switch_to(&mut self, partition: &TopicPartition) {
+        let Some(former) = self.reading.replace(partition.clone()).filter(|former| former != partition) else { return };
+        if let Some(front) = self.partitions.get_mut(&former).and_then(|state| state.records.front_mut()) {
+            front.close();
+        }
+    }
+
+    /// Releases the buffer. Its records are fetched again after [`resume`](Self::resume).
+    pub(super) fn evict(&mut self) {
+        self.is_dormant = true;
+        for partition in self.partitions() {
+            self.maybe_forget_topic(&partition);
+            if let Some(cursor) = self.cursor(&partition) {
+                self.drop_records(&partition);
+                self.fetcher.rewind(&partition, cursor.position());
+            }
+        }
+    }
+
+    /// Lets fetching continue after a shortage of memory.
+    pub(super) fn resume(&mut self) {
+        self.is_dormant = false;
     }
 
     /// The offset of the next record of each partition, where it is known.
@@ -237,26 +277,29 @@ impl Feed {
     pub(super) fn drive(&mut self, context: &mut Context<'_>) -> bool {
         let mut has_changed = false;
         loop {
-            let is_full = self.buffered_bytes >= BUFFER_BYTES_MAX;
-            if std::mem::replace(&mut self.is_paused, is_full) != is_full {
-                self.session.pause_fetching(is_full);
+            self.fetcher.pause(self.is_dormant || self.buffered_bytes >= BUFFER_BYTES_MAX);
+            let Poll::Ready(event) = self.fetcher.poll_next(context) else { return has_changed };
+            match event {
+                FetchEvent::Records(backlog) => {
+                    self.handle_fetched(&backlog.partition().clone(), backlog.end(), Some(backlog));
+                }
+                FetchEvent::Rejected(failure) => {
+                    self.is_dormant = true;
+                    self.fail(failure);
+                }
+                FetchEvent::Other(completion) => self.handle(completion),
             }
-            let Poll::Ready(completion) = self.session.poll_next(context) else { return has_changed };
-            self.handle(completion);
             has_changed = true;
         }
     }
 
     fn handle(&mut self, completion: Completion) {
         match completion {
-            Completion::Fetched { partition, records, .. } => {
-                let Some(last) = records.last() else { return };
-                self.handle_fetched(&partition, Offset(last.offset.saturating_add(1)), records);
-            }
-            Completion::ReachedEnd { partition, offset } => self.handle_fetched(&partition, offset, Vec::new()),
+            Completion::ReachedEnd { partition, offset } => self.handle_fetched(&partition, offset, None),
             Completion::ConsumeFailed { partition, error } => self.handle_failed(&partition, &error),
             Completion::Assigned { partitions } => {
                 self.phase = Phase::Member;
+                self.is_dormant = false;
                 self.partitions = partitions.into_iter().map(|partition| (partition, Partition::default())).collect();
             }
             Completion::Revoked => {
@@ -268,7 +311,8 @@ impl Feed {
                 self.partitions.clear();
                 self.failure = outcome.err().map(|error| member_failure(&error));
             }
-            Completion::Produced { .. }
+            Completion::Fetched { .. }
+            | Completion::Produced { .. }
             | Completion::Timed(_)
             | Completion::Transacted(_)
             | Completion::Answered { .. }
@@ -276,9 +320,10 @@ impl Feed {
         }
     }
 
-    fn handle_fetched(&mut self, partition: &TopicPartition, end: Offset, records: Vec<Record>) {
+    fn handle_fetched(&mut self, partition: &TopicPartition, end: Offset, records: Option<Backlog>) {
+        self.maybe_forget_topic(partition);
         let Some(state) = self.partitions.get_mut(partition) else { return };
-        self.buffered_bytes += records.iter().map(footprint).sum::<usize>();
+        self.buffered_bytes += records.iter().map(Backlog::bytes).sum::<usize>();
         state.records.extend(records);
         // Without a committed start, the partition's next owner would reset to a later end and skip records.
         if state.fetched_end.replace(end).is_none() && self.reset == Boundary::End {
@@ -296,17 +341,28 @@ impl Feed {
         }
     }
 
+    /// Drops the records of a deleted topic, whose offsets must not be fetched again from another of the same name.
+    fn maybe_forget_topic(&mut self, partition: &TopicPartition) {
+        let client = self.fetcher.client();
+        let Some(state) = self.partitions.get_mut(partition) else { return };
+        let Some(current) = client.position_topic_id(partition) else { return };
+        if state.topic_id.replace(current).is_some_and(|former| former != current) {
+            self.buffered_bytes -= state.records.drain(..).map(|backlog| backlog.bytes()).sum::<usize>();
+            state.fetched_end = client.position(partition);
+        }
+    }
+
     /// Empties a partition's buffer, and keeps its position.
     fn drop_records(&mut self, partition: &TopicPartition) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
         state.fetched_end = state.position();
-        self.buffered_bytes -= std::mem::take(&mut state.records).iter().map(footprint).sum::<usize>();
+        self.buffered_bytes -= std::mem::take(&mut state.records).iter().map(Backlog::bytes).sum::<usize>();
     }
 }
 
 impl Partition {
     fn position(&self) -> Option<Offset> {
-        self.records.front().map(|record| Offset(record.offset)).or(self.fetched_end)
+        self.records.front().map(Backlog::position).or(self.fetched_end)
     }
 
     fn acknowledge(&mut self) {
@@ -318,12 +374,6 @@ impl Partition {
 /// The bytes of a record's key and value.
 pub(super) fn payload_bytes(record: &Record) -> usize {
     [&record.key, &record.value].into_iter().flatten().map(Bytes::len).sum()
-}
-
-/// The memory that a record takes.
-fn footprint(record: &Record) -> usize {
-    let header = |it: &(String, Option<Bytes>)| size_of_val(it) + it.0.len() + it.1.as_ref().map_or(0, Bytes::len);
-    size_of::<Record>() + payload_bytes(record) + record.headers.iter().map(header).sum::<usize>()
 }
 
 fn member_failure(error: &MemberError) -> Failure {

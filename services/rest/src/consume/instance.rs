@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
+use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -13,17 +14,17 @@ use highwater_base::time::Instant;
 use highwater_client_machine::TopicPartition;
 use highwater_coordinator::pattern::Pattern;
 use highwater_http::Response;
-use highwater_wire::records::Record;
-use serde::Serialize;
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use super::backlog::Backlog;
 use super::cluster::{Boundary, Cluster, Commits, Partitions, decode_failure};
 use super::feed::{Feed, Phase, payload_bytes};
-use super::instances::{Inbox, Job};
+use super::instances::{Inbox, Job, Responder};
+use super::page::{Page, Row};
 use super::settings::Settings;
 use crate::call::Outcome;
 use crate::failure::Failure;
+use crate::memory::SHORTAGE_INTERVAL;
 use crate::records::{Decoder, Part};
 
 /// The time without a request after which an instance is deleted.
@@ -36,8 +37,6 @@ const REBALANCE_WAIT: Duration = Duration::from_secs(10);
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a pattern is matched again, if the metadata has changed.
 const PATTERN_INTERVAL: Duration = Duration::from_secs(2);
-/// The size at which a response takes no more records.
-const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// The most topics or partitions in a request or in a subscription.
 pub(super) const ITEMS_MAX: usize = 1000;
 
@@ -76,6 +75,8 @@ pub(super) struct Instance {
     last_served: Option<TopicPartition>,
     /// The earliest time of the next automatic commit.
     commit_at: Instant,
+    /// The earliest time at which the buffer is released if memory is short.
+    evict_at: Instant,
 }
 
 /// A subscription by pattern.
@@ -84,16 +85,6 @@ struct Matcher {
     /// The offset of the metadata that it was last matched against.
     image_offset: Offset,
     refresh_at: Instant,
-}
-
-/// A record in a response.
-#[derive(Serialize)]
-struct Row {
-    topic: String,
-    key: Option<Box<RawValue>>,
-    value: Option<Box<RawValue>>,
-    partition: i32,
-    offset: i64,
 }
 
 impl Instance {
@@ -109,6 +100,7 @@ impl Instance {
             matcher: None,
             last_served: None,
             commit_at: Instant::default(),
+            evict_at: Instant::default(),
         }
     }
 
@@ -123,18 +115,20 @@ impl Instance {
             if !is_early && matches!(action, Action::Delete | Action::Records { .. }) {
                 self.feed.acknowledge();
             }
-            responder.respond(self.serve(action, media_type).await);
+            let outcome = self.serve(action, media_type, &responder).await;
+            responder.respond(outcome);
             if is_last {
                 return;
             }
         }
     }
 
-    async fn serve(&mut self, action: Action, media_type: &str) -> Outcome {
+    async fn serve(&mut self, action: Action, media_type: &'static str, responder: &Responder) -> Outcome {
         let ok = |body: Value| Ok(Response::json(200, media_type, &body));
         match action {
             Action::Records { timeout, bytes_max } => {
-                return Ok(Response::json(200, media_type, &self.records(timeout, bytes_max).await?));
+                let page = self.records(timeout, bytes_max, responder).await?;
+                return Ok(Response::new(200, media_type, page.into_body()));
             }
             Action::ShowSubscription => return ok(json!({ "topics": self.topics })),
             Action::ShowAssignment => return ok(partitions_json(&self.feed.partitions())),
@@ -288,26 +282,40 @@ impl Instance {
         self.feed.during(self.cluster.commit(&self.group, member, commits)).await
     }
 
-    async fn records(&mut self, timeout: Option<Duration>, bytes_max: usize) -> Result<Vec<Row>, Failure> {
+    async fn records(
+        &mut self,
+        timeout: Option<Duration>,
+        bytes_max: usize,
+        responder: &Responder,
+    ) -> Result<Page, Failure> {
         let deadline = self.now() + timeout.unwrap_or(self.settings.timeout).min(TIMEOUT_MAX);
         self.feed.report_failure()?;
         self.recover().await?;
+        self.feed.resume();
+
         let bytes_min = self.settings.bytes_min.min(bytes_max);
-        let was_ready = self.feed.has_buffered(bytes_min);
-        let is_done =
-            |this: &Self| this.feed.has_buffered(bytes_min) || this.feed.has_failure() || this.inbox.has_jobs();
+        let is_ready = |this: &Self| {
+            // A wait for more would end in the eviction of what is there.
+            this.feed.has_buffered(if this.cluster.proxy.memory.is_short() { 1 } else { bytes_min })
+        };
+        let was_ready = is_ready(self);
+        let is_done = |this: &Self| {
+            is_ready(this) || this.feed.has_failure() || this.inbox.has_jobs() || responder.is_abandoned()
+        };
         self.wait(deadline, is_done).await;
         // Another request suggests that the caller has given up on this one, and would never see its records.
-        if !was_ready && self.inbox.has_jobs() {
-            return Ok(Vec::new());
+        if responder.is_abandoned() || !was_ready && self.inbox.has_jobs() {
+            return Ok(Page::default());
         }
-        let rows = self.take_records(bytes_max).await?;
-        if rows.is_empty() {
+
+        let page = self.take_records(bytes_max, responder).await?;
+        self.evict_at = self.now() + SHORTAGE_INTERVAL;
+        if page.is_empty() {
             self.feed.report_failure()?;
         } else {
             self.inbox.note_delivery();
         }
-        Ok(rows)
+        Ok(page)
     }
 
     /// Tries again what has failed and been reported.
@@ -329,41 +337,81 @@ impl Instance {
 
     /// Takes buffered records with at most `bytes_max` of keys and values, but at least one. It stops in front of a
     /// record that cannot be decoded, and fails if that is the first.
-    async fn take_records(&mut self, bytes_max: usize) -> Result<Vec<Row>, Failure> {
-        let (mut rows, mut payload, mut response_bytes) = (Vec::new(), 0, 0);
-        while let Some(partition) = self.feed.next_with_records(self.last_served.as_ref()) {
-            if rows.is_empty() {
+    async fn take_records(&mut self, bytes_max: usize, responder: &Responder) -> Result<Page, Failure> {
+        let mut page = Page::default();
+        let mut starts = BTreeMap::new();
+        'partitions: while let Some(partition) = self.feed.next_with_records(self.last_served.as_ref()) {
+            if page.is_empty() {
                 self.last_served = Some(partition.clone());
             }
-            while let Some(record) = self.feed.peek(&partition).cloned() {
-                payload += payload_bytes(&record);
-                if !rows.is_empty() && (payload > bytes_max || response_bytes >= RESPONSE_BYTES_MAX) {
-                    return Ok(rows);
+            self.feed.switch_to(&partition);
+            while let Some(cursor) = self.feed.cursor(&partition) {
+                if !starts.contains_key(&partition) {
+                    starts.insert(partition.clone(), cursor.position());
                 }
-                match self.decode(&partition, &record).await {
-                    Ok(row) if self.feed.pop(&partition) => {
-                        response_bytes += row.bytes();
-                        rows.push(row);
-                    }
-                    Err(failure) if rows.is_empty() => return Err(decode_failure(&partition, record.offset, failure)),
-                    Ok(_) | Err(_) => return Ok(rows),
+                match self.take_record(&partition, cursor, &mut page, bytes_max, responder).await {
+                    Ok(true) => {}
+                    Err(failure) if page.is_empty() => return Err(failure),
+                    Ok(false) | Err(_) => break 'partitions,
                 }
             }
             self.last_served = Some(partition);
         }
-        Ok(rows)
+
+        // The next request would confirm records that nobody has received.
+        if responder.is_abandoned() && !page.is_empty() {
+            for (partition, start) in starts {
+                self.feed.seek(&partition, start);
+            }
+            return Ok(Page::default());
+        }
+        Ok(page)
     }
 
-    async fn decode(&mut self, partition: &TopicPartition, record: &Record) -> Result<Row, Failure> {
-        let (proxy, format) = (&self.cluster.proxy, self.settings.format);
+    /// Moves the record at a cursor into the page. Returns whether another may follow.
+    async fn take_record(
+        &mut self,
+        partition: &TopicPartition,
+        mut cursor: Backlog,
+        page: &mut Page,
+        bytes_max: usize,
+        responder: &Responder,
+    ) -> Result<bool, Failure> {
+        let proxy = &self.cluster.proxy;
+        let start = cursor.position();
+        let has_rows = !page.is_empty();
+        // A page that waited for memory would keep its own from those who wait for that.
+        let is_unwanted = || responder.is_abandoned() || has_rows && proxy.memory.is_short();
+
+        let Some(next) = self.feed.during(unless(is_unwanted, cursor.next(proxy))).await else { return Ok(false) };
+        let Some(record) = next? else { return Ok(self.feed.advance(start, cursor)) };
+        let payload_bytes = payload_bytes(&record);
+        if !page.takes(payload_bytes, bytes_max) {
+            return Ok(false);
+        }
+
         self.decoder.set_topic(&partition.topic);
-        Ok(Row {
-            topic: partition.topic.clone(),
-            key: self.feed.during(self.decoder.decode(proxy, format, record, Part::Key)).await?,
-            value: self.feed.during(self.decoder.decode(proxy, format, record, Part::Value)).await?,
-            partition: partition.index.0,
-            offset: record.offset,
-        })
+        let prepare = async {
+            let row = Row {
+                topic: &partition.topic,
+                key: self.decoder.decode(proxy, self.settings.key_format, &record, Part::Key).await?,
+                value: self.decoder.decode(proxy, self.settings.format, &record, Part::Value).await?,
+                partition: partition.index.0,
+                offset: record.offset,
+                payload_bytes,
+            };
+            page.reserve(&proxy.memory.responses, &row).await.map(|()| row)
+        };
+        let prepared = self.feed.during(unless(is_unwanted, prepare)).await;
+        let _converted = self.decoder.finish_record()?;
+        let Some(row) = prepared else { return Ok(false) };
+        let row = row.map_err(|failure| decode_failure(partition, record.offset, failure))?;
+
+        let is_owned = self.feed.advance(start, cursor);
+        if is_owned {
+            page.push(&row);
+        }
+        Ok(is_owned)
     }
 
     async fn wait_for_rebalance(&mut self) {
@@ -378,15 +426,28 @@ impl Instance {
             if is_done(self) || self.now() >= deadline {
                 return;
             }
+            self.maybe_evict();
+
+            let evict_at = self.feed.has_buffered(1).then_some(self.evict_at);
             let commit_at = self.is_commit_due().then_some(self.commit_at);
             let refresh_at = self.matcher.as_ref().map(|matcher| matcher.refresh_at);
-            let wake_at = commit_at.into_iter().chain(refresh_at).fold(deadline, Instant::min);
+            let wake_at = commit_at.into_iter().chain(refresh_at).chain(evict_at).fold(deadline, Instant::min);
             let mut timer = self.cluster.proxy.host.sleep_until(wake_at);
             poll_fn(|context| {
                 self.inbox.watch(context);
                 if self.feed.drive(context) || is_done(self) { Poll::Ready(()) } else { timer.as_mut().poll(context) }
             })
             .await;
+        }
+    }
+
+    fn maybe_evict(&mut self) {
+        if !self.feed.has_buffered(1) || self.now() < self.evict_at {
+            return;
+        }
+        self.evict_at = self.now() + SHORTAGE_INTERVAL;
+        if self.cluster.proxy.memory.is_short() {
+            self.feed.evict();
         }
     }
 
@@ -432,12 +493,14 @@ impl Instance {
     }
 }
 
-impl Row {
-    /// About its size as JSON.
-    fn bytes(&self) -> usize {
-        let parts = [&self.key, &self.value].into_iter().flatten().map(|json| json.get().len());
-        size_of::<Self>() + self.topic.len() + parts.sum::<usize>()
-    }
+/// Runs `work`, but drops it if it has to wait while it is unwanted.
+async fn unless<T>(is_unwanted: impl Fn() -> bool, work: impl Future<Output = T>) -> Option<T> {
+    let mut work = pin!(work);
+    poll_fn(|context| match work.as_mut().poll(context) {
+        Poll::Pending if is_unwanted() => Poll::Ready(None),
+        progress => progress.map(Some),
+    })
+    .await
 }
 
 /// The topics that match a pattern and that the caller may see, with the offset of the metadata that has them.

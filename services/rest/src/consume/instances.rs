@@ -43,7 +43,7 @@ pub(super) struct Key {
 pub(super) struct Mailbox {
     pub(super) format: Format,
     jobs: RefCell<VecDeque<Job>>,
-    task: Cell<Option<Waker>>,
+    task: RefCell<Option<Waker>>,
 }
 
 /// The task's side of an instance. Dropping it removes the instance, and fails the requests that wait.
@@ -66,6 +66,9 @@ pub(super) struct Job {
 /// Ends a request. If it is dropped unused, the instance is reported as not found.
 pub(super) struct Responder(Rc<Slot>);
 
+/// Lets the task notice that a request was cancelled.
+struct WakeOnDrop<'a>(&'a Mailbox);
+
 #[derive(Default)]
 struct Slot {
     outcome: Cell<Option<Outcome>>,
@@ -85,7 +88,7 @@ impl Instances {
                 format_args!("This broker has {INSTANCES_MAX} consumer instances. {advice}"),
             ));
         }
-        let mailbox = Rc::new(Mailbox { format, jobs: RefCell::default(), task: Cell::new(None) });
+        let mailbox = Rc::new(Mailbox { format, jobs: RefCell::default(), task: RefCell::default() });
         table.insert(key.clone(), Rc::clone(&mailbox));
         Ok(Inbox { table: Rc::clone(&self.table), key, mailbox })
     }
@@ -104,12 +107,25 @@ impl Mailbox {
         let slot = Rc::new(Slot::default());
         let responder = Responder(Rc::clone(&slot));
         self.jobs.borrow_mut().push_back(Job { action, media_type, is_early: false, responder });
-        self.task.take().into_iter().for_each(Waker::wake);
+        self.wake();
+        let _cancellation = WakeOnDrop(self);
         poll_fn(|context| {
             slot.handler.set(Some(context.waker().clone()));
             slot.outcome.take().map_or(Poll::Pending, Poll::Ready)
         })
         .await
+    }
+
+    fn wake(&self) {
+        if let Some(task) = &*self.task.borrow() {
+            task.wake_by_ref();
+        }
+    }
+}
+
+impl Drop for WakeOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.wake();
     }
 }
 
@@ -122,9 +138,9 @@ impl Inbox {
         !self.mailbox.jobs.borrow().is_empty()
     }
 
-    /// Wakes the task when the next request arrives.
+    /// Wakes the task when a request arrives or is cancelled.
     pub(super) fn watch(&self, context: &Context<'_>) {
-        self.mailbox.task.set(Some(context.waker().clone()));
+        self.mailbox.task.replace(Some(context.waker().clone()));
     }
 
     /// Notes that records are being handed out.
@@ -141,6 +157,11 @@ impl Drop for Inbox {
 }
 
 impl Responder {
+    /// Whether the request was cancelled, because its caller has gone.
+    pub(super) fn is_abandoned(&self) -> bool {
+        Rc::strong_count(&self.0) == 1
+    }
+
     pub(super) fn respond(self, outcome: Outcome) {
         self.0.outcome.set(Some(outcome));
     }

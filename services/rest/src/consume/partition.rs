@@ -23,11 +23,14 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::api::EVENT_STREAM;
+use super::backlog::{Backlog, HEADER_COST};
 use super::cluster::{Boundary, Cluster, Partitions, decode_failure, fetch_failure};
+use super::fetcher::{FetchEvent, Fetcher};
 use super::settings::{format_name, parse_format, parse_isolation};
 use crate::call::Call;
 use crate::failure::Failure;
-use crate::records::{Decoder, Format, Part};
+use crate::memory::Reservation;
+use crate::records::{Decoder, ESCAPE_BYTES_MAX, Format, Part};
 use crate::routes::JSON;
 use crate::session::Session;
 
@@ -79,7 +82,7 @@ struct Reader<'a> {
     query: Query,
     /// The offset at which it stops.
     end: i64,
-    session: Session,
+    fetcher: Fetcher,
     decoder: Decoder,
     output: Output<'a>,
 }
@@ -91,6 +94,8 @@ struct Output<'a> {
     has_begun: bool,
     records: u64,
     chunk: Vec<u8>,
+    /// For a chunk with a large record. [`READERS_MAX`] bounds the others.
+    reservation: Option<Reservation>,
 }
 
 /// Why a read ends early.
@@ -125,9 +130,16 @@ pub(super) async fn records(call: Call, stream: &mut dyn Stream) -> Result<(), F
     let _permit = Permit::acquire(if query.is_following { &readers.followers } else { &readers.ranges })?;
     let (start, end) = query.resolve(&call).await?;
     let mut reader = Reader {
-        session: query.session(&call, start),
+        fetcher: query.fetcher(&call, start),
         decoder: Decoder::new(&call.request.caller),
-        output: Output { stream, is_events: query.is_following, has_begun: false, records: 0, chunk: Vec::new() },
+        output: Output {
+            stream,
+            is_events: query.is_following,
+            has_begun: false,
+            records: 0,
+            chunk: Vec::new(),
+            reservation: None,
+        },
         call: &call,
         query,
         end,
@@ -138,6 +150,7 @@ pub(super) async fn records(call: Call, stream: &mut dyn Stream) -> Result<(), F
         Err(Interruption::Failed(failure)) if reader.output.is_untouched() => return Err(failure),
         Err(Interruption::Failed(failure)) => Some(failure),
     };
+    drop((reader.fetcher, reader.decoder));
     // If the client has gone, there is nobody to report that to.
     _ = reader.output.finish(failure).await;
     Ok(())
@@ -200,7 +213,7 @@ impl Query {
         Ok((start, self.end_offset.map_or(end, |offset| offset.min(end))))
     }
 
-    fn session(&self, call: &Call, start: i64) -> Session {
+    fn fetcher(&self, call: &Call, start: i64) -> Fetcher {
         let mut config = Session::config(&*call.proxy.host);
         config.consumer.isolation = self.isolation;
         config.consumer.out_of_range = OutOfRange::Fail;
@@ -209,9 +222,9 @@ impl Query {
         if !self.is_following {
             config.consumer.fetch_wait_max = RANGE_FETCH_WAIT;
         }
-        let mut session = Session::new(Rc::clone(&call.proxy.host), &call.request.caller, &config);
-        session.submit([Command::Assign { partition: self.partition.clone(), from: Position::Offset(Offset(start)) }]);
-        session
+        let mut fetcher = Fetcher::new(&call.proxy, &call.request.caller, &config);
+        fetcher.submit([Command::Assign { partition: self.partition.clone(), from: Position::Offset(Offset(start)) }]);
+        fetcher
     }
 }
 
@@ -236,20 +249,13 @@ impl Reader<'_> {
     async fn run(&mut self, mut position: i64) -> Result<(), Interruption> {
         loop {
             match self.next().await? {
-                Some(Completion::Fetched { records, .. }) => {
-                    for record in records {
-                        if record.offset >= self.end || self.output.records >= self.query.count {
-                            return Ok(());
-                        }
-                        self.send(&record).await?;
-                        position = record.offset + 1;
-                    }
-                }
-                Some(Completion::ReachedEnd { offset, .. }) => position = offset.0,
-                Some(Completion::ConsumeFailed { partition, error }) => {
+                Some(FetchEvent::Records(backlog)) => position = self.drain(backlog).await?,
+                Some(FetchEvent::Rejected(failure)) => return Err(failure.into()),
+                Some(FetchEvent::Other(Completion::ReachedEnd { offset, .. })) => position = offset.0,
+                Some(FetchEvent::Other(Completion::ConsumeFailed { partition, error })) => {
                     return Err(fetch_failure(&partition, &error).into());
                 }
-                Some(_) => continue,
+                Some(FetchEvent::Other(_)) => continue,
                 None if self.query.is_following && self.output.has_begun => self.output.chunk.extend(b": idle\n\n"),
                 None => return Err(Failure::new(503, "The partition's leader does not respond.").into()),
             }
@@ -260,8 +266,20 @@ impl Reader<'_> {
         }
     }
 
-    /// The next completion; `None` after [`SILENCE_MAX`].
-    async fn next(&mut self) -> Result<Option<Completion>, StreamError> {
+    /// Sends the records that are wanted, and returns the position after them.
+    async fn drain(&mut self, mut backlog: Backlog) -> Result<i64, Interruption> {
+        while backlog.position().0 < self.end && self.output.records < self.query.count {
+            self.fetcher.wait_for_client(self.output.stream, &mut backlog).await?;
+            match backlog.next(&self.call.proxy).await? {
+                Some(record) if record.offset < self.end => self.send(&record).await?,
+                Some(_) | None => break,
+            }
+        }
+        Ok(backlog.position().0)
+    }
+
+    /// The next event; `None` after [`SILENCE_MAX`].
+    async fn next(&mut self) -> Result<Option<FetchEvent>, StreamError> {
         let host = &self.call.proxy.host;
         let mut timer = host.sleep_until(host.now().mono + SILENCE_MAX);
         poll_fn(|context| {
@@ -271,8 +289,8 @@ impl Reader<'_> {
             {
                 return Poll::Ready(Err(error));
             }
-            match self.session.poll_next(context) {
-                Poll::Ready(completion) => Poll::Ready(Ok(Some(completion))),
+            match self.fetcher.poll_next(context) {
+                Poll::Ready(event) => Poll::Ready(Ok(Some(event))),
                 Poll::Pending => timer.as_mut().poll(context).map(|()| Ok(None)),
             }
         })
@@ -282,6 +300,16 @@ impl Reader<'_> {
     async fn send(&mut self, record: &Record) -> Result<(), Interruption> {
         let (key_format, key) = self.decode(record, Part::Key).await?.unzip();
         let (value_format, value) = self.decode(record, Part::Value).await?.unzip();
+        let failed = |failure| decode_failure(&self.query.partition, record.offset, failure);
+        let _converted = self.decoder.finish_record().map_err(failed)?;
+
+        let parts = [&key, &value].into_iter().flatten().map(|json| json.get().len());
+        let bytes: usize = parts.chain(record.headers.iter().map(Header::bytes_max)).sum();
+        if bytes >= CHUNK_BYTES {
+            self.output.reservation = Some(self.call.proxy.reserve_response(bytes).await.map_err(failed)?);
+            self.output.chunk.reserve(bytes + CHUNK_BYTES);
+        }
+
         let is_binary = self.query.format == Some(Format::Binary);
         self.output.push(&Row {
             topic: &self.query.partition.topic,
@@ -294,7 +322,7 @@ impl Reader<'_> {
             value_format: value_format.map(format_name),
             headers: record.headers.iter().map(|(name, value)| Header::new(name, value.as_ref(), is_binary)).collect(),
         });
-        if self.output.chunk.len() >= CHUNK_BYTES {
+        if self.output.chunk.len() >= CHUNK_BYTES || self.output.reservation.is_some() {
             self.output.flush().await?;
         }
         Ok(())
@@ -323,15 +351,16 @@ impl Output<'_> {
 
     /// Appends an element, or an event that has `field` besides its data.
     fn push_item(&mut self, field: &str, item: &impl Serialize) {
-        let mut json = serde_json::to_vec(item).expect("records and errors have a JSON form");
-        // In JSON a line break is only white space, but it would end the data of an event.
-        json.iter_mut().filter(|byte| matches!(byte, b'\n' | b'\r')).for_each(|byte| *byte = b' ');
-        let parts: &[&[u8]] = match (self.is_events, self.records) {
-            (true, _) => &[field.as_bytes(), b"\ndata: ", &json, b"\n\n"],
-            (false, 0) => &[b"[", &json],
-            (false, _) => &[b",\n", &json],
-        };
-        parts.iter().for_each(|part| self.chunk.extend_from_slice(part));
+        match (self.is_events, self.records) {
+            (true, _) => self.chunk.extend(format!("{field}\ndata: ").as_bytes()),
+            (false, 0) => self.chunk.extend(b"["),
+            (false, _) => self.chunk.extend(b",\n"),
+        }
+        // The decoder leaves no line break, which would end the data of an event.
+        serde_json::to_writer(&mut self.chunk, item).expect("records and errors have a JSON form");
+        if self.is_events {
+            self.chunk.extend(b"\n\n");
+        }
     }
 
     async fn finish(&mut self, failure: Option<Failure>) -> Result<(), StreamError> {
@@ -348,7 +377,7 @@ impl Output<'_> {
     }
 
     async fn flush(&mut self) -> Result<(), StreamError> {
-        let chunk = Bytes::from(std::mem::take(&mut self.chunk));
+        let chunk = self.reservation.take().unwrap_or_default().attach(std::mem::take(&mut self.chunk));
         if !std::mem::replace(&mut self.has_begun, true) {
             let media_type = if self.is_events { EVENT_STREAM } else { JSON };
             // Some proxies hold the headers back until there is a body.
@@ -363,6 +392,11 @@ impl Output<'_> {
 }
 
 impl<'a> Header<'a> {
+    /// The most bytes of a header as JSON.
+    fn bytes_max((name, value): &(String, Option<Bytes>)) -> usize {
+        HEADER_COST + ESCAPE_BYTES_MAX * (name.len() + value.as_ref().map_or(0, Bytes::len))
+    }
+
     /// The value is a string if it is UTF-8, unless `is_binary`.
     fn new(name: &'a str, value: Option<&Bytes>, is_binary: bool) -> Self {
         let encode = |bytes: &Bytes| match str::from_utf8(bytes) {

@@ -28,7 +28,9 @@ const FORMATS: [Format; 6] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Settings {
     pub(super) name: Option<String>,
+    /// The format of values.
     pub(super) format: Format,
+    pub(super) key_format: Format,
     /// Where a partition starts if the group has no offset for it, or the offset is out of range.
     pub(super) reset: Boundary,
     pub(super) is_auto_commit: bool,
@@ -48,10 +50,14 @@ impl Settings {
         let number = |key| setting(body, key, "an integer", |text| Some(u32::try_from(text.parse::<i32>().ok()?).ok()));
         let format = |text: &str| parse_format(text).filter(|format| *format != Format::String);
         let boolean = |text: &str| text.to_ascii_lowercase().parse().ok();
+        let format =
+            setting(body, "format", "binary, json, avro, jsonschema or protobuf", format)?.unwrap_or(Format::Binary);
+        let key_format =
+            setting(body, "key.format", "binary, string, json, avro, jsonschema or protobuf", parse_format)?;
         Ok(Self {
             name: name("name")?.or(name("id")?),
-            format: setting(body, "format", "binary, json, avro, jsonschema or protobuf", format)?
-                .unwrap_or(Format::Binary),
+            format,
+            key_format: key_format.unwrap_or(format),
             reset: setting(body, "auto.offset.reset", "earliest or latest", parse_reset)?.unwrap_or(Boundary::End),
             is_auto_commit: setting(body, "auto.commit.enable", "true or false", boolean)?.unwrap_or(true),
             bytes_min: number("fetch.min.bytes")?.flatten().map_or(1, |bytes| bytes as usize),

@@ -50,7 +50,7 @@ pub(super) async fn produce_entries(call: Call) -> Outcome {
     for entry in entries {
         let prepared = async { Record::parse(entry.get().as_bytes())?.encode(&call, &mut encoders).await };
         producer.push(prepared.await);
-        check_cost(&producer)?;
+        check_cost(&mut producer)?;
     }
     producer.submit();
     producer.settle().await;

@@ -38,6 +38,11 @@ impl Objects {
         self.chunk.is_empty()
     }
 
+    /// What has arrived of an incomplete object.
+    pub(super) fn partial_bytes(&self) -> usize {
+        self.partial.len()
+    }
+
     pub(super) fn push(&mut self, chunk: Bytes) {
         assert!(self.needs_chunk(), "a chunk must not replace unscanned bytes");
         self.chunk = chunk;

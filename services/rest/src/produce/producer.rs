@@ -13,6 +13,7 @@ use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataRe
 
 use crate::call::Call;
 use crate::failure::Failure;
+use crate::memory::{Budget, Reservation};
 use crate::pool::Lease;
 
 /// The memory that a record takes beyond its bytes, until its outcome is reported.
@@ -30,6 +31,8 @@ pub(super) struct Producer<T> {
     /// The records whose outcome is not taken yet. Their ids are consecutive.
     window: VecDeque<Entry<T>>,
     cost: usize,
+    budget: Budget,
+    reservation: Reservation,
     unsubmitted: Vec<Command>,
 }
 
@@ -53,7 +56,16 @@ impl<T> Producer<T> {
         let partition_count = topic.partitions.len();
         session.prepare_to_produce(name, (topic.topic_id, partition_count));
         let (window, unsubmitted) = (VecDeque::new(), Vec::new());
-        Ok(Self { session, topic: name.to_owned(), partition_count, window, cost: 0, unsubmitted })
+        Ok(Self {
+            session,
+            topic: name.to_owned(),
+            partition_count,
+            window,
+            cost: 0,
+            budget: call.proxy.memory.produced.clone(),
+            reservation: Reservation::default(),
+            unsubmitted,
+        })
     }
 
     /// As it was when the request began.
@@ -64,6 +76,13 @@ impl<T> Producer<T> {
     /// About the bytes of memory that the records without a reported outcome take.
     pub(super) fn cost(&self) -> usize {
         self.cost
+    }
+
+    /// Fits the reservation to the records without a reported outcome, the `next` one, and `other_bytes`.
+    pub(super) fn reserve(&mut self, next: Option<&NewRecord>, other_bytes: usize) -> Result<(), Failure> {
+        // A record is both in its batch and in the request to its broker.
+        let bytes = 2 * (self.cost + next.map_or(0, cost_of)) + other_bytes;
+        if self.budget.try_resize(&mut self.reservation, bytes) { Ok(()) } else { Err(self.budget.exhausted()) }
     }
 
     pub(super) fn is_empty(&self) -> bool {

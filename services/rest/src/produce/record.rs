@@ -163,9 +163,12 @@ impl Data<'_> {
         let Some((data, this)) = this.and_then(|this| Some((this.data?, this))) else { return Ok(None) };
         let (kind, choice) = (this.kind, this.into_choice());
         let encoded = match kind.filter(|_| choice.kind.is_none()) {
-            None => encoders.find(call, part, choice).await.and_then(|encoder| encode_with(&encoder, kind, data)),
+            None => match encoders.find(call, part, choice).await {
+                Ok(encoder) => encode_with(call, &encoder, kind, data).await,
+                Err(failure) => Err(failure),
+            },
             Some(kind) if choice == SchemaChoice::default() => {
-                encode_with(&Encoder::schemaless(kind.format()), Some(kind), data)
+                encode_with(call, &Encoder::schemaless(kind.format()), Some(kind), data).await
             }
             Some(_) => Err(Failure::new(400, "only the types AVRO, JSONSCHEMA and PROTOBUF have a schema or subject")),
         };
@@ -224,12 +227,13 @@ impl<'a> Receipt<'a> {
     }
 }
 
-fn encode_with(
+async fn encode_with(
+    call: &Call,
     encoder: &Encoder,
     named: Option<DataType>,
     data: &RawValue,
 ) -> Result<Option<(Bytes, DataSummary)>, Failure> {
-    let Some(bytes) = encoder.encode(data)? else { return Ok(None) };
+    let Some(bytes) = encoder.encode(&call.proxy, data).await? else { return Ok(None) };
     let kind = encoder.schema().map(|schema| DataType::of_schema(schema.kind)).or(named);
     let schema = encoder.schema().map(|schema| SchemaSummary {
         subject: schema.subject.clone(),

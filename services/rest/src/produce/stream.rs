@@ -21,6 +21,8 @@ use crate::failure::Failure;
 
 /// The [cost](Producer::cost) of the records without a sent receipt, at which reading pauses.
 const WINDOW_COST_MAX: usize = 2 << 20;
+/// The same once half of the memory for all producers is used. The other half has room for 256 such windows.
+const CROWDED_WINDOW_COST_MAX: usize = 48 << 10;
 /// The bytes of receipts at which a chunk of the response is complete.
 const CHUNK_BYTES_MAX: usize = 64 << 10;
 
@@ -64,6 +66,11 @@ impl Pipeline {
                 Err(failure) => self.stop(failure),
             }
         }
+        if let Err(failure) = self.producer.reserve(None, self.objects.partial_bytes())
+            && self.is_reading
+        {
+            self.stop(failure);
+        }
         self.producer.submit();
     }
 
@@ -76,7 +83,10 @@ impl Pipeline {
                 Err(error) => return self.stop(Failure::new(400, format_args!("The record is not JSON: {error}."))),
             },
         };
-        self.producer.push(prepared);
+        match self.producer.reserve(prepared.as_ref().ok().map(|(record, _)| record), 0) {
+            Ok(()) => self.producer.push(prepared),
+            Err(failure) => self.stop(failure),
+        }
     }
 
     /// Ready when receipts were sent or the body was read.
@@ -127,10 +137,12 @@ impl Pipeline {
     fn stop(&mut self, mut failure: Failure) {
         failure.message.push_str(" The rest of the request is ignored.");
         self.producer.push(Err(failure));
+        self.objects = Objects::default();
         self.is_reading = false;
     }
 
     fn wants_record(&self) -> bool {
-        self.is_reading && self.producer.cost() < WINDOW_COST_MAX
+        let is_crowded = self.call.proxy.memory.produced.is_half_used();
+        self.is_reading && self.producer.cost() < if is_crowded { CROWDED_WINDOW_COST_MAX } else { WINDOW_COST_MAX }
     }
 }

@@ -84,15 +84,18 @@ async fn produce(call: &Call, partition: Option<i32>) -> Outcome {
     let keys = encoder(call, Part::Key, key_choice.flatten()).await?;
     let values = encoder(call, Part::Value, value_choice.flatten()).await?;
     for (index, record) in records.into_iter().enumerate() {
-        let encode = |encoder: &Encoder, data: Option<Box<RawValue>>, part: Part| {
-            data.map_or(Ok(None), |data| encoder.encode(&data)).map_err(|Failure { message, .. }| {
-                Failure::new(42203, format_args!("Cannot encode the {part} of the record at index {index}: {message}"))
+        let encode = async |encoder: &Encoder, data: Option<Box<RawValue>>, part: Part| {
+            let Some(data) = data else { return Ok(None) };
+            encoder.encode(&call.proxy, &data).await.map_err(|Failure { status, error_code, message }| {
+                let code = if status == 422 { 42203 } else { error_code };
+                Failure::new(code, format_args!("Cannot encode the {part} of the record at index {index}: {message}"))
             })
         };
-        let (key, value) = (encode(&keys, record.key, Part::Key)?, encode(&values, record.value, Part::Value)?);
+        let key = encode(&keys, record.key, Part::Key).await?;
+        let value = encode(&values, record.value, Part::Value).await?;
         let partition = partition.or(record.partition).map(PartitionIndex);
         producer.push(Ok((NewRecord { partition, key, value, ..NewRecord::default() }, ())));
-        check_cost(&producer)?;
+        check_cost(&mut producer)?;
     }
     producer.submit();
     producer.settle().await;

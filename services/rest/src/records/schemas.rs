@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use super::INVALID_SCHEMA;
 use crate::Proxy;
 use crate::failure::Failure;
+use crate::workers::Lane;
 
 /// The text of the schemas that are kept.
 const CACHE_BYTES_MAX: usize = 16 << 20;
@@ -64,10 +65,26 @@ impl Registry<'_> {
         while let Some(call) = resolver.next_call()? {
             resolver.handle_response(self.send(call).await?)?;
         }
-        let build = |closure: &Closure| {
-            Ok((Rc::new(RefCell::new(Transcoder::new(closure.parse()?, JsonForm::Standard))), closure.bytes()))
-        };
-        self.proxy.schemas.0.borrow_mut().get_or_build(resolver.finish(), build).cloned()
+        self.parse(resolver.finish()).await
+    }
+
+    async fn parse(self, closure: Closure) -> Result<Rc<RefCell<Transcoder>>, RegistryError> {
+        let cache = &self.proxy.schemas.0;
+        let cached = || cache.borrow_mut().get_or_build(closure.clone(), |_| Err(())).ok().cloned();
+        if let Some(transcoder) = cached() {
+            return Ok(transcoder);
+        }
+
+        let unavailable = |failure: Failure| RegistryError::Transport(failure.message);
+        let turn = self.proxy.workers.turn(Lane::for_slow(closure.bytes())).await.map_err(unavailable)?;
+        // Another request may have parsed it during the wait.
+        if let Some(transcoder) = cached() {
+            return Ok(transcoder);
+        }
+
+        let (parsed, closure) = turn.run(move || (closure.parse(), closure)).await.map_err(unavailable)?;
+        let transcoder = Rc::new(RefCell::new(Transcoder::new(parsed?, JsonForm::Standard)));
+        cache.borrow_mut().get_or_build(closure, |closure| Ok((transcoder, closure.bytes()))).cloned()
     }
 }
 

@@ -1,3 +1,5 @@
+mod limits;
+
 use std::cell::Cell;
 use std::pin::pin;
 use std::sync::Arc;
@@ -22,6 +24,7 @@ struct FixedRegistry {
     requests: RefCell<Vec<String>>,
     denied: Cell<Option<[u8; 4]>>,
     now: Cell<Now>,
+    offloaded: Cell<usize>,
 }
 
 fn respond(request: &str) -> (u16, Value) {
@@ -67,11 +70,17 @@ impl Host for FixedRegistry {
     }
 
     fn sleep_until(&self, _: Instant) -> Task<'static, ()> {
-        unreachable!("records need no timer")
+        // Every wait times out at once.
+        Box::pin(async {})
     }
 
     fn spawn(&self, _: Task<'static, ()>) {
         unreachable!("records need no task")
+    }
+
+    fn offload(&self, job: Box<dyn FnOnce() + Send>) {
+        self.offloaded.update(|count| count + 1);
+        job();
     }
 
     fn own_address(&self) -> Address {
@@ -169,7 +178,7 @@ fn data_becomes_a_framed_payload_and_the_same_data_again() {
         (4, r#"[{"note":null}]"#, b"\0\0\0\0\x04\x02\0\0", "[1]"),
     ] {
         let encoder = encoder(&proxy, ALICE, &by_id(id)).unwrap();
-        let encode = |text: &str| encoder.encode(&raw(text.to_owned()));
+        let encode = |text: &str| run(encoder.encode(&proxy, &raw(text.to_owned())));
         assert_eq!(encode(text).unwrap().unwrap(), payload);
         assert_eq!(encode("null"), Ok(None));
         assert_eq!(encode(misfit).unwrap_err().error_code, 42203);

@@ -1,0 +1,181 @@
+//! The memory for records, shared by all requests to the proxy and the console.
+//!
+//! Invariants:
+//! * Each stage of a record has its own budget, so a full stage never blocks the later one that would relieve it.
+//! * Small and large reservations have separate capacities, so large records do not delay ordinary ones.
+//! * Waiting is first come, first served, and ends in an error after [`WAIT_MAX`].
+//! * Records that can be fetched again are dropped if they wait for a client while memory is short.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::failure::Failure;
+use crate::host::Host;
+
+/// The largest reservation that counts as small.
+pub(crate) const SMALL_BYTES_MAX: usize = 2 << 20;
+/// How often a holder of records that wait for a client checks whether memory is short.
+pub(crate) const SHORTAGE_INTERVAL: Duration = Duration::from_millis(250);
+/// The longest wait for memory or for a worker.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// See the [module](self).
+pub(crate) struct Memory {
+    /// Batches as they were fetched.
+    pub(crate) fetched: Budget,
+    pub(crate) decompressed: Budget,
+    /// Keys and values as JSON.
+    pub(crate) converted: Budget,
+    /// Responses with records, until they are sent.
+    pub(crate) responses: Budget,
+    /// Records to produce, until they are acknowledged.
+    pub(crate) produced: Budget,
+}
+
+/// The memory of one stage. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Budget {
+    host: Rc<dyn Host>,
+    /// What it holds, for messages.
+    contents: &'static str,
+    small: Capacity,
+    large: Capacity,
+}
+
+#[derive(Clone)]
+struct Capacity {
+    bytes: usize,
+    free: Arc<Semaphore>,
+}
+
+/// A part of a budget, which is released on drop. The default is empty.
+#[derive(Debug, Default)]
+pub struct Reservation(Option<OwnedSemaphorePermit>);
+
+struct ReservedBytes {
+    bytes: Vec<u8>,
+    _reservation: Reservation,
+}
+
+impl Memory {
+    pub(crate) fn new(host: &Rc<dyn Host>) -> Self {
+        let capacity = |mib: usize| Capacity { bytes: mib << 20, free: Arc::new(Semaphore::new(mib << 20)) };
+        let budget = |contents, small_mib, large_mib| Budget {
+            host: Rc::clone(host),
+            contents,
+            small: capacity(small_mib),
+            large: capacity(large_mib),
+        };
+        Self {
+            fetched: budget("fetched batches", 48, 48),
+            decompressed: budget("decompressed batches", 32, 96),
+            converted: budget("converted records", 16, 48),
+            responses: budget("unsent responses", 32, 64),
+            produced: budget("unacknowledged records", 64, 64),
+        }
+    }
+
+    /// Whether a reader waits for memory.
+    pub(crate) fn is_short(&self) -> bool {
+        [&self.fetched, &self.decompressed, &self.converted, &self.responses].into_iter().any(Budget::is_exhausted)
+    }
+}
+
+impl Budget {
+    /// Waits for this many bytes.
+    pub(crate) async fn reserve(&self, bytes: usize) -> Result<Reservation, Failure> {
+        if bytes > self.large.bytes {
+            return Err(too_large(self.contents, bytes, self.large.bytes));
+        }
+        let permit = acquire(&*self.host, &self.capacity_for(bytes).free, bytes as u32).await;
+        permit.map(|permit| Reservation(Some(permit))).ok_or_else(|| self.exhausted())
+    }
+
+    /// Changes the size of a reservation of this budget. Returns false, and leaves it as it is, if that needs a wait.
+    pub(crate) fn try_resize(&self, reservation: &mut Reservation, bytes: usize) -> bool {
+        if bytes <= reservation.bytes() {
+            reservation.shrink_to(bytes);
+            return true;
+        }
+
+        let free = &self.capacity_for(bytes).free;
+        let take = |bytes: usize| Arc::clone(free).try_acquire_many_owned(bytes.try_into().ok()?).ok();
+        if let Some(held) = reservation.0.as_mut().filter(|held| Arc::ptr_eq(held.semaphore(), free)) {
+            let Some(more) = take(bytes - held.num_permits()) else { return false };
+            held.merge(more);
+        } else {
+            let Some(whole) = take(bytes) else { return false };
+            reservation.0 = Some(whole);
+        }
+        true
+    }
+
+    pub(crate) fn is_half_used(&self) -> bool {
+        [&self.small, &self.large].iter().any(|capacity| capacity.free.available_permits() < capacity.bytes / 2)
+    }
+
+    /// The error for a request that gets no memory.
+    pub(crate) fn exhausted(&self) -> Failure {
+        let contents = self.contents;
+        Failure::new(503, format_args!("Other requests use all of the memory for {contents}. Try again later."))
+    }
+
+    /// A semaphore assigns its free permits to the first waiter, so none is available while anybody waits.
+    fn is_exhausted(&self) -> bool {
+        self.small.free.available_permits() == 0 || self.large.free.available_permits() == 0
+    }
+
+    fn capacity_for(&self, bytes: usize) -> &Capacity {
+        if bytes <= SMALL_BYTES_MAX { &self.small } else { &self.large }
+    }
+}
+
+impl Reservation {
+    /// Keeps the reservation until the last slice of these bytes is dropped.
+    pub fn attach(self, bytes: Vec<u8>) -> Bytes {
+        Bytes::from_owner(ReservedBytes { bytes, _reservation: self })
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
+    }
+
+    pub(crate) fn shrink_to(&mut self, bytes: usize) {
+        if let Some(held) = &mut self.0 {
+            drop(held.split(held.num_permits().saturating_sub(bytes)));
+        }
+    }
+}
+
+impl AsRef<[u8]> for ReservedBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// The error for a record that no wait would make room for.
+pub(crate) fn too_large(purpose: &str, bytes: usize, bytes_max: usize) -> Failure {
+    let reason = format!("it needs up to {bytes} bytes for {purpose}, and the limit is {bytes_max}");
+    Failure::new(422, format_args!("The record is too large for HTTP: {reason}. Use a Kafka client."))
+}
+
+/// Takes permits in turn; `None` after [`WAIT_MAX`].
+pub(crate) async fn acquire(host: &dyn Host, semaphore: &Arc<Semaphore>, count: u32) -> Option<OwnedSemaphorePermit> {
+    if let Ok(permit) = Arc::clone(semaphore).try_acquire_many_owned(count) {
+        return Some(permit);
+    }
+    let mut acquisition = pin!(Arc::clone(semaphore).acquire_many_owned(count));
+    let mut timer = host.sleep_until(host.now().mono + WAIT_MAX);
+    poll_fn(|context| match acquisition.as_mut().poll(context) {
+        Poll::Ready(permit) => Poll::Ready(permit.ok()),
+        Poll::Pending => timer.as_mut().poll(context).map(|()| None),
+    })
+    .await
+}

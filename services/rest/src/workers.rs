@@ -1,0 +1,120 @@
+//! Keeps slow work off the proxy's thread, which serves every HTTP request.
+//!
+//! Invariants:
+//! * Each lane runs one job at a time, which bounds the threads and the working memory of all jobs.
+//! * A job whose request is dropped before its turn never runs. One that has started keeps its lane until it ends.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use highwater_base::time::Instant;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+use crate::failure::Failure;
+use crate::host::Host;
+use crate::memory;
+
+/// The largest input that is converted on the proxy's thread, since a hand-over would cost as much.
+const INLINE_BYTES_MAX: usize = 16 << 10;
+/// The largest input for [`Lane::Light`].
+const LIGHT_BYTES_MAX: usize = 128 << 10;
+/// How long a request works on the proxy's thread before the others get a turn.
+const TIME_SLICE: Duration = Duration::from_millis(1);
+
+/// See the [module](self).
+pub(crate) struct Workers {
+    host: Rc<dyn Host>,
+    decompression: Arc<Semaphore>,
+    light: Arc<Semaphore>,
+    heavy: Arc<Semaphore>,
+    yield_at: Cell<Instant>,
+}
+
+/// Where a job runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lane {
+    /// On the proxy's thread.
+    Inline,
+    /// For batches of an ordinary size.
+    Decompression,
+    /// For small records and schemas.
+    Light,
+    /// For all that is large.
+    Heavy,
+}
+
+/// The right to run one job now.
+pub(crate) struct Turn<'a> {
+    host: &'a dyn Host,
+    /// `None` for [`Lane::Inline`].
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Workers {
+    pub(crate) fn new(host: Rc<dyn Host>) -> Self {
+        let lane = || Arc::new(Semaphore::new(1));
+        Self { host, decompression: lane(), light: lane(), heavy: lane(), yield_at: Cell::default() }
+    }
+
+    /// Waits until a lane is free.
+    pub(crate) async fn turn(&self, lane: Lane) -> Result<Turn<'_>, Failure> {
+        let host = &*self.host;
+        let semaphore = match lane {
+            Lane::Inline => {
+                self.maybe_yield().await;
+                return Ok(Turn { host, permit: None });
+            }
+            Lane::Decompression => &self.decompression,
+            Lane::Light => &self.light,
+            Lane::Heavy => &self.heavy,
+        };
+        let busy = || Failure::new(503, "The broker is busy with the records of other requests. Try again later.");
+        let permit = memory::acquire(host, semaphore, 1).await.ok_or_else(busy)?;
+        Ok(Turn { host, permit: Some(permit) })
+    }
+
+    /// Lets other tasks run if the time slice is over.
+    pub(crate) async fn maybe_yield(&self) {
+        if self.host.now().mono <= self.yield_at.get() {
+            return;
+        }
+        let mut has_yielded = false;
+        poll_fn(|context| {
+            if std::mem::replace(&mut has_yielded, true) {
+                return Poll::Ready(());
+            }
+            context.waker().wake_by_ref();
+            Poll::Pending
+        })
+        .await;
+        self.yield_at.set(self.host.now().mono + TIME_SLICE);
+    }
+}
+
+impl Lane {
+    /// The lane for work that is proportional to its input.
+    pub(crate) fn for_linear(bytes: usize) -> Self {
+        if bytes <= INLINE_BYTES_MAX { Self::Inline } else { Self::for_slow(bytes) }
+    }
+
+    /// The lane for work that can be slow even if its input is small.
+    pub(crate) fn for_slow(bytes: usize) -> Self {
+        if bytes <= LIGHT_BYTES_MAX { Self::Light } else { Self::Heavy }
+    }
+}
+
+impl Turn<'_> {
+    pub(crate) async fn run<T: Send + 'static>(self, job: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+        let Some(permit) = self.permit else { return Ok(job()) };
+
+        // The permit travels with the result, which no budget covers until it is received.
+        let (sender, receiver) = oneshot::channel();
+        self.host.offload(Box::new(move || drop(sender.send((job(), permit)))));
+        let panicked = |_| Failure::new(500, "A conversion has failed unexpectedly. See the broker's log.");
+        receiver.await.map(|(result, _permit)| result).map_err(panicked)
+    }
+}
