@@ -68,11 +68,16 @@ fn records_of_another_registry_are_served_and_a_bad_one_is_skipped() {
 }
 
 #[test]
-fn a_topic_that_would_lose_schemas_is_not_written_to_and_a_deleted_one_is_forgotten() {
+fn the_topic_cannot_be_made_unusable_and_a_deleted_one_is_forgotten() {
     let fixture = start();
     fixture.lines(&["topic", "create", "_schemas", "--partitions", "1"]);
-    let (status, body) = register(&fixture.broker, "a", "int");
-    assert!(status == 500 && body["message"].as_str().unwrap().contains("cleanup.policy"), "{body}");
+    for change in
+        [["--partitions", "3"], ["-c", "cleanup.policy=delete"], ["-c", "confluent.key.schema.validation=true"]]
+    {
+        let done = fixture.run_with(&[&["topic", "alter", "_schemas"], &change[..]].concat(), "");
+        assert!(done.code != 0 && done.stderr.contains("the state of the schema registry"), "{done:?}");
+    }
+    assert_eq!(register(&fixture.broker, "a", "int").1["id"], 1);
     for _ in 0..2 {
         fixture.lines(&["topic", "delete", "_schemas"]);
         assert_eq!(get(&fixture.broker, "/subjects"), json!([]));

@@ -17,6 +17,7 @@ mod quotas;
 mod reassignment;
 mod registration;
 mod roster;
+mod schemas_topic;
 mod tokens;
 mod topics;
 mod transition;

@@ -11,6 +11,7 @@ use highwater_wire::create_partitions::{
 
 use super::draft::Draft;
 use super::placement::{check_new_assignment, place};
+use super::schemas_topic;
 use super::topics::{decide_each, push_partition, spend};
 use crate::error::ApiError;
 
@@ -50,6 +51,7 @@ fn add_partitions(
     let topic = image.topic(&wanted.name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let (id, count) = (topic.id, topic.partition_count());
     let added = added_count(topic, wanted.count)?;
+    schemas_topic::check_partitions(&topic.name, count + added)?;
     spend(budget, added)?;
     let factor = topic.partition(PartitionIndex(0)).map_or(1, |partition| partition.replicas_after().count());
     let assigned = match &wanted.assignments {

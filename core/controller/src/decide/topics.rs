@@ -18,9 +18,9 @@ use highwater_wire::delete_topics::{
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::draft::Draft;
-use super::keys;
 use super::placement::{check_new_assignment, default_replication_factor, place};
 use super::transition::first_state;
+use super::{keys, schemas_topic};
 use crate::error::ApiError;
 
 /// Validates a topic name.
@@ -57,7 +57,7 @@ pub(super) fn decide_create(
         entropy,
         |topic, entropy| match is_too_much {
             true => Err(ApiError::new(ErrorCode::PolicyViolation, "the request creates too many partitions at once")),
-            false => create_topic(draft, topic, entropy, seed),
+            false => create_topic(draft, &schemas_topic::with_defaults(topic), entropy, seed),
         },
     );
     let one = |(topic, result): (&CreatableTopic, Result<_, _>)| {
@@ -188,6 +188,8 @@ fn create_topic(
     check_new_name(draft.image(), &topic.name)?;
     let configs = checked_configs(draft.image(), topic)?;
     let assignments = assign(draft.image(), topic, entropy)?;
+    schemas_topic::check_partitions(&topic.name, assignments.len())?;
+    schemas_topic::check_configs(draft.image(), &topic.name, &Configs::new(), &configs)?;
 
     let id = new_topic_id(draft.image(), entropy);
     let key = keys::first_key(draft.image(), id, &configs, seed)?;

@@ -14,6 +14,15 @@ const SECURITY_LISTENER: &str = "http.security.listener.name";
 /// The topic in which the schema registry keeps its state.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
 
+/// The settings of [`SCHEMAS_TOPIC`], whatever the brokers' defaults are.
+pub const SCHEMAS_TOPIC_CONFIGS: [(&str, &str); 5] = [
+    ("cleanup.policy", "compact"),
+    ("flush", "sync"),
+    ("max.message.bytes", "8388608"),
+    ("message.timestamp.type", "LogAppendTime"),
+    ("unclean.leader.election.enable", "false"),
+];
+
 /// The port of the HTTP listener if `http.listeners` is unset.
 pub const HTTP_PORT: u16 = 8081;
 
