@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::SessionError;
 use highwater_client_machine::{CallError, Target, TopicPartition};
+use highwater_metadata::config::SCHEMAS_TOPIC;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_quorum::{PartitionData, ReplicaState};
 
@@ -15,6 +16,13 @@ use crate::quorum::describe_request;
 const VOTER_LAG_MAX_MS: i64 = 5000;
 
 const MIN_ISR_KEY: &str = "min.insync.replicas";
+
+/// The settings that a schema registry needs on `_schemas`.
+pub const SCHEMAS_SETTINGS: [(&str, &str); 3] = [
+    ("cleanup.policy", "compact"),
+    ("confluent.key.schema.validation", "false"),
+    ("confluent.value.schema.validation", "false"),
+];
 
 /// The state of a cluster at about one moment.
 #[derive(Debug, Default)]
@@ -29,6 +37,8 @@ pub struct Observation {
     pub reassignments: BTreeMap<TopicPartition, Reassignment>,
     /// `min.insync.replicas` by topic.
     pub min_isr: BTreeMap<String, usize>,
+    /// The values that `_schemas` has for the keys of [`SCHEMAS_SETTINGS`].
+    pub schemas_settings: BTreeMap<String, String>,
 }
 
 /// The controller quorum, as its leader sees it.
@@ -54,7 +64,10 @@ impl Observation {
         let min_isr = configs.into_iter().filter_map(|(topic, rows)| {
             Some((topic, rows.into_iter().find(|row| row.name == MIN_ISR_KEY)?.value?.parse().ok()?))
         });
-        Ok(Self { cluster_id, brokers, storage, quorum, partitions, reassignments, min_isr: min_isr.collect() })
+        let min_isr: BTreeMap<_, _> = min_isr.collect();
+        let has_schemas = min_isr.contains_key(SCHEMAS_TOPIC);
+        let schemas_settings = if has_schemas { read_schemas_settings(admin).await? } else { BTreeMap::new() };
+        Ok(Self { cluster_id, brokers, storage, quorum, partitions, reassignments, min_isr, schemas_settings })
     }
 
     /// Whether it is certain that no broker or controller has this id.
@@ -87,6 +100,11 @@ impl Observation {
         let hidden = stored.map(|partition| &partition.topic).filter(|topic| !self.min_isr.contains_key(*topic));
         hidden.collect::<BTreeSet<_>>().len()
     }
+}
+
+async fn read_schemas_settings(admin: &mut Admin) -> Result<BTreeMap<String, String>, CliError> {
+    let configs = admin.topic_configs(&[SCHEMAS_TOPIC.to_owned()], &SCHEMAS_SETTINGS.map(|(key, _)| key)).await?;
+    Ok(configs.into_values().flatten().filter_map(|row| Some((row.name, row.value?))).collect())
 }
 
 /// The reassignments in progress. A controller that has just lost its majority still describes the quorum, but fails

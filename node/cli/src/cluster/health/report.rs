@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use highwater_client_machine::TopicPartition;
+use highwater_metadata::config::SCHEMAS_TOPIC;
 use serde::{Serialize, Serializer};
 
-use super::observe::Observation;
+use super::observe::{Observation, SCHEMAS_SETTINGS};
 use crate::admin::{Broker, Partition, Storage};
 use crate::table::{counted, list};
 
@@ -109,6 +110,7 @@ impl Report {
         problems.extend(name_partitions("below min.insync.replicas", &partitions.under_min_isr));
         problems.extend(name_partitions("under-replicated", &partitions.under_replicated));
         problems.extend(name_partitions("rejecting records for lack of disk space", &partitions.disk_full));
+        problems.extend(schemas_problems(cluster));
         problems.extend(hidden_topics(cluster));
         let is_available = quorum.is_some()
             && partitions.leaderless.is_empty()
@@ -277,6 +279,28 @@ fn quorum_problems(quorum: Option<&QuorumRow>) -> Option<String> {
     (!behind.is_empty()).then(|| format!("{count} of the quorum down or behind: {}", list(&behind)))
 }
 
+/// Brokers reject these states of `_schemas`, but an earlier version may have left them behind.
+fn schemas_problems(cluster: &Observation) -> Vec<String> {
+    let mut problems = Vec::new();
+    let count = cluster.partitions.keys().filter(|partition| partition.topic == SCHEMAS_TOPIC).count();
+    if count > 1 {
+        problems.push(format!(
+            "the topic {SCHEMAS_TOPIC} has {count} partitions, and the schema registry needs exactly one; save its \
+             records, create it again and produce them back"
+        ));
+    }
+
+    for (key, needed) in SCHEMAS_SETTINGS {
+        if let Some(value) = cluster.schemas_settings.get(key).filter(|value| !value.eq_ignore_ascii_case(needed)) {
+            problems.push(format!(
+                "the topic {SCHEMAS_TOPIC} has {key}={value}, which can lose or reject schemas; run \
+                 `highwater topic alter {SCHEMAS_TOPIC} -c {key}={needed}`"
+            ));
+        }
+    }
+    problems
+}
+
 fn hidden_topics(cluster: &Observation) -> Option<String> {
     let hidden = cluster.hidden_topics();
     (hidden > 0).then(|| format!("{} not checked; this user needs Describe on all topics", counted(hidden, "topic")))
@@ -375,6 +399,21 @@ mod tests {
             let report = Report::of(&cluster, 90);
             assert_eq!(report.status, status);
             assert!(report.problems[0].starts_with(&format!("the disk of broker {full} is full")));
+        }
+    }
+
+    #[test]
+    fn a_schemas_topic_that_the_registry_cannot_use_is_a_problem() {
+        for (count, policy, status) in
+            [(1, "compact", Status::Healthy), (2, "compact", Status::Degraded), (1, "compact,delete", Status::Degraded)]
+        {
+            let mut cluster = cluster(&[1, 2, 3], &[1, 2, 3]);
+            for index in 0..count {
+                let partition = Partition { leader: Some(1), replicas: vec![1, 2], isr: vec![1, 2] };
+                cluster.partitions.insert(TopicPartition::new(SCHEMAS_TOPIC, PartitionIndex(index)), partition);
+            }
+            cluster.schemas_settings.insert("cleanup.policy".to_owned(), policy.to_owned());
+            check(&cluster, status, &[1, 2, 3, 4]);
         }
     }
 
