@@ -14,6 +14,7 @@ mod counts;
 pub mod features;
 mod image;
 mod keys;
+pub mod lag;
 pub mod quota;
 pub mod record;
 pub mod replicated;

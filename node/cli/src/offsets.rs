@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::{Isolation, Target};
+use highwater_metadata::lag::RECORDS_END;
 use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use highwater_wire::metadata::MetadataResponsePartition;
 
@@ -62,6 +63,7 @@ async fn isolated_offsets(
         let request = ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
         let response = session.call(Target::Broker(BrokerId(leader)), request).await?;
         let rows = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let rows = rows.filter(|row| timestamp != RECORDS_END || row.timestamp == RECORDS_END);
         found.extend(rows.filter(|row| row.error_code == 0).map(|row| (row.partition_index, row.offset)));
     }
     Ok(found)

@@ -3,9 +3,11 @@
 //! Lag in records is a partition's high watermark minus the committed offset; the high watermark is fetched from the
 //! leader if that is another broker. Lag in seconds is the time since the high watermark passed the committed offset.
 //! Each scrape samples the high watermarks, and times between samples are interpolated linearly. So no record is read,
-//! and producers' clocks play no part.
+//! and producers' clocks play no part. A group that has reached a partition's [records end](RECORDS_END) has no lag.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,10 +17,14 @@ use highwater_core::config::BrokerConfig;
 use highwater_core::ids::{BrokerId, Offset, PartitionId, TopicId};
 use highwater_core::measure::Measures;
 use highwater_core::metadata::Image;
+use highwater_core::metadata::lag::{self, RECORDS_END};
 use highwater_environment::entropy;
-use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
+use highwater_wire::{decode_response, encode_request};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+
+use crate::shard::{InProcessLink, InboxSender};
 
 /// Timeout for fetching high watermarks from another broker. After it, those partitions are left out of the scrape.
 const LEADER_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -28,6 +34,12 @@ const SAMPLES_MAX: usize = 64;
 
 /// The timestamp by which ListOffsets asks for the high watermark.
 const LATEST: i64 = -1;
+
+/// The version of ListOffsets that a broker sends to itself.
+const OWN_VERSION: i16 = 6;
+
+/// Finding a records end reads the log. While a partition grows, that is done only for a lag up to this.
+const MARKER_LAG_MAX: i64 = 8;
 
 /// How far one group is behind in one partition.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,6 +58,16 @@ pub struct Lag {
 pub(super) struct HighWatermarks {
     config: Arc<BrokerConfig>,
     connector: Connector,
+    data_shards: Vec<InboxSender>,
+    previous: RefCell<BTreeMap<PartitionId, End>>,
+}
+
+/// Where a partition ends.
+#[derive(Clone, Copy)]
+pub(super) struct End {
+    high_watermark: Offset,
+    /// `None` if it was not needed, or the leader has not reported it.
+    records_end: Option<Offset>,
 }
 
 /// The high watermark history of each partition that a group consumes.
@@ -69,30 +91,76 @@ impl Lag {
 }
 
 impl HighWatermarks {
-    pub(super) fn new(config: Arc<BrokerConfig>, connector: Connector) -> Self {
-        Self { config, connector }
+    pub(super) fn new(config: Arc<BrokerConfig>, connector: Connector, data_shards: &[InboxSender]) -> Self {
+        Self { config, connector, data_shards: data_shards.to_vec(), previous: RefCell::default() }
     }
 
-    /// The high watermarks of the partitions with offsets committed on this broker, for leaders that respond.
-    pub(super) async fn of_consumed(&self, measures: &Measures) -> BTreeMap<PartitionId, Offset> {
-        let read = partitions_read(measures);
-        let own = measures.logs.iter().filter(|log| read.contains(&log.partition));
-        let mut ends: BTreeMap<_, _> = own.filter_map(|log| Some((log.partition, log.high_watermark?))).collect();
-        let Some(image) = &measures.image else { return ends };
-        let mut by_leader: BTreeMap<BrokerId, Vec<PartitionId>> = BTreeMap::new();
-        for id in read {
-            let leader = image.partition(id).and_then(|partition| partition.leader);
-            leader
-                .filter(|leader| *leader != self.config.node_id)
-                .inspect(|it| by_leader.entry(*it).or_default().push(id));
+    /// The ends of the partitions with offsets committed on this broker, for leaders that respond.
+    pub(super) async fn of_consumed(&self, measures: &Measures) -> BTreeMap<PartitionId, End> {
+        let Some(image) = &measures.image else { return BTreeMap::new() };
+        let mut remote = partitions_read(measures);
+        let own = measures.logs.iter().filter_map(|log| Some((log.partition, log.high_watermark?)));
+        let mut high_watermarks: BTreeMap<_, _> = own.filter(|(partition, _)| remote.contains(partition)).collect();
+        remote.retain(|partition| !high_watermarks.contains_key(partition));
+        high_watermarks.extend(self.list(image, remote, LATEST).await);
+
+        let mut ends = BTreeMap::new();
+        let mut wanted = BTreeSet::new();
+        for (_, partition, committed) in measures.groups.iter().flat_map(|known| known.offsets()) {
+            let Some(&high_watermark) = high_watermarks.get(&partition) else { continue };
+            let idle =
+                self.previous.borrow().get(&partition).copied().filter(|end| end.high_watermark == high_watermark);
+            let end = idle.unwrap_or(End { high_watermark, records_end: None });
+            ends.insert(partition, end);
+
+            let distance = high_watermark.0.saturating_sub(committed.0);
+            if end.records_end.is_none() && distance > 0 && (idle.is_some() || distance <= MARKER_LAG_MAX) {
+                wanted.insert(partition);
+            }
         }
+
+        for (partition, records_end) in self.list(image, wanted, RECORDS_END).await {
+            if let Some(end) = ends.get_mut(&partition) {
+                end.records_end = Some(records_end.min(end.high_watermark));
+            }
+        }
+        self.previous.replace(ends.clone());
+        ends
+    }
+
+    /// The offsets at a special timestamp, with one request to each leader.
+    async fn list(
+        &self,
+        image: &Image,
+        partitions: BTreeSet<PartitionId>,
+        timestamp: i64,
+    ) -> Vec<(PartitionId, Offset)> {
+        let mut by_leader: BTreeMap<BrokerId, Vec<PartitionId>> = BTreeMap::new();
+        for id in partitions {
+            if let Some(leader) = image.partition(id).and_then(|partition| partition.leader) {
+                by_leader.entry(leader).or_default().push(id);
+            }
+        }
+
         let mut asking = JoinSet::new();
         for (leader, partitions) in by_leader {
-            let Some(session) = self.address(image, leader).and_then(|address| self.session(address)) else { continue };
-            asking.spawn_local(tokio::time::timeout(LEADER_WAIT_MAX, ask(session, Arc::clone(image), partitions)));
+            let request = request(image, &partitions, timestamp);
+            if leader == self.config.node_id {
+                let link = InProcessLink::open(&self.data_shards);
+                asking.spawn_local(timeout(LEADER_WAIT_MAX, call_own_broker(link, request)));
+            } else if let Some(mut session) = self.address(image, leader).and_then(|address| self.session(address)) {
+                let call = async move { session.call(Target::Any, request).await.ok() };
+                asking.spawn_local(timeout(LEADER_WAIT_MAX, call));
+            }
         }
-        ends.extend(asking.join_all().await.into_iter().flatten().flatten());
-        ends
+
+        let mut offsets = Vec::new();
+        for topic in asking.join_all().await.into_iter().flatten().flatten().flat_map(|response| response.topics) {
+            let reported = topic.partitions.iter().filter(|row| row.error_code == 0 && row.offset >= 0);
+            let known = |index| Some(image.partition_named((&topic.name, index))?.0);
+            offsets.extend(reported.filter_map(|row| Some((known(row.partition_index)?, Offset(row.offset)))));
+        }
+        offsets
     }
 
     fn address(&self, image: &Image, broker: BrokerId) -> Option<Address> {
@@ -112,12 +180,17 @@ impl HighWatermarks {
 
 impl Lags {
     /// Samples the given high watermarks, and returns each group's lag in those partitions.
-    pub(super) fn of(&mut self, now: Instant, measures: &Measures, ends: &BTreeMap<PartitionId, Offset>) -> Vec<Lag> {
+    pub(super) fn of(&mut self, now: Instant, measures: &Measures, ends: &BTreeMap<PartitionId, End>) -> Vec<Lag> {
         let read = partitions_read(measures);
         self.0.retain(|partition, _| read.contains(partition));
-        ends.iter().for_each(|(partition, end)| self.0.entry(*partition).or_default().add(now, *end));
+        for (partition, end) in ends {
+            // Otherwise the next record would seem as old as the marker before it.
+            self.0.entry(*partition).or_default().add(now, end.records_end.unwrap_or(end.high_watermark));
+        }
+
         let lag = |(group, partition, committed): (&str, PartitionId, Offset)| {
-            let records = u64::try_from(ends.get(&partition)?.0 - committed.0).unwrap_or(0);
+            let End { high_watermark, records_end } = *ends.get(&partition)?;
+            let records = lag::records(committed.0, high_watermark.0, records_end.map(|end| end.0)).unsigned_abs();
             let time = self.0[&partition].passed(committed).map_or(Duration::ZERO, |passed| now - passed);
             Some(Lag { group: group.to_owned(), partition, records, time })
         };
@@ -155,25 +228,22 @@ fn partitions_read(measures: &Measures) -> BTreeSet<PartitionId> {
     measures.groups.iter().flat_map(|known| known.offsets()).map(|(_, partition, _)| partition).collect()
 }
 
-/// Asks the one broker that `session` knows for the high watermarks of partitions, which are sorted.
-async fn ask(mut session: Session, image: Arc<Image>, partitions: Vec<PartitionId>) -> Vec<(PartitionId, Offset)> {
-    let row = |id: &PartitionId| ListOffsetsPartition {
-        partition_index: id.index.0,
-        timestamp: LATEST,
-        ..Default::default()
-    };
+/// The partitions must be sorted.
+fn request(image: &Image, partitions: &[PartitionId], timestamp: i64) -> ListOffsetsRequest {
+    let row = |id: &PartitionId| ListOffsetsPartition { partition_index: id.index.0, timestamp, ..Default::default() };
     let topics = partitions.chunk_by(|a, b| a.topic == b.topic).filter_map(|ids| {
         let name = image.topic_by_id(ids[0].topic)?.name.to_string();
         Some(ListOffsetsTopic { name, partitions: ids.iter().map(row).collect() })
     });
-    let request = ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() };
-    let mut ends = Vec::new();
-    for topic in session.call(Target::Any, request).await.into_iter().flat_map(|response| response.topics) {
-        let reported = topic.partitions.iter().filter(|row| row.error_code == 0 && row.offset >= 0);
-        let known = |index| Some(image.partition_named((&topic.name, index))?.0);
-        ends.extend(reported.filter_map(|row| Some((known(row.partition_index)?, Offset(row.offset)))));
-    }
-    ends
+    ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() }
+}
+
+/// A single broker may have no inter-broker listener.
+async fn call_own_broker(mut link: InProcessLink, request: ListOffsetsRequest) -> Option<ListOffsetsResponse> {
+    link.send(encode_request(&request, OWN_VERSION, 0, None).ok()?.into_bytes());
+    let frame = poll_fn(|context| link.poll_receive(context)).await.ok()?;
+    let (_, response) = decode_response::<ListOffsetsRequest>(&frame, OWN_VERSION).ok()?;
+    Some(response)
 }
 
 #[cfg(test)]

@@ -72,7 +72,8 @@ pub fn serve(
         let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
         let (shards, clock) = (shards.to_vec(), setup.clock);
         host::start_thread("activity", move || {
-            activity::record(shards, HighWatermarks::new(config, connector), clock)
+            let ends = HighWatermarks::new(config, connector, &shards[1..]);
+            activity::record(shards, ends, clock)
         })?;
     }
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
@@ -81,11 +82,12 @@ pub fn serve(
     let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
     let (shards, is_serving, log) = (shards.to_vec(), Arc::clone(is_serving), setup.log.clone());
     host::start_thread("metrics", move || {
+        let ends = HighWatermarks::new(config, connector, &shards[1..]);
         let broker = Observed {
             shards,
             is_serving,
             issuers,
-            ends: HighWatermarks::new(config, connector),
+            ends,
             lags: RefCell::default(),
             in_sync: InSync::default(),
             warn_at: Cell::default(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_client_machine::{Isolation, Target};
 use highwater_metadata::OFFSETS_TOPIC;
+use highwater_metadata::lag::{self, RECORDS_END};
 use highwater_rest::internal::{Failure, coordinator};
 use highwater_security::acl::ResourceType;
 use highwater_wire::describe_groups::LastRebalance;
@@ -72,10 +73,12 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
     let mut group = members(call, id).await?;
     let (committed, topics) = committed(call, id).await?;
     let ends = offsets::list(call, &topics, LATEST, Isolation::ReadUncommitted).await?;
+    let records_ends = offsets::list(call, &topics, RECORDS_END, Isolation::ReadUncommitted).await?;
     let activity = Activity::read(call, DescribeActivityRequest { topic: None, group: Some(id.to_owned()) }).await?;
     let row = |(key, offset): (&(String, i32), &i64)| {
         let (topic, partition) = key;
-        json!({"topic": topic, "partition": partition, "committed": offset, "end": ends.get(key)})
+        let lag = ends.get(key).map(|end| lag::records(*offset, *end, records_ends.get(key).copied()));
+        json!({"topic": topic, "partition": partition, "committed": offset, "end": ends.get(key), "lag": lag})
     };
     group["offsets"] = committed.iter().map(row).collect();
     group["series"] = json!(activity.lag_series());

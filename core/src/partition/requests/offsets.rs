@@ -14,6 +14,7 @@ use crate::disk::{Disk, is_corruption};
 use crate::ids::{JobId, LeaderEpoch, Offset, PartitionId};
 use crate::log::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use crate::message::{EpochEndTarget, ListOffsetsTarget, ListedOffset, PartitionResponse};
+use crate::metadata::lag::RECORDS_END;
 use crate::outbox::{Job, Outbox};
 use crate::partition::JobIds;
 use crate::partition::damage::WHOLE_LOG;
@@ -69,6 +70,7 @@ impl Leader {
         }
         let found = match target.timestamp {
             special::LATEST => return Ok(Lookup::Done(self.latest_offset(target))),
+            RECORDS_END => return self.records_end(disk).map(Lookup::Done),
             special::EARLIEST | special::EARLIEST_LOCAL => {
                 let start = self.replica.log.start_offset();
                 return Ok(Lookup::Done(Ok(listed(start, self.replica.log.epoch_at(start)))));
@@ -93,6 +95,14 @@ impl Leader {
             return Err(ErrorCode::OffsetNotAvailable);
         }
         Ok(listed(self.replica.visible_end(target.isolation), Some(self.state().leader_epoch)))
+    }
+
+    fn records_end(&self, disk: &dyn Disk) -> io::Result<Listed> {
+        if !self.is_caught_up() {
+            return Ok(Err(ErrorCode::OffsetNotAvailable));
+        }
+        let end = self.replica.log.records_end(disk, self.high_watermark())?;
+        Ok(Ok(ListedOffset { timestamp: RECORDS_END, ..listed(end, None) }))
     }
 
     /// The result for a record that was found. Records at or above the high watermark are hidden. Until the high

@@ -15,6 +15,7 @@
 //! Source: KIP-98.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io;
 
 use bytes::BufMut;
 use highwater_base::ids::{LeaderEpoch, Offset, Producer, ProducerId};
@@ -26,10 +27,14 @@ use highwater_wire::fetch::AbortedTransaction;
 use highwater_wire::records::{BatchHeader, ControlType, Marker};
 
 use super::producers::Producers;
+use super::scan::Headers;
 use super::small_file::{Contents, SmallFileError};
 use super::{AppendError, Appended, Log};
 use crate::disk::Disk;
 use crate::encryption::marker_of;
+
+/// The most batch headers that [`Log::records_end`] reads.
+const TRAILING_BATCHES_MAX: usize = 256;
 
 /// The end of a transaction, as a partition is told to write it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +98,36 @@ impl Log {
         self.ended
             .aborted_between(from, end)
             .map(|ended| AbortedTransaction { producer_id: ended.producer.0, first_offset: ended.first.0 })
+    }
+
+    /// The offset from which there are only markers and aborted records up to the high watermark, or 0 if the log has
+    /// nothing else. The result is too high if very many such batches follow each other.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn records_end(&self, disk: &dyn Disk, high_watermark: Offset) -> io::Result<Offset> {
+        let mut end = high_watermark;
+        for _ in 0..TRAILING_BATCHES_MAX {
+            let Some((_, segment)) = self.segments.range(..end).next_back().filter(|_| end > self.start) else {
+                return Ok(Offset(0));
+            };
+            let last = end.advanced(-1);
+            let header = Headers::new(disk, segment.file, segment.size).at(segment.locate(disk, last)?)?;
+            end = match header.filter(|header| header.base_offset <= last.0) {
+                Some(header) if self.has_live_records(&header) => break,
+                Some(header) => Offset(header.base_offset),
+                // Compaction has left a gap.
+                None => last.min(segment.next),
+            };
+        }
+        Ok(end)
+    }
+
+    /// Whether a batch has records that are committed, or may yet be.
+    fn has_live_records(&self, header: &BatchHeader) -> bool {
+        let mut aborted = self.aborted_between(Offset(header.base_offset), Offset(header.next_offset()));
+        let is_aborted = header.is_transactional() && aborted.any(|aborted| aborted.producer_id == header.producer_id);
+        header.record_count > 0 && !header.is_control() && !is_aborted
     }
 
     /// Forgets transactions that no reader will ask for.

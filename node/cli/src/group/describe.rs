@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{CallError, Target};
+use highwater_metadata::lag::{self, RECORDS_END};
 use highwater_wire::consumer_group_describe::{ConsumerGroupDescribeRequest, Member};
 use highwater_wire::describe_groups::{DescribeGroupsRequest, DescribedGroupMember, LastRebalance};
 use highwater_wire::{ConsumerProtocolAssignment, ErrorCode};
@@ -186,16 +187,20 @@ async fn lag(
     let keys: BTreeSet<_> = committed.keys().chain(owners.keys()).cloned().collect();
     let topics = keys.iter().map(|(topic, _)| topic.clone()).collect();
     let mut ends = BTreeMap::new();
+    let mut records_ends = BTreeMap::new();
     for (topic, (_, partitions)) in partitions_of(session, &topics).await? {
         let found = offsets(session, &topic, &partitions, LATEST).await?;
         ends.extend(found.into_iter().map(|(index, end)| ((topic.clone(), index), end)));
+
+        let found = offsets(session, &topic, &partitions, RECORDS_END).await?;
+        records_ends.extend(found.into_iter().map(|(index, end)| ((topic.clone(), index), end)));
     }
     let row = |key: (String, i32)| {
         let (offset, end) = (committed.get(&key).copied(), ends.get(&key).copied());
         PartitionRow {
             committed_offset: offset,
             end_offset: end,
-            lag: offset.zip(end).map(|(offset, end)| (end - offset).max(0)),
+            lag: offset.zip(end).map(|(offset, end)| lag::records(offset, end, records_ends.get(&key).copied())),
             member: owners.get(&key).cloned(),
             topic: key.0,
             partition: key.1,

@@ -29,7 +29,7 @@ import { internalSwitch, isInternal } from "./topic.js";
  * @typedef {{name: string, state: string, members: number, topics: number, lag: Lag | null}} GroupRow
  * @typedef {{id: string, instance_id: string | null, client_id: string, host: string,
  *   assignment: Record<string, number[]>}} Member
- * @typedef {{topic: string, partition: number, committed: number, end: number | null}} Position
+ * @typedef {{topic: string, partition: number, committed: number, end: number | null, lag: number | null}} Position
  * @typedef {{state: string, protocol: string, assignor: string, operations: string[], members: Member[],
  *   rebalance: {time: number, reason: string} | null, offsets: Position[], series: (Lag & {time: number})[]}} Group
  * @typedef {{topic: string, partition: number, from: number | null, to: number, end: number}} Change
@@ -103,7 +103,7 @@ export async function groupPage(view, name) {
       stats([
         [
           "Lag",
-          count(offsets.reduce((sum, it) => sum + (lagOf(it) ?? 0), 0)),
+          count(offsets.reduce((sum, it) => sum + (it.lag ?? 0), 0)),
           `records in ${counted(offsets.length, "partition")}`,
         ],
         ["Behind", duration(now?.lag_ms), "age of the oldest unread record"],
@@ -129,11 +129,6 @@ export async function groupPage(view, name) {
       card("Offsets", offsetTable(view, group.data)),
     ];
   });
-}
-
-/** @param {Position} position */
-function lagOf({ committed, end }) {
-  return end === null ? null : Math.max(0, end - committed);
 }
 
 /**
@@ -191,7 +186,7 @@ function offsetTable(view, { offsets, members }) {
         cell: (it) => h("a", { href: next(it), title: "Show the next records" }, count(it.committed)),
       },
       numbers("End", (it) => it.end),
-      numbers("Lag", lagOf),
+      numbers("Lag", (it) => it.lag),
       {
         name: "Client",
         cell: (it) => h("span", { class: "name" }, owners.get(`${it.topic}:${it.partition}`) ?? UNKNOWN),

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use highwater_client_machine::Target;
+use highwater_metadata::lag::{self, RECORDS_END};
 use highwater_wire::metadata::{MetadataRequestTopic, MetadataResponseTopic};
 use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseTopics};
 use serde_json::{Value, json};
@@ -25,6 +26,7 @@ struct Lag<'a> {
     consumer: &'a Consumer,
     current_offset: i64,
     log_end_offset: i64,
+    records_end: Option<i64>,
 }
 
 pub(super) async fn list(admin: &mut Admin) -> Outcome {
@@ -62,9 +64,8 @@ pub(super) async fn summarize(admin: &mut Admin) -> Outcome {
 }
 
 impl Lag<'_> {
-    /// A client may commit an offset beyond the end of the log.
     fn records(&self) -> i64 {
-        self.log_end_offset.saturating_sub(self.current_offset).max(0)
+        lag::records(self.current_offset, self.log_end_offset, self.records_end)
     }
 
     fn describe(&self, group: &Resource) -> Value {
@@ -90,12 +91,15 @@ async fn read<'a>(
     committed.retain(|partition, _| wanted.is_none_or(|wanted| wanted == partition));
     let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (name_of(topic), it)));
     let partitions = partitions.filter(|(topic, it)| committed.contains_key(&(topic.to_string(), it.partition_index)));
-    let ends = admin.offsets(partitions, LATEST).await?;
+    let ends = admin.offsets(partitions.clone(), LATEST).await?;
+    // A broker of an earlier version rejects this request.
+    let records_ends = admin.offsets(partitions, RECORDS_END).await.unwrap_or_default();
     let owned = |consumer: &'a Consumer| consumer.assignment.iter().map(move |partition| (partition, consumer));
     let owners: BTreeMap<_, _> = group.consumers.iter().flat_map(owned).collect();
     let lag = |(key, current_offset)| {
         let (log_end_offset, consumer) = (*ends.get(&key)?, owners.get(&key).copied().unwrap_or(NO_CONSUMER));
-        Some(Lag { topic: key.0, partition: key.1, consumer, current_offset, log_end_offset })
+        let records_end = records_ends.get(&key).copied();
+        Some(Lag { topic: key.0, partition: key.1, consumer, current_offset, log_end_offset, records_end })
     };
     Ok(committed.into_iter().filter_map(lag).collect())
 }

@@ -46,6 +46,14 @@ fn the_stable_offset_passes_a_transaction_when_its_marker_is_replicated() {
 }
 
 #[test]
+fn the_records_end_before_trailing_markers_and_aborted_records() {
+    let (mut log, mut disk) = interleaved(small());
+    write(&mut log, &mut disk, 2, 1);
+    let ends = [0, 1, 2, 3, 4, 5].map(|high_watermark| log.records_end(&disk, Offset(high_watermark)).unwrap().0);
+    assert_eq!(ends, [0, 1, 1, 1, 1, 5]);
+}
+
+#[test]
 fn recovery_knows_what_is_aborted_what_is_open_and_who_coordinates() {
     for has_checkpoint in [false, true] {
         let (mut log, mut disk) = interleaved(small());
