@@ -80,7 +80,13 @@ impl Codec for MessageCodec {
 
     /// Only an invalid payload is decoded: that gives the error's place, and forgives a branch that another replaces.
     fn validate(&self, payload: &[u8]) -> Result<(), CodecError> {
-        decode::read::<false>(&self.messages, payload).or_else(|_| self.decode(payload)).map(drop)
+        /// A decoded value can take hundreds of times the memory of its payload.
+        const DECODED_BYTES_MAX: usize = 64 << 10;
+
+        match decode::read::<false>(&self.messages, payload) {
+            Err(_) if payload.len() <= DECODED_BYTES_MAX => self.decode(payload).map(drop),
+            outcome => outcome.map(drop),
+        }
     }
 }
 
