@@ -38,7 +38,12 @@ pub struct Schema {
 impl Schema {
     /// Parses `text`, which may use every named type that `dependencies` define. Defaults are not validated.
     pub fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
-        Ok(Self { graph: Arc::new(parse::parse(text, dependencies)?) })
+        Ok(Self { graph: Arc::new(parse::parse(text, dependencies, false)?) })
+    }
+
+    /// As [`Self::parse`], but names and symbols may have any characters.
+    pub(crate) fn parse_nonstandard(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+        Ok(Self { graph: Arc::new(parse::parse(text, dependencies, true)?) })
     }
 
     /// The text without white space and comments, with Avro's own attributes in a fixed order.

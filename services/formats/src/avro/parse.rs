@@ -17,11 +17,11 @@ const FIELD_ATTRIBUTES: [&str; 6] = ["name", "type", "doc", "default", "order", 
 
 type Parsed<T> = Result<T, SchemaError>;
 
-pub(super) fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Parsed<Graph> {
+pub(super) fn parse(text: &str, dependencies: &[Dependency<'_>], allows_any_name: bool) -> Parsed<Graph> {
     if dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>() + text.len() > CLOSURE_BYTES_MAX {
         return Err(invalid(format!("the schema and its references have more than {CLOSURE_BYTES_MAX} bytes")));
     }
-    let mut parser = Parser::default();
+    let mut parser = Parser { allows_any_name, ..Parser::default() };
     for Dependency { name, text } in dependencies {
         let in_reference = |error: SchemaError| SchemaError { message: format!("{name}: {}", error.message), ..error };
         parser.document(text).map_err(in_reference)?;
@@ -36,6 +36,7 @@ struct Parser {
     nodes: Vec<Node>,
     defined: BTreeMap<Name, NodeId>,
     qualified_bytes: usize,
+    allows_any_name: bool,
 }
 
 impl Parser {
@@ -67,7 +68,7 @@ impl Parser {
         let shape = match text(json, "type")? {
             "record" => return self.record(json, namespace, false),
             "error" => return self.record(json, namespace, true),
-            "enum" => return self.define(enumeration(json)?, json, namespace),
+            "enum" => return self.define(enumeration(json, self.allows_any_name)?, json, namespace),
             "fixed" => return self.define(fixed(json)?, json, namespace),
             "array" => Shape::Array(self.inner(json, "items", namespace)?),
             "map" => Shape::Map(self.inner(json, "values", namespace)?),
@@ -122,7 +123,7 @@ impl Parser {
 
     fn field(&mut self, json: &Json, namespace: &str) -> Parsed<Field> {
         let name = text(json, "name")?;
-        check_name(name).map_err(under("name"))?;
+        check_name(name, self.allows_any_name).map_err(under("name"))?;
         let ty = self.inner(json, "type", namespace)?;
         let default = json.get("default").map(|json| default(json, &self.nodes[ty.0].shape)).transpose();
         Ok(Field {
@@ -139,7 +140,7 @@ impl Parser {
     fn define(&mut self, shape: Shape, json: &Json, enclosing: &str) -> Parsed<NodeId> {
         let namespace = json.get("namespace").and_then(Json::as_str).unwrap_or(enclosing);
         let name = self.qualify(text(json, "name")?, namespace)?;
-        check_name(name.simple()).map_err(under("name"))?;
+        check_name(name.simple(), self.allows_any_name).map_err(under("name"))?;
         let taken = self.defined.insert(name.clone(), NodeId(self.nodes.len())).is_some();
         if taken || Primitive::parse(name.full()).is_some() {
             return Err(under("name")(invalid(format!("the type \"{:.200}\" is already defined", name.full()))));
@@ -147,7 +148,10 @@ impl Parser {
         let namespace = name.namespace();
         let aliases = aliases(json)?.into_iter().map(|alias| self.qualify(alias, namespace));
         let aliases = distinct(aliases.collect::<Parsed<_>>()?);
-        aliases.iter().try_for_each(|alias| check_name(alias.simple())).map_err(under("aliases"))?;
+        aliases
+            .iter()
+            .try_for_each(|alias| check_name(alias.simple(), self.allows_any_name))
+            .map_err(under("aliases"))?;
         Ok(self.add(shape, Some(Named { name, doc: doc(json), aliases }), json))
     }
 
@@ -167,12 +171,12 @@ impl Parser {
     }
 }
 
-fn enumeration(json: &Json) -> Parsed<Shape> {
+fn enumeration(json: &Json, allows_any_name: bool) -> Parsed<Shape> {
     let symbols = texts(json, "symbols")?;
     let mut seen = BTreeSet::new();
     for (index, symbol) in symbols.iter().enumerate() {
         let place = |error| under("symbols")(under(index)(error));
-        check_name(symbol).map_err(place)?;
+        check_name(symbol, allows_any_name).map_err(place)?;
         if !seen.insert(*symbol) {
             return Err(place(invalid(format!("the enum has the symbol \"{symbol:.200}\" twice"))));
         }
@@ -214,7 +218,10 @@ fn order(json: &Json) -> Parsed<Option<&'static str>> {
     }
 }
 
-fn check_name(name: &str) -> Parsed<()> {
+fn check_name(name: &str, allows_any: bool) -> Parsed<()> {
+    if allows_any && !name.is_empty() {
+        return Ok(());
+    }
     let starts_well = name.starts_with(|first: char| first.is_alphabetic() || first == '_');
     if starts_well && name.chars().all(|next| next.is_alphanumeric() || next == '_') {
         return Ok(());

@@ -15,12 +15,22 @@ use crate::{CLOSURE_BYTES_MAX, DEPTH_MAX, Dependency, SchemaError};
 pub(super) const ROOT: &str = "";
 
 pub(super) fn compile(text: &str, dependencies: &[Dependency<'_>]) -> Result<(FileDescriptor, Source), SchemaError> {
-    let source = Source::parse(text)?;
+    link(Source::parse(text)?, text, dependencies, false)
+}
+
+/// Links the `source` that was parsed from `text`. With `ignores_options`, its imports lose their custom options.
+pub(super) fn link(
+    source: Source,
+    text: &str,
+    dependencies: &[Dependency<'_>],
+    ignores_options: bool,
+) -> Result<(FileDescriptor, Source), SchemaError> {
     if text.len() + dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>() > CLOSURE_BYTES_MAX {
         return Err(invalid("", format!("the schema and its references have more than {CLOSURE_BYTES_MAX} bytes")));
     }
     let mut linker = Linker {
         texts: dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect(),
+        ignores_options,
         ..Linker::default()
     };
     linker.link(ROOT, &source)?;
@@ -32,6 +42,7 @@ struct Linker<'a> {
     texts: BTreeMap<&'a str, &'a str>,
     pool: DescriptorPool,
     guard: Guard,
+    ignores_options: bool,
     /// The public imports of each linked file.
     exports: BTreeMap<String, Vec<String>>,
     /// The files whose imports are being linked, outermost first.
@@ -72,7 +83,11 @@ impl Linker<'_> {
         // The libraries read options with types of their own, and panic if `descriptor.proto` disagrees with those.
         let referenced = self.texts.get(name).filter(|_| name != builtin::DESCRIPTOR).map(|text| (*text).to_owned());
         if let Some(text) = referenced.or_else(|| builtin::text(name)) {
-            return self.link(name, &Source::parse(&text).map_err(|error| within(name, error))?);
+            let mut source = Source::parse(&text).map_err(|error| within(name, error))?;
+            if self.ignores_options {
+                source.take_custom_options();
+            }
+            return self.link(name, &source);
         }
         let file = builtin::well_known(name).ok_or_else(|| fail("is neither a reference nor built in"))?;
         for import in &file.dependency {

@@ -58,6 +58,18 @@ impl Schema {
         Ok(Self { file, imports: source.imports, edition: source.edition, canonical, normalized })
     }
 
+    /// As [`Self::parse`], but custom options are not interpreted, so they need no declaration. They cannot be printed
+    /// either: the canonical text is `text`, and the normalized one lists them in a comment, only to be compared.
+    pub(crate) fn parse_nonstandard(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+        let mut source = source::Source::parse(text)?;
+        let mut options: Vec<_> = source.take_custom_options().iter().map(|option| format!("{option:?}")).collect();
+        options.sort();
+
+        let (file, source) = compile::link(source, text, dependencies, true)?;
+        let normalized = format!("{}// {}\n", print::print(&file, &source, Form::Normalized)?, options.concat());
+        Ok(Self { file, imports: source.imports, edition: source.edition, canonical: text.to_owned(), normalized })
+    }
+
     /// The text without comments and in one layout. Declarations keep their order, and type names their spelling.
     pub fn canonical(&self) -> String {
         self.canonical.clone()

@@ -89,6 +89,14 @@ impl Source {
         Ok(Self { proto, imports, edition, option_bytes, origin: Origin::Descriptor(declarations) })
     }
 
+    /// Removes the custom options other than Confluent's, and returns them.
+    pub(super) fn take_custom_options(&mut self) -> Vec<UninterpretedOption> {
+        let is_custom = |option: &mut UninterpretedOption| {
+            option.name.first().is_some_and(|part| part.is_extension) && !qualify_meta(option)
+        };
+        option_lists(&mut self.proto).into_iter().flat_map(|list| list.extract_if(.., is_custom)).collect()
+    }
+
     pub(super) fn is_descriptor(&self) -> bool {
         matches!(self.origin, Origin::Descriptor(_))
     }
@@ -180,11 +188,15 @@ fn qualify_meta(option: &mut UninterpretedOption) -> bool {
 /// The uninterpreted options of `$owner`. The types that have options share nothing but the names of these fields.
 macro_rules! options_of {
     ($owner:expr) => {
-        $owner.options.iter_mut().flat_map(|options| &mut options.uninterpreted_option)
+        $owner.options.iter_mut().map(|options| &mut options.uninterpreted_option)
     };
 }
 
 fn uninterpreted_options(file: &mut FileDescriptorProto) -> Vec<&mut UninterpretedOption> {
+    option_lists(file).into_iter().flatten().collect()
+}
+
+fn option_lists(file: &mut FileDescriptorProto) -> Vec<&mut Vec<UninterpretedOption>> {
     let mut found: Vec<_> = options_of!(file).collect();
     let mut enums: Vec<&mut EnumDescriptorProto> = file.enum_type.iter_mut().collect();
     let mut messages: Vec<&mut DescriptorProto> = file.message_type.iter_mut().collect();

@@ -26,7 +26,10 @@ impl Closure {
 
     /// Parses the schema with its dependencies.
     pub fn parse(&self) -> Result<ParsedSchema, SchemaError> {
-        ParsedSchema::parse(self.definition.schema_type, &self.definition.text, &self.dependencies())
+        let kind = self.definition.schema_type;
+        let dependencies = self.dependencies();
+        ParsedSchema::parse(kind, &self.definition.text, &dependencies)
+            .or_else(|error| ParsedSchema::parse_nonstandard(kind, &self.definition.text, &dependencies).ok_or(error))
     }
 
     /// The size of all texts.
