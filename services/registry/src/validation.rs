@@ -7,6 +7,7 @@
 //! * A schema is called unknown only by a state that has every write from before the batch arrived.
 //! * A shard never runs a JSON Schema check, since that library may backtrack or panic.
 
+mod json_size;
 mod lookup;
 #[cfg(test)]
 mod tests;
@@ -100,7 +101,9 @@ impl Validator {
             }
             match field.find(&table)? {
                 (Payload::Unchecked, _) => Ok(()),
-                (Payload::Checked(codec) | Payload::CheckedByRegistry(codec), payload) => {
+                (Payload::Checked(codec), payload) => field.check(&**codec, payload),
+                (Payload::CheckedByRegistry(codec), payload) => {
+                    json_size::check(payload).map_err(Problem::Invalid)?;
                     field.check(&**codec, payload)
                 }
             }

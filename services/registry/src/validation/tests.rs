@@ -118,6 +118,14 @@ fn the_payload_is_checked_on_request() {
 }
 
 #[test]
+fn json_that_would_fill_the_memory_is_rejected_before_it_is_parsed() {
+    let objects = format!("[{}0]", r#"{"k":0},"#.repeat(200_000));
+    let check = |text: &str, expected| check("t", values(TopicName, true), value(framed(4, text.as_bytes())), expected);
+    check(&objects, "value: validating the payload would take");
+    check(&json!(objects).to_string(), "value: the payload does not fit");
+}
+
+#[test]
 fn a_header_names_the_schema_and_takes_precedence() {
     let guid = state().with_id(&ContextName::default(), SchemaId(1)).next().unwrap().1.guid;
     let with = |prefix, bytes| Record { headers: vec![(VALUE_HEADER.to_owned(), prefix)], ..value(bytes) };
