@@ -1,6 +1,6 @@
-//! The HTTP listeners and the schema registry, REST proxy and console behind them, on one thread of their own.
+//! The HTTP listeners with the REST proxy and the console on one thread, and the schema registry on its own.
 //!
-//! Schemas are foreign input for several large libraries. A panic on this thread therefore fails the requests in
+//! Schemas are foreign input for several large libraries. A panic on these threads therefore fails the requests in
 //! progress and restarts the registry, and does not end the broker.
 
 mod authentication;
@@ -48,7 +48,7 @@ pub fn serve(
     setup: &mut Setup,
     shards: &[InboxSender],
     images: Images,
-    mut validations: ValidationRequests,
+    validations: ValidationRequests,
     issuers: &Issuers,
 ) -> io::Result<()> {
     let sockets = std::mem::take(&mut setup.http);
@@ -65,10 +65,8 @@ pub fn serve(
     let policy =
         BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };
     let server_config = Config { browsers: Some(policy), ..Config::default() };
+    let registry = RegistryHandle::start(brokers.clone(), validations, !sockets.is_empty(), clock)?;
     host::start_thread(THREAD, move || async move {
-        // Without a listener, the registry has no work until a topic validates schemas.
-        let first = if sockets.is_empty() { validations.recv().await } else { None };
-        let registry = RegistryHandle::start(brokers.clone(), first, validations, clock);
         let host = ProxyHost { brokers, registry: registry.clone(), clock };
         let proxy = config.http.has_rest_proxy.then(|| Proxy::new(Rc::new(host)));
         let console = proxy.clone().zip(console).map(|(proxy, settings)| Console::new(proxy, settings));

@@ -1,7 +1,13 @@
 //! Drives the registry's machine: requests from the listeners and the shards, images from the controller, and its connections.
+//!
+//! The machine has a thread of its own, and its jobs run on another.
+
+mod backlog;
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::io;
+use std::panic::resume_unwind;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +18,16 @@ use highwater_core::ids::{ShardId, Ticket};
 use highwater_core::metadata::validation::ValidationRequest;
 use highwater_environment::entropy;
 use highwater_http::{Request, Response};
-use highwater_registry::{Event, Input, Outbox, Registry, RequestId, api};
+use highwater_registry::{Event, Input, JobOutcome, Outbox, Registry, RequestId, api};
 use highwater_rest::Transport as _;
 use slog::{error, info, warn};
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::sync::{Mutex, Notify, mpsc, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use self::backlog::Backlog;
 use super::connections::{Brokers, Connections, own_address};
+use crate::host;
 use crate::repeats::Repeats;
 use crate::shard::{Message, ValidationRequests, sleep_until};
 
@@ -32,21 +41,34 @@ type Asked = (Request, oneshot::Sender<Response>);
 
 /// Passes requests to the registry.
 #[derive(Clone)]
-pub(super) struct RegistryHandle(mpsc::Sender<Asked>);
+pub(super) struct RegistryHandle {
+    requests: mpsc::Sender<Asked>,
+    caller_gone: Arc<Notify>,
+}
+
+/// The caller's end of a request. Dropping it before the response has arrived cancels the request.
+struct Awaited<'a> {
+    response: oneshot::Receiver<Response>,
+    caller_gone: &'a Notify,
+}
 
 /// What outlives a registry that has panicked.
 #[derive(Clone)]
 struct Surroundings {
     queues: Rc<Mutex<Queues>>,
+    caller_gone: Arc<Notify>,
     brokers: Brokers,
     clock: Clock,
 }
 
 struct Queues {
     requests: mpsc::Receiver<Asked>,
-    /// One that was taken from the queue before the registry started.
-    first_validation: Option<(ShardId, ValidationRequest)>,
-    validations: ValidationRequests,
+    validations: Backlog,
+}
+
+enum Arrival {
+    Request(Box<Asked>),
+    Validation(ShardId, ValidationRequest),
 }
 
 struct Driver {
@@ -54,38 +76,66 @@ struct Driver {
     connections: Connections,
     waiting: BTreeMap<RequestId, oneshot::Sender<Response>>,
     validating: BTreeMap<RequestId, (ShardId, Ticket)>,
+    jobs: JoinSet<Box<JobOutcome>>,
     next_request: u64,
     bad_records: Repeats,
 }
 
 impl RegistryHandle {
-    /// Starts the registry on this thread.
+    /// Starts the registry's thread. Without a listener, the registry waits until a topic validates schemas.
     pub(super) fn start(
         brokers: Brokers,
-        first_validation: Option<(ShardId, ValidationRequest)>,
         validations: ValidationRequests,
+        has_listener: bool,
         clock: Clock,
-    ) -> Self {
+    ) -> io::Result<Self> {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
-        let surroundings = Surroundings {
-            queues: Rc::new(Mutex::new(Queues { requests, first_validation, validations })),
-            brokers,
-            clock,
-        };
-        tokio::task::spawn_local(async move {
+        let handle = Self { requests: sender, caller_gone: Arc::default() };
+        let caller_gone = Arc::clone(&handle.caller_gone);
+        host::start_thread("registry", move || async move {
+            let mut validations = Backlog::new(validations, brokers.shards.clone());
+            if !has_listener {
+                validations.fill().await;
+            }
+
+            let queues = Rc::new(Mutex::new(Queues { requests, validations }));
+            let surroundings = Surroundings { queues, caller_gone, brokers, clock };
             while tokio::task::spawn_local(Driver::new(surroundings.clone()).run()).await.is_err() {
                 error!(surroundings.brokers.log, "the schema registry has failed, and starts again");
                 tokio::time::sleep(RESTART_DELAY).await;
             }
-        });
-        Self(sender)
+        })?;
+        Ok(handle)
     }
 
+    /// Dropping the future cancels the request.
     pub(super) async fn respond(&self, request: Request) -> Response {
         let (sender, response) = oneshot::channel();
+        let mut awaited = Awaited { response, caller_gone: &self.caller_gone };
         // A failure drops the sender.
-        let _ = self.0.send((request, sender)).await;
-        response.await.unwrap_or_else(|_| api::error(500, 500, "The registry has failed; see the broker's log"))
+        let _ = self.requests.send((request, sender)).await;
+        let response = (&mut awaited.response).await;
+        response.unwrap_or_else(|_| api::error(500, 500, "The registry has failed; see the broker's log"))
+    }
+}
+
+impl Drop for Awaited<'_> {
+    fn drop(&mut self) {
+        if !self.response.is_terminated() {
+            self.response.close();
+            self.caller_gone.notify_one();
+        }
+    }
+}
+
+impl Queues {
+    /// Takes from both queues at random, so that neither starves the other.
+    async fn next(&mut self) -> Option<Arrival> {
+        tokio::select! {
+            Some((shard, request)) = self.validations.next() => Some(Arrival::Validation(shard, request)),
+            Some(asked) = self.requests.recv() => Some(Arrival::Request(Box::new(asked))),
+            else => None,
+        }
     }
 }
 
@@ -98,6 +148,7 @@ impl Driver {
             connections,
             waiting: BTreeMap::new(),
             validating: BTreeMap::new(),
+            jobs: JoinSet::new(),
             next_request: 0,
             bad_records,
         }
@@ -119,30 +170,57 @@ impl Driver {
     }
 
     async fn next(&mut self, deadline: Option<Instant>) -> Option<Input> {
-        let Surroundings { queues, brokers: Brokers { images, .. }, .. } = &mut self.surroundings;
-        let Queues { requests, first_validation, validations } = &mut *queues.lock().await;
-        let validation =
-            async { if first_validation.is_some() { first_validation.take() } else { validations.recv().await } };
-        Some(tokio::select! {
-            biased;
-            changed = images.changed() => {
-                changed.ok()?;
-                Input::Image(Arc::clone(images.borrow_and_update().as_ref()?))
+        let queues = Rc::clone(&self.surroundings.queues);
+        let mut queues = queues.lock().await;
+        loop {
+            let Surroundings { caller_gone, brokers: Brokers { images, .. }, .. } = &mut self.surroundings;
+            let input = tokio::select! {
+                biased;
+                () = caller_gone.notified() => self.next_cancellation(),
+                changed = images.changed() => {
+                    changed.ok()?;
+                    Some(Input::Image(Arc::clone(images.borrow_and_update().as_ref()?)))
+                }
+                (id, input) = poll_fn(|context| self.connections.poll_next(context)) => Some(Input::Connection(id, input)),
+                Some(outcome) = self.jobs.join_next() => {
+                    Some(Input::JobDone(outcome.unwrap_or_else(|error| resume_unwind(error.into_panic()))))
+                }
+                () = sleep_until(deadline) => Some(Input::Timeout),
+                arrival = queues.next() => self.accept(arrival?),
+            };
+            if input.is_some() {
+                return input;
             }
-            (id, input) = poll_fn(|context| self.connections.poll_next(context)) => Input::Connection(id, input),
-            () = sleep_until(deadline) => Input::Timeout,
-            Some((shard, ValidationRequest { ticket, batches })) = validation => {
-                self.next_request += 1;
-                self.validating.insert(RequestId(self.next_request), (shard, ticket));
-                Input::Validate(RequestId(self.next_request), batches)
+        }
+    }
+
+    /// Takes the newest first, since cancelling a write lets the one behind it proceed.
+    fn next_cancellation(&mut self) -> Option<Input> {
+        let (&id, _) = self.waiting.iter().rfind(|(_, sender)| sender.is_closed())?;
+        self.waiting.remove(&id);
+        // One notification may stand for several callers.
+        self.surroundings.caller_gone.notify_one();
+        Some(Input::Cancel(id))
+    }
+
+    /// `None` if the caller has gone already.
+    fn accept(&mut self, arrival: Arrival) -> Option<Input> {
+        self.next_request += 1;
+        let id = RequestId(self.next_request);
+        match arrival {
+            Arrival::Request(asked) => {
+                let (request, sender) = *asked;
+                if sender.is_closed() {
+                    return None;
+                }
+                self.waiting.insert(id, sender);
+                Some(Input::Request(id, Box::new(request)))
             }
-            asked = requests.recv() => {
-                let (request, sender) = asked?;
-                self.next_request += 1;
-                self.waiting.insert(RequestId(self.next_request), sender);
-                Input::Request(RequestId(self.next_request), Box::new(request))
+            Arrival::Validation(shard, ValidationRequest { ticket, batches }) => {
+                self.validating.insert(id, (shard, ticket));
+                Some(Input::Validate(id, batches))
             }
-        })
+        }
     }
 
     fn deliver(&mut self, out: &mut Outbox) {
@@ -156,6 +234,9 @@ impl Driver {
         for (id, verdicts) in out.verdicts.drain(..) {
             let (shard, ticket) = self.validating.remove(&id).expect("a request gets one response");
             shards[usize::from(shard.0) - 1].send(Message::Input(ShardInput::Validated(ticket, verdicts)));
+        }
+        if let Some(job) = out.job.take() {
+            self.jobs.spawn_blocking(|| job.run());
         }
         out.events.drain(..).for_each(|event| self.log(event));
         out.effects.drain(..).for_each(|effect| self.connections.perform(effect));

@@ -92,25 +92,44 @@ impl Call {
         self.operation.is_write()
     }
 
-    /// The response, if it does not depend on the state being up to date: for a static route, a denial, and a look-up
+    /// Whether the response does not depend on the state being up to date: for a static route, a denial, and a lookup
     /// by id or GUID that finds its schema.
-    pub fn respond_early(&self, state: &State, context: &Context<'_>) -> Option<Response> {
+    pub fn is_answered_early(&self, state: &State, context: &Context<'_>) -> bool {
         let handler = Handler { call: self, state, context };
-        if let Err(denial) = handler.authorize_named_subject() {
-            return Some(denial.response(self.media_type));
-        }
-        // Only `format=serialized` parses a schema, and clients cache what they fetch by id.
-        handler.is_answered_early().then(|| self.decide(state, &mut Cache::default(), context).response)
+        handler.authorize_named_subject().is_err() || handler.is_answered_early()
+    }
+
+    /// Whether a stale state may answer while the topic is unavailable: for a lookup by id that finds its schema under
+    /// another subject, in a registry without contexts.
+    pub(crate) fn is_answered_in_outage(&self, state: &State, context: &Context<'_>) -> bool {
+        let handler = Handler { call: self, state, context };
+        matches!(self.operation, Op::SchemaById | Op::TextById)
+            && handler.find_by_id().is_ok()
+            && state.contexts().len() == 1
     }
 
     /// Decides the call on a state that is up to date.
     pub fn decide(&self, state: &State, cache: &mut Cache, context: &Context<'_>) -> Decision {
+        self.try_decide(state, cache, context, &|_| true).expect("nothing interrupts it")
+    }
+
+    /// As [`Self::decide`], but gives up once `may_continue` returns false. That is asked before each schema is parsed
+    /// or compared, with the bytes of text up to and including that schema.
+    pub(crate) fn try_decide(
+        &self,
+        state: &State,
+        cache: &mut Cache,
+        context: &Context<'_>,
+        may_continue: &dyn Fn(usize) -> bool,
+    ) -> Option<Decision> {
         let handler = Handler { call: self, state, context };
+        let mut loader = Loader::interruptible(state, cache, may_continue);
         let mut changes = Changes::new(state);
-        let response = handler.handle(&mut Loader::new(state, cache), &mut changes);
-        response
+        let decision = handler
+            .handle(&mut loader, &mut changes)
             .and_then(|response| Ok(Decision { records: changes.finish()?, response }))
-            .unwrap_or_else(|failure| Decision { records: Vec::new(), response: failure.response(self.media_type) })
+            .unwrap_or_else(|failure| Decision { records: Vec::new(), response: failure.response(self.media_type) });
+        (!loader.is_interrupted()).then_some(decision)
     }
 }
 
@@ -183,7 +202,7 @@ impl Handler<'_> {
     fn is_answered_early(self) -> bool {
         let operation = self.call.operation;
         operation.is_static()
-            || (matches!(operation, Op::SchemaById | Op::TextById) && self.has_id_in_named_context())
+            || (matches!(operation, Op::SchemaById | Op::TextById) && self.has_id_where_named())
             || (operation == Op::SchemaByGuid && self.find_by_guid().is_ok())
     }
 

@@ -9,5 +9,5 @@ mod machine;
 pub mod state;
 mod validation;
 
-pub use self::machine::{CALL_TIMEOUT, Event, Input, Outbox, Registry, RequestId};
+pub use self::machine::{CALL_TIMEOUT, Event, Input, Job, JobOutcome, Outbox, Registry, RequestId};
 pub use self::validation::Validator;

@@ -8,11 +8,14 @@
 //! * The state is the result of the committed records below [`Replica::end`].
 //! * A call is answered from a state that has every write which was acknowledged before the call arrived. The exception
 //!   is a lookup by id that finds its schema: it needs no leader, and may miss the latest permanent deletions.
-//! * Every call gets exactly one response, within [`CALL_TIMEOUT`].
+//! * Every call gets exactly one response, within [`CALL_TIMEOUT`] plus the time of its [`Job`]s, unless it is
+//!   cancelled. No batch is sent for a call after its cancellation.
 //!
 //! Deliberately absent: appending several decisions in one batch.
 
+mod jobs;
 mod link;
+mod pending;
 mod quotas;
 mod replica;
 mod steps;
@@ -31,7 +34,9 @@ use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
 use highwater_metadata::validation::{ProducedBatch, Verdict};
 use highwater_metadata::{Image, Topic, features};
 
+pub use self::jobs::{Job, JobOutcome};
 use self::link::Link;
+use self::pending::{Pending, Stage, is_quick};
 use self::quotas::Quotas;
 use self::replica::{Append, Replica};
 use self::steps::Step;
@@ -61,6 +66,10 @@ pub struct RequestId(pub u64);
 pub enum Input {
     /// A request, which ends in one of [`Outbox::responses`].
     Request(RequestId, Box<Request>),
+    /// The caller of a request has gone. The request gets no response.
+    Cancel(RequestId),
+    /// The [`Outbox::job`] has ended.
+    JobDone(Box<JobOutcome>),
     /// Batches of topics that validate schemas, which end in one of [`Outbox::verdicts`].
     Validate(RequestId, Vec<ProducedBatch>),
     /// The broker has adopted newer metadata.
@@ -78,6 +87,8 @@ pub struct Outbox {
     pub effects: Vec<Effect>,
     /// Responses to requests.
     pub responses: Vec<(RequestId, Response)>,
+    /// Work for another thread, which ends in [`Input::JobDone`].
+    pub job: Option<Job>,
     /// A verdict for each batch of an [`Input::Validate`].
     pub verdicts: Vec<(RequestId, Vec<Verdict>)>,
     /// The validator that the shards should use from now on.
@@ -115,8 +126,10 @@ pub struct Registry {
     link: Link,
     replica: Replica,
     cache: Cache,
+    /// `None` while a job has it.
+    job_cache: Option<Cache>,
     quotas: Quotas,
-    /// Oldest first, so their numbers and deadlines ascend.
+    /// Oldest first, so their numbers ascend.
     calls: VecDeque<Pending>,
     validations: Validations,
     next_call: u64,
@@ -129,15 +142,6 @@ pub struct Registry {
     refresh_at: Instant,
 }
 
-struct Pending {
-    id: RequestId,
-    number: u64,
-    call: Call,
-    deadline: Instant,
-    /// Whether it is a write that needs records, for all that is known.
-    may_append: bool,
-}
-
 impl Registry {
     /// A registry that knows no schema yet. It reaches its own broker at `own_address`, and the others at their
     /// inter-broker listeners. The seed differs at every start.
@@ -148,6 +152,7 @@ impl Registry {
             link: Link::new(config, own_address, seed),
             replica: Replica::new(seed),
             cache: Cache::default(),
+            job_cache: Some(Cache::default()),
             quotas: Quotas::default(),
             calls: VecDeque::new(),
             validations: Validations::default(),
@@ -168,6 +173,8 @@ impl Registry {
                     return out.responses.push((id, response));
                 }
             }
+            Input::Cancel(id) => self.cancel(now.mono, id),
+            Input::JobDone(outcome) => self.handle_job_done(now.mono, *outcome, out),
             Input::Validate(id, batches) => self.accept_validation(now.mono, id, batches, out),
             Input::Image(image) => self.image = image,
             Input::Connection(connection, input) => self.link.handle(now.mono, connection, input),
@@ -179,7 +186,7 @@ impl Registry {
     /// When [`Input::Timeout`] is due next; `None` if only another input can bring work.
     pub fn poll_timeout(&self) -> Option<Instant> {
         let refresh = Some(self.refresh_at).filter(|_| self.link.is_idle() && self.topic().is_some());
-        let call = self.calls.front().map(|pending| pending.deadline);
+        let call = self.calls.iter().map(Pending::deadline).min();
         [self.link.poll_timeout(), refresh, call, self.validations.deadline()].into_iter().flatten().min()
     }
 
@@ -202,8 +209,10 @@ impl Registry {
             Err(response) => return Some(response),
         };
         let (empty, context) = (State::default(), context(&self.image, self.default_compatibility, now));
-        if let Some(response) = call.respond_early(self.replica.loaded_state().unwrap_or(&empty), &context) {
-            return Some(response);
+        let state = self.replica.loaded_state().unwrap_or(&empty);
+        let is_early = call.is_answered_early(state, &context);
+        if is_early && let Some(decision) = call.try_decide(state, &mut self.cache, &context, &is_quick) {
+            return Some(decision.response);
         }
         if let Some(problem) = self.problem(call.is_write()) {
             return Some(api::error(500, STORE_ERROR, &problem));
@@ -211,10 +220,30 @@ impl Registry {
         if self.calls.len() >= CALLS_MAX {
             return Some(api::error(503, 503, &format!("{CALLS_MAX} requests are waiting already; try again later")));
         }
-        let (number, deadline) = (self.next_call, now.mono + CALL_TIMEOUT);
+
+        self.calls.push_back(Pending {
+            id,
+            number: self.next_call,
+            may_append: call.is_write(),
+            call,
+            arrived_at: now.mono,
+            job_time: Duration::ZERO,
+            is_early,
+            stage: if is_early { Stage::Queued } else { Stage::Inline },
+        });
         self.next_call += 1;
-        self.calls.push_back(Pending { id, number, may_append: call.is_write(), call, deadline });
         None
+    }
+
+    /// Forgets a call. A batch that has left for the leader cannot be taken back, but is not sent again.
+    fn cancel(&mut self, now: Instant, id: RequestId) {
+        self.calls.retain(|pending| pending.id != id);
+        if self.append.as_ref().is_some_and(|append| append.request == id) {
+            if self.link.has_unsent_append() {
+                self.link.cancel(now);
+            }
+            self.append.take_if(|append| !append.is_in_doubt);
+        }
     }
 
     /// What keeps the topic from being used until an operator acts.
@@ -255,6 +284,8 @@ impl Registry {
         {
             self.send(now.mono, step);
         }
+        self.maybe_serve_stale(now);
+        self.maybe_start_job(now, out);
         self.link.drive(now.mono, &mut out.effects);
     }
 
@@ -266,29 +297,55 @@ impl Registry {
         self.replica.reset(now, topic);
         (self.append, self.confirmed_calls, self.refresh_at) = (None, 0, now);
         self.cleared_brokers.1.clear();
+        for pending in &mut self.calls {
+            pending.stage = Stage::Inline;
+            pending.is_early = false;
+        }
     }
 
     fn expire(&mut self, now: Instant, out: &mut Outbox) {
-        while let Some(pending) = self.calls.pop_front_if(|pending| pending.deadline <= now) {
+        self.calls.retain(|pending| {
+            if pending.deadline() > now {
+                return true;
+            }
             let doubt = if pending.call.is_write() { "; the change may still take effect" } else { "" };
-            let cause = self.link.last_error().unwrap_or("its leader is slow");
-            let message = format!("The topic {SCHEMAS_TOPIC} is not available: {cause}{doubt}");
+            let message = match self.link.last_error() {
+                None if self.job_cache.is_none() => format!("The registry is busy with large schemas{doubt}"),
+                cause => {
+                    let cause = cause.unwrap_or("its leader is slow");
+                    format!("The topic {SCHEMAS_TOPIC} is not available: {cause}{doubt}")
+                }
+            };
             out.responses.push((pending.id, api::error(500, TIMED_OUT, &message)));
-        }
+            false
+        });
     }
 
     fn respond_to_reads(&mut self, now: Now, out: &mut Outbox) {
         let context = context(&self.image, self.default_compatibility, now);
         let mut at = 0;
-        while let Some(pending) = self.calls.get(at).filter(|pending| pending.number < self.confirmed_calls) {
-            if pending.call.is_write() {
+        while let Some(pending) = self.calls.get_mut(at).filter(|pending| pending.number < self.confirmed_calls) {
+            let decision =
+                if pending.call.is_write() { None } else { pending.decide(&self.replica, &mut self.cache, &context) };
+            let Some(decision) = decision else {
                 at += 1;
                 continue;
-            }
-            let decision = pending.call.decide(self.replica.state(), &mut self.cache, &context);
+            };
             assert!(decision.records.is_empty(), "a read writes nothing");
             out.responses.push((pending.id, decision.response));
             self.calls.remove(at);
+        }
+    }
+
+    /// Lets consumers keep decoding while the state cannot be confirmed.
+    fn maybe_serve_stale(&mut self, now: Now) {
+        let Some(state) = self.replica.loaded_state().filter(|_| self.link.last_error().is_some()) else { return };
+        let context = context(&self.image, self.default_compatibility, now);
+        for pending in &mut self.calls {
+            if !pending.awaits_job() && pending.call.is_answered_in_outage(state, &context) {
+                pending.is_early = true;
+                pending.stage = Stage::Queued;
+            }
         }
     }
 
@@ -303,7 +360,9 @@ impl Registry {
         if let Some(step) = self.decide_write(now, out) {
             return Some(step);
         }
-        let (calls, is_waited_for) = (self.next_call, !self.calls.is_empty() || self.validations.deadline().is_some());
+        let calls = self.next_call;
+        let is_waited_for = self.calls.back().is_some_and(|pending| pending.number >= self.confirmed_calls)
+            || self.validations.deadline().is_some();
         match self.topic() {
             Some(_) if !is_waited_for && now.mono < self.refresh_at => None,
             Some(_) => Some(Step::ConfirmEnd { calls }),
@@ -318,13 +377,14 @@ impl Registry {
     fn decide_write(&mut self, now: Now, out: &mut Outbox) -> Option<Step> {
         loop {
             let has_topic = self.topic().is_some();
-            let pending = self.calls.front_mut()?;
+            let head = self.head()?;
+            let pending = &mut self.calls[head];
             let is_confirmed = pending.number < self.confirmed_calls;
             if !(is_confirmed || pending.may_append && self.replica.loaded_state().is_some()) {
                 return None;
             }
             let context = context(&self.image, self.default_compatibility, now);
-            let Decision { records, response } = pending.call.decide(self.replica.state(), &mut self.cache, &context);
+            let Decision { records, response } = pending.decide(&self.replica, &mut self.cache, &context)?;
             if !records.is_empty() {
                 if !has_topic {
                     return Some(Step::Create);
@@ -341,8 +401,13 @@ impl Registry {
                 return None;
             }
             out.responses.push((pending.id, response));
-            self.calls.pop_front();
+            self.calls.remove(head);
         }
+    }
+
+    /// The position of the call that later writes wait for. They overtake slow reads.
+    fn head(&self) -> Option<usize> {
+        self.calls.iter().position(|pending| pending.call.is_write() || !pending.awaits_job())
     }
 
     fn append_step(&self) -> Step {
@@ -363,9 +428,10 @@ impl Registry {
         self.image.brokers().filter(|broker| !broker.is_fenced).map(|broker| broker.id).find(|id| !cleared.contains(id))
     }
 
-    /// Responds to a call, unless it has timed out.
+    /// Responds to a call, unless it has timed out or was cancelled.
     fn respond(&mut self, id: RequestId, response: Response, out: &mut Outbox) {
-        if self.calls.pop_front_if(|pending| pending.id == id).is_some() {
+        if let Some(at) = self.calls.iter().position(|pending| pending.id == id) {
+            self.calls.remove(at);
             out.responses.push((id, response));
         }
     }

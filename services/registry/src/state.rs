@@ -91,6 +91,8 @@ impl State {
     fn try_apply(&mut self, key_bytes: Option<&[u8]>, value: Option<&[u8]>) -> Result<(), BadRecord> {
         let key_bytes = key_bytes.ok_or(BadRecord::NoKey)?;
         let Some(key) = Key::decode(key_bytes)? else { return Ok(()) };
+        // Karapace writes its tombstones with an empty value.
+        let value = value.filter(|value| !value.is_empty());
         match value {
             Some(value) => self.apply_value(Record::decode(key.clone(), value)?),
             None => self.apply_tombstone(&key),

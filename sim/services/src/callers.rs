@@ -4,6 +4,7 @@
 //! * `UniqueId`: no id is ever returned for two schemas, also after a permanent deletion.
 //! * `ReadYourWrites`: once any response has shown a schema, every later request to any broker finds it with that id.
 //! * `StaysDeleted`: a subject whose deletion was acknowledged is not found again, and is deleted only once.
+//! * `CancelledHasNoEffect`: a registration whose caller leaves during its job is never listed.
 //! * `Responds`: a request ends in time, with a result or a timeout.
 //! * After the heal, every broker lists every schema that was shown, and takes a new one.
 
@@ -29,6 +30,8 @@ const THINK_US: (u64, u64) = (2_000, 100_000);
 const FAILOVER_THINK_US: (u64, u64) = (150_000, 500_000);
 /// The subjects that all callers add versions to.
 const SHARED_SUBJECTS: u64 = 3;
+/// The white space that makes a schema large enough for a job.
+const PADDING_BYTES: usize = 40 << 10;
 /// The wait for a broker that does not serve.
 const RETRY: Duration = Duration::from_millis(200);
 /// Confluent's error code for a timeout.
@@ -86,6 +89,9 @@ pub struct Callers {
     /// The schemas of the shared subjects that were shown, oldest first.
     kept: Vec<(Schema, u64)>,
     is_healed: bool,
+    /// Whether some requests are slow to decide.
+    pads_schemas: bool,
+    cancelled: Vec<Schema>,
 }
 
 impl Schema {
@@ -108,10 +114,10 @@ impl Operation {
         matches!(self, Self::Register(_) | Self::Delete(..))
     }
 
-    fn request(self) -> Request {
+    fn request(self, padding: usize) -> Request {
         let post = |schema: Schema, tail| {
             let request = Request::new(Method::Post, &format!("/subjects/{}{tail}", schema.subject()));
-            request.with_body("application/json", json!({ "schema": schema.text() }).to_string())
+            request.with_body("application/json", json!({ "schema": schema.text() + &" ".repeat(padding) }).to_string())
         };
         match self {
             Self::Register(schema) => post(schema, "/versions"),
@@ -132,7 +138,19 @@ impl Callers {
         let (shortest, longest) = if failover.is_some() { FAILOVER_THINK_US } else { THINK_US };
         let think_us_max = rng.skewed(shortest, longest);
         let (calls, ids) = (BTreeMap::new(), BTreeMap::new());
-        Self { failover, rng, think_us_max, calls, due, next_number: 0, ids, kept: Vec::new(), is_healed: false }
+        Self {
+            failover,
+            rng,
+            think_us_max,
+            calls,
+            due,
+            next_number: 0,
+            ids,
+            kept: Vec::new(),
+            is_healed: false,
+            pads_schemas: seed % 4 == 3,
+            cancelled: Vec::new(),
+        }
     }
 
     pub fn poll_timeout(&self) -> Option<SimTime> {
@@ -174,7 +192,8 @@ impl Callers {
                 RequestId(self.next_number),
                 Call { broker, operation, since: now, shown_before: self.kept.len() },
             );
-            requests.push((broker, RequestId(self.next_number), operation.request()));
+            let padding = if self.pads_schemas && self.rng.below(5) == 0 { PADDING_BYTES } else { 0 };
+            requests.push((broker, RequestId(self.next_number), operation.request(padding)));
         }
         requests
     }
@@ -204,6 +223,19 @@ impl Callers {
             let schema = Schema(REQUESTS_MAX * 4 + 1 + broker as u64 * 4);
             self.due.push((host.now(), Some((Some(broker), Operation::Register(schema)))));
         }
+    }
+
+    /// Whether the caller of a request gives up now. Only the first registration of a schema does.
+    pub fn maybe_leave(&mut self, id: RequestId, host: &mut Host<'_>) -> bool {
+        let Some(&Call { operation: Operation::Register(schema), .. }) = self.calls.get(&id) else { return false };
+        if schema.0 != id.0 || self.is_healed || self.rng.below(4) != 0 {
+            return false;
+        }
+        host.count("registry: a caller leaves during its job");
+        self.calls.remove(&id);
+        self.cancelled.push(schema);
+        self.plan(None, host.now());
+        true
     }
 
     pub fn handle_crash(&mut self, broker: usize, host: &mut Host<'_>) {
@@ -274,6 +306,11 @@ impl Callers {
         let is_missing = |(schema, id): &&(Schema, u64)| listed.get(&Some(*id)) != Some(&Some(&schema.text()));
         let missing = self.kept[..call.shown_before].iter().find(is_missing);
         host.require(missing.is_none(), "ReadYourWrites", || format!("broker {} lacks {missing:?}", call.broker + 1));
+
+        for text in self.cancelled.iter().map(|schema| schema.text()) {
+            let is_absent = listed.values().all(|listed| *listed != Some(&text));
+            host.require(is_absent, "CancelledHasNoEffect", || format!("{text} is registered"));
+        }
     }
 
     /// After the heal, a registration or an audit must succeed in the end.

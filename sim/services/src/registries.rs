@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_core::client::{Address, Effect};
 use highwater_core::config::SCHEMAS_TOPIC;
 use highwater_core::ids::{ConnectionId, LeaderEpoch, PartitionIndex};
 use highwater_core::metadata::Image;
 use highwater_core::outbox::PeerInput;
-use highwater_registry::{Event, Input, Outbox, Registry};
+use highwater_registry::{Event, Input, Job, Outbox, Registry};
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::{Concern, Stream};
 use highwater_sim::tenant::{Host, Tenant, TenantEvent};
@@ -19,6 +20,8 @@ use crate::planted::{Bug, Saboteur};
 
 /// The random stream of the registries' seeds, after those of the broker's clients.
 const STREAM: u64 = 60_000;
+/// The longest job, in microseconds.
+const JOB_US_MAX: u64 = 200_000;
 
 /// See the [module](self).
 pub struct Registries {
@@ -38,6 +41,8 @@ struct Running {
     saboteur: Option<Saboteur>,
     connections: BTreeSet<ConnectionId>,
     due: Option<SimTime>,
+    /// The job in progress, and when it ends.
+    job: Option<(SimTime, Job)>,
     /// The epoch in which its broker leads `_schemas`, according to its own image.
     leads_in: Option<LeaderEpoch>,
 }
@@ -72,6 +77,7 @@ impl Registries {
             saboteur: self.plant.map(Saboteur::new),
             connections: BTreeSet::new(),
             due: None,
+            job: None,
             leads_in: None,
         });
         self.give(broker, Input::Timeout, host);
@@ -86,6 +92,10 @@ impl Registries {
         if self.rng.chance(50) {
             running.registry.check();
         }
+        if let Some(job) = out.job {
+            assert!(running.job.is_none(), "one job runs at a time");
+            running.job = Some((host.now() + Duration::from_micros(self.rng.skewed(100, JOB_US_MAX)), job));
+        }
         for effect in out.effects {
             host.perform(broker, running.pass_on(effect));
         }
@@ -98,8 +108,21 @@ impl Registries {
         }
     }
 
+    fn maybe_finish_job(&mut self, broker: usize, host: &mut Host<'_>) {
+        let Some(running) = &mut self.running[broker] else { return };
+        let Some((_, job)) = running.job.take_if(|(at, _)| *at <= host.now()) else { return };
+        host.count("registry: a slow call is decided by a job");
+        let request = job.request();
+        let outcome = job.run();
+        if self.callers.maybe_leave(request, host) {
+            self.give(broker, Input::Cancel(request), host);
+        }
+        self.give(broker, Input::JobDone(outcome), host);
+    }
+
     fn wake(&mut self, host: &mut Host<'_>) {
         for broker in 0..self.running.len() {
+            self.maybe_finish_job(broker, host);
             if self.running[broker].as_ref().is_some_and(|running| running.due.is_some_and(|at| at <= host.now())) {
                 self.give(broker, Input::Timeout, host);
             }
@@ -176,7 +199,8 @@ impl Tenant for Registries {
 
     fn poll_timeout(&self) -> Option<SimTime> {
         let registries = self.running.iter().flatten().filter_map(|running| running.due);
-        registries.chain(self.callers.poll_timeout()).min().filter(|_| !self.is_over)
+        let jobs = self.running.iter().flatten().filter_map(|running| running.job.as_ref()).map(|(at, _)| *at);
+        registries.chain(jobs).chain(self.callers.poll_timeout()).min().filter(|_| !self.is_over)
     }
 
     fn waits_for(&self) -> Option<String> {

@@ -24,7 +24,9 @@ pub const PAGE_SCHEMAS_MAX: usize = 1000;
 pub const PAGE_TEXT_BYTES_MAX: usize = 32 << 20;
 /// The longest message in an error.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 10;
-/// The most schema text whose parsed form is cached.
-pub const CACHE_TEXT_BYTES_MAX: usize = 4 << 20;
+/// The most schema text whose parsed form is in one cache. The machine and its jobs have one each.
+pub const CACHE_TEXT_BYTES_MAX: usize = 2 << 20;
 /// The most parsed schemas that are cached.
 pub const CACHE_SCHEMAS_MAX: usize = 1024;
+/// The most fingerprints of versions that are cached.
+pub const CACHE_FINGERPRINTS_MAX: usize = 100_000;

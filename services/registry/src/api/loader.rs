@@ -5,12 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_formats::{CLOSURE_BYTES_MAX, Dependency, ParsedSchema, SchemaType};
+use md5::{Digest, Md5};
+use serde_json::Value;
 
 use super::Failure;
 use super::limits::{
-    CACHE_SCHEMAS_MAX, CACHE_TEXT_BYTES_MAX, CALL_TEXT_BYTES_MAX, DEPENDENCIES_MAX, REFERENCE_DEPTH_MAX,
+    CACHE_FINGERPRINTS_MAX, CACHE_SCHEMAS_MAX, CACHE_TEXT_BYTES_MAX, CALL_TEXT_BYTES_MAX, DEPENDENCIES_MAX,
+    REFERENCE_DEPTH_MAX,
 };
-use crate::state::{Schema, State, Subject, SubjectVersion};
+use crate::state::{Found, Schema, State, Subject, SubjectVersion};
+
+/// An MD5 hash. It only rules matches out, so a collision cannot return a wrong schema.
+type Fingerprint = [u8; 16];
 
 /// The most recently used parsed schemas. The key is the parser's whole input, so an entry is never stale.
 #[derive(Debug, Default)]
@@ -19,11 +25,15 @@ pub struct Cache {
     by_use: BTreeMap<u64, Arc<Source>>,
     uses: u64,
     text_bytes: usize,
+    /// The hash of a version's unordered text, by that of the parser's input. `None` if it cannot be parsed.
+    fingerprints: BTreeMap<(SchemaType, Fingerprint), Option<Fingerprint>>,
 }
 
 #[derive(Debug)]
 struct Entry {
     parsed: Arc<ParsedSchema>,
+    /// Why the schema is nonstandard, if it is.
+    flaw: Option<Failure>,
     /// The canonical and the normalized text, once they were asked for.
     printed: [OnceCell<Arc<str>>; 2],
     last_use: u64,
@@ -38,7 +48,8 @@ impl Cache {
             self.by_use.insert(self.uses, key);
             return Ok(&self.entries[&source]);
         }
-        let entry = Entry { parsed: Arc::new(source.parse()?), printed: Default::default(), last_use: self.uses };
+        let (parsed, flaw) = source.parse()?;
+        let entry = Entry { parsed: Arc::new(parsed), flaw, printed: Default::default(), last_use: self.uses };
         self.text_bytes += source.bytes();
         while (self.text_bytes > CACHE_TEXT_BYTES_MAX || self.entries.len() >= CACHE_SCHEMAS_MAX)
             && let Some((_, oldest)) = self.by_use.pop_first()
@@ -66,9 +77,17 @@ impl Source {
         self.text.len() + self.dependencies.iter().map(|(name, text)| name.len() + text.len()).sum::<usize>()
     }
 
-    fn parse(&self) -> Result<ParsedSchema, Failure> {
+    /// The schema, and why it is nonstandard if it is.
+    fn parse(&self) -> Result<(ParsedSchema, Option<Failure>), Failure> {
         let dependencies: Vec<_> = self.dependencies.iter().map(|(name, text)| Dependency { name, text }).collect();
-        ParsedSchema::parse(self.kind, &self.text, &dependencies).map_err(Failure::invalid_schema)
+        let flaw = match ParsedSchema::parse(self.kind, &self.text, &dependencies) {
+            Ok(parsed) => return Ok((parsed, None)),
+            Err(error) => Failure::invalid_schema(error),
+        };
+        match ParsedSchema::parse_nonstandard(self.kind, &self.text, &dependencies) {
+            Some(parsed) => Ok((parsed, Some(flaw))),
+            None => Err(flaw),
+        }
     }
 }
 
@@ -78,11 +97,29 @@ pub(crate) struct Loader<'a> {
     cache: &'a mut Cache,
     /// Cached schemas count as well, so that the cache never changes a result.
     text_bytes: usize,
+    /// As `text_bytes`, but without the versions that a cached fingerprint has ruled out.
+    work_bytes: usize,
+    may_continue: &'a dyn Fn(usize) -> bool,
+    is_interrupted: bool,
 }
 
 impl<'a> Loader<'a> {
     pub(crate) fn new(state: &'a State, cache: &'a mut Cache) -> Self {
-        Self { state, cache, text_bytes: 0 }
+        Self::interruptible(state, cache, &|_| true)
+    }
+
+    /// A loader that asks `may_continue` before each schema, with the bytes of text that it would have worked on.
+    pub(super) fn interruptible(
+        state: &'a State,
+        cache: &'a mut Cache,
+        may_continue: &'a dyn Fn(usize) -> bool,
+    ) -> Self {
+        Self { state, cache, text_bytes: 0, work_bytes: 0, may_continue, is_interrupted: false }
+    }
+
+    /// Whether it was stopped, so that the outcome of its call means nothing.
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.is_interrupted
     }
 
     /// Parses a schema whose references are relative to `subject`.
@@ -92,9 +129,38 @@ impl<'a> Loader<'a> {
 
     /// The canonical or the normalized text of a schema.
     pub(super) fn print(&mut self, subject: &Subject, schema: &Schema, normalize: bool) -> Result<Arc<str>, Failure> {
-        let Entry { parsed, printed, .. } = self.entry(subject, schema)?;
+        let Entry { parsed, printed, flaw, .. } = self.entry(subject, schema)?;
+        // Normalizing would drop undeclared options.
+        let normalize = normalize && (flaw.is_none() || schema.kind != SchemaType::Protobuf);
         let print = || if normalize { parsed.normalized().into() } else { parsed.canonical().into() };
         Ok(Arc::clone(printed[usize::from(normalize)].get_or_init(print)))
+    }
+
+    /// Why a schema is nonstandard, if it is.
+    pub(super) fn flaw(&mut self, subject: &Subject, schema: &Schema) -> Result<Option<Failure>, Failure> {
+        Ok(self.entry(subject, schema)?.flaw.clone())
+    }
+
+    /// The text that a schema has in common with every reordering of it.
+    pub(super) fn unordered(&mut self, subject: &Subject, schema: &Schema) -> Result<String, Failure> {
+        Ok(unordered(&self.entry(subject, schema)?.parsed))
+    }
+
+    /// The [`fingerprint`] of a version's unordered text. It stays cached long after the parsed schema.
+    pub(super) fn fingerprint(&mut self, (at, registration): Found<'_>) -> Option<Fingerprint> {
+        let (source, dependencies) = self.resolve(&at.subject, &registration.schema).ok()?;
+        let key = (source.kind, dependencies.chain_update(registration.digest.0).finalize().into());
+        if let Some(known) = self.cache.fingerprints.get(&key) {
+            return *known;
+        }
+
+        self.begin_work(&source).ok()?;
+        let computed = self.cache.entry(source).ok().map(|entry| fingerprint(&unordered(&entry.parsed)));
+        if self.cache.fingerprints.len() >= CACHE_FINGERPRINTS_MAX {
+            self.cache.fingerprints.clear();
+        }
+        self.cache.fingerprints.insert(key, computed);
+        computed
     }
 
     /// Whether the call has used more than one of `parts` equal parts of its budget.
@@ -103,8 +169,22 @@ impl<'a> Loader<'a> {
     }
 
     fn entry(&mut self, subject: &Subject, schema: &Schema) -> Result<&Entry, Failure> {
+        let (source, _) = self.resolve(subject, schema)?;
+        self.begin_work(&source)?;
+        self.cache.entry(source)
+    }
+
+    fn begin_work(&mut self, source: &Source) -> Result<(), Failure> {
+        self.work_bytes += source.bytes();
+        self.is_interrupted |= !(self.may_continue)(self.work_bytes);
+        if self.is_interrupted { Err(Failure::new(500, 500, "The call was interrupted")) } else { Ok(()) }
+    }
+
+    /// The parser's input and a hash of the dependencies, at the expense of the call's budget.
+    fn resolve(&mut self, subject: &Subject, schema: &Schema) -> Result<(Source, Md5), Failure> {
         let source = Source { kind: schema.kind, text: Arc::clone(&schema.text), dependencies: Vec::new() };
-        let mut walk = Walk { state: self.state, source, names: BTreeSet::new(), path: Vec::new() };
+        let mut walk =
+            Walk { state: self.state, source, digests: Md5::new(), names: BTreeSet::new(), path: Vec::new() };
         walk.visit(subject, schema)?;
         let bytes = walk.source.bytes();
         if bytes > CLOSURE_BYTES_MAX {
@@ -118,7 +198,40 @@ impl<'a> Loader<'a> {
                  is not transitive"
             )));
         }
-        self.cache.entry(walk.source)
+        Ok((walk.source, walk.digests))
+    }
+}
+
+pub(super) fn fingerprint(text: &str) -> Fingerprint {
+    Md5::digest(text).into()
+}
+
+/// A JSON text as Karapace stores it: without white space, with sorted keys, and with its numbers printed anew.
+pub(super) fn sorted_json(text: &str) -> Option<String> {
+    let mut json: Value = serde_json::from_str(text).ok()?;
+    json.sort_all_objects();
+    Some(json.to_string())
+}
+
+fn unordered(schema: &ParsedSchema) -> String {
+    let normalized = schema.normalized();
+    let Ok(mut json) = serde_json::from_str::<Value>(&normalized) else { return normalized };
+    json.sort_all_objects();
+    unify_numbers(&mut json);
+    json.to_string()
+}
+
+/// Gives `1000`, `1000.0` and `1e3` one spelling. The parser has limited the depth.
+fn unify_numbers(json: &mut Value) {
+    match json {
+        Value::Array(items) => items.iter_mut().for_each(unify_numbers),
+        Value::Object(members) => members.values_mut().for_each(unify_numbers),
+        Value::Number(number) if number.is_f64() => {
+            if let Some(integer) = number.as_f64().and_then(|float| float.to_string().parse::<i64>().ok()) {
+                *json = integer.into();
+            }
+        }
+        _ => {}
     }
 }
 
@@ -126,6 +239,7 @@ impl<'a> Loader<'a> {
 struct Walk<'a> {
     state: &'a State,
     source: Source,
+    digests: Md5,
     names: BTreeSet<&'a str>,
     path: Vec<&'a SubjectVersion>,
 }
@@ -150,6 +264,7 @@ impl<'a> Walk<'a> {
             self.path.push(at);
             self.visit(&at.subject, &dependency.schema)?;
             self.path.pop();
+            self.digests.update(dependency.digest.0);
             self.source.dependencies.push((reference.name.clone(), Arc::clone(&dependency.schema.text)));
         }
         Ok(())

@@ -4,6 +4,7 @@ use highwater_security::acl::Operation;
 
 use super::body::check_contract_size;
 use super::limits::RESPELLED_VERSIONS_MAX;
+use super::loader::{fingerprint, sorted_json};
 use super::{Changes, Failure, Handler, Loader, Outcome};
 use crate::state::{
     Config, Found, Metadata, Mode, Reference, Registration, RuleSet, Schema, SchemaId, Subject, SubjectVersion, Version,
@@ -22,14 +23,25 @@ pub(super) struct Candidate {
 
 impl<'a> Handler<'a> {
     pub(super) fn look_up(self, loader: &mut Loader<'_>) -> Outcome {
-        let candidate = self.candidate(self.existing_subject()?, loader)?;
+        let candidate = match self.candidate(self.existing_subject()?, loader) {
+            Ok(candidate) => candidate,
+            Err(failure) => return self.version(self.find_unparsed().ok_or(failure)?, loader),
+        };
         let live = self.find_registered(&candidate, false, loader);
         let found = live.or_else(|| self.flag("deleted").then(|| self.find_registered(&candidate, true, loader))?);
+        // The same text may have been registered with `normalize`.
+        let found = found.or_else(|| {
+            let normalized = respell(&candidate.subject, &candidate.stored, true, loader).ok()?;
+            self.find_exactly(&candidate.subject, &normalized, false)
+        });
         self.version(found.ok_or_else(Failure::no_schema)?, loader)
     }
 
     pub(super) fn register(self, loader: &mut Loader<'_>, changes: &mut Changes<'_>) -> Outcome {
-        let candidate = self.candidate(self.subject()?, loader)?;
+        let candidate = match self.candidate(self.subject()?, loader) {
+            Ok(candidate) => candidate,
+            Err(failure) => return self.version(self.find_unparsed().ok_or(failure)?, loader),
+        };
         let (request, subject) = (self.call.body.schema(), &candidate.subject);
         let is_import = self.state.mode_in_effect(subject) == Mode::Import;
         let existing = self.find_registered(&candidate, false, loader);
@@ -72,8 +84,33 @@ impl<'a> Handler<'a> {
             let latest = latest.ok_or_else(|| Failure::invalid_schema("the request has no schema"))?;
             sent = Schema { metadata: sent.metadata, rule_set: sent.rule_set, ..latest.clone() };
         }
+        if let Some(flaw) = loader.flaw(&subject, &sent)?
+            && !self.accepts_nonstandard(&subject, latest, loader)
+        {
+            return Err(flaw);
+        }
         let stored = inherit(respell(&subject, &sent, normalize, loader)?, latest, &config);
         Ok(Candidate { subject, config, sent, stored, normalize })
+    }
+
+    /// A subject that comes from a more lenient registry must remain usable, and able to evolve.
+    fn accepts_nonstandard(self, subject: &Subject, latest: Option<&Schema>, loader: &mut Loader<'_>) -> bool {
+        self.state.mode_in_effect(subject) == Mode::Import
+            || self.state.versions(subject).any(|(_, registration)| registration.is_foreign())
+            || latest.is_some_and(|latest| matches!(loader.flaw(subject, latest), Ok(Some(_))))
+    }
+
+    /// The live version in which another registry has stored the request's schema, although it is invalid here.
+    fn find_unparsed(self) -> Option<Found<'a>> {
+        let request = self.call.body.schema();
+        if request.id.is_some() || request.version.is_some() {
+            return None;
+        }
+        let subject = self.subject().ok()?;
+        let sent = &request.schema;
+        let sorted = sorted_json(&sent.text).map(|text| Schema { text: text.into(), ..sent.clone() });
+        let found = [sent].into_iter().chain(&sorted).find_map(|schema| self.find_exactly(&subject, schema, false));
+        found.filter(|(_, registration)| registration.is_foreign())
     }
 
     fn resolve_reference(self, subject: &Subject, reference: &mut Reference) -> Result<(), Failure> {
@@ -90,24 +127,57 @@ impl<'a> Handler<'a> {
     /// The latest live, or soft-deleted, version of the subject that has the candidate: with the metadata and rules
     /// that were sent, or else with those that it would inherit.
     fn find_registered(self, candidate: &Candidate, is_deleted: bool, loader: &mut Loader<'_>) -> Option<Found<'a>> {
-        let Candidate { subject, sent, stored, normalize, .. } = candidate;
+        let Candidate { subject, sent, stored, .. } = candidate;
         let plain = Schema { metadata: sent.metadata.clone(), rule_set: sent.rule_set.clone(), ..stored.clone() };
-        let counts = |(_, registration): &Found<'_>| registration.is_deleted == is_deleted;
-        let exactly = |schema: &Schema| {
-            let found = self.state.with_guid(schema.digest(), subject).take_while(|(at, _)| at.subject == *subject);
-            found.filter(counts).filter(|(_, registration)| *registration.schema == *schema).last()
-        };
-        if let Some(found) = [&plain, stored, sent].into_iter().find_map(exactly) {
-            return Some(found);
+        let exact =
+            [&plain, stored, sent].into_iter().find_map(|schema| self.find_exactly(subject, schema, is_deleted));
+        exact.or_else(|| self.find_respelled(candidate, [&plain, stored], is_deleted, loader))
+    }
+
+    fn find_exactly(self, subject: &Subject, schema: &Schema, is_deleted: bool) -> Option<Found<'a>> {
+        let found = self.state.with_guid(schema.digest(), subject).take_while(|(at, _)| at.subject == *subject);
+        found
+            .filter(|(_, registration)| registration.is_deleted == is_deleted && *registration.schema == *schema)
+            .last()
+    }
+
+    /// Another registry prints a schema differently, and earlier versions may not be normalized. A version with the
+    /// candidate's order of keys and declarations takes precedence over one that another registry has reordered.
+    fn find_respelled(
+        self,
+        candidate: &Candidate,
+        wanted: [&Schema; 2],
+        is_deleted: bool,
+        loader: &mut Loader<'_>,
+    ) -> Option<Found<'a>> {
+        let Candidate { subject, sent, normalize, .. } = candidate;
+        let versions =
+            self.state.versions(subject).rev().filter(|(_, registration)| registration.is_deleted == is_deleted);
+        let mut recent = versions.take(RESPELLED_VERSIONS_MAX).peekable();
+        recent.peek()?;
+        let unordered = loader.unordered(subject, sent).ok()?;
+        let expected = Some(fingerprint(&unordered));
+
+        let mut reordered = None;
+        for found @ (_, registration) in recent {
+            if loader.has_used_one_in(8) {
+                break;
+            }
+            let schema = &*registration.schema;
+            if schema.kind != sent.kind || loader.fingerprint(found) != expected {
+                continue;
+            }
+            if respell(subject, schema, *normalize, loader).is_ok_and(|respelled| wanted.contains(&&respelled)) {
+                return Some(found);
+            }
+            if registration.is_foreign()
+                && wanted.iter().any(|wanted| differ_only_in_text(wanted, schema))
+                && loader.unordered(subject, schema).is_ok_and(|text| text == unordered)
+            {
+                reordered = reordered.or(Some(found));
+            }
         }
-        // Another registry prints a schema differently, and earlier versions may not be normalized.
-        let mut recent = self.state.versions(subject).rev().filter(counts).take(RESPELLED_VERSIONS_MAX);
-        recent.find(|(_, registration)| {
-            registration.schema.kind == stored.kind
-                && !loader.has_used_one_in(8)
-                && respell(subject, &registration.schema, *normalize, loader)
-                    .is_ok_and(|it| it == plain || it == *stored)
-        })
+        reordered
     }
 
     fn check_references_are_live(self, candidate: &Candidate) -> Result<(), Failure> {
@@ -192,6 +262,12 @@ impl<'a> Handler<'a> {
 
 fn not_in_mode(subject: &Subject, mode: &str) -> Failure {
     Failure::not_permitted(format_args!("Subject {subject} is not in {mode}"))
+}
+
+/// Whether two schemas have the same metadata, rules and references, the last in any order.
+fn differ_only_in_text(a: &Schema, b: &Schema) -> bool {
+    let covers = |a: &Schema, b: &Schema| b.references.iter().all(|reference| a.references.contains(reference));
+    a.metadata == b.metadata && a.rule_set == b.rule_set && covers(a, b) && covers(b, a)
 }
 
 /// The schema in its canonical or normalized spelling.

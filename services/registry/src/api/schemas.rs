@@ -82,9 +82,13 @@ impl<'a> Handler<'a> {
         self.first_visible(own.chain(elsewhere).chain(in_context), id)
     }
 
-    /// Whether the id is found without falling back to another context, which only a current state may do.
-    pub(super) fn has_id_in_named_context(self) -> bool {
-        self.find_by_id().is_ok_and(|(at, _)| at.subject.context == self.named_subject().context)
+    /// Whether the id is found where no newer record could take precedence. If a subject of the default context lacks
+    /// the id, its namesake in another context may have just got it.
+    pub(super) fn has_id_where_named(self) -> bool {
+        let hint = self.named_subject();
+        let may_be_elsewhere = hint.context.is_default() && !hint.name.is_empty();
+        self.find_by_id()
+            .is_ok_and(|(at, _)| if may_be_elsewhere { at.subject == hint } else { at.subject.context == hint.context })
     }
 
     pub(super) fn find_by_guid(self) -> Result<Found<'a>, Failure> {

@@ -95,6 +95,11 @@ impl Link {
         self.exchange.is_none() && self.paused_until.is_none()
     }
 
+    /// Whether an append still waits for its connection.
+    pub(super) fn has_unsent_append(&self) -> bool {
+        matches!(self.exchange, Some(Exchange { step: Step::Append { .. }, request: Some(_), .. }))
+    }
+
     pub(super) fn can_send(&mut self, now: Instant) -> bool {
         self.paused_until.take_if(|until| *until <= now);
         self.is_idle()

@@ -1,5 +1,6 @@
 //! A registry's copy of the topic: the state, and how far it has been read.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,7 +23,8 @@ const ABSENCE_MIN: Duration = Duration::from_secs(60);
 /// See the [module](self).
 pub(super) struct Replica {
     topic: Option<TopicId>,
-    state: State,
+    /// A job shares it, so the first record that arrives during a job copies the indexes.
+    state: Arc<State>,
     end: Offset,
     /// The leader epoch in which the leader's log was last known to have everything below `end`.
     pub(super) epoch: Option<LeaderEpoch>,
@@ -61,7 +63,7 @@ impl Replica {
     fn of(topic: Option<TopicId>, now: Instant, next_append: u128) -> Self {
         Self {
             topic,
-            state: State::default(),
+            state: Arc::default(),
             end: Offset(0),
             epoch: None,
             goal: None,
@@ -85,6 +87,10 @@ impl Replica {
 
     pub(super) fn state(&self) -> &State {
         &self.state
+    }
+
+    pub(super) fn snapshot(&self) -> Arc<State> {
+        Arc::clone(&self.state)
     }
 
     pub(super) fn loaded_state(&self) -> Option<&State> {
@@ -125,7 +131,7 @@ impl Replica {
     /// Applies the records up to `end`.
     pub(super) fn apply(&mut self, records: &[Record], end: Offset, out: &mut Outbox) {
         for record in records {
-            if let Err(reason) = self.state.apply(record.key.as_deref(), record.value.as_deref()) {
+            if let Err(reason) = Arc::make_mut(&mut self.state).apply(record.key.as_deref(), record.value.as_deref()) {
                 out.events.push(Event::BadRecord { offset: Offset(record.offset), reason: reason.to_string() });
             }
         }

@@ -6,7 +6,7 @@ use highwater_base::ids::{BrokerId, LeaderEpoch, Offset};
 use highwater_base::time::Instant;
 use highwater_client_machine::{Answer, Decoded, decode_fetched};
 use highwater_metadata::Image;
-use highwater_metadata::config::SCHEMAS_TOPIC;
+use highwater_metadata::config::{SCHEMAS_TOPIC, SCHEMAS_TOPIC_CONFIGS};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use highwater_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use highwater_wire::list_groups::ListGroupsRequest;
@@ -20,15 +20,6 @@ use highwater_wire::{AnyRequest, ErrorCode, Isolation, Records, RequestMessage, 
 use super::link::Reply;
 use super::{NOT_PERMITTED, Outbox, REFRESH_INTERVAL, Registry, STORE_ERROR};
 use crate::api;
-
-/// The settings that the topic is created with, whatever the brokers' defaults are.
-const TOPIC_CONFIGS: [(&str, &str); 5] = [
-    ("cleanup.policy", "compact"),
-    ("flush", "sync"),
-    ("max.message.bytes", "8388608"),
-    ("message.timestamp.type", "LogAppendTime"),
-    ("unclean.leader.election.enable", "false"),
-];
 
 /// How long a broker may take to replicate a batch or to create the topic, in milliseconds.
 const COMMIT_WAIT_MS: i32 = 3000;
@@ -214,7 +205,7 @@ impl Registry {
         let has_advanced = fetched.next_offset > self.replica.end();
         if !has_advanced {
             // The batch may have been lost on its way, so it is sent again if anybody still waits for it.
-            let waiting = self.calls.front().map(|pending| pending.id);
+            let waiting = self.head().map(|head| self.calls[head].id);
             self.append = self.append.take().filter(|append| Some(append.request) == waiting);
             self.append.iter_mut().for_each(|append| append.is_in_doubt = false);
             return match self.replica.goal {
@@ -240,7 +231,8 @@ impl Registry {
             return Ok(());
         };
         self.cleared_brokers.1.clear();
-        if let Some(pending) = self.calls.pop_front_if(|pending| pending.call.is_write()) {
+        let write = self.head().filter(|head| self.calls[*head].call.is_write());
+        if let Some(pending) = write.and_then(|head| self.calls.remove(head)) {
             let message = format!(
                 "This registry is read-only while another one keeps the topic {SCHEMAS_TOPIC}: the group {:?} has \
                  members. Send changes to that registry, or stop it",
@@ -289,7 +281,7 @@ fn create(image: &Image, validate_only: bool) -> AnyRequest {
         name: SCHEMAS_TOPIC.into(),
         num_partitions: 1,
         replication_factor: i16::try_from(brokers.clamp(1, wanted)).expect("the key is a short"),
-        configs: TOPIC_CONFIGS.map(config).into(),
+        configs: SCHEMAS_TOPIC_CONFIGS.map(config).into(),
         ..Default::default()
     };
     CreateTopicsRequest { topics: vec![topic], timeout_ms: COMMIT_WAIT_MS, validate_only }.into()

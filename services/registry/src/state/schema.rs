@@ -139,7 +139,7 @@ pub struct Registration {
     pub timestamp: Option<WallMs>,
     /// Whether the version is soft-deleted.
     pub is_deleted: bool,
-    pub(super) digest: Guid,
+    pub(crate) digest: Guid,
 }
 
 impl Registration {
@@ -152,6 +152,11 @@ impl Registration {
     /// The same version, soft-deleted or not.
     pub(crate) fn with_deleted(self, is_deleted: bool) -> Self {
         Self { is_deleted, ..self }
+    }
+
+    /// Whether another registry may have reordered the text. Karapace does, and writes no timestamps.
+    pub(crate) fn is_foreign(&self) -> bool {
+        self.timestamp.is_none()
     }
 
     /// The keys under which the version is indexed.

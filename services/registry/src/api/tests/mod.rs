@@ -3,6 +3,7 @@
 mod bad_input;
 mod compaction;
 mod docs;
+mod karapace;
 mod scripts;
 
 use std::collections::BTreeSet;
@@ -50,12 +51,12 @@ impl Registry {
         let decision = call.decide(&self.state, &mut self.cache, &context);
         assert_eq!(decision, call.decide(&self.state, &mut Cache::default(), &context), "the cache changes nothing");
         assert!(decision.records.is_empty() || (call.is_write() && decision.response.is_success()));
-        let early = call.respond_early(&self.state, &context);
-        assert!(early.as_ref().is_none_or(|early| *early == decision.response && decision.records.is_empty()));
+        let is_early = call.is_answered_early(&self.state, &context);
+        assert!(!is_early || decision.records.is_empty());
         for (key, value) in &decision.records {
             self.append(key, value.as_deref()).unwrap();
         }
-        (decision, early.is_some())
+        (decision, is_early)
     }
 
     /// The status and the body of the response.
