@@ -6,6 +6,7 @@ mod encode;
 mod printer;
 pub(crate) mod scalar;
 mod shape;
+mod size;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -16,6 +17,7 @@ pub(crate) use self::encode::encode;
 pub(crate) use self::printer::{Budget, Printer};
 pub use self::scalar::{describe as describe_kind, parse as parse_scalar};
 pub use self::shape::Shape;
+pub use self::size::tree_bytes;
 pub use self::tree::{Json, JsonError, Number, Object};
 use crate::model::{Codec, CodecError, Schema, Type, Value};
 

@@ -1,6 +1,6 @@
 //! Estimates of the memory that a conversion needs. They are checked before it allocates anything.
 
-use highwater_formats::SchemaType;
+use highwater_formats::{SchemaType, json};
 
 use crate::failure::Failure;
 use crate::memory::too_large;
@@ -10,12 +10,6 @@ const WORK_BYTES_MAX: usize = 192 << 20;
 /// The most bytes of a key or value as JSON.
 const TEXT_BYTES_MAX: usize = 48 << 20;
 
-/// The first nodes of an object in the parser's tree and in the validator's.
-const OBJECT_COST: usize = 768;
-/// The first allocations of an array in both.
-const ARRAY_COST: usize = 256;
-/// A further element or a name in both.
-const ITEM_COST: usize = 96;
 /// The longest escape of a byte in a JSON string.
 pub(crate) const ESCAPE_BYTES_MAX: usize = 6;
 /// Each two bytes of a message can be a field, which takes an entry in an index that is then sorted.
@@ -33,21 +27,8 @@ pub(super) fn check_payload(kind: SchemaType, payload: &[u8]) -> Result<(), Fail
 
 /// Fails if JSON text cannot be parsed into a tree within the limit.
 pub(super) fn check_tree(text: &[u8]) -> Result<(), Failure> {
-    // Both trees and the result have a copy of each string.
-    let mut cost = 3 * text.len();
-    let mut is_in_string = false;
-    let mut bytes = text.iter();
-    while let Some(byte) = bytes.next() {
-        match (byte, is_in_string) {
-            (b'"', _) => is_in_string = !is_in_string,
-            (b'\\', true) => _ = bytes.next(),
-            (b'{', false) => cost += OBJECT_COST,
-            (b'[', false) => cost += ARRAY_COST,
-            (b',' | b':', false) => cost += ITEM_COST,
-            _ => {}
-        }
-    }
-    check_work(cost)
+    // The result is one more copy.
+    check_work(json::tree_bytes(text) + text.len())
 }
 
 /// Fails if text is too large once it is escaped.
@@ -75,7 +56,7 @@ mod tests {
 
     #[test]
     fn the_structure_of_a_document_counts_and_that_inside_its_strings_does_not() {
-        let objects = "{},".repeat(300_000);
+        let objects = "[[]],".repeat(400_000);
         assert_eq!(check_tree(format!("[{objects}0]").as_bytes()).unwrap_err().status, 422);
         assert_eq!(check_tree(format!(r#"["\"{objects}"]"#).as_bytes()), Ok(()));
     }
