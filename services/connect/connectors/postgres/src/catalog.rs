@@ -133,13 +133,26 @@ pub fn missing(settings: &Settings, tables: &[Listed]) -> Result<Vec<(String, Er
         let is_plain = !entry.replace(r"\.", ".").contains(|it| r"\[](){}*+?|^$".contains(it));
         let pattern = Pattern::ignoring_case(entry)?;
         if (is_plain || tables.is_empty()) && !tables.iter().any(|table| pattern.matches(&table.to_string())) {
-            let remedy = "Add the table, or correct table.include.list, whose entries are SCHEMA.TABLE. An unlogged \
-                          table cannot be captured, and a partitioned one needs publish.via.partition.root.";
+            let remedy = "Add the table, or correct table.include.list, whose entries are SCHEMA.TABLE. A partitioned \
+                          table needs publish.via.partition.root.";
             let problem = Error::config(format_args!("the database has no table {entry} to capture"));
             missing.push((entry.to_owned(), problem.with_remedy(remedy)));
         }
     }
     Ok(missing)
+}
+
+/// The unlogged tables that the filters allow.
+pub async fn unlogged(connection: &mut Connection, settings: &Settings) -> Result<Vec<(String, Error)>> {
+    let sql = "SELECT nspname, relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace \
+               WHERE relkind = 'r' AND relpersistence = 'u'";
+    let problem = |row: &Row| {
+        let name = format!("{}.{}", row.text(0), row.text(1));
+        let problem = Error::config(format_args!("table {name} is unlogged, so it cannot be captured"));
+        (name, problem.with_remedy("Use ALTER TABLE ... SET LOGGED, or leave it out."))
+    };
+    let rows = connection.query(sql).await?;
+    Ok(rows.iter().filter(|row| settings.captures(row.text(0), row.text(1))).map(problem).collect())
 }
 
 /// Whether one of `tables` was truncated or rewritten after the transaction's view was taken, and so looks empty in it.

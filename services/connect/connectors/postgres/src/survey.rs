@@ -58,6 +58,7 @@ impl Survey {
             problems.entry(table.to_string()).or_insert(problem);
         }
         problems.extend(catalog::missing(settings, &[wanted, published].concat())?);
+        problems.extend(catalog::unlogged(connection, settings).await?);
 
         context.warnings.retain(WarningKind::UncapturedTable, |table| problems.contains_key(table));
         for (table, problem) in &problems {

@@ -86,6 +86,8 @@ impl Table {
         let numbers = self.numbers.as_ref()?;
         let mut content = json!({"table": self.relation.oid, "ids": {}});
         for column in self.columns() {
+            let attribute = &self.relation.columns[column.index];
+            content["types"][&column.field] = json!([attribute.type_oid, attribute.modifier]);
             content["ids"][&column.field] = numbers[column.index].into();
             if let Some(text) = layout.missing(column.index) {
                 content["missing"][&column.field] = text.into();

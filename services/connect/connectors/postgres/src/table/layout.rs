@@ -123,7 +123,9 @@ impl<'a> Layout<'a> {
         };
         let problem = "has a key column that is not captured, so its records have no key";
         let missing = key.is_none().then_some((problem, "Capture that column, or set message.key.columns."));
-        (key.unwrap_or_default(), shape.key_problem().or(missing))
+        let problem = "has a deferrable primary key, so a sink loses rows if a transaction swaps or shifts keys";
+        let deferred = shape.is_key_deferrable.then_some((problem, "Name a stable key in message.key.columns."));
+        (key.unwrap_or_default(), shape.key_problem().or(missing).or(deferred))
     }
 
     /// Whether an identity index would bring an excluded column into the key in place of the primary key.
