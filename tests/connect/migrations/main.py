@@ -169,7 +169,9 @@ def main(count: int, first_seed: int) -> None:
     done: list[Run] = []
     with (Postgres(*POSTGRES) as postgres, PgBouncer(postgres) as pooler, Broker() as broker,
           Worker(broker.bootstrap, WORKER) as worker):
-        postgres.sql(DEFINITIONS)
+        # Tasks restart often, and SCRAM is slow on purpose.
+        (postgres.dir / "data/pg_hba.conf").write_text("host all all 127.0.0.1/32 trust\n")
+        postgres.sql(f"SELECT pg_reload_conf(); {DEFINITIONS}")
         admin = AdminClient({"bootstrap.servers": broker.bootstrap, "log_level": 0})
         for start in range(0, count, GROUP_SIZE):
             runs = [Run(seed, postgres, pooler, worker) for seed in seeds[start:start + GROUP_SIZE]]

@@ -55,10 +55,21 @@ impl Encoder<'_> {
     /// The literal for a value that `datum` only approximates, if the column can hold it. `text` is PostgreSQL's.
     pub fn exact(self, text: &str, datum: Datum<'_>, class: &Class) -> Option<String> {
         match (class, datum.value) {
-            (Class::Json | Class::Text, Value::Array(elements)) => {
-                let elements = elements.iter().map_while(|element| datum.inner(element).json().ok());
-                Some(self.dialect.text(&nested_json(text, elements)?))
+            (Class::Json | Class::Text, Value::Array(elements)) if text.starts_with("{{") => {
+                let json = reshape(text, ['[', ']'], elements, |_, element| datum.inner(element).json().ok())?;
+                Some(self.dialect.text(&json))
             }
+            // The source's elements may have another notation than the column's, as `hstore` and `money` do.
+            (Class::Array(class), Value::Array(elements))
+                if matches!(**class, Class::Json | Class::Decimal(_) | Class::Float64) =>
+            {
+                let item = |item: &str, element: &Value| match item.parse::<f64>() {
+                    Ok(_) => Some(item.to_owned()),
+                    Err(_) => self.array(datum.inner(element), class).ok(),
+                };
+                Some(self.dialect.text(&reshape(text, ['{', '}'], elements, item)?))
+            }
+            (Class::Text, Value::Array(_)) => None,
             // The column has its own scale, so trailing zeros mean nothing.
             (Class::Decimal(Some(_)), _) if !datum.is_null() => self.literal(datum, class).ok(),
             (Class::Json | Class::Bytes | Class::Integer(_), _) => None,
@@ -260,26 +271,39 @@ fn hstore(text: String) -> String {
     entries.iter().map(pair).collect::<Vec<_>>().join(",")
 }
 
-/// Arranges elements as the text of a matrix has them. `None` for any other array.
-fn nested_json(matrix: &str, mut elements: impl Iterator<Item = String>) -> Option<String> {
-    let mut characters = matrix.starts_with("{{").then(|| matrix.chars())?;
-    let mut json = String::new();
+/// Keeps the dimensions of an array's text, and replaces each item with what `convert` makes of it and its element.
+fn reshape(
+    text: &str,
+    [open, close]: [char; 2],
+    elements: &[Value],
+    convert: impl Fn(&str, &Value) -> Option<String>,
+) -> Option<String> {
+    let (bounds, body) = text.split_at(text.find('{')?);
+    let mut reshaped = bounds.to_owned();
+    let mut elements = elements.iter();
+    let mut characters = body.char_indices();
+    let mut item_start = 0;
     let mut is_quoted = false;
-    while let Some(character) = characters.next() {
+
+    while let Some((position, character)) = characters.next() {
         match character {
             '\\' => _ = characters.next(),
-            _ if is_quoted => is_quoted = character != '"',
-            '{' => json.push('['),
-            '}' => json.push(']'),
-            ',' => json.push(','),
-            _ if json.ends_with(['[', ',']) => {
-                json += &elements.next()?;
-                is_quoted = character == '"';
+            '"' => is_quoted = !is_quoted,
+            '{' | '}' | ',' if !is_quoted => {
+                if item_start < position {
+                    reshaped += &convert(&body[item_start..position], elements.next()?)?;
+                }
+                reshaped.push(match character {
+                    '{' => open,
+                    '}' => close,
+                    comma => comma,
+                });
+                item_start = position + 1;
             }
             _ => {}
         }
     }
-    Some(json)
+    Some(reshaped)
 }
 
 pub fn is_json(text: &str) -> bool {

@@ -301,6 +301,9 @@ fn is_notation_of(ty: &str, text: &str) -> bool {
     match ty {
         "jsonb" => is_json(text),
         "numeric" | "double precision" => text.parse::<f64>().is_ok(),
+        "numeric[]" | "double precision[]" => {
+            text.split(['{', ',', '}']).all(|item| matches!(item, "" | "NULL") || item.parse::<f64>().is_ok())
+        }
         _ => ty != "jsonb[]",
     }
 }
