@@ -246,6 +246,7 @@ fn records_share_a_lookup_and_decoders_share_a_parse() {
         assert_eq!(decode(&mut alice, &proxy, AVRO, &record(&[0, 0, 0, 0, id, 0])).is_ok(), id == 1);
     }
     assert_eq!(*registry.requests.borrow(), ["GET /schemas/ids/1", "GET /schemas/ids/9"]);
-    let [first, second] = [&mut alice, &mut bob].map(|it| run(it.transcoder(&proxy, SchemaRef::Id(1))).unwrap());
+    let [first, second] =
+        [&mut alice, &mut bob].map(|it| run(it.transcoder(&proxy, SchemaRef::Id(1), Part::Value)).unwrap());
     assert!(Rc::ptr_eq(&first, &second));
 }
