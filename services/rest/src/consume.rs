@@ -15,6 +15,7 @@ mod instances;
 mod page;
 mod partition;
 mod settings;
+mod slots;
 
 pub(crate) use self::api::{ROUTES, SCHEMAS};
 pub use self::backlog::Backlog;

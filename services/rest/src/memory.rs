@@ -23,11 +23,15 @@ use crate::host::Host;
 pub(crate) const SMALL_BYTES_MAX: usize = 2 << 20;
 /// How often a holder of records that wait for a client checks whether memory is short.
 pub(crate) const SHORTAGE_INTERVAL: Duration = Duration::from_millis(250);
+/// The most fetches in flight for partitions whose end has not been reached.
+pub(crate) const FETCHES_MAX: usize = 96;
 /// The longest wait for memory or for a worker.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// See the [module](self).
 pub(crate) struct Memory {
+    /// A permit for each of [`FETCHES_MAX`].
+    pub(crate) fetch_slots: Arc<Semaphore>,
     /// Batches as they were fetched.
     pub(crate) fetched: Budget,
     pub(crate) decompressed: Budget,
@@ -74,6 +78,7 @@ impl Memory {
             large: capacity(large_mib),
         };
         Self {
+            fetch_slots: Arc::new(Semaphore::new(FETCHES_MAX)),
             fetched: budget("fetched batches", 48, 48),
             decompressed: budget("decompressed batches", 32, 96),
             converted: budget("converted records", 16, 48),

@@ -6,14 +6,14 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use highwater_base::ids::{CommandId, Offset};
+use highwater_base::ids::{CommandId, ConnectionId, Offset};
 use highwater_base::time::Instant;
 use highwater_client_machine::{
-    Client, ClientConfig, Command, Completion, Input, Outbox, Position, Target, TopicPartition,
+    Client, ClientConfig, Command, Completion, Effect, Input, Outbox, Position, Target, TopicPartition,
 };
 use highwater_http::Caller;
 use highwater_security::Principal;
-use highwater_wire::{ActAsRequest, AnyRequest, RequestMessage, Uuid};
+use highwater_wire::{ActAsRequest, AnyRequest, ApiKey, RequestMessage, Uuid};
 
 use crate::failure::Failure;
 use crate::host::{Host, Task, Transport};
@@ -36,6 +36,8 @@ pub struct Session {
     next_command: u64,
     /// Whether the client may send fetches.
     is_fetching: bool,
+    /// The correlation id of the fetch in flight on each connection.
+    fetches: BTreeMap<ConnectionId, [u8; 4]>,
     /// The records and calls whose completion has not been taken.
     outstanding: usize,
     /// The id and the partition count of each topic that the client has produced to.
@@ -71,6 +73,7 @@ impl Session {
         Self {
             client,
             is_fetching: true,
+            fetches: BTreeMap::new(),
             transport: host.transport(),
             host,
             out: Outbox::default(),
@@ -161,6 +164,10 @@ impl Session {
             .map_err(|error| Failure::new(500, format_args!("A broker's response is malformed: {error}")))
     }
 
+    pub(crate) fn has_fetch_in_flight(&self) -> bool {
+        !self.fetches.is_empty()
+    }
+
     /// Whether every record and call has ended.
     pub(crate) fn is_settled(&self) -> bool {
         self.outstanding == 0
@@ -192,11 +199,17 @@ impl Session {
     }
 
     fn handle(&mut self, input: Input) {
+        match &input {
+            Input::Frame(connection, frame) if self.fetches.get(connection) != frame.first_chunk() => {}
+            Input::Frame(connection, _) | Input::Disconnected(connection, _) => _ = self.fetches.remove(connection),
+            Input::Connected(_) | Input::Progress(_) | Input::Command(_) | Input::Timeout => {}
+        }
         self.client.handle(self.host.now(), input, &mut self.out);
         self.deliver();
     }
 
-    fn set_fetching(&mut self, is_fetching: bool) {
+    /// See [`Client::pause_fetching`].
+    pub(crate) fn set_fetching(&mut self, is_fetching: bool) {
         if std::mem::replace(&mut self.is_fetching, is_fetching) != is_fetching {
             self.client.pause_fetching(self.host.now(), !is_fetching, &mut self.out);
             self.deliver();
@@ -213,9 +226,22 @@ impl Session {
     }
 
     fn deliver(&mut self) {
-        self.out.effects.drain(..).for_each(|effect| self.transport.perform(effect));
+        for effect in self.out.effects.drain(..) {
+            match &effect {
+                Effect::Send { connection, frame } => self.fetches.extend(fetch_id(frame).map(|id| (*connection, id))),
+                Effect::Close { connection } => _ = self.fetches.remove(connection),
+                Effect::Connect { .. } => {}
+            }
+            self.transport.perform(effect);
+        }
         // The client retries by itself, and names the cause when it gives up.
         self.completions
             .extend(self.out.completions.drain(..).filter(|it| !matches!(it, Completion::Unreachable { .. })));
     }
+}
+
+/// The correlation id of a request frame, if it is a fetch. It follows the length, the API key and the version.
+fn fetch_id(frame: &[u8]) -> Option<[u8; 4]> {
+    let is_fetch = frame.get(4..6)? == (ApiKey::Fetch as i16).to_be_bytes();
+    frame.get(8..)?.first_chunk().copied().filter(|_| is_fetch)
 }

@@ -3,6 +3,7 @@
 //! The size of a fetch is unknown until it arrives. If there is no memory for it then, it is dropped, and repeated once
 //! that much is reserved.
 
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -16,6 +17,7 @@ use highwater_wire::records::Record;
 
 use super::backlog::Backlog;
 use super::cluster::decode_failure;
+use super::slots::FetchSlots;
 use crate::Proxy;
 use crate::failure::Failure;
 use crate::host::Task;
@@ -31,6 +33,9 @@ pub struct Fetcher {
     session: Session,
     is_paused: bool,
     retry: Option<Retry>,
+    /// The assigned partitions whose end has not been reached.
+    behind: BTreeSet<TopicPartition>,
+    slots: FetchSlots,
 }
 
 /// What a [`Fetcher`] delivers.
@@ -53,11 +58,27 @@ impl Fetcher {
     /// It connects with its first command.
     pub fn new(proxy: &Rc<Proxy>, caller: &Caller, config: &ClientConfig) -> Self {
         let session = Session::new(Rc::clone(&proxy.host), caller, config);
-        Self { proxy: Rc::clone(proxy), session, is_paused: false, retry: None }
+        Self {
+            proxy: Rc::clone(proxy),
+            session,
+            is_paused: false,
+            retry: None,
+            behind: BTreeSet::new(),
+            slots: FetchSlots::None,
+        }
     }
 
     /// Passes commands to the client.
     pub fn submit(&mut self, commands: impl IntoIterator<Item = Command>) {
+        let commands: Vec<_> = commands.into_iter().collect();
+        for command in &commands {
+            if let Command::Assign { partition, .. } = command {
+                self.behind.insert(partition.clone());
+            } else if let Command::Unassign(partition) = command {
+                self.behind.remove(partition);
+            }
+        }
+        self.session.set_fetching(false);
         self.session.submit(commands);
     }
 
@@ -67,8 +88,8 @@ impl Fetcher {
             if let Err(failure) = self.drive_retry(context) {
                 return Poll::Ready(FetchEvent::Rejected(failure));
             }
-            let may_fetch = !self.is_paused && !matches!(self.retry, Some(Retry::Waiting(_)));
-            let completion = ready!(self.session.poll_consuming(context, may_fetch));
+            let completion = ready!(self.poll_session(context));
+            self.track_ends(&completion);
             let Completion::Fetched { partition, records, .. } = completion else {
                 return Poll::Ready(FetchEvent::Other(completion));
             };
@@ -108,7 +129,39 @@ impl Fetcher {
 
     /// See [`Session::rewind`].
     pub(super) fn rewind(&mut self, partition: &TopicPartition, offset: Offset) {
+        self.behind.insert(partition.clone());
+        self.session.set_fetching(false);
         self.session.rewind(partition, offset);
+    }
+
+    fn poll_session(&mut self, context: &mut Context<'_>) -> Poll<Completion> {
+        let mut may_fetch = !self.is_paused && !matches!(self.retry, Some(Retry::Waiting(_)));
+        let needs_slots = may_fetch && !self.behind.is_empty();
+        if needs_slots {
+            let fetches = self.behind.len().min(self.client().brokers().count());
+            may_fetch = self.slots.poll_acquire(context, &self.proxy, fetches).is_ready();
+        }
+        let completion = self.session.poll_consuming(context, may_fetch);
+
+        // After a completion, the next poll may be a long time away.
+        self.slots.maybe_release(context, self.session.has_fetch_in_flight(), needs_slots && completion.is_pending());
+        completion
+    }
+
+    fn track_ends(&mut self, completion: &Completion) {
+        match completion {
+            Completion::Fetched { partition, .. } => _ = self.behind.insert(partition.clone()),
+            Completion::Assigned { partitions } => self.behind = partitions.iter().cloned().collect(),
+            Completion::ReachedEnd { partition, .. } | Completion::ConsumeFailed { partition, .. } => {
+                self.behind.remove(partition);
+            }
+            Completion::Revoked | Completion::Left { .. } => self.behind.clear(),
+            Completion::Produced { .. }
+            | Completion::Timed(_)
+            | Completion::Transacted(_)
+            | Completion::Answered { .. }
+            | Completion::Unreachable { .. } => {}
+        }
     }
 
     fn drive_retry(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {

@@ -1,0 +1,57 @@
+//! Limits the fetches in flight that are likely to be full. Their responses take memory before any budget sees them.
+//!
+//! A reader at the end of its partitions needs no slot: its long polls would keep one without using memory.
+
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use tokio::sync::{AcquireError, OwnedSemaphorePermit};
+
+use crate::Proxy;
+use crate::host::Task;
+use crate::memory::FETCHES_MAX;
+
+/// After this time a reader queues again, so that neither a busy one nor a hung broker keeps slots.
+const TURN_MAX: Duration = Duration::from_secs(2);
+
+/// One reader's slots.
+pub(super) enum FetchSlots {
+    None,
+    Waiting(Task<'static, Result<OwnedSemaphorePermit, AcquireError>>),
+    Held { _permit: OwnedSemaphorePermit, expiry: Task<'static, ()> },
+}
+
+impl FetchSlots {
+    /// Ready while slots for this many fetches are held.
+    pub(super) fn poll_acquire(&mut self, context: &mut Context<'_>, proxy: &Proxy, count: usize) -> Poll<()> {
+        loop {
+            *self = match self {
+                Self::None => {
+                    let slots = Arc::clone(&proxy.memory.fetch_slots);
+                    Self::Waiting(Box::pin(slots.acquire_many_owned(count.clamp(1, FETCHES_MAX) as u32)))
+                }
+                Self::Waiting(wait) => Self::Held {
+                    _permit: ready!(wait.as_mut().poll(context)).expect("the semaphore is never closed"),
+                    expiry: proxy.host.sleep_until(proxy.host.now().mono + TURN_MAX),
+                },
+                Self::Held { expiry, .. } => match expiry.as_mut().poll(context) {
+                    Poll::Ready(()) => Self::None,
+                    Poll::Pending => return Poll::Ready(()),
+                },
+            };
+        }
+    }
+
+    /// Releases slots that no fetch uses, and leaves the queue unless `keeps_waiting`.
+    pub(super) fn maybe_release(&mut self, context: &mut Context<'_>, is_in_flight: bool, keeps_waiting: bool) {
+        let is_needed = match self {
+            Self::None => false,
+            Self::Waiting(_) => keeps_waiting,
+            Self::Held { expiry, .. } => is_in_flight && expiry.as_mut().poll(context).is_pending(),
+        };
+        if !is_needed {
+            *self = Self::None;
+        }
+    }
+}
