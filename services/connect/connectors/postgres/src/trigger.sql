@@ -70,6 +70,10 @@ BEGIN
     LOOP
       PERFORM pg_logical_emit_message(true, {prefix}, convert_to({signature} || ' ' || item.content, 'UTF8'));
     END LOOP;
+    -- A message is ordered by its end, so the last of a subtransaction ties with the next change and may follow it.
+    IF FOUND THEN
+      PERFORM pg_logical_emit_message(true, {prefix}, '');
+    END IF;
   EXCEPTION WHEN OTHERS THEN
     RAISE WARNING 'highwater cannot log the migration for slot %: %', {slot}, SQLERRM;
   END;
