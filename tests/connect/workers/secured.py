@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import requests
+from denied import denied_requests_change_nothing
 from servers import Worker, wait_for
 
 BOOTSTRAP, FOLDER = sys.argv[1], Path(sys.argv[2])
@@ -31,9 +32,9 @@ class HttpsWorker(Worker):
         return self.request("PUT" if body else "GET", path, body, auth).status_code
 
 
-def as_root(*arguments):
+def as_root(*arguments, stdin=""):
     command = [HIGHWATER, *arguments, "-b", BOOTSTRAP, "--config", FOLDER / "root.properties"]
-    return subprocess.check_output(command, text=True).strip()
+    return subprocess.check_output(command, input=stdin, text=True).strip()
 
 
 def grant(operation, *resource):
@@ -89,6 +90,7 @@ def main():
     with HttpsWorker() as worker:
         callers_need_credentials(worker)
         callers_need_their_own_permissions(worker, bob)
+        denied_requests_change_nothing(worker, as_root)
         assert worker.stop() == 0
         log = worker.log()
         assert "HTTP authentication failed" in log
