@@ -7,7 +7,7 @@ import subprocess
 import requests
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
-from servers import Broker, Worker, consume, produce, wait_for
+from servers import Broker, Worker, consume, produce, wait_for, wait_for_messages
 
 STRINGS = {"value.converter": "StringConverter"}
 
@@ -55,6 +55,15 @@ def a_skipped_record_is_shown_until_a_restart(broker: Broker, worker: Worker) ->
 
     worker.call("POST", "/connectors/numbers/tasks/0/restart")
     wait_for("end of the warning", lambda: "warnings" not in worker.status("numbers")["tasks"][0])
+
+
+def a_source_skips_a_record_that_is_too_large(broker: Broker, worker: Worker) -> None:
+    highwater(broker, "topic create small --config max.message.bytes=5000")
+    (worker.dir / "small").write_text(f"{'a' * 2000}\n{'b' * 6000}\nc\n")
+    keys = {"connector.class": "FileStreamSource", "file": "small", "topic": "small", "errors.tolerance": "all"}
+    worker.put("small", keys | STRINGS)
+    assert [len(message.value()) for message in wait_for_messages(broker.bootstrap, "small", 2)] == [2000, 1]
+    wait_for_warning(worker, "small", "skipped_record", "max.message.bytes is 5000")
 
 
 def an_unknown_filter_is_rejected(worker: Worker) -> None:
@@ -167,6 +176,7 @@ def main() -> None:
         keys_turn_routes_off(broker)
         an_unknown_filter_is_rejected(worker)
         a_skipped_record_is_shown_until_a_restart(broker, worker)
+        a_source_skips_a_record_that_is_too_large(broker, worker)
         a_sink_reports_deleted_records(broker, admin, worker)
         a_running_sink_reads_all_of_a_recreated_topic(broker, admin, worker)
         offsets_survive_new_partitions(broker, admin, worker)

@@ -84,12 +84,12 @@ impl Admin {
         self.retry(attempt).await
     }
 
-    /// A topic's `cleanup.policy`, if the client may read it.
-    pub async fn cleanup_policy(&self, topic: &str) -> Result<Option<String>> {
+    /// The value of a topic's key, if the client may read it.
+    pub async fn topic_config(&self, topic: &str, key: &str) -> Result<Option<String>> {
         let resource = DescribeConfigsResource {
             resource_type: TOPIC_RESOURCE,
             resource_name: topic.to_owned(),
-            configuration_keys: Some(vec!["cleanup.policy".to_owned()]),
+            configuration_keys: Some(vec![key.to_owned()]),
         };
         let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
         let response = self.retry(async || self.session.call(Target::Any, request.clone()).await).await?;

@@ -78,7 +78,9 @@ async fn misconfiguration(node: &Node, store: Store, Layout { partitions, .. }: 
     let error = if store == Store::Configs && partitions != 1 {
         Error::unavailable(format_args!("topic {name} has {partitions} partitions, so its order is undefined"))
             .with_remedy("Set config.storage.topic to a topic with one partition.")
-    } else if let Some(policy) = admin(node).cleanup_policy(name).await?.filter(|policy| policy != "compact") {
+    } else if let Some(policy) =
+        admin(node).topic_config(name, "cleanup.policy").await?.filter(|policy| policy != "compact")
+    {
         Error::unavailable(format_args!("topic {name} has cleanup.policy={policy}, which deletes the workers' state"))
             .with_remedy("Set it to compact.")
     } else {

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_base::ids::Offset;
 use highwater_base::time::Instant;
 use highwater_client_machine::{OutgoingRecord, TopicPartition, TransactionStep};
@@ -38,6 +39,8 @@ const PORTION_BYTES: usize = 1 << 20;
 const PORTIONS_MAX: usize = 4;
 /// What a record takes besides its key and value, roughly.
 const RECORD_OVERHEAD_BYTES: usize = 64;
+/// A smaller record is not compared with its topic's limit.
+const CHECKED_BYTES_MIN: usize = 1024;
 const AUTO_CREATE_KEY: &str = "allow.auto.create.topics";
 
 struct Writer<'a> {
@@ -45,9 +48,11 @@ struct Writer<'a> {
     producer: Producer,
     pipeline: Pipeline,
     rules: TopicRules,
-    /// Opened when the first topic has to be created.
+    /// Opened when the first topic has to be created or described.
     admin: Option<Admin>,
     known_topics: BTreeSet<Arc<str>>,
+    /// The `max.message.bytes` of some of them.
+    size_limits: BTreeMap<Arc<str>, usize>,
     stored: ConnectorOffsets,
     boundary: Boundary,
     in_flight: VecDeque<Pending<'static, Result<BTreeMap<TopicPartition, Offset>>>>,
@@ -105,6 +110,7 @@ async fn start(run: &Run) -> Result<(Writer<'_>, Box<dyn Source>)> {
         rules: TopicRules::new(&recipe.directed)?,
         admin: None,
         known_topics: BTreeSet::new(),
+        size_limits: BTreeMap::new(),
         stored,
         boundary,
         in_flight: VecDeque::new(),
@@ -195,8 +201,11 @@ impl Writer<'_> {
             if topic.as_ref() != Some(&record.topic) {
                 self.prepare_topic(topic.insert(Arc::clone(&record.topic))).await?;
             }
-            bytes += [&record.key, &record.value].into_iter().flatten().map(|it| it.len()).sum::<usize>();
-            bytes += RECORD_OVERHEAD_BYTES;
+            let size = size_of_record(&record);
+            if size >= CHECKED_BYTES_MIN && self.maybe_skip_oversized(&record.topic, size).await? {
+                continue;
+            }
+            bytes += size;
             portion.push(record);
             if bytes >= PORTION_BYTES {
                 self.send(std::mem::take(&mut portion)).await?;
@@ -225,7 +234,7 @@ impl Writer<'_> {
     }
 
     async fn prepare_topic(&mut self, topic: &Arc<str>) -> Result<()> {
-        let Run { host, recipe, .. } = self.run;
+        let recipe = &self.run.recipe;
         self.run.note_topic(topic);
         self.open.topics.insert(Arc::clone(topic));
         if self.known_topics.contains(topic) {
@@ -235,19 +244,59 @@ impl Writer<'_> {
             return Err(Error::config(format_args!("topic {topic} holds the workers' state, and takes no records")));
         }
         if let Some(wanted) = self.rules.topic(topic).filter(|_| recipe.settings.creates_topics) {
-            let admin = match self.admin.take() {
-                Some(admin) => admin,
-                None => Admin { host: Rc::clone(host), session: recipe.session(host, Role::Admin, &[])? },
-            };
-            self.admin.insert(admin).ensure_topic(&wanted).await?;
+            self.admin()?.ensure_topic(&wanted).await?;
         } else if self.may_auto_create() {
             self.producer.request_creation([topic]);
         }
         if self.known_topics.len() >= REPORTED_TOPICS_MAX {
             self.known_topics.clear();
+            self.size_limits.clear();
         }
         self.known_topics.insert(Arc::clone(topic));
         Ok(())
+    }
+
+    /// Returns whether it has skipped a record. It cannot wait for the broker's rejection, which fails the transaction.
+    async fn maybe_skip_oversized(&mut self, topic: &Arc<str>, size: usize) -> Result<bool> {
+        let run = self.run;
+        let fits = self.size_limits.get(topic).is_some_and(|limit| size <= *limit);
+        if fits || run.recipe.common.string("errors.tolerance") != "all" {
+            return Ok(false);
+        }
+
+        // The limit may have been raised since it was cached.
+        let limit = self.size_limit(topic).await?.unwrap_or(usize::MAX);
+        self.size_limits.insert(Arc::clone(topic), limit);
+        if size <= limit {
+            return Ok(false);
+        }
+
+        let error = Error::data(format_args!("it has {size} bytes, and the topic's max.message.bytes is {limit}"));
+        let fault = Fault { stage: "KAFKA_PRODUCE", class: run.recipe.connector.description().class(), error };
+        run.tolerate(&fault, format!("a record for topic {topic}")).await?;
+        Ok(true)
+    }
+
+    /// `None` if the worker may not read it, or if compression can make a larger record fit.
+    async fn size_limit(&mut self, topic: &str) -> Result<Option<usize>> {
+        let codec = self.run.recipe.client_key(Role::Producer, "compression.type");
+        if codec.is_some_and(|codec| !codec.trim().eq_ignore_ascii_case("none")) {
+            return Ok(None);
+        }
+
+        // The first request waits for a topic whose creation has only been requested.
+        let admin = self.admin()?;
+        admin.topic_ids(&[topic]).await?;
+        Ok(admin.topic_config(topic, "max.message.bytes").await?.and_then(|limit| limit.parse().ok()))
+    }
+
+    fn admin(&mut self) -> Result<&Admin> {
+        let Run { host, recipe, .. } = self.run;
+        let admin = match self.admin.take() {
+            Some(admin) => admin,
+            None => Admin { host: Rc::clone(host), session: recipe.session(host, Role::Admin, &[])? },
+        };
+        Ok(self.admin.insert(admin))
     }
 
     async fn send(&mut self, records: Vec<OutgoingRecord>) -> Result<()> {
@@ -316,4 +365,11 @@ impl Transaction {
         let offsets = self.offsets.iter().filter_map(|(partition, offset)| Some((partition.clone(), offset.clone()?)));
         Committed { offsets: offsets.collect(), ends: self.ends.clone() }
     }
+}
+
+/// At most the size of an uncompressed batch with only this record.
+fn size_of_record(record: &OutgoingRecord) -> usize {
+    let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    let headers: usize = record.headers.iter().map(|(key, value)| key.len() + length(value)).sum();
+    RECORD_OVERHEAD_BYTES + length(&record.key) + length(&record.value) + headers
 }
