@@ -283,7 +283,8 @@ impl Slice {
             Ok(row) => row,
             Err(error) => return batch.reject(error),
         };
-        (scan.is_first, self.is_first) = (false, false);
+        scan.is_first = false;
+        self.is_first = false;
 
         let at = self.provenance(mark);
         let mut record = shared.envelopes.change(&scan.table, "r", key, [Value::Null, after], &at, Value::Null);
