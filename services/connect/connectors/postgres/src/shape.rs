@@ -187,10 +187,12 @@ impl Shape {
         whole.or_else(by_position).or_else(|| candidates().find_map(by_name))
     }
 
-    /// Keeps the constants of added columns, which the catalog drops when it rewrites a table.
+    /// Keeps the constants of added columns, which the catalog drops when it rewrites a table. A constant does not
+    /// outlast a conversion, since it need not be a value of the new type.
     pub fn inherit(&mut self, earlier: &Self) {
         for column in self.columns.iter_mut().filter(|column| column.missing.is_none()) {
-            column.missing = earlier.column(column.number).and_then(|old| old.missing.clone());
+            let unconverted = earlier.column(column.number).filter(|old| old.widens_to(column));
+            column.missing = unconverted.and_then(|old| old.missing.clone());
         }
     }
 
@@ -319,6 +321,22 @@ pub mod tests {
             let shapes = [known, current].map(shape);
             let found = Shape::resolve(&relation, Some(&shapes[0]), Some(&shapes[1]));
             assert_eq!(found.map(|(_, numbers)| numbers), expected, "{known} {streamed} {current}");
+        }
+    }
+
+    /// Seed 130 of `connect-migrations`: the sink failed on `ADD COLUMN f boolean DEFAULT '-32768'`.
+    #[test]
+    fn the_constant_of_an_added_column_outlasts_a_widening_but_no_conversion() {
+        const BOOLEAN: u32 = 16;
+        let mut added = shape("a");
+        added.columns[0].type_oid = INT2;
+        added.columns[0].missing = Some("{-32768}".to_owned());
+
+        for (type_oid, is_kept) in [(INT2, true), (INT8, true), (BOOLEAN, false)] {
+            let mut rewritten = shape("a");
+            rewritten.columns[0].type_oid = type_oid;
+            rewritten.inherit(&added);
+            assert_eq!(rewritten.columns[0].missing.is_some(), is_kept, "{type_oid}");
         }
     }
 

@@ -51,7 +51,9 @@ impl<'a> Layout<'a> {
 
     /// The text of the value that a column has in the rows that are older than the column.
     pub fn missing(&self, index: usize) -> Option<String> {
-        let column = self.shape?.column(self.number(index)?)?;
+        // Without the event trigger, the shape may be from before or after a conversion.
+        let type_oid = self.relation.columns[index].type_oid;
+        let column = self.shape?.column(self.number(index)?).filter(|column| column.type_oid == type_oid)?;
         syntax::items(column.missing.as_ref()?)?.pop()?
     }
 
