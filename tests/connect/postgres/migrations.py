@@ -91,6 +91,21 @@ def keys_and_filters_follow_the_table_as_of_the_change(it: Capture) -> None:
     assert not any(b"hidden" in message.value() for message in messages)
 
 
+def a_renamed_table_keeps_its_filters(it: Capture) -> None:
+    it.sql("CREATE SCHEMA archive; CREATE TABLE t (id int PRIMARY KEY, pin text); INSERT INTO t VALUES (0, 'hidden')")
+    it.start({"column.exclude.list": "public.t.pin"})
+    wait_for_messages(it.bootstrap, "db.public.t", 1)
+
+    migrations = {"public.u": "TABLE t RENAME TO u", "archive.u": "TABLE u SET SCHEMA archive",
+                  "old.u": "SCHEMA archive RENAME TO old"}
+    for number, (table, migration) in enumerate(migrations.items(), 1):
+        it.stop()
+        it.sql(f"ALTER {migration}; INSERT INTO {table} VALUES ({number}, 'hidden')")
+        it.resume()
+        [message] = wait_for_messages(it.bootstrap, f"db.{table}", 1)
+        assert json.loads(message.value())["after"] == {"id": number}, message.value()
+
+
 def a_new_connector_rejects_keys_that_are_not_logged(it: Capture) -> None:
     it.sql("CREATE TABLE computed (id int, twice int GENERATED ALWAYS AS (id * 2) STORED, PRIMARY KEY (id, twice));"
            "CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); INSERT INTO deferred VALUES (1)")
@@ -146,5 +161,6 @@ def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
 
 
 CHECKS = [unlogged_changes_are_reported_and_repaired, keys_and_filters_follow_the_table_as_of_the_change,
+          a_renamed_table_keeps_its_filters,
           a_new_connector_rejects_keys_that_are_not_logged, an_owner_without_the_trigger_captures_later_tables,
           the_snapshot_has_only_what_is_published_and_granted, a_publication_that_lists_all_tables_is_narrowed]

@@ -15,7 +15,7 @@ use crate::pgoutput::{Begin, Lsn};
 use crate::settings::Filter;
 use crate::shape::{Column, Partition, Shape};
 
-/// The most former names of columns that a table remembers.
+/// The most former names that a table remembers, of its own and of its columns.
 const FORMER_NAMES_MAX: usize = 256;
 
 pub struct History {
@@ -31,6 +31,9 @@ pub struct Entry {
     /// The shape includes the migrations that have committed before this position.
     since: Lsn,
     former_names: Vec<(i16, String)>,
+    /// Qualified by the schema, oldest first.
+    #[serde(default)]
+    former_table_names: Vec<String>,
     /// [`Migration::writes`] when the table lost its replica identity.
     writes: Option<String>,
     /// The transaction that has truncated all partitions since the shape was read.
@@ -180,7 +183,13 @@ impl History {
 
     fn replace(&mut self, shape: Shape, lsn: Lsn) -> &mut Entry {
         self.changed.insert(shape.oid);
-        let entry = self.entries.entry(shape.oid).or_default();
+        let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry { shape: shape.clone(), ..Entry::default() });
+
+        let old_name = entry.shape.qualified_name();
+        if old_name != shape.qualified_name() && !entry.former_table_names.contains(&old_name) {
+            entry.former_table_names.push(old_name);
+            entry.former_table_names.truncate(FORMER_NAMES_MAX);
+        }
 
         for old in &entry.shape.columns {
             let former = (old.number, old.name.clone());
@@ -211,6 +220,12 @@ impl Entry {
         former.chain(self.shape.column(number).map(|column| column.name.as_str()))
     }
 
+    /// The qualified names that the table has had, newest first.
+    pub fn table_names(&self) -> Vec<String> {
+        let former = self.former_table_names.iter().rev().cloned();
+        std::iter::once(self.shape.qualified_name()).chain(former).collect()
+    }
+
     fn print(&self) -> Object {
         Object::from_iter([("state".to_owned(), json!(self).to_string().into())])
     }
@@ -228,9 +243,9 @@ impl Entry {
                 "a column has taken the name of another at an unknown position"
             }
             _ => {
-                let table = next.qualified_name();
+                let table_names = self.table_names();
                 let is_captured = |column: &Column| {
-                    columns.allows_column(&table, self.names(column.number).chain([column.name.as_str()]))
+                    columns.allows_column(&table_names, self.names(column.number).chain([column.name.as_str()]))
                 };
                 return self
                     .shape
@@ -289,11 +304,12 @@ mod tests {
 
     #[test]
     fn gaps_and_former_names_survive_a_restart() {
-        let offsets = after(vec![(shape("x-b"), None)]).take_offsets();
+        let offsets = after(vec![(Shape { name: "renamed".to_owned(), ..shape("x-b") }, None)]).take_offsets();
         let stored = offsets.into_iter().map(|offset| (offset.partition, offset.offset.unwrap())).collect();
         let mut history = History::load("db", &stored).unwrap();
 
         assert_eq!(history.entry(0).unwrap().names(1).collect::<Vec<_>>(), ["a", "x"]);
+        assert_eq!(history.entry(0).unwrap().table_names(), ["public.renamed", "public.t"]);
         assert!(history.begin_snapshot(0, Lsn(3)));
         assert_eq!(history.unread(true).count(), 0);
     }

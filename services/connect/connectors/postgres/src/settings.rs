@@ -268,9 +268,10 @@ impl Filter {
         Ok(Self { include: list(&include)?, exclude: list(&exclude)? })
     }
 
-    /// Whether a column is allowed. A list applies to it if it has any of the `names` that the column has had.
-    pub fn allows_column<'a>(&self, table: &str, names: impl IntoIterator<Item = &'a str>) -> bool {
-        let mut verdicts = names.into_iter().map(|name| self.allows(&format!("{table}.{name}")));
+    /// Whether a column is allowed. A list applies to it under any of the names that it and its table have had.
+    pub fn allows_column<'a>(&self, table_names: &[String], names: impl IntoIterator<Item = &'a str>) -> bool {
+        let qualify = |name| table_names.iter().map(move |table| format!("{table}.{name}"));
+        let mut verdicts = names.into_iter().flat_map(qualify).map(|name| self.allows(&name));
         if self.include.is_empty() { verdicts.all(identity) } else { verdicts.any(identity) }
     }
 

@@ -304,7 +304,14 @@ pub mod tests {
     pub fn shape(names: &str) -> Shape {
         let live = (1..).zip(names.chars()).filter(|(_, name)| *name != '-');
         let columns = live.map(|(number, name)| Column { number, name: name.into(), ..Column::default() }).collect();
-        Shape { columns, last_number: names.len() as i16, has_identity: true, ..Shape::default() }
+        Shape {
+            schema: "public".to_owned(),
+            name: "t".to_owned(),
+            columns,
+            last_number: names.len() as i16,
+            has_identity: true,
+            ..Shape::default()
+        }
     }
 
     #[test]

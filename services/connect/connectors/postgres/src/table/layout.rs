@@ -20,6 +20,8 @@ pub struct Layout<'a> {
     entry: Option<&'a Entry>,
     settings: &'a Settings,
     name: String,
+    /// `name`, and then the other names that the table has had.
+    table_names: Vec<String>,
 }
 
 impl<'a> Layout<'a> {
@@ -32,7 +34,9 @@ impl<'a> Layout<'a> {
         let known = entry.map(|entry| &entry.shape);
         let (shape, numbers) = Shape::resolve(relation, known, current).unzip();
         let name = format!("{}.{}", relation.schema, relation.name);
-        Self { relation, numbers, shape: shape.or(known).or(current), entry, settings, name }
+        let mut table_names = vec![name.clone()];
+        table_names.extend(entry.into_iter().flat_map(Entry::table_names).filter(|other| *other != name));
+        Self { relation, numbers, shape: shape.or(known).or(current), entry, settings, name, table_names }
     }
 
     /// The number of the column at `index`. It is a guess by the name if the relation matches no shape.
@@ -59,12 +63,12 @@ impl<'a> Layout<'a> {
 
     /// Whether the filters allow a column. A rename neither reveals nor removes one.
     pub fn is_captured(&self, index: usize) -> bool {
-        self.settings.columns.allows_column(&self.name, self.names(index))
+        self.settings.columns.allows_column(&self.table_names, self.names(index))
     }
 
     /// The places of the key's columns in a row.
     pub fn key(&self, warnings: &Warnings) -> Vec<usize> {
-        let (key, problem) = match self.settings.key_columns(&self.name) {
+        let (key, problem) = match self.table_names.iter().find_map(|name| self.settings.key_columns(name)) {
             Some(patterns) => self.custom_key(patterns),
             None => self.own_key(),
         };
@@ -83,7 +87,7 @@ impl<'a> Layout<'a> {
         let unsent = columns.filter(|column| column.is_generated && self.index(column.number).is_none());
         unsent
             .map(|column| column.name.as_str())
-            .filter(|name| self.settings.columns.allows_column(&self.name, [*name]))
+            .filter(|name| self.settings.columns.allows_column(&self.table_names, [*name]))
     }
 
     fn custom_key(&self, patterns: &[Pattern]) -> (Vec<usize>, Option<KeyProblem>) {
