@@ -47,6 +47,11 @@ class Run:
             "connection.url": f"{pooler.jdbc}?currentSchema={self.name}&user=postgres&password=secret",
             "collection.name.format": "${source.table}", "insert.mode": "upsert", "primary.key.mode": "record_key",
             "delete.enabled": True, "truncate.enabled": True, "schema.evolution": "basic"}
+        if seed % 2:
+            # A sink applies tombstones only if the topic names the table.
+            self.sink_keys |= {
+                "collection.name.format": "${topic}", "transforms": "table", "transforms.table.type": "RegexRouter",
+                "transforms.table.regex": r".*\.(\w+)", "transforms.table.replacement": "$1"}
 
         postgres.sql(f"CREATE DATABASE {self.name}")
         self.source = pooler.connect(self.name)

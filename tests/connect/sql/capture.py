@@ -1,6 +1,7 @@
 """Debezium's events into the sink, with the configurations that people paste."""
 
 from servers import Postgres
+from sink import UPSERT
 
 LARGE = "SELECT string_agg(md5(n::text), '') FROM generate_series(1, 1000) n"
 
@@ -53,4 +54,13 @@ def captured_rows_keep_their_unchanged_large_values(it):
         change_a_row_with_a_large_value(it, source, "stock.people", "replica.people")
 
 
-CHECKS = [captured_envelopes_pass_a_table_router, captured_rows_keep_their_unchanged_large_values]
+def a_tombstone_after_a_changed_key_loses_no_large_value(it):
+    with Postgres() as source:
+        create_table(source, "stock.tales")
+        it.worker.put("tales-in", source.capture("library"))
+        it.sink("library.stock.tales", UPSERT | {"table.name.format": "tales"})
+        change_a_row_with_a_large_value(it, source, "stock.tales", "tales")
+
+
+CHECKS = [captured_envelopes_pass_a_table_router, captured_rows_keep_their_unchanged_large_values,
+          a_tombstone_after_a_changed_key_loses_no_large_value]

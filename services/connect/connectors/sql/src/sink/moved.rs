@@ -54,7 +54,10 @@ impl Move<'_> {
                 quoted[column],
             )
         };
-        self.discard(key).into_iter().chain(self.large_columns(key).map(save)).collect()
+
+        // The tombstone repeats the delete, and must not discard what that has saved.
+        let if_row_exists = |discard| format!("{discard} AND EXISTS (SELECT 1 FROM {name} WHERE {old})");
+        self.discard(key).into_iter().map(if_row_exists).chain(self.large_columns(key).map(save)).collect()
     }
 
     /// An expression for the value that a column had under the old key.
