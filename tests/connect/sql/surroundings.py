@@ -73,6 +73,15 @@ def a_copy_follows_captured_migrations(it: Setting) -> None:
                   [(1, "a", Decimal("1.25"), None), (1, "b", Decimal("1.2345"), None)])
 
 
+def an_upsert_overwrites_no_row_with_another_key(it: Setting) -> None:
+    it.sql("CREATE TABLE seats (id int PRIMARY KEY, seat int UNIQUE, n int)")
+    it.write("seats", [({"id": key}, {"seat": seat, "n": n}) for n, (key, seat) in enumerate([(1, 7), (1, 7), (2, 7)])])
+    it.sink("seats", UPSERT | SCHEMALESS)
+    it.expect_failure("seats", "offset 2", "unique")
+    it.sink("seats", UPSERT | SCHEMALESS | {"errors.tolerance": "all"})
+    it.expect("SELECT * FROM seats", [(1, 7, 1)])
+
+
 def a_float_keeps_all_its_digits(it: Setting) -> None:
     it.sql("CREATE TABLE floats (id int PRIMARY KEY, note text, n float4)")
     it.sql("INSERT INTO floats VALUES (1, 'last', 16777215)")
@@ -131,4 +140,5 @@ def a_server_west_of_utc_loses_no_late_row(it: Setting) -> None:
 POSTGRES_ONLY = [a_pooled_connection_keeps_no_state, a_standby_awaits_the_primary_and_claims_no_more,
                  a_server_west_of_utc_loses_no_late_row]
 CHECKS = [a_recreated_topic_is_read_from_its_start, children_wait_for_their_parents,
+          an_upsert_overwrites_no_row_with_another_key,
           a_copy_follows_captured_migrations, a_float_keeps_all_its_digits, *POSTGRES_ONLY]

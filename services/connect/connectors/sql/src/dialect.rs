@@ -59,7 +59,9 @@ impl Dialect {
     }
 
     /// What follows `INSERT ... VALUES ...` so that a row with an existing key replaces `others`. Names are quoted.
-    pub fn on_conflict(self, keys: &[&str], others: &[&str]) -> String {
+    ///
+    /// MySQL would overwrite a row that matches in any unique index. With `has_other_indexes` that is an error instead.
+    pub fn on_conflict(self, keys: &[&str], others: &[&str], has_other_indexes: bool) -> String {
         let assign = |columns: &[&str], new: fn(&str) -> String| {
             columns.iter().map(|column| format!("{column} = {}", new(column))).collect::<Vec<_>>().join(", ")
         };
@@ -71,10 +73,19 @@ impl Dialect {
             }
             Self::MySql => {
                 let columns = if others.is_empty() { keys } else { others };
-                format!(" ON DUPLICATE KEY UPDATE {}", assign(columns, |column| format!("VALUES({column})")))
+                let guard = if has_other_indexes { same_key_guard(keys) + ", " } else { String::new() };
+                format!(" ON DUPLICATE KEY UPDATE {guard}{}", assign(columns, |column| format!("VALUES({column})")))
             }
         }
     }
+}
+
+/// An assignment without effect, which fails if MySQL has found a row with another key. An expression cannot raise an
+/// error, but a failed cast does in strict mode, and quotes its text.
+fn same_key_guard(keys: &[&str]) -> String {
+    let equations: Vec<_> = keys.iter().map(|column| format!("{column} <=> VALUES({column})")).collect();
+    let verdict = format!("IF({}, '1', 'a row with another key violates a unique index')", equations.join(" AND "));
+    format!("{0} = IF(CAST({verdict} AS SIGNED), {0}, NULL)", keys[0])
 }
 
 /// Two lower-case digits for each byte.

@@ -222,7 +222,7 @@ impl OffsetTable {
 
     /// The statement that sets the offsets of existing rows.
     fn store<'a>(&self, offsets: impl Iterator<Item = (&'a TopicPartition, Option<i64>)>) -> String {
-        self.insert(offsets) + &self.dialect.on_conflict(&KEY, &["next_offset"])
+        self.insert(offsets) + &self.dialect.on_conflict(&KEY, &["next_offset"], false)
     }
 
     /// Its rows are sorted, so that tasks take their locks in one order.

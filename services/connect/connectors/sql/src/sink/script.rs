@@ -4,8 +4,8 @@
 //! unique indexes need. The exception is an upsert in PostgreSQL, which must not meet a key twice: the later row takes
 //! the earlier one's place. If that violates a constraint, the task retries in smaller parts.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::settings::Action;
@@ -90,7 +90,8 @@ fn insert(dialect: Dialect, run: &[&Write]) -> String {
     }
     if is_upsert {
         let (keys, others) = names.split_at(first.key_length);
-        statement += &dialect.on_conflict(keys, others);
+        let lacks_key_column = |index: &BTreeSet<usize>| first.key_columns().iter().any(|key| !index.contains(key));
+        statement += &dialect.on_conflict(keys, others, first.table.unique_keys.iter().any(lacks_key_column));
     }
     statement
 }
