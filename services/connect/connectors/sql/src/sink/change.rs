@@ -94,6 +94,18 @@ impl<'a> Change<'a> {
         matches!(self.action, Action::Upsert | Action::Update | Action::Delete)
     }
 
+    /// A column of a captured row's key that `pk.fields` leaves out, so that different rows may share the rest.
+    pub fn omitted_key_field(&self, record: &'a Record) -> Option<&'a str> {
+        let is_captured = self.is_envelope || self.hints.lineage.is_some();
+        if !is_captured || !self.selects_rows() {
+            return None;
+        }
+        let source_key = Datum::of(&record.key).branch().fields()?;
+        let has = |fields: &Fields<'_>, name: &str| fields.iter().any(|(own, _)| *own == name);
+        let is_part = self.key.iter().all(|(name, _)| has(&source_key, name));
+        source_key.iter().map(|(name, _)| *name).find(|name| is_part && *name != ROUTER_FIELD && !has(&self.key, name))
+    }
+
     /// Whether the source has not sent a field's value, because it is large and has not changed.
     pub fn keeps(&self, field: &str) -> bool {
         self.hints.unchanged.iter().any(|name| name == field)

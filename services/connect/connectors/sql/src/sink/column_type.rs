@@ -128,6 +128,18 @@ pub fn is_too_long(column: &Column, datum: Datum<'_>) -> bool {
     }
 }
 
+/// Whether the server would round a float or a time without an error.
+pub fn is_rounded(column: &Column, datum: Datum<'_>) -> bool {
+    match (&column.class, datum.value) {
+        (Class::Time(_) | Class::Timestamp { .. }, _) => is_too_long(column, datum),
+        (Class::Float32, _) => overflows(&column.class, datum),
+        (Class::Decimal(Some((_, scale))), Value::Float64(number)) => {
+            number.to_string().split_once('.').is_some_and(|(_, fraction)| fraction.len() as i32 > *scale)
+        }
+        _ => false,
+    }
+}
+
 /// Gives a length to those types of a key that MySQL cannot index without one.
 pub fn make_indexable(types: &mut [String]) {
     let is_unbounded = |ty: &String| ["longtext", "longblob", "json"].contains(&ty.as_str());

@@ -226,11 +226,7 @@ impl Writer {
             moved::prepare(connection, settings).await?;
             self.has_moved_table = true;
         }
-        for column in &write.approximated {
-            let subject = format!("{}.{}", write.table.name, write.table.quoted[*column]);
-            let message = format!("the type of {subject} cannot hold a value of its source exactly");
-            self.warnings.raise(WarningKind::Other, &subject, message);
-        }
+        warn_of_losses(record, &change, &write, &self.warnings);
 
         prepared.tables.insert(change.table);
         prepared.entries.push(Entry { write, origin: origin(record).clone() });
@@ -287,5 +283,20 @@ impl Sink for SinkTask {
         self.queue.close(partitions);
         self.clear_ended_waits();
         self.committed.retain(|partition, _| !partitions.contains(partition));
+    }
+}
+
+/// Reports what the table or the settings lose of a record, although the server accepts it.
+fn warn_of_losses<'a>(record: &'a Record, change: &Change<'a>, write: &Write, warnings: &Warnings) {
+    let table = &write.table.name;
+    for column in &write.approximated {
+        let subject = format!("{table}.{}", write.table.quoted[*column]);
+        let message = format!("the type of {subject} cannot hold a value of its source exactly");
+        warnings.raise(WarningKind::Other, &subject, message);
+    }
+
+    if let Some(field) = change.omitted_key_field(record) {
+        let message = format!("rows of {table} that differ only in {field} overwrite each other. Add it to pk.fields.");
+        warnings.raise(WarningKind::Other, &format!("key of {table}"), message);
     }
 }

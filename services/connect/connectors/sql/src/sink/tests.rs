@@ -9,7 +9,7 @@ use highwater_formats::json::JsonCodec;
 
 use super::SqlSink;
 use super::change::{Change, Extras};
-use super::column_type::{column_type, widened};
+use super::column_type::{column_type, is_rounded, widened};
 use super::datum::Datum;
 use super::literal::Encoder;
 use super::migration::Migration;
@@ -328,5 +328,31 @@ fn a_widened_column_holds_the_old_values_too() {
     ] {
         let data = Data::new(&Arc::new(Schema::new(field)), Value::Null);
         assert_eq!(widened(Dialect::Postgres, &column, Datum::of(&data)).as_deref(), expected);
+    }
+}
+
+#[test]
+fn a_float_or_a_time_that_the_server_would_round_is_noticed() {
+    let seconds = Class::Timestamp { digits: 0, is_zoned: false };
+    for (class, kind, exact, rounded) in [
+        (Class::Float32, Kind::Float64, Value::Float64(0.1), Value::Float64(1.234_567_890_12)),
+        (Class::Decimal(Some((9, 2))), Kind::Float64, Value::Float64(1.23), Value::Float64(1.234)),
+        (seconds, Kind::Timestamp, Value::Timestamp(1000), Value::Timestamp(1500)),
+    ] {
+        let column = Column::new("v", class);
+        let schema = Arc::new(Schema::new(kind));
+        let verdicts = [exact, rounded].map(|value| is_rounded(&column, Datum::of(&Data::new(&schema, value))));
+        assert_eq!(verdicts, [false, true], "{column:?}");
+    }
+}
+
+#[test]
+fn fields_that_are_only_a_part_of_the_captured_key_are_noticed() {
+    let record = Record::new("t".into(), json(r#"{"id":1,"n":2}"#), json(r#"{"op":"d","source":{},"before":{}}"#));
+    for (fields, expected) in [("id", Some("n")), ("n,id", None)] {
+        let settings = settings(SqlSink::Debezium, &[&UPSERT[..], &[("pk.fields", fields)]].concat());
+        let extras = Extras::new(&record, &settings).unwrap();
+        let change = Change::new(&record, &extras, &settings).unwrap().unwrap();
+        assert_eq!(change.omitted_key_field(&record), expected);
     }
 }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use highwater_connect_api::{Error, Result};
 
 use super::change::{Change, Fields};
+use super::column_type::is_rounded;
 use super::literal::Encoder;
 use super::moved::{self, Move};
 use super::settings::{Action, Settings};
@@ -53,7 +54,7 @@ impl Write {
             let class = &write.table.columns[column].class;
             let text = change.hints.exact.get(*name);
             let exact = text.and_then(|text| encoder.exact(text, *datum, class));
-            if text.is_some() && exact.is_none() {
+            if text.is_some() && exact.is_none() || is_rounded(&write.table.columns[column], *datum) {
                 write.approximated.push(column);
             }
             let literal = exact.map_or_else(|| encoder.literal(*datum, class), Ok);
