@@ -108,7 +108,8 @@ pub fn explain_state(state: &str, message: &str) -> Error {
         (_, "28") => Error::config(cause).with_remedy("Check the user, and the server's pg_hba.conf."),
         ("3D000", _) => Error::config(cause).with_remedy("Check the name of the database."),
         ("42P01", _) => Error::config(cause).with_remedy("Create the table, or correct its name."),
-        ("42501", _) => Error::config(cause).with_remedy("Grant this privilege to the connector's user."),
+        ("42501", _) => Error::config(cause)
+            .with_remedy("Grant this privilege to the connector's user; for row-level security it is BYPASSRLS."),
         (_, "22" | "23") => Error::data(cause),
         (_, "08" | "40" | "53" | "57") | ("55006" | "55P03", _) => Error::unavailable(cause),
         _ => Error::failed(cause),

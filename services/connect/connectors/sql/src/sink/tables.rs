@@ -136,8 +136,12 @@ impl Tables {
                     _ = self.unmarkable.insert(change.table.clone())
                 }
                 Step::Alter(statement) if error.kind != ErrorKind::Unavailable => {
-                    return Err(Error::config(format_args!("{}, in: {statement}", error.cause))
-                        .with_remedy("Alter the table as its source was altered."));
+                    let remedy = if error.kind == ErrorKind::Data {
+                        "Correct the table's rows, or empty it and take a new snapshot of its source."
+                    } else {
+                        "Alter the table as its source was altered."
+                    };
+                    return Err(Error::config(format_args!("{}, in: {statement}", error.cause)).with_remedy(remedy));
                 }
                 Step::Add(_) | Step::Alter(_) | Step::Mark(_) => return Err(error),
             }
