@@ -137,8 +137,18 @@ def a_server_west_of_utc_loses_no_late_row(it: Setting) -> None:
         assert [row["note"] for row in it.read_until(f"{column}.west", "last")] == ["first", "late", "last"]
 
 
+def an_excluded_table_is_not_read_through_its_partitions(it: Setting) -> None:
+    it.sql("CREATE SCHEMA vault; CREATE TABLE vault.codes (note text) PARTITION BY LIST (note);"
+           "CREATE TABLE vault.codes_1 PARTITION OF vault.codes DEFAULT; INSERT INTO vault.codes VALUES ('hidden');"
+           "CREATE TABLE vault.doors AS SELECT 'last' note")
+    it.source("vault", {"mode": "bulk", "schema.pattern": "vault", "table.blacklist": "codes,cods"})
+    it.read_until("doors", "last")
+    assert not it.read("codes_1")
+    wait_for("warning", lambda: "table.blacklist matches no table" in str(it.worker.status("vault")))
+
+
 POSTGRES_ONLY = [a_pooled_connection_keeps_no_state, a_standby_awaits_the_primary_and_claims_no_more,
-                 a_server_west_of_utc_loses_no_late_row]
+                 a_server_west_of_utc_loses_no_late_row, an_excluded_table_is_not_read_through_its_partitions]
 CHECKS = [a_recreated_topic_is_read_from_its_start, children_wait_for_their_parents,
           an_upsert_overwrites_no_row_with_another_key,
           a_copy_follows_captured_migrations, a_float_keeps_all_its_digits, *POSTGRES_ONLY]

@@ -68,7 +68,7 @@ impl Connector for SqlSource {
                 return Ok(vec![Properties::new()]);
             }
             let mut connection = Connection::open(context, Purpose::Read).await?;
-            Ok(tables::split(&tables::select(&mut connection, &settings).await?, tasks_max))
+            Ok(tables::split(&tables::select(&mut connection, &settings, &context.warnings).await?, tasks_max))
         })
     }
 

@@ -1,11 +1,13 @@
 //! Which tables are read, by which task, into which topic, and under which offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_connect_api::{Config, Error, Object, Pattern, Properties, Result, SourceOffsets, SourcePartition};
+use highwater_connect_api::{
+    Config, Error, Object, Pattern, Properties, Result, SourceOffsets, SourcePartition, WarningKind, Warnings,
+};
 
 use super::settings::{Settings, TASK_TABLES, is_topic_character};
-use crate::database::Connection;
+use crate::database::{Connection, Row};
 use crate::dialect::{Dialect, TableName};
 use crate::sink::OFFSETS_TABLE;
 
@@ -13,17 +15,57 @@ use crate::sink::OFFSETS_TABLE;
 const TABLES_MAX: usize = 100_000;
 
 /// The tables that the settings select, sorted.
-pub async fn select(connection: &mut Connection, settings: &Settings) -> Result<Vec<TableName>> {
+pub async fn select(connection: &mut Connection, settings: &Settings, warnings: &Warnings) -> Result<Vec<TableName>> {
     let rows = connection.query(&catalog_query(settings)).await?;
     if rows.len() > TABLES_MAX {
         return Err(Error::config(format_args!("the database has more than {TABLES_MAX} tables"))
             .with_remedy("Narrow them with schema.pattern or catalog.pattern."));
     }
+    let all: Vec<_> = rows.iter().filter_map(|row| name_at(row, 0)).collect();
+    report_unused_exclusions(&all, settings, warnings);
+
+    let excluded = partitions_of_excluded(connection, settings).await?;
     let of_wanted_type = rows.iter().filter(|row| settings.filter.types.iter().any(|ty| row.text(2) == Some(ty)));
-    let name = |row: &crate::database::Row| {
-        Some(TableName { schema: Some(row.text(0)?.to_owned()), name: row.text(1)?.to_owned() })
-    };
-    filter(of_wanted_type.filter_map(name).collect(), settings)
+    let tables = of_wanted_type.filter_map(|row| name_at(row, 0)).filter(|table| !excluded.contains(table));
+    filter(tables.collect(), settings)
+}
+
+/// The table whose schema and name a row has from `column` on.
+fn name_at(row: &Row, column: usize) -> Option<TableName> {
+    Some(TableName { schema: Some(row.text(column)?.to_owned()), name: row.text(column + 1)?.to_owned() })
+}
+
+/// PostgreSQL lists a partition as a table of its own, and has the rows of its parents there.
+async fn partitions_of_excluded(connection: &mut Connection, settings: &Settings) -> Result<BTreeSet<TableName>> {
+    let has_exclusions = !settings.filter.unlisted.is_empty() || !settings.filter.excluded.is_empty();
+    if settings.dialect != Dialect::Postgres || !has_exclusions {
+        return Ok(BTreeSet::new());
+    }
+
+    let query = "SELECT n.nspname, c.relname, an.nspname, a.relname \
+        FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace CROSS JOIN pg_partition_ancestors(c.oid) \
+          JOIN pg_class a ON a.oid = relid JOIN pg_namespace an ON an.oid = a.relnamespace \
+        WHERE c.relispartition AND c.relkind IN ('r', 'p') AND a.oid <> c.oid";
+    let rows = connection.query(query).await?;
+    let has_excluded_ancestor = |row: &&Row| name_at(row, 2).is_some_and(|ancestor| is_excluded(&ancestor, settings));
+    Ok(rows.iter().filter(has_excluded_ancestor).filter_map(|row| name_at(row, 0)).collect())
+}
+
+/// An entry that matches no table may be a misspelling of one that is read.
+fn report_unused_exclusions(tables: &[TableName], settings: &Settings, warnings: &Warnings) {
+    let filter = &settings.filter;
+    let names: Vec<_> = tables.iter().flat_map(|table| qualified_names(table, settings)).collect();
+    let names_match = filter.unlisted.iter().all(|entry| tables.iter().any(|table| is_named(table, entry, settings)));
+    let patterns_match = filter.excluded.iter().all(|pattern| names.iter().any(|name| pattern.matches(name)));
+
+    for (key, all_match) in [("table.blacklist", names_match), ("table.exclude.list", patterns_match)] {
+        if all_match {
+            warnings.clear(WarningKind::Other, key);
+        } else {
+            let message = format_args!("an entry of {key} matches no table. Check its case, and write SCHEMA.TABLE.");
+            warnings.raise(WarningKind::Other, key, message);
+        }
+    }
 }
 
 fn catalog_query(settings: &Settings) -> String {
@@ -57,7 +99,7 @@ fn filter(mut tables: Vec<TableName>, settings: &Settings) -> Result<Vec<TableNa
         let takes_all = filter.listed.is_empty() && filter.included.is_empty();
         let is_matched = is_in_scope(table, settings) && (takes_all || matches(&filter.included));
         let is_chosen = is_in(&filter.listed) || (is_matched && !table.name.starts_with(OFFSETS_TABLE));
-        is_chosen && !is_in(&filter.unlisted) && !matches(&filter.excluded)
+        is_chosen && !is_excluded(table, settings)
     });
     tables.sort();
     let mut by_topic = BTreeMap::new();
@@ -72,6 +114,13 @@ fn filter(mut tables: Vec<TableName>, settings: &Settings) -> Result<Vec<TableNa
             .with_remedy("Check the lists of tables, the patterns, table.types and the user's privileges."));
     }
     Ok(tables)
+}
+
+fn is_excluded(table: &TableName, settings: &Settings) -> bool {
+    let filter = &settings.filter;
+    let is_matched = |name: &String| filter.excluded.iter().any(|pattern| pattern.matches(name));
+    filter.unlisted.iter().any(|entry| is_named(table, entry, settings))
+        || qualified_names(table, settings).iter().any(is_matched)
 }
 
 /// MySQL shows other databases too, whose tables count only when they are asked for.
