@@ -82,6 +82,16 @@ def an_upsert_overwrites_no_row_with_another_key(it: Setting) -> None:
     it.expect("SELECT * FROM seats", [(1, 7, 1)])
 
 
+def a_counter_that_starts_again_is_reported(it: Setting) -> None:
+    it.create_events("rounds")
+    it.sql("INSERT INTO rounds (note) VALUES ('first'), ('last')")
+    it.source("rounds", {"mode": "incrementing", "table.whitelist": "rounds"})
+    it.read_until("rounds", "last")
+    it.sql("TRUNCATE rounds" + it.either(" RESTART IDENTITY", ""))
+    it.sql("INSERT INTO rounds (note) VALUES ('again')")
+    wait_for("warning", lambda: "stalled_input" in warnings(it, "rounds"))
+
+
 def a_float_keeps_all_its_digits(it: Setting) -> None:
     it.sql("CREATE TABLE floats (id int PRIMARY KEY, note text, n float4)")
     it.sql("INSERT INTO floats VALUES (1, 'last', 16777215)")
@@ -150,5 +160,5 @@ def an_excluded_table_is_not_read_through_its_partitions(it: Setting) -> None:
 POSTGRES_ONLY = [a_pooled_connection_keeps_no_state, a_standby_awaits_the_primary_and_claims_no_more,
                  a_server_west_of_utc_loses_no_late_row, an_excluded_table_is_not_read_through_its_partitions]
 CHECKS = [a_recreated_topic_is_read_from_its_start, children_wait_for_their_parents,
-          an_upsert_overwrites_no_row_with_another_key,
+          an_upsert_overwrites_no_row_with_another_key, a_counter_that_starts_again_is_reported,
           a_copy_follows_captured_migrations, a_float_keeps_all_its_digits, *POSTGRES_ONLY]

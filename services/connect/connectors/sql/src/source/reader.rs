@@ -189,6 +189,7 @@ impl Input {
         batches: &Sender<SourceBatch>,
         warnings: &Warnings,
     ) -> Result<()> {
+        self.report_counter_reset(bound, warnings);
         let mut bound = *bound;
         if let Some(expression) = order.local_timestamp() {
             let column = LocalColumn { expression, relation: &self.relation, topic: &self.topic, zone: &settings.zone };
@@ -224,6 +225,21 @@ impl Input {
             send(batches, self.batch(records, settings)).await;
         }
         Ok(())
+    }
+
+    /// A table that is created again, or whose sequence is restarted, has new rows below the position.
+    fn report_counter_reset(&self, bound: &Bound, warnings: &Warnings) {
+        match bound.counter.zip(self.position.place.counter) {
+            Some((highest, read)) if highest < read => {
+                let message = format_args!(
+                    "the counter for {} is below its offset {read}. If it has started again, new rows are skipped: \
+                     stop the connector and reset that offset.",
+                    self.topic
+                );
+                warnings.raise(WarningKind::StalledInput, &self.topic, message);
+            }
+            _ => warnings.clear(WarningKind::StalledInput, &self.topic),
+        }
     }
 
     fn batch(&self, records: Vec<Record>, settings: &Settings) -> SourceBatch {
