@@ -9,6 +9,20 @@ const CLIENT_PREFIXES: [&str; 6] =
     ["producer.override.", "consumer.override.", "admin.override.", "producer.", "consumer.", "admin."];
 /// How the client keys start that the client checks itself, or whose effect it always has.
 const OBEYED_BY_CLIENTS: [&str; 5] = ["security.protocol", "ssl.", "sasl.", "enable.ssl.", "exclude.internal.topics"];
+/// How the keys of components start that a worker lacks and that handle no records, and those that JSON comments out.
+const WITHOUT_DATA: [&str; 11] = [
+    "confluent.license",
+    "confluent.monitoring.",
+    "confluent.topic.",
+    "database.history.",
+    "metrics.",
+    "prometheus.",
+    "reporter.",
+    "schema.history.",
+    "signal.",
+    "_",
+    "#",
+];
 /// The most by which the length of a mistyped key differs from that of the intended one.
 const TYPO_BYTES_MAX: usize = 2;
 /// The most unknown keys that are compared with all known ones.
@@ -26,7 +40,7 @@ pub fn unknown_protections(properties: &Properties, keys: &[Key]) -> Vec<Problem
                 asks_for_protection(name, value) || compared <= COMPARED_MAX && is_mistyped(name, value, keys)
             }
         };
-        if is_ignored {
+        if is_ignored && !is_without_data(name) {
             let why = "would have no effect, but seems to restrict, mask or secure; correct or remove it";
             problems.push(Problem::new(shown_name(name), why));
         }
@@ -34,8 +48,17 @@ pub fn unknown_protections(properties: &Properties, keys: &[Key]) -> Vec<Problem
     problems
 }
 
+fn is_without_data(name: &str) -> bool {
+    let name = client_key(name).unwrap_or(name);
+    WITHOUT_DATA.iter().any(|prefix| name.starts_with(prefix))
+}
+
+fn client_key(name: &str) -> Option<&str> {
+    CLIENT_PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix))
+}
+
 fn is_ignored_by_clients(name: &str, value: &str) -> bool {
-    match CLIENT_PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix)) {
+    match client_key(name) {
         // No Java class is loaded, and some encrypt or mask records.
         Some("interceptor.classes" | "key.serializer" | "value.serializer") => is_protective(value),
         Some(name) => asks_for_protection(name, value) && !OBEYED_BY_CLIENTS.iter().any(|own| name.starts_with(own)),
@@ -69,6 +92,9 @@ mod tests {
             ("column.rename.list", "a", false),
             ("field.blacklist", "a", true),
             ("owner", "a", false),
+            ("_field.blacklist", "a", false),
+            ("schema.history.internal.consumer.sasl.mechanism", "PLAIN", false),
+            ("producer.override.confluent.monitoring.interceptor.sasl.mechanism", "PLAIN", false),
             ("producer.override.security.protocol", "SSL", false),
             ("producer.override.security.protocl", "SSL", true),
             ("producer.override.interceptor.classes", "com.example.EncryptingInterceptor", true),

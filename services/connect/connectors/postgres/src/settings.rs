@@ -130,6 +130,7 @@ pub const KEYS: &[Key] = &[
     Key::ignored("poll.interval.ms", "Changes are read as they arrive."),
     Key::ignored("include.schema.changes", "PostgreSQL's stream has no DDL."),
     Key::ignored("include.schema.comments", "Schemas have no comments."),
+    Key::ignored("database.include.list", "Only `database.dbname` is read.").aliases(&["database.whitelist"]),
     Key::unsupported("column.mask.*", MASKS),
     Key::unsupported("column.truncate.*", MASKS),
     Key::unsupported("post.processors*", MASKS),
