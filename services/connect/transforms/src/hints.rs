@@ -9,6 +9,7 @@ use highwater_connect_api::model::{Kind, Value};
 use highwater_connect_api::{Record, Result, Setup, Side, Transform, WarningKind, Warnings};
 use serde_json::Value as Json;
 
+const COLUMNS: &str = "__highwater.columns";
 const EXACT: &str = "__highwater.exact";
 const UNCHANGED: &str = "__highwater.unchanged";
 
@@ -62,7 +63,8 @@ impl WithHints {
 }
 
 impl Transform for WithHints {
-    fn apply(&mut self, record: Record) -> Result<Option<Record>> {
+    fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
+        remove_constants(&mut record);
         let is_hint = |key: &str| key == EXACT || key == UNCHANGED;
         if !record.headers.iter().any(|header| is_hint(&header.key)) {
             return self.inner.apply(record);
@@ -77,6 +79,19 @@ impl Transform for WithHints {
             result.headers.push(header);
         }
         Ok(Some(result))
+    }
+}
+
+/// Removes the values that added columns have in older rows, since the transform is not applied to them.
+fn remove_constants(record: &mut Record) {
+    for header in record.headers.iter_mut().filter(|header| header.key == COLUMNS) {
+        if let Value::String(text) = &mut header.data.value
+            && text.contains(r#""missing":{"#)
+            && let Ok(Json::Object(mut content)) = serde_json::from_str(text)
+        {
+            content.remove("missing");
+            *text = Json::Object(content).to_string();
+        }
     }
 }
 

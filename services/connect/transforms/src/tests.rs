@@ -231,3 +231,14 @@ fn the_exact_text_of_a_field_is_masked_removed_or_renamed_with_it() {
         assert_eq!(result.headers[0].data, text(expected), "{class}");
     }
 }
+
+#[test]
+fn the_constant_of_an_added_column_does_not_pass_a_mask() {
+    let text = |json: &str| Data::schemaless(Value::String(json.to_owned()));
+    let mut record = Record::new("t".into(), Data::NULL, row(vec![("a", Kind::Int8, Value::Int8(1))]));
+    let data = text(r#"{"missing":{"a":"1"},"table":7}"#);
+    record.headers.push(Header { key: "__highwater.columns".to_owned(), data });
+
+    let result = create("MaskField$Value", &[("fields", "a")]).unwrap().apply(record).unwrap().unwrap();
+    assert_eq!(result.headers[0].data, text(r#"{"table":7}"#));
+}
