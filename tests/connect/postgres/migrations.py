@@ -106,6 +106,20 @@ def a_renamed_table_keeps_its_filters(it: Capture) -> None:
         assert json.loads(message.value())["after"] == {"id": number}, message.value()
 
 
+def exclusions_cover_partitions_or_are_rejected(it: Capture) -> None:
+    it.sql(f"CREATE TABLE t {COLUMNS} PARTITION BY LIST (id); CREATE TABLE t_1 PARTITION OF t FOR VALUES IN (1);"
+           "INSERT INTO t VALUES (1, 1, 'hidden')")
+    it.start({"table.exclude.list": "public.t"})
+    it.expect_failure("whose rows are captured as public.t_1")
+
+    it.start({"column.exclude.list": "public.t.note,t.n"})
+    it.expect("t_1", [("r", 1)])
+    it.sql("CREATE TABLE t_2 PARTITION OF t DEFAULT; INSERT INTO t VALUES (2, 2, 'hidden')")
+    it.expect("t_2", [("c", 2)])
+    assert rows_in_topic(it, "t_1") + rows_in_topic(it, "t_2") == [{"id": 1, "n": 1}, {"id": 2, "n": 2}]
+    it.expect_warnings("other", {"column.exclude.list"})
+
+
 def a_new_connector_rejects_keys_that_are_not_logged(it: Capture) -> None:
     it.sql("CREATE TABLE computed (id int, twice int GENERATED ALWAYS AS (id * 2) STORED, PRIMARY KEY (id, twice));"
            "CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); INSERT INTO deferred VALUES (1)")
@@ -161,6 +175,6 @@ def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
 
 
 CHECKS = [unlogged_changes_are_reported_and_repaired, keys_and_filters_follow_the_table_as_of_the_change,
-          a_renamed_table_keeps_its_filters,
+          a_renamed_table_keeps_its_filters, exclusions_cover_partitions_or_are_rejected,
           a_new_connector_rejects_keys_that_are_not_logged, an_owner_without_the_trigger_captures_later_tables,
           the_snapshot_has_only_what_is_published_and_granted, a_publication_that_lists_all_tables_is_narrowed]

@@ -15,6 +15,10 @@ use crate::types::SqlType;
 /// A condition on `pg_class c` and `pg_namespace n`: a publication can have this table.
 pub const USER_TABLE: &str = "c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND c.oid >= 16384 \
                               AND n.nspname <> 'information_schema'";
+/// The qualified names of the tables that `pg_class c` is a partition of, as an array.
+pub const ANCESTORS: &str = "ARRAY(SELECT an.nspname || '.' || a.relname FROM pg_partition_ancestors(c.oid) \
+    JOIN pg_class a ON a.oid = relid JOIN pg_namespace an ON an.oid = a.relnamespace \
+    WHERE c.relispartition AND a.oid <> c.oid ORDER BY 1)";
 /// The most domains and arrays around a type.
 const TYPE_DEPTH_MAX: usize = 32;
 
@@ -130,9 +134,8 @@ pub async fn larger_than(
 pub fn missing(settings: &Settings, tables: &[Listed]) -> Result<Vec<(String, Error)>> {
     let mut missing = Vec::new();
     for entry in settings.config.list("table.include.list") {
-        let is_plain = !entry.replace(r"\.", ".").contains(|it| r"\[](){}*+?|^$".contains(it));
         let pattern = Pattern::ignoring_case(entry)?;
-        if (is_plain || tables.is_empty()) && !tables.iter().any(|table| pattern.matches(&table.to_string())) {
+        if (is_plain(entry) || tables.is_empty()) && !tables.iter().any(|table| pattern.matches(&table.to_string())) {
             let remedy = "Add the table, or correct table.include.list, whose entries are SCHEMA.TABLE. A partitioned \
                           table needs publish.via.partition.root.";
             let problem = Error::config(format_args!("the database has no table {entry} to capture"));
@@ -140,6 +143,11 @@ pub fn missing(settings: &Settings, tables: &[Listed]) -> Result<Vec<(String, Er
         }
     }
     Ok(missing)
+}
+
+/// Whether a list's entry is meant as one name, and not as a pattern.
+pub fn is_plain(entry: &str) -> bool {
+    !entry.replace(r"\.", ".").contains(|symbol| r"\[](){}*+?|^$".contains(symbol))
 }
 
 /// The unlogged tables that the filters allow.

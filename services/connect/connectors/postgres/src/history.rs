@@ -34,6 +34,9 @@ pub struct Entry {
     /// Qualified by the schema, oldest first.
     #[serde(default)]
     former_table_names: Vec<String>,
+    /// The names of all tables that it has been a partition of. Their column filters apply to it.
+    #[serde(default)]
+    pub ancestors: BTreeSet<String>,
     /// [`Migration::writes`] when the table lost its replica identity.
     writes: Option<String>,
     /// The transaction that has truncated all partitions since the shape was read.
@@ -88,6 +91,11 @@ impl History {
         let known = self.entries.get(&oid);
         if let Some(entry) = known {
             shape.inherit(&entry.shape);
+        }
+        // The offsets must not have a value of an excluded column.
+        let excluded = known.unwrap_or(&Entry::default()).excluded_columns(&shape, columns);
+        for column in shape.columns.iter_mut().filter(|column| excluded.contains(&column.number)) {
+            column.missing = None;
         }
         if known.is_some_and(|entry| lsn < entry.since || migration.is_none() && entry.shape == shape) {
             return;
@@ -190,6 +198,9 @@ impl History {
             entry.former_table_names.push(old_name);
             entry.former_table_names.truncate(FORMER_NAMES_MAX);
         }
+        if entry.ancestors.len() < FORMER_NAMES_MAX {
+            entry.ancestors.extend(shape.ancestors.iter().cloned());
+        }
 
         for old in &entry.shape.columns {
             let former = (old.number, old.name.clone());
@@ -226,6 +237,18 @@ impl Entry {
         std::iter::once(self.shape.qualified_name()).chain(former).collect()
     }
 
+    /// The numbers of the columns of `shape` that the filter excludes, under their present or former names.
+    fn excluded_columns(&self, shape: &Shape, filter: &Filter) -> Vec<i16> {
+        let mut table_names = self.table_names();
+        table_names.push(shape.qualified_name());
+        table_names.extend(self.ancestors.iter().chain(&shape.ancestors).cloned());
+
+        let is_excluded = |column: &&Column| {
+            !filter.allows_column(&table_names, self.names(column.number).chain([column.name.as_str()]))
+        };
+        shape.columns.iter().filter(is_excluded).map(|column| column.number).collect()
+    }
+
     fn print(&self) -> Object {
         Object::from_iter([("state".to_owned(), json!(self).to_string().into())])
     }
@@ -243,10 +266,8 @@ impl Entry {
                 "a column has taken the name of another at an unknown position"
             }
             _ => {
-                let table_names = self.table_names();
-                let is_captured = |column: &Column| {
-                    columns.allows_column(&table_names, self.names(column.number).chain([column.name.as_str()]))
-                };
+                let excluded = self.excluded_columns(next, columns);
+                let is_captured = |column: &Column| !excluded.contains(&column.number);
                 return self
                     .shape
                     .unlogged_change(next, is_captured)

@@ -15,6 +15,7 @@ mod catalog;
 mod changes;
 mod connection;
 mod envelope;
+mod exclusions;
 mod history;
 mod offset;
 mod pgoutput;

@@ -244,6 +244,11 @@ impl Settings {
         self.schemas.allows(schema) && self.tables.allows(&format!("{schema}.{table}"))
     }
 
+    /// Whether `table.exclude.list` has a qualified name.
+    pub fn excludes(&self, table: &str) -> bool {
+        self.tables.exclude.iter().any(|pattern| pattern.matches(table))
+    }
+
     pub fn skips(&self, operation: &str) -> bool {
         self.skipped.iter().any(|skipped| skipped == operation)
     }

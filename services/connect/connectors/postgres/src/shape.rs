@@ -3,7 +3,7 @@
 use highwater_connect_api::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::has_identity;
+use crate::catalog::{ANCESTORS, has_identity};
 use crate::connection::{Connection, malformed};
 use crate::pgoutput::{Attribute, Relation, ReplicaIdentity};
 
@@ -39,6 +39,9 @@ pub struct Shape {
     pub is_key_deferrable: bool,
     /// The leaves of a partitioned table.
     pub partitions: Vec<Partition>,
+    /// The qualified names of the tables that it is a partition of.
+    #[serde(default)]
+    pub ancestors: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -105,6 +108,7 @@ impl Shape {
                      WHERE enumtypid IN (t.oid, typelem, typbasetype) ORDER BY 1)) \
                  FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
                  WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum), \
+               'ancestors', {ANCESTORS}, \
                'partitions', ARRAY(SELECT {} \
                  FROM pg_partition_tree(c.oid) JOIN pg_class l ON l.oid = relid \
                  WHERE c.relkind = 'p' AND isleaf ORDER BY l.oid))",

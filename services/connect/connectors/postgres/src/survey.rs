@@ -8,6 +8,7 @@ use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
 use crate::catalog::{self, Listed, Scope};
+use crate::exclusions;
 use crate::pgoutput::Lsn;
 use crate::settings::{Identity, SnapshotMode};
 use crate::shape::{Shape, is_attached};
@@ -57,6 +58,7 @@ impl Survey {
             };
             problems.entry(table.to_string()).or_insert(problem);
         }
+        exclusions::report(connection, settings, &published, &context.warnings).await?;
         problems.extend(catalog::missing(settings, &[wanted, published].concat())?);
         problems.extend(catalog::unlogged(connection, settings).await?);
 
@@ -145,14 +147,17 @@ async fn set_identities(shared: &mut Shared) -> Result<Problems> {
     Ok(problems)
 }
 
-/// Fails if the changes of a table would lack its primary key, unless the configuration accepts that.
-pub async fn check_keys(shared: &mut Shared) -> Result<()> {
+/// Fails if excluded rows would be captured, or if changes would lack their primary key and that is not tolerated.
+pub async fn check_tables(shared: &mut Shared) -> Result<()> {
     let Shared { connection, settings, publications, .. } = shared;
+    let tables = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
+    if let Some(problem) = exclusions::bypassed(connection, settings, &tables).await? {
+        return Err(problem);
+    }
     if settings.config.properties().get("errors.tolerance").is_some_and(|value| value.eq_ignore_ascii_case("all")) {
         return Ok(());
     }
 
-    let tables = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
     for shape in Shape::read(connection, tables.iter().map(|table| table.oid)).await? {
         let name = shape.qualified_name();
         if let Some((problem, remedy)) = shape.key_problem().filter(|_| settings.key_columns(&name).is_none()) {

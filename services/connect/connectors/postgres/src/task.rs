@@ -9,7 +9,6 @@ use highwater_connect_api::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::catalog;
 use crate::connection::Connection;
 use crate::envelope::{Envelopes, now_ns};
 use crate::history::History;
@@ -20,6 +19,7 @@ use crate::slot::{self, Replication, Slot};
 use crate::snapshot::{self, Progress, Slice};
 use crate::stream::{self, Stream};
 use crate::survey::{self, Problems, Survey};
+use crate::{catalog, exclusions};
 
 const BATCH_RECORDS_MAX: usize = 1024;
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -287,7 +287,8 @@ impl Shared {
         !self.context.is_trial && self.settings.snapshot_mode != SnapshotMode::InitialOnly
     }
 
-    /// Reports the listed tables that are missing. A snapshot without any table and without a stream is an error.
+    /// Reports the listed tables that are missing. A snapshot without any table and without a stream is an error, and
+    /// so is one that would have excluded rows.
     async fn check_included(&mut self) -> Result<()> {
         let tables = catalog::tables(&mut self.connection, &self.settings, self.publications.candidates()).await?;
         for (table, problem) in catalog::missing(&self.settings, &tables)? {
@@ -296,7 +297,11 @@ impl Shared {
             }
             self.context.warnings.raise(WarningKind::UncapturedTable, &table, problem);
         }
-        Ok(())
+
+        if let Some(problem) = exclusions::bypassed(&mut self.connection, &self.settings, &tables).await? {
+            return Err(problem);
+        }
+        exclusions::report(&mut self.connection, &self.settings, &tables, &self.context.warnings).await
     }
 
     /// Begins the history if there is none, and adds the tables that changed filters have included.
@@ -353,7 +358,7 @@ impl Shared {
             if let Some((_, problem)) = problems.pop_first() {
                 return Err(problem);
             }
-            survey::check_keys(self).await?;
+            survey::check_tables(self).await?;
         }
 
         let settings = &self.settings;

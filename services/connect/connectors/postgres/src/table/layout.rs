@@ -22,6 +22,8 @@ pub struct Layout<'a> {
     name: String,
     /// `name`, and then the other names that the table has had.
     table_names: Vec<String>,
+    /// The same, and the names of the tables that it is a partition of.
+    filtered_names: Vec<String>,
 }
 
 impl<'a> Layout<'a> {
@@ -36,7 +38,20 @@ impl<'a> Layout<'a> {
         let name = format!("{}.{}", relation.schema, relation.name);
         let mut table_names = vec![name.clone()];
         table_names.extend(entry.into_iter().flat_map(Entry::table_names).filter(|other| *other != name));
-        Self { relation, numbers, shape: shape.or(known).or(current), entry, settings, name, table_names }
+
+        let mut filtered_names = table_names.clone();
+        filtered_names.extend(entry.into_iter().flat_map(|entry| &entry.ancestors).cloned());
+        filtered_names.extend(current.into_iter().flat_map(|shape| &shape.ancestors).cloned());
+        Self {
+            relation,
+            numbers,
+            shape: shape.or(known).or(current),
+            entry,
+            settings,
+            name,
+            table_names,
+            filtered_names,
+        }
     }
 
     /// The number of the column at `index`. It is a guess by the name if the relation matches no shape.
@@ -63,7 +78,7 @@ impl<'a> Layout<'a> {
 
     /// Whether the filters allow a column. A rename neither reveals nor removes one.
     pub fn is_captured(&self, index: usize) -> bool {
-        self.settings.columns.allows_column(&self.table_names, self.names(index))
+        self.settings.columns.allows_column(&self.filtered_names, self.names(index))
     }
 
     /// The places of the key's columns in a row.
@@ -87,7 +102,7 @@ impl<'a> Layout<'a> {
         let unsent = columns.filter(|column| column.is_generated && self.index(column.number).is_none());
         unsent
             .map(|column| column.name.as_str())
-            .filter(|name| self.settings.columns.allows_column(&self.table_names, [*name]))
+            .filter(|name| self.settings.columns.allows_column(&self.filtered_names, [*name]))
     }
 
     fn custom_key(&self, patterns: &[Pattern]) -> (Vec<usize>, Option<KeyProblem>) {
