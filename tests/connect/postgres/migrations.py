@@ -158,6 +158,22 @@ def the_snapshot_has_only_what_is_published_and_granted(it: Capture) -> None:
     assert rows_in_topic(it, "t") == [{"id": 2, "n": 1}, {"id": 3, "n": 1}]
 
 
+def a_wider_selection_needs_a_snapshot(it: Capture) -> None:
+    for table in "filtered", "readded", "narrow", "same":
+        it.sql(f"CREATE TABLE {table} {COLUMNS}; INSERT INTO {table} VALUES (1, 1)")
+    it.sql("CREATE PUBLICATION dbz_publication FOR TABLE filtered WHERE (id > 1), readded, narrow, same "
+           "WITH (publish = 'insert, update')")
+    it.start(QUICK | {"column.exclude.list": "public.narrow.n"})
+    it.expect_warnings("uncaptured_table", {"dbz_publication"})
+    wait_for("survey", lambda: "memberships" in str(it.worker.call("GET", "/connectors/db/offsets")))
+    it.expect("same", [("r", 1)])
+
+    it.sql("ALTER PUBLICATION dbz_publication SET TABLE filtered, narrow, same; DELETE FROM readded;"
+           "ALTER PUBLICATION dbz_publication ADD TABLE readded")
+    it.start(QUICK)
+    it.expect_warnings("snapshot_needed", {"public.filtered", "public.readded", "public.narrow"})
+
+
 def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
     """Earlier releases listed every table, by a trigger with the publication's name."""
     it.sql(f"CREATE TABLE t {COLUMNS}; CREATE TABLE other {COLUMNS}; INSERT INTO t VALUES (1, 1);"
@@ -177,4 +193,5 @@ def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
 CHECKS = [unlogged_changes_are_reported_and_repaired, keys_and_filters_follow_the_table_as_of_the_change,
           a_renamed_table_keeps_its_filters, exclusions_cover_partitions_or_are_rejected,
           a_new_connector_rejects_keys_that_are_not_logged, an_owner_without_the_trigger_captures_later_tables,
+          a_wider_selection_needs_a_snapshot,
           the_snapshot_has_only_what_is_published_and_granted, a_publication_that_lists_all_tables_is_narrowed]

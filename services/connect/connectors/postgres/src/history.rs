@@ -42,6 +42,17 @@ pub struct Entry {
     /// The transaction that has truncated all partitions since the shape was read.
     truncated_by: Option<u32>,
     gap: Option<Gap>,
+    /// `None` until a survey has seen the table.
+    #[serde(default)]
+    selection: Option<Selection>,
+}
+
+/// What decides which of a table's rows and columns are captured.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Selection {
+    excluded_columns: Vec<i16>,
+    /// See [`Publications::memberships`](crate::publication::Publications::memberships).
+    memberships: Vec<u32>,
 }
 
 /// Why a table needs a new snapshot.
@@ -120,6 +131,25 @@ impl History {
         }
     }
 
+    /// Notes how a table is published and filtered. Older records lack what a change of either adds.
+    pub fn observe_selection(&mut self, oid: u32, memberships: Vec<u32>, columns: &Filter) {
+        let Some(entry) = self.entries.get_mut(&oid) else { return };
+        let selection = Selection { excluded_columns: entry.excluded_columns(&entry.shape, columns), memberships };
+        if entry.selection.as_ref() == Some(&selection) {
+            return;
+        }
+        self.changed.insert(oid);
+        let Some(earlier) = entry.selection.replace(selection.clone()) else { return };
+
+        let is_captured =
+            |number: &i16| entry.shape.column(*number).is_some() && !selection.excluded_columns.contains(number);
+        if earlier.excluded_columns.iter().any(is_captured) {
+            self.note_gap(oid, "a column is no longer excluded", false);
+        } else if earlier.memberships != selection.memberships {
+            self.note_gap(oid, "its entry in the publication has changed", false);
+        }
+    }
+
     /// Notes that a snapshot reads the table from its first row. Returns whether its topic has outdated rows.
     pub fn begin_snapshot(&mut self, oid: u32, lsn: Lsn) -> bool {
         let Some(entry) = self.entries.get_mut(&oid) else { return false };
@@ -156,6 +186,7 @@ impl History {
     pub fn rewind(&mut self) {
         for (oid, entry) in &mut self.entries {
             entry.since = Lsn(0);
+            entry.selection = None;
             self.changed.insert(*oid);
         }
     }

@@ -133,6 +133,28 @@ impl Publications {
         }
     }
 
+    /// By table, the OIDs of the entries that an administrator has made for it in the publications. PostgreSQL replaces
+    /// an entry when its row filter or column list changes, and when the table is removed and added again.
+    pub async fn memberships(
+        &self,
+        connection: &mut Connection,
+        settings: &Settings,
+    ) -> Result<BTreeMap<u32, Vec<u32>>> {
+        let sql = format!(
+            "SELECT coalesce(relid::oid, prrelid), r.oid FROM pg_publication_rel r \
+               JOIN pg_publication p ON p.oid = prpubid LEFT JOIN pg_partition_tree(prrelid) ON true \
+             WHERE pubname IN ({}) AND ({} OR jsonb_strip_nulls(to_jsonb(r)) ?| '{{prqual,prattrs}}') ORDER BY 2",
+            catalog::literals(&self.names),
+            self.names.len() == 1 || !self.is_maintained(settings),
+        );
+
+        let mut memberships = BTreeMap::<_, Vec<_>>::new();
+        for row in connection.query(&sql).await? {
+            memberships.entry(row.parse(0)?).or_default().push(row.parse(1)?);
+        }
+        Ok(memberships)
+    }
+
     /// The tables that could be published.
     pub fn candidates(&self) -> Scope<'static> {
         if self.is_via_root { Scope::Roots } else { Scope::Leaves }
@@ -142,6 +164,22 @@ impl Publications {
     fn is_maintained(&self, settings: &Settings) -> bool {
         settings.config.string("publication.autocreate.mode") == "filtered" || self.has_all_tables == [false, true]
     }
+}
+
+/// The problem of a publication that leaves out a kind of change which the connector does not skip.
+pub async fn unpublished_operation(connection: &mut Connection, settings: &Settings) -> Result<Option<Error>> {
+    let name = &settings.publication;
+    let flags = "SELECT pubinsert, pubupdate, pubdelete, pubtruncate FROM pg_publication";
+    let rows = connection.query(&format!("{flags} WHERE pubname = {}", escape_literal(name))).await?;
+
+    let operations = [("c", "inserts"), ("u", "updates"), ("d", "deletes"), ("t", "truncations")];
+    for (column, (code, changes)) in operations.into_iter().enumerate() {
+        if !settings.skips(code) && rows.iter().any(|row| !row.is_true(column)) {
+            let problem = Error::config(format_args!("publication {name} does not publish {changes}"));
+            return Ok(Some(problem.with_remedy("Add them to its option publish, or to skipped.operations.")));
+        }
+    }
+    Ok(None)
 }
 
 async fn create(connection: &mut Connection, settings: &Settings, is_first: bool) -> Result<()> {

@@ -10,6 +10,7 @@ use postgres_protocol::escape::escape_literal;
 use crate::catalog::{self, Listed, Scope};
 use crate::exclusions;
 use crate::pgoutput::Lsn;
+use crate::publication::unpublished_operation;
 use crate::settings::{Identity, SnapshotMode};
 use crate::shape::{Shape, is_attached};
 use crate::task::Shared;
@@ -22,6 +23,8 @@ pub struct Survey {
     shapes: Vec<Shape>,
     /// The tables that may have had rows before they were published.
     late: BTreeSet<u32>,
+    /// The administrator's entries in the publications, by table.
+    memberships: BTreeMap<u32, Vec<u32>>,
 }
 
 /// Why tables are not captured, by their names.
@@ -44,6 +47,7 @@ impl Survey {
             is_attached("c")
         );
         let late = connection.query(&sql).await?.iter().map(|row| row.parse(0)).collect::<Result<_>>()?;
+        let memberships = publications.memberships(connection, settings).await?;
         let end = connection.query_one(position).await?.parse(0)?;
 
         for table in &wanted {
@@ -61,12 +65,15 @@ impl Survey {
         exclusions::report(connection, settings, &published, &context.warnings).await?;
         problems.extend(catalog::missing(settings, &[wanted, published].concat())?);
         problems.extend(catalog::unlogged(connection, settings).await?);
+        if let Some(problem) = unpublished_operation(connection, settings).await? {
+            problems.insert(settings.publication.clone(), problem);
+        }
 
         context.warnings.retain(WarningKind::UncapturedTable, |table| problems.contains_key(table));
         for (table, problem) in &problems {
             context.warnings.raise(WarningKind::UncapturedTable, table, problem);
         }
-        Ok(Self { start, end, shapes, late })
+        Ok(Self { start, end, shapes, late, memberships })
     }
 
     /// Adds the tables that the history lacks, without waiting for the stream. `gap` is why they need a snapshot.
@@ -83,13 +90,14 @@ impl Survey {
     }
 
     /// Compares the survey with the history. The stream must have reached [`Self::end`].
-    pub fn apply(self, shared: &mut Shared) {
+    pub fn apply(mut self, shared: &mut Shared) {
         let Shared { history, settings, newly_published, .. } = shared;
         let captured = self.shapes.iter().map(|shape| shape.oid).collect();
         for shape in self.shapes {
             let oid = shape.oid;
             let is_new = history.entry(oid).is_none();
             history.observe(shape, self.start, None, &settings.columns);
+            history.observe_selection(oid, self.memberships.remove(&oid).unwrap_or_default(), &settings.columns);
 
             let is_ours = newly_published.remove(&oid);
             if is_ours || is_new && self.late.contains(&oid) {
