@@ -20,7 +20,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::ids::{Offset, PartitionIndex};
+use highwater_base::ids::{Offset, PartitionIndex, TopicId};
 use highwater_client_machine::{MemberError, OutOfRange, Position, TopicPartition, Topics};
 use highwater_serdes::{Data, SerdeError, Topic};
 use highwater_wire::ErrorCode;
@@ -66,6 +66,8 @@ pub struct Message {
     pub value: Option<Bytes>,
     /// Its headers.
     pub headers: Vec<(String, Option<Bytes>)>,
+    /// Its offset means nothing in a later topic of the same name.
+    topic_id: Option<TopicId>,
 }
 
 /// A record, or a change of the consumer's partitions, each of which is a topic and a number.
@@ -215,10 +217,10 @@ impl Consumer {
     /// With `enable.auto.offset.store=false`: marks a record and all before it as processed, for the next commit.
     ///
     /// # Errors
-    /// That key is not set, or the consumer no longer has the partition.
+    /// That key is not set, the consumer no longer has the partition, or the record's topic was deleted.
     pub fn store_offset(&mut self, message: &Message) -> Result<(), Error> {
         let name = named(&message.topic, message.partition);
-        self.shared.update(|state| state.store_offset(&name, Offset(message.offset).advanced(1)))
+        self.shared.update(|state| state.store_offset(&name, Offset(message.offset).advanced(1), message.topic_id))
     }
 
     /// Commits the positions of the consumer's partitions, or with `enable.auto.offset.store=false` the stored offsets.
@@ -238,16 +240,18 @@ impl Consumer {
     pub async fn commit_offsets(&mut self, offsets: &[(&str, i32, i64)]) -> Result<(), Error> {
         let offsets =
             offsets.iter().map(|(topic, partition, offset)| (named(topic, *partition), Offset(*offset))).collect();
-        let response = self.shared.update(|state| state.commit_chosen(offsets))?;
+        let response = self.shared.update(|state| state.commit_chosen(offsets, None))?;
         receive(response).await
     }
 
     /// Commits the offset after a record.
     ///
     /// # Errors
-    /// As for [`commit_offsets`](Self::commit_offsets).
+    /// As for [`commit_offsets`](Self::commit_offsets), and if the record's topic was deleted.
     pub async fn commit_message(&mut self, message: &Message) -> Result<(), Error> {
-        self.commit_offsets(&[(&message.topic, message.partition, message.offset + 1)]).await
+        let offsets = [(named(&message.topic, message.partition), Offset(message.offset).advanced(1))].into();
+        let response = self.shared.update(|state| state.commit_chosen(offsets, message.topic_id))?;
+        receive(response).await
     }
 
     /// The group's committed offset of a partition, if it has one.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_base::ids::{CommandId, Offset};
+use highwater_base::ids::{CommandId, Offset, TopicId};
 use highwater_client_machine::{MemberError, Operation, Position, TopicPartition};
 use highwater_wire::ErrorCode;
 use tokio::sync::oneshot;
@@ -36,11 +36,23 @@ impl Commits {
 }
 
 impl State {
-    pub fn store_offset(&mut self, name: &TopicPartition, offset: Offset) -> Result<(), Error> {
+    /// Stores the offset after a record of the topic `topic_id`.
+    pub fn store_offset(
+        &mut self,
+        name: &TopicPartition,
+        offset: Offset,
+        topic_id: Option<TopicId>,
+    ) -> Result<(), Error> {
         if self.settings.stores_offsets {
             return Err(Error::Config("store_offset needs enable.auto.offset.store=false".to_owned()));
         }
-        self.partitions.get_mut(name).ok_or_else(|| not_assigned(name))?.store(Some(offset));
+        self.check_topic(name, topic_id)?;
+
+        let partition = self.partitions.get_mut(name).ok_or_else(|| not_assigned(name))?;
+        match topic_id {
+            Some(topic_id) if partition.topic_id.is_none() => partition.unverified = Some((topic_id, offset)),
+            _ => partition.store(Some(offset)),
+        }
         Ok(())
     }
 
@@ -72,16 +84,21 @@ impl State {
                 offsets.insert(name.clone(), offset);
             }
         }
-        self.send_commit(id, offsets)
+        self.send_commit(id, offsets, None)
     }
 
-    pub fn commit_chosen(&mut self, offsets: Offsets) -> Result<Response<()>, Error> {
+    /// Commits the application's offsets. `topic_id` is known if they follow a record.
+    pub fn commit_chosen(&mut self, offsets: Offsets, topic_id: Option<TopicId>) -> Result<Response<()>, Error> {
         self.check_group()?;
         if let Some((name, offset)) = offsets.iter().find(|(_, offset)| offset.0 < 0) {
             return Err(Error::Config(format!("cannot commit the negative offset {offset} for {name}")));
         }
+        for name in offsets.keys() {
+            self.check_topic(name, topic_id)?;
+        }
+
         let id = self.next_id();
-        Ok(self.send_commit(id, offsets))
+        Ok(self.send_commit(id, offsets, topic_id))
     }
 
     pub fn maybe_auto_commit(&mut self, now: Instant) {
@@ -153,6 +170,14 @@ impl State {
         self.membership.rejection.clone().map_or(Ok(()), Err)
     }
 
+    fn check_topic(&self, name: &TopicPartition, of_record: Option<TopicId>) -> Result<(), Error> {
+        let current = self.partitions.get(name).and_then(|partition| partition.topic_id);
+        if current.zip(of_record).is_some_and(|(current, of_record)| current != of_record) {
+            return Err(Error::rejected(ErrorCode::UnknownTopicId, name, None));
+        }
+        Ok(())
+    }
+
     fn find_lookup(&self, id: CommandId) -> Option<(TopicPartition, Lookup)> {
         self.partitions.iter().find_map(|(name, partition)| {
             let Feed::LookingUp(awaited, lookup) = partition.feed else { return None };
@@ -160,14 +185,16 @@ impl State {
         })
     }
 
-    fn send_commit(&mut self, id: CommandId, offsets: Offsets) -> Response<()> {
+    fn send_commit(&mut self, id: CommandId, offsets: Offsets, of_record: Option<TopicId>) -> Response<()> {
         let (reply, response) = oneshot::channel();
         if offsets.is_empty() {
             _ = reply.send(Ok(()));
             return response;
         }
 
-        let topic_id = |name: &TopicPartition| Some((name.topic.clone(), self.partitions.get(name)?.topic_id?));
+        let topic_id = |name: &TopicPartition| {
+            Some((name.topic.clone(), of_record.or_else(|| self.partitions.get(name)?.topic_id)?))
+        };
         let topic_ids = offsets.keys().filter_map(topic_id).collect();
         self.operations.push(Operation::CommitOffsetsById { id, offsets: offsets.clone(), topic_ids });
         self.commits.pending.insert(id, (offsets, reply));

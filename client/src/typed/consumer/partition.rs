@@ -21,6 +21,8 @@ pub(super) struct Partition {
     pub is_sought: bool,
     /// The offset to commit, until the group is known to have it.
     pub stored: Option<Offset>,
+    /// An offset that the application has stored while `topic_id` was unknown, with the topic of its record.
+    pub unverified: Option<(TopicId, Offset)>,
     /// The last commit that has `stored`.
     pub commit: Option<CommandId>,
     pub uncommitted: Option<Uncommitted>,
@@ -74,6 +76,7 @@ pub(super) struct Uncommitted {
 impl Partition {
     pub fn store(&mut self, offset: Option<Offset>) {
         self.stored = offset;
+        self.unverified = None;
         self.commit = None;
     }
 

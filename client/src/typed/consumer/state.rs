@@ -194,7 +194,16 @@ impl State {
         let partition = self.partitions.get_mut(name).expect("records are discarded with their partition");
         partition.advance(Offset(offset), self.settings.stores_offsets);
         self.transactions.has_unreported_failure = false;
-        Some(Message { topic: Arc::clone(topic), partition: name.index.0, offset, timestamp, key, value, headers })
+        Some(Message {
+            topic: Arc::clone(topic),
+            partition: name.index.0,
+            offset,
+            timestamp,
+            key,
+            value,
+            headers,
+            topic_id: partition.topic_id,
+        })
     }
 
     /// Acts on the entry of the buffer that the application has reached.
@@ -234,6 +243,9 @@ impl State {
         partition.topic_id = topic_id.or(partition.topic_id);
         if partition.position.is_none() {
             partition.move_to(first, self.settings.stores_offsets);
+        }
+        if let Some((_, offset)) = partition.unverified.take().filter(|(id, _)| topic_id.is_none_or(|own| own == *id)) {
+            partition.store(Some(offset));
         }
         true
     }

@@ -175,7 +175,7 @@ fn a_drop_commits_only_what_the_application_has_stored() {
     script.expect(&["leave"]);
 
     let mut script = Script::new(&[("enable.auto.offset.store", "false")]);
-    script.shared.lock().store_offset(&partition(), Offset(6)).unwrap();
+    script.shared.lock().store_offset(&partition(), Offset(6), None).unwrap();
     assert_eq!(script.record(), Some(6));
     script.shared.lock().handle_drop();
     script.expect(&["commit 6", "leave"]);
@@ -253,4 +253,26 @@ fn a_transaction_with_records_of_a_lost_partition_is_aborted_even_if_it_comes_ba
     script.handle(Event::Lost { reason: String::new() });
     script.handle(Event::Assigned { partitions: vec![(partition(), Some(Offset(5)))] });
     assert_eq!(script.transaction().offsets(&script.producer), Err(AbortReason::PartitionsMoved));
+}
+
+#[test]
+fn a_record_of_a_deleted_topic_moves_no_offset_of_its_successor() {
+    for (topic_id, expected) in [(TopicId(1), &["commit 6"][..]), (TopicId(2), &[])] {
+        let mut script = Script::new(&[("enable.auto.offset.store", "false")]);
+        let of_record = Some(script.topic_id);
+        script.handle(Event::Lost { reason: String::new() });
+        script.handle(Event::Assigned { partitions: vec![(partition(), Some(Offset(0)))] });
+        script.expect(&["read 0"]);
+
+        // Until the next fetch, the consumer cannot tell which topic it reads.
+        script.shared.lock().store_offset(&partition(), Offset(6), of_record).unwrap();
+        script.topic_id = topic_id;
+        script.fetched(0..1);
+        script.commit();
+        script.expect(expected);
+
+        let mut state = script.shared.lock();
+        assert_eq!(state.store_offset(&partition(), Offset(6), of_record).is_err(), expected.is_empty());
+        assert_eq!(state.commit_chosen([(partition(), Offset(6))].into(), of_record).is_err(), expected.is_empty());
+    }
 }
