@@ -229,7 +229,7 @@ impl Consumer {
     /// There is no `group.id`, or the group may not have stored them. The next commit tries them again.
     pub async fn commit(&mut self) -> Result<(), Error> {
         self.wait_for_positions().await?;
-        let response = self.shared.update(|state| state.check_commit().map(|()| state.commit_stored()))?;
+        let response = self.shared.update(|state| state.prepare_commit().map(|()| state.commit_stored()))?;
         receive(response).await
     }
 

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::partition::{Feed, Lookup, Validity};
 use super::state::State;
+use super::transaction::AbortReason;
 use super::{member_error, not_assigned};
 use crate::Error;
 
@@ -56,9 +57,14 @@ impl State {
         Ok(())
     }
 
-    /// Fails if a commit of the stored offsets would leave out records that the application has got.
-    pub fn check_commit(&self) -> Result<(), Error> {
+    /// Fails if a commit of the stored offsets would leave out records that the application has got, or pass some whose
+    /// results were aborted.
+    pub fn prepare_commit(&mut self) -> Result<(), Error> {
         self.check_group()?;
+        self.follow_aborts();
+        if !self.partitions_with_aborted_records().is_empty() {
+            return Err(Error::Aborted(AbortReason::EarlierAbort.to_string()));
+        }
         if self.membership.has_unseen_loss {
             return Err(member_error(MemberError::NotCommitted));
         }
@@ -93,8 +99,11 @@ impl State {
         if let Some((name, offset)) = offsets.iter().find(|(_, offset)| offset.0 < 0) {
             return Err(Error::Config(format!("cannot commit the negative offset {offset} for {name}")));
         }
-        for name in offsets.keys() {
+        for (name, offset) in &offsets {
             self.check_topic(name, topic_id)?;
+            if let Some(partition) = self.partitions.get_mut(name) {
+                partition.note_chosen(*offset, self.settings.stores_offsets);
+            }
         }
 
         let id = self.next_id();

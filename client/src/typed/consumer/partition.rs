@@ -105,6 +105,15 @@ impl Partition {
         self.uncommitted = None;
     }
 
+    /// Notes a commit of the application's own offset. The group then lacks the position, and has passed an older mark.
+    pub fn note_chosen(&mut self, offset: Offset, stores_offsets: bool) {
+        if stores_offsets {
+            self.store(self.position);
+        } else if self.stored.is_some_and(|marked| marked < offset) {
+            self.store(Some(offset));
+        }
+    }
+
     pub fn note_committed(&mut self, offset: Offset) {
         if self.position == Some(offset) {
             self.uncommitted = None;

@@ -162,7 +162,7 @@ fn a_member_that_is_not_polled_leaves_without_a_commit_and_joins_at_its_next_pol
     }
     script.handle(Event::Left(Ok(())));
     script.expect(&[]);
-    assert!(script.shared.lock().check_commit().is_err());
+    assert!(script.shared.lock().prepare_commit().is_err());
 
     assert!(matches!(script.poll(), Some(ConsumerEvent::Lost(_))));
     script.expect(&["subscribe"]);
@@ -275,4 +275,32 @@ fn a_record_of_a_deleted_topic_moves_no_offset_of_its_successor() {
         assert_eq!(state.store_offset(&partition(), Offset(6), of_record).is_err(), expected.is_empty());
         assert_eq!(state.commit_chosen([(partition(), Offset(6))].into(), of_record).is_err(), expected.is_empty());
     }
+}
+
+#[test]
+fn a_commit_after_a_chosen_offset_has_the_position_but_no_older_mark() {
+    let mut script = Script::new(MANUAL);
+    script.commit();
+    script.expect(&["commit 6"]);
+    script.handle(Event::OffsetsCommitted { id: script.last_id, outcome: Ok(()) });
+    script.shared.lock().commit_chosen([(partition(), Offset(1))].into(), None).unwrap();
+    script.commit();
+    script.expect(&["commit 1", "commit 6"]);
+
+    let mut script = Script::new(&[("enable.auto.offset.store", "false")]);
+    script.shared.lock().store_offset(&partition(), Offset(6), None).unwrap();
+    script.shared.lock().commit_chosen([(partition(), Offset(7))].into(), None).unwrap();
+    script.commit();
+    script.expect(&["commit 7", "commit 7"]);
+}
+
+#[test]
+fn a_plain_commit_passes_no_aborted_record() {
+    let mut script = Script::new(MANUAL);
+    script.transaction().end(Outcome::Committed);
+    script.record();
+    script.producer.note_abort();
+    script.shared.lock().prepare_commit().unwrap();
+    script.commit();
+    script.expect(&["read 6"]);
 }

@@ -11,7 +11,7 @@ use highwater_client_machine::{GroupOffsets, Position, TopicPartition};
 
 use super::commits::Offsets;
 use super::driver::Shared;
-use super::partition::{Lookup, Partition, Validity};
+use super::partition::{Lookup, Validity};
 use super::state::State;
 use crate::Error;
 use crate::typed::aborts::{AbortCount, TransactionStatus};
@@ -114,10 +114,14 @@ impl State {
         if !is_new || producer.has_records() {
             return;
         }
-        let was_aborted = |partition: &Partition| partition.uncommitted.is_some_and(|records| records.since < abort);
-        for name in self.names_where(was_aborted) {
+        for name in self.partitions_with_aborted_records() {
             self.settle(&name, Outcome::Aborted, &Offsets::new());
         }
+    }
+
+    pub fn partitions_with_aborted_records(&self) -> Vec<TopicPartition> {
+        let abort = self.transactions.producer.as_ref().map(|producer| producer.last_abort()).unwrap_or_default();
+        self.names_where(|partition| partition.uncommitted.is_some_and(|records| records.since < abort))
     }
 
     fn offsets_for_transaction(&self) -> Result<Option<GroupOffsets>, AbortReason> {
