@@ -235,6 +235,8 @@ fn a_branch_is_chosen_by_name_or_by_content() {
     union.check(vec![1_u8], r#""AQ==""#);
     union.check_error(serde_json::json!({"id": 1}), "several branches");
 
+    avro(r#"["double","long"]"#).check(i64::MAX - 1, r#"{"long":9223372036854775806}"#);
+
     let oneof = message("oneof field { Card card = 1; Card gift_card = 2; int64 long = 3; }");
     oneof.check(Some(Payment::GiftCard { id: 1 }), r#"{"gift_card":{"id":1}}"#);
     oneof.check(Some(Payment::Long(0)), "0");

@@ -156,9 +156,7 @@ impl<'a> Writer<'a> {
 
         let suitability = |position: &usize| Suitability::of(&branches[*position].ty.kind, shape);
         let mut candidates: Vec<usize> = (0..branches.len()).collect();
-        let may_round =
-            |position: usize| branches[position].ty.kind == Kind::Float32 && !matches!(datum, Datum::Float32 { .. });
-        candidates.sort_by_key(|position| (suitability(position), may_round(*position)));
+        candidates.sort_by_key(|position| (suitability(position), rounding(&branches[*position].ty.kind, datum)));
 
         let mut first_error = None;
         for (rank, position) in candidates.iter().enumerate() {
@@ -219,6 +217,16 @@ impl Suitability {
         } else {
             Self::Other
         }
+    }
+}
+
+/// Ranks a branch by how much it may round a number, from 0 for not at all.
+fn rounding(kind: &Kind, datum: &Datum) -> u8 {
+    match (kind, datum) {
+        (Kind::Float32, Datum::Float32 { .. }) => 0,
+        (Kind::Float32, _) => 2,
+        (Kind::Float64, &Datum::Integer(number)) if number as f64 as i128 != number => 1,
+        _ => 0,
     }
 }
 
