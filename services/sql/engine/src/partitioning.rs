@@ -1,6 +1,6 @@
 //! Where the producers of a topic have put its keys.
 //!
-//! A join or an aggregation without a repartition relies on equal keys being in equal partitions. Streams and Java's
+//! A join, an aggregation or a table without a repartition relies on equal keys being in equal partitions. Streams and Java's
 //! producer hash keys with murmur2, and librdkafka by default with CRC-32. The planner samples a topic and repartitions
 //! it unless that is safe to omit. A running query checks every key that it relies on.
 
@@ -89,6 +89,16 @@ impl PlacementChecks {
             let origins = match &step.operation {
                 Operation::Join(join) if join.is_foreign => [step.inputs[1].origins(), step.origins()].concat(),
                 Operation::Join(_) | Operation::Aggregate(_) => step.origins(),
+                // A repartition makes one row of a key that is in several partitions.
+                Operation::Repartition => {
+                    if let Operation::Scan(source, _) = &step.inputs[0].operation {
+                        checks.remove(&source.topic);
+                    }
+                    continue;
+                }
+                Operation::Scan(source, _) if source.kind == SourceKind::Table && source.window.is_none() => {
+                    step.origins()
+                }
                 _ => continue,
             };
             let candidates = if origins.contains(&None) { MURMUR2 } else { ALL };
@@ -153,8 +163,8 @@ impl Step {
 /// The report about `count` misplaced keys.
 pub(crate) fn misplaced_message(topic: &str, count: u64) -> String {
     format!(
-        "{count} records of {topic} were placed by another partitioner than the records that they are joined or \
-         grouped with, so results may be missing. Run SET '{REPARTITION_PROPERTY}' = 'true', and create the query \
+        "{count} records of {topic} were placed by another partitioner than the records that they replace or are \
+         joined or grouped with, so results may be wrong. Run SET '{REPARTITION_PROPERTY}' = 'true', and create the query \
          again under another name"
     )
 }

@@ -77,3 +77,17 @@ fn a_key_in_two_partitions_is_one_group() {
     fixture.run("CREATE TABLE g AS SELECT k, COUNT(*) n FROM s GROUP BY k;");
     assert_eq!(fixture.rows("SELECT n, COUNT(*) FROM g GROUP BY n;"), ["2|40"]);
 }
+
+/// `INSERT` places keys as Java does, so it gave a table of librdkafka a second row for each key.
+#[test]
+fn a_key_in_two_partitions_is_one_row_of_a_table_or_is_reported() {
+    let count = "AS SELECT n, COUNT(*) c FROM t GROUP BY n;";
+    let mut fixture = with_sources(Venue::Interactive);
+    fill(&fixture, "T", LIBRDKAFKA);
+    fixture.run(&format!("CREATE TABLE early {count} CREATE TABLE copy AS SELECT * FROM t;"));
+    fill(&fixture, "T", JAVA);
+    fixture.run(&format!("CREATE TABLE late {count}"));
+
+    assert_eq!(fixture.rows("SELECT * FROM late;"), ["1|40"]);
+    assert_eq!(["EARLY", "COPY", "LATE"].map(|sink| fixture.status_of(sink).counts.errors() > 0), [true, true, false]);
+}

@@ -63,6 +63,10 @@ impl<'a> Planner<'a> {
                 Relation::new(Step::leaf(Operation::Values(vec![Vec::new()]), 0), Vec::new())
             }
         };
+        if select.joins.is_empty() && self.is_streaming() && input.kind == SourceKind::Table && input.window.is_none() {
+            // A key in two partitions would be two rows. A join places its inputs itself.
+            input = self.place(input, &[], Partitioning::Consistent, None)?;
+        }
         for join in &select.joins {
             input = self.join(input, join)?;
         }
