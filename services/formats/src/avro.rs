@@ -19,6 +19,7 @@ mod print;
 mod tests;
 mod to_connect;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(crate) use self::from_connect::from_connect;
@@ -65,7 +66,23 @@ impl Schema {
     pub fn name(&self) -> Option<&str> {
         self.graph[self.graph.root].named.as_ref().map(|named| named.name.full())
     }
+
+    /// The aliases of the fields that have any, by the full name of their record and by their own.
+    pub fn field_aliases(&self) -> FieldAliases {
+        let mut aliases = FieldAliases::new();
+        for node in &self.graph.nodes {
+            let (graph::Shape::Record(record), Some(named)) = (&node.shape, &node.named) else { continue };
+            for field in record.fields.iter().filter(|field| !field.aliases.is_empty()) {
+                let of_record = aliases.entry(named.name.full().to_owned()).or_default();
+                of_record.insert(field.name.clone(), field.aliases.clone());
+            }
+        }
+        aliases
+    }
 }
+
+/// See [`Schema::field_aliases`].
+pub type FieldAliases = BTreeMap<String, BTreeMap<String, Vec<String>>>;
 
 /// Avro's binary encoding of one schema.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use highwater_sql_expr::Value;
 use highwater_sql_expr::logical::ConnectSchema;
 use highwater_sql_syntax::Type;
 
-use super::values::{self, Conversion};
+use super::values::{self, Conversion, ReaderSchema};
 use super::{Result, model};
 use crate::source::{Encoding, Format};
 
@@ -60,7 +60,7 @@ struct Writer {
 struct Reader {
     decoding: Decoding,
     /// Avro's reader schema, if the writer's lacks a column.
-    defaults: Option<Arc<Schema>>,
+    defaults: Option<ReaderSchema>,
 }
 
 impl Schemas {
@@ -83,7 +83,7 @@ impl Schemas {
         let value = reader.decoding.decode(payload).map_err(SerdeError::new)?;
 
         let is_exact = self.format.inferred.is_some();
-        let conversion = Conversion { writer: reader.decoding.schema(), reader: reader.defaults.as_deref(), is_exact };
+        let conversion = Conversion { writer: reader.decoding.schema(), reader: reader.defaults.as_ref(), is_exact };
         conversion.read(value, &self.read)
     }
 
@@ -189,12 +189,16 @@ impl Schemas {
     }
 
     /// The schema that the columns come from, or for declared columns the subject's latest.
-    fn reader_schema(&self) -> Result<Option<Arc<Schema>>> {
+    fn reader_schema(&self) -> Result<Option<ReaderSchema>> {
         let id = match self.format.schema_id {
             Some(id) => Some(id),
             None => self.registry.latest(&self.subject)?,
         };
-        id.map(|id| view_of(&self.fetch(SchemaRef::Id(id))?)).transpose()
+        let Some(id) = id else { return Ok(None) };
+
+        let parsed = self.fetch(SchemaRef::Id(id))?;
+        let aliases = if let ParsedSchema::Avro(schema) = &parsed { schema.field_aliases() } else { BTreeMap::new() };
+        Ok(Some(ReaderSchema { view: view_of(&parsed)?, aliases }))
     }
 }
 

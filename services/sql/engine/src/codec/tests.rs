@@ -82,6 +82,19 @@ fn an_avro_field_that_the_writer_lacks_has_its_default() {
 }
 
 #[test]
+fn a_renamed_avro_field_is_found_by_its_alias() {
+    let record = |field| json!({"type": "record", "name": "shop.R", "fields": [field]});
+    let old = record(json!({"name": "n", "type": "int"}));
+    let new = record(json!({"name": "amount", "aliases": ["n"], "type": "int", "default": 0}));
+
+    let mut fixture = Fixture::default();
+    let records = [framed(&fixture, SchemaType::Avro, &old, &[2]), framed(&fixture, SchemaType::Avro, &new, &[4])];
+    fixture.produce_values("t", records);
+    assert_eq!(read(&mut fixture, "", "AVRO"), ["1", "2"]);
+    assert_eq!(read(&mut fixture, "(n INT, amount INT)", "AVRO"), ["1|1", "null|2"]);
+}
+
+#[test]
 fn avro_microseconds_are_read_and_written_as_such() {
     let field = json!({"name": "at", "type": {"type": "long", "logicalType": "timestamp-micros"}});
     let schema = json!({"type": "record", "name": "R", "fields": [field]});

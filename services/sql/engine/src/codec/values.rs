@@ -1,5 +1,8 @@
 //! Between SQL's values and those of Connect's view of a schema.
 
+use std::sync::Arc;
+
+use highwater_formats::avro::FieldAliases;
 use highwater_formats::model::{Kind, Schema, Type as Model};
 use highwater_serdes::SerdeError;
 use highwater_sql_expr::logical::{self, TimeUnit};
@@ -14,15 +17,20 @@ use crate::source::position_of_name;
 #[derive(Clone, Copy)]
 pub(super) struct Conversion<'a> {
     pub writer: &'a Schema,
-    /// Has the defaults of the fields that `writer` lacks.
-    pub reader: Option<&'a Schema>,
+    pub reader: Option<&'a ReaderSchema>,
     /// Whether a conversion to a narrower type is an error.
     pub is_exact: bool,
 }
 
+/// Has the former names and the defaults of the fields that a writer's schema lacks.
+pub(super) struct ReaderSchema {
+    pub view: Arc<Schema>,
+    pub aliases: FieldAliases,
+}
+
 impl Conversion<'_> {
     pub fn read(self, value: Value, ty: &Type) -> Result<Value> {
-        self.read_part(value, self.writer.root(), self.reader.map(Schema::root), ty)
+        self.read_part(value, self.writer.root(), self.reader.map(|reader| reader.view.root()), ty)
     }
 
     /// `written` and `wanted` are the value's types in the writer's and the reader's schema.
@@ -65,10 +73,15 @@ impl Conversion<'_> {
     ) -> Result<Value> {
         let mut values = Vec::with_capacity(fields.len());
         for (name, ty) in fields {
-            let wanted = self.reader.zip(wanted).and_then(|(reader, wanted)| field_of(reader, wanted, name));
-            let wanted = wanted.map(|(_, field)| &field.ty);
+            let (wanted, aliases) =
+                self.reader.zip(wanted).and_then(|(reader, record)| reader.field(record, name)).unzip();
+            let mut names = [name].into_iter().chain(aliases.unwrap_or_default());
 
-            values.push(match field_of(self.writer, written, name) {
+            values.push(match names.find_map(|name| field_of(self.writer, written, name)) {
+                // Another column may read the same field by an alias.
+                Some((at, field)) if self.reader.is_some_and(|reader| !reader.aliases.is_empty()) => {
+                    self.read_part(parts[at].clone(), &field.ty, wanted, ty)?
+                }
                 Some((at, field)) => {
                     self.read_part(std::mem::replace(&mut parts[at], Value::Null), &field.ty, wanted, ty)?
                 }
@@ -81,7 +94,7 @@ impl Conversion<'_> {
     fn default_of(self, wanted: Option<&Model>, ty: &Type) -> Result<Value> {
         let Some((reader, wanted)) = self.reader.zip(wanted) else { return Ok(Value::Null) };
         let default = wanted.default.clone().unwrap_or(Value::Null);
-        Self { writer: reader, reader: None, ..self }.read_part(default, wanted, None, ty)
+        Self { writer: &reader.view, reader: None, ..self }.read_part(default, wanted, None, ty)
     }
 
     fn read_scalar(self, value: Value, written: &Model, ty: &Type) -> crate::Result<Value> {
@@ -101,6 +114,16 @@ impl Conversion<'_> {
             Value::Decimal(number) => cast(Value::String(number.to_string()), &Type::String, ty),
             other => cast(other, &from, ty),
         }
+    }
+}
+
+impl ReaderSchema {
+    /// The type and the aliases of a record's field.
+    fn field(&self, record: &Model, name: &str) -> Option<(&Model, &[String])> {
+        let Kind::Struct(id) = record.kind else { return None };
+        let (_, field) = field_of(&self.view, record, name)?;
+        let aliases = self.aliases.get(self.view[id].name()).and_then(|fields| fields.get(&field.name));
+        Some((&field.ty, aliases.map_or(&[], Vec::as_slice)))
     }
 }
 
