@@ -102,6 +102,22 @@ impl FramingEncoder {
         let mut framed = self.prefix.clone();
         self.conversion.encode(text, &mut framed).map(|()| framed)
     }
+
+    /// Whether a text that was encoded as `framed` from the plain form is another value in the standard form.
+    pub fn is_ambiguous(&self, text: &[u8], framed: &[u8]) -> bool {
+        let Ok(text) = json::utf8(text) else { return false };
+        let mut other = Vec::new();
+        let encoded = match &*self.conversion {
+            Conversion::PlainAvro { standard, .. } => standard.encode_unambiguous(text, &mut other),
+            Conversion::PlainProtobuf { standard, .. } => standard.encode(text, &mut other),
+            Conversion::Avro(_) | Conversion::Protobuf(_) | Conversion::Document(_) => return false,
+        };
+
+        // Equal values can differ in the order of their fields and entries.
+        let value = |payload| serde_json::from_str::<serde_json::Value>(&self.conversion.decode(payload).ok()?).ok();
+        let own = &framed[self.prefix.len()..];
+        encoded.is_ok() && own != other && value(own) != value(&other)
+    }
 }
 
 #[derive(Debug)]
@@ -219,6 +235,23 @@ mod tests {
     fn convert(schema: &str, from: JsonForm, to: JsonForm, text: &str) -> Option<String> {
         let bytes = transcoder(schema, from).encoder(1, &[0]).unwrap().encode(text.as_bytes()).ok()?;
         Some(transcoder(schema, to).decode(&Framed::with_header(None, &bytes).unwrap()).unwrap())
+    }
+
+    #[test]
+    fn a_text_with_another_meaning_in_the_standard_form_is_ambiguous() {
+        let union = r#"["null",{"type":"map","values":"string"},"string"]"#;
+        let message =
+            r#"syntax = "proto3"; import "google/protobuf/struct.proto"; message M { google.protobuf.Value v = 1; }"#;
+        for (schema, text, expected) in [
+            (union, r#"{"string":"a"}"#, true),
+            (union, r#"{"other":"a"}"#, false),
+            (message, r#"{"v":{"kind":"Pod"}}"#, true),
+            (message, r#"{"v":{"b":1,"a":2}}"#, false),
+        ] {
+            let encoder = transcoder(schema, JsonForm::Plain).encoder(1, &[0]).unwrap();
+            let framed = encoder.encode(text.as_bytes()).unwrap();
+            assert_eq!(encoder.is_ambiguous(text.as_bytes(), &framed), expected, "{text}");
+        }
     }
 
     #[test]

@@ -79,6 +79,7 @@ impl Source {
 pub struct RecordEncoder {
     key: Option<FramingEncoder>,
     value: Option<FramingEncoder>,
+    has_warned_of_ambiguity: bool,
 }
 
 impl RecordEncoder {
@@ -87,13 +88,23 @@ impl RecordEncoder {
         let form = if options.standard_json { JsonForm::Standard } else { JsonForm::Plain };
         let encoder = |part: &str, source: &Source, message: &Option<String>| {
             let registry = client.registry(&options.registry)?;
-            let (id, closure) = source.fetch(&format!("{topic}-{part}"), &registry)?;
+            let subject = format!("{topic}-{part}");
+            let (id, closure) = source.fetch(&subject, &registry)?;
+            if let Source::Subject(named) = source
+                && let Ok(found) = registry.closure(SchemaRef::Id(id), &subject)
+                && found.definition.text != closure.definition.text
+            {
+                eprintln!(
+                    "warning: readers of {topic} find another schema under the id {id}, unless they use the context of {named}"
+                );
+            }
             framing_encoder(id, &closure, message.as_deref(), form)
         };
         let value = options.value_schema.as_ref().or(options.schema.then_some(&Source::Latest));
         Ok(Self {
             key: options.key_schema.as_ref().map(|source| encoder("key", source, &options.key_message)).transpose()?,
             value: value.map(|source| encoder("value", source, &options.value_message)).transpose()?,
+            has_warned_of_ambiguity: false,
         })
     }
 
@@ -103,12 +114,16 @@ impl RecordEncoder {
     }
 
     /// Replaces a key and a value by their payloads. Null stays null.
-    pub fn encode(&self, key: &mut Option<Bytes>, value: &mut Option<Bytes>) -> Result<(), String> {
+    pub fn encode(&mut self, key: &mut Option<Bytes>, value: &mut Option<Bytes>) -> Result<(), String> {
         for (part, encoder, bytes) in [("key", &self.key, key), ("value", &self.value, value)] {
-            if let Some((encoder, bytes)) = encoder.as_ref().zip(bytes.as_mut()) {
-                let framed = encoder.encode(bytes);
-                *bytes = framed.map_err(|error| format!("the {part} does not fit its schema: {error}"))?.into();
+            let Some((encoder, bytes)) = encoder.as_ref().zip(bytes.as_mut()) else { continue };
+            let framed =
+                encoder.encode(bytes).map_err(|error| format!("the {part} does not fit its schema: {error}"))?;
+            if !self.has_warned_of_ambiguity && encoder.is_ambiguous(bytes, &framed) {
+                self.has_warned_of_ambiguity = true;
+                eprintln!("warning: a {part} is read as plain JSON, and would be another with --standard-json");
             }
+            *bytes = framed.into();
         }
         Ok(())
     }
