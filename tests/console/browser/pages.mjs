@@ -143,6 +143,11 @@ await check(async () => {
       const lines = platform.cli(["consume", "copies", "--json", "--exit-at-end"]).trim().split("\n");
       const [original, copy] = lines.map((line) => JSON.parse(line));
       assert.deepEqual([copy.key, copy.headers, copy.value], ["[1, 2]", original.headers, "2"]);
+
+      await admin.open("topics/copies/records?record=0:0", "café");
+      await admin.submit("Edit a copy", { Key: "[1, 3]" }, "Produce", "at offset 2");
+      await admin.click("Close");
+      assert.match(consume("copies", "%k;"), /\[1, 3\];$/);
     },
 
     async "records are found by key, value, header, offset and time, and paged without a gap"() {

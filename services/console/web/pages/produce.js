@@ -70,6 +70,8 @@ export function produceDialog(view, topic, model) {
           const keepsKey = model && values.keyFormat === keyFormat && values.key === key.replace(/[\r\n]/g, "");
           const keepsValue =
             model && values.valueFormat === valueFormat && values.value === value.replace(/\r\n?/g, "\n");
+          if (model && !keepsKey && values.keyFormat === "schema") requireFirstMessage(model, "key");
+          if (model && !keepsValue && values.valueFormat === "schema") requireFirstMessage(model, "value");
           // An edited part names its schema in its own bytes, and the old header would take precedence.
           const outdated = model ? [!keepsKey && "__key_schema_id", !keepsValue && "__value_schema_id"] : [];
           return send(view, topic, {
@@ -112,6 +114,22 @@ export function resendDialog(view, topic, record) {
       },
     ],
   });
+}
+
+/**
+ * The v3 API writes only the first message of a Protobuf schema.
+ * @param {TopicRecord} record
+ * @param {"key" | "value"} name
+ */
+function requireFirstMessage(record, name) {
+  if (record[name]?.format !== "protobuf") return;
+  const header = record.headers.findLast((it) => it.name === `__${name}_schema_id`);
+  const prefix = atob((header?.value ?? record[name]).base64 ?? "");
+  // The message's indexes follow an id or a GUID. Those of the first are an empty list, or the list [0].
+  const indexes = prefix.slice(prefix[0] === "\0" ? 5 : 17);
+  if (indexes && !indexes.startsWith("\0") && !indexes.startsWith("\x02\0")) {
+    throw new Error(`The ${name} is not its schema's first message. Use highwater produce --${name}-message.`);
+  }
 }
 
 /** @param {Part | null} part */
@@ -166,6 +184,8 @@ function encode(name, format, text) {
   } catch (error) {
     throw new Error(`The ${name} is not JSON: ${error instanceof Error && error.message}`, { cause: error });
   }
+  // With other white space it would be another key.
+  if (name === "key" && format === "json") return encode(name, "string", text);
   const compact = indentJson(text)
     .map(([kind, piece]) => (kind === "plain" ? piece.replace(/\s/g, "") : piece))
     .join("");
