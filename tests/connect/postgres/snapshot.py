@@ -96,4 +96,15 @@ def an_outbox_loses_nothing_while_a_large_table_is_read(it):
     it.expect("outbox", [("c", 1)])
 
 
-CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_while_a_large_table_is_read]
+def a_new_collation_during_the_snapshot_loses_no_row(it):
+    count = 40_000
+    it.sql("CREATE COLLATION numbers (provider = icu, locale = 'en-u-kn-true'); CREATE TABLE t (id text PRIMARY KEY);"
+           f"INSERT INTO t SELECT generate_series(1, {count})")
+    it.start({"snapshot.slice.ms": 0})
+    wait_for("first rows", lambda: "is_hashed" in it.worker.request("GET", "/connectors/db/offsets").text)
+    it.sql("ALTER TABLE t ALTER id TYPE text COLLATE numbers")
+    wait_for("all rows", lambda: len({event["after"]["id"] for event in it.events("t")}) == count)
+
+
+CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_while_a_large_table_is_read,
+          a_new_collation_during_the_snapshot_loses_no_row]

@@ -39,13 +39,15 @@ impl Order {
         Self { columns: if columns.is_empty() { all().collect() } else { columns }, is_hashed }
     }
 
-    /// The order that `bound` is a place in, if the table still has its columns.
+    /// The order that `bound` is a place in, if the table still has its columns with their collations.
     pub fn of_bound(table: &Table, bound: &Bound) -> Option<Self> {
         let column = |name: &String| {
             let index = table.relation.columns.iter().position(|it| it.name == *name)?;
             Some((index, table.definition(index)?.clone()))
         };
-        Some(Self { columns: bound.columns.iter().map(column).collect::<Option<_>>()?, is_hashed: bound.is_hashed })
+        let columns: Vec<_> = bound.columns.iter().map(column).collect::<Option<_>>()?;
+        let sorts_alike = columns.iter().zip(&bound.collations).all(|((_, column), old)| column.collation == *old);
+        sorts_alike.then_some(Self { columns, is_hashed: bound.is_hashed })
     }
 
     /// Whether old rows have the order's columns, which they may not after a change of the replica identity.
@@ -73,6 +75,7 @@ impl Order {
     pub fn bound(&self, values: &[Cell]) -> Bound {
         Bound {
             columns: self.columns.iter().map(|(_, column)| column.attribute.name.clone()).collect(),
+            collations: self.columns.iter().map(|(_, column)| column.collation.clone()).collect(),
             is_hashed: self.is_hashed,
             values: values.iter().map(|value| value.text().unwrap_or_default().to_owned()).collect(),
         }

@@ -49,6 +49,9 @@ pub struct Cursor {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Bound {
     pub columns: Vec<String>,
+    /// The COLLATE clause of each column. The offsets of earlier versions have none.
+    #[serde(default)]
+    pub collations: Vec<String>,
     /// Whether rows are ordered by a hash of the columns. `values` then has the hash.
     pub is_hashed: bool,
     pub values: Vec<String>,
@@ -187,7 +190,8 @@ mod tests {
 
     #[test]
     fn a_change_is_sent_only_if_its_row_was_read_without_it() {
-        let bound = Bound { columns: vec!["id".into()], is_hashed: false, values: vec!["5".into()] };
+        let bound =
+            Bound { columns: vec!["id".into()], collations: Vec::new(), is_hashed: false, values: vec!["5".into()] };
         let mut progress = Progress::default();
         progress.advance(&view("10:10:", 100), Cursor { table: 2, key: Some(bound.clone()) });
         progress.advance(&view("20:20:", 200), Cursor { table: 3, key: None });
