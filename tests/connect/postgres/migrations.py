@@ -174,6 +174,17 @@ def a_wider_selection_needs_a_snapshot(it: Capture) -> None:
     it.expect_warnings("snapshot_needed", {"public.filtered", "public.readded", "public.narrow"})
 
 
+def a_new_snapshot_truncates_no_topic_that_tables_share(it: Capture) -> None:
+    for number in 1, 2:
+        it.sql(f"CREATE TABLE t_{number} {COLUMNS}; INSERT INTO t_{number} VALUES ({number}, 0)")
+    it.start(QUICK | {"snapshot.mode": "when_needed", "transforms": "merge", "transforms.merge.type": "RegexRouter",
+                      "transforms.merge.regex": "(.*)_.", "transforms.merge.replacement": "$1"})
+    it.expect("t", [("r", 1), ("r", 2)])
+    it.sql("ALTER TABLE t_2 ALTER n TYPE int USING 7")
+    it.expect("t", [("r", 1), ("r", 2), ("r", 2)])
+    it.expect_warnings("lost_input", {"public.t_2"})
+
+
 def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
     """Earlier releases listed every table, by a trigger with the publication's name."""
     it.sql(f"CREATE TABLE t {COLUMNS}; CREATE TABLE other {COLUMNS}; INSERT INTO t VALUES (1, 1);"
@@ -193,5 +204,5 @@ def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
 CHECKS = [unlogged_changes_are_reported_and_repaired, keys_and_filters_follow_the_table_as_of_the_change,
           a_renamed_table_keeps_its_filters, exclusions_cover_partitions_or_are_rejected,
           a_new_connector_rejects_keys_that_are_not_logged, an_owner_without_the_trigger_captures_later_tables,
-          a_wider_selection_needs_a_snapshot,
+          a_wider_selection_needs_a_snapshot, a_new_snapshot_truncates_no_topic_that_tables_share,
           the_snapshot_has_only_what_is_published_and_granted, a_publication_that_lists_all_tables_is_narrowed]

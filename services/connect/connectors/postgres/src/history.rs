@@ -204,7 +204,8 @@ impl History {
         warnings.retain(WarningKind::SnapshotNeeded, |name| reasons.contains_key(name));
 
         for (name, reason) in &reasons {
-            let remedy = "Set snapshot.mode=when_needed, which reads only such tables again.";
+            let remedy = "Set snapshot.mode=when_needed, which reads only such tables again, if \
+                          snapshot.include.collection.list allows them.";
             let message = format!("Table {name} needs a new snapshot, since {reason}. {remedy}");
             warnings.raise(WarningKind::SnapshotNeeded, name, message);
         }

@@ -249,6 +249,14 @@ impl Settings {
         self.tables.exclude.iter().any(|pattern| pattern.matches(table))
     }
 
+    /// Whether a transform would drop a table's truncation, or could send it to a topic that other tables share.
+    pub fn diverts_truncations(&self) -> bool {
+        let properties = self.config.properties();
+        let aliases = properties.get("transforms").into_iter().flat_map(|list| list.split(','));
+        let mut classes = aliases.filter_map(|alias| properties.get(&format!("transforms.{}.type", alias.trim())));
+        classes.any(|class| ["Router", "ExtractNewRecordState"].iter().any(|end| class.trim().ends_with(end)))
+    }
+
     pub fn skips(&self, operation: &str) -> bool {
         self.skipped.iter().any(|skipped| skipped == operation)
     }

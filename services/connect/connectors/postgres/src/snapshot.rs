@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Data, Error, ErrorKind, Result};
+use highwater_connect_api::{Data, Error, ErrorKind, Result, WarningKind};
 use highwater_connect_net::postgres::quote;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -158,17 +158,25 @@ impl Slice {
         }
         let table = Table::new(&relation, description, shared);
         if is_outdated && progress.is_repeat && !shared.settings.skips("t") {
-            let at = self.provenance("true");
-            batch.records.push(shared.envelopes.change(
-                &table,
-                "t",
-                Data::NULL,
-                [Value::Null, Value::Null],
-                &at,
-                Value::Null,
-            ));
+            self.truncate(&table, shared, batch);
         }
         Ok((table, restriction.rows))
+    }
+
+    fn truncate(&self, table: &Table, shared: &Shared, batch: &mut Batch) {
+        if shared.settings.diverts_truncations() {
+            let name = table.name();
+            let message = format_args!(
+                "Table {name} is read again without a truncation, which a transform would drop or reroute. A copy \
+                 keeps any rows that the migration has removed."
+            );
+            shared.context.warnings.raise(WarningKind::LostInput, &name, message);
+            return;
+        }
+
+        let provenance = self.provenance("true");
+        let rows = [Value::Null, Value::Null];
+        batch.records.push(shared.envelopes.change(table, "t", Data::NULL, rows, &provenance, Value::Null));
     }
 
     async fn start(
