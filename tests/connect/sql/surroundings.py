@@ -157,8 +157,22 @@ def an_excluded_table_is_not_read_through_its_partitions(it: Setting) -> None:
     wait_for("warning", lambda: "table.blacklist matches no table" in str(it.worker.status("vault")))
 
 
+def a_wait_for_a_lock_is_reported(it: Setting) -> None:
+    it.create_events("guarded")
+    with it.session() as holder:
+        holder.execute("LOCK guarded")
+        it.write("guarded", [(None, {"note": "last"})])
+        it.sink("guarded", SCHEMALESS)
+        it.source("reader", {"mode": "timestamp", "timestamp.column.name": "at", "table.whitelist": "guarded",
+                             "topic.prefix": "read."})
+        wait_for("warnings", lambda: warnings(it, "guarded") == warnings(it, "reader") == ["stalled_input"])
+    it.read_until("read.guarded", "last")
+    wait_for("their end", lambda: not warnings(it, "guarded") + warnings(it, "reader"))
+
+
 POSTGRES_ONLY = [a_pooled_connection_keeps_no_state, a_standby_awaits_the_primary_and_claims_no_more,
-                 a_server_west_of_utc_loses_no_late_row, an_excluded_table_is_not_read_through_its_partitions]
+                 a_server_west_of_utc_loses_no_late_row, an_excluded_table_is_not_read_through_its_partitions,
+                 a_wait_for_a_lock_is_reported]
 CHECKS = [a_recreated_topic_is_read_from_its_start, children_wait_for_their_parents,
           an_upsert_overwrites_no_row_with_another_key, a_counter_that_starts_again_is_reported,
           a_copy_follows_captured_migrations, a_float_keeps_all_its_digits, *POSTGRES_ONLY]

@@ -10,9 +10,11 @@ pub mod mock;
 mod path;
 pub mod postgres;
 mod socket;
+mod stall;
 mod tls;
 
 pub use self::authorization::{Authorization, Grant};
 pub use self::path::allowed_path;
 pub use self::socket::{Stream, connect, resolve};
+pub use self::stall::warn_while_stalled;
 pub use self::tls::Tls;

@@ -7,6 +7,7 @@ use highwater_connect_api::{
     Committed, Context, Error, ErrorKind, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffset,
     SourceOffsets, WarningKind,
 };
+use highwater_connect_net::warn_while_stalled;
 use tokio::time::{Instant, sleep};
 
 use crate::connection::Connection;
@@ -362,7 +363,9 @@ impl Shared {
         }
 
         let settings = &self.settings;
-        let confirmed = slot.ensure(&mut replication, settings).await?;
+        let message = "The new slot waits for all open transactions to end. Look for an old one in pg_stat_activity.";
+        let created = slot.ensure(&mut replication, settings);
+        let confirmed = warn_while_stalled(&self.context.warnings, &settings.slot, message, created).await?;
         offset.resume = offset.resume.max(confirmed);
         let replication = Replication::start(replication, settings, &self.publications.names, offset.resume).await?;
         let stream = Stream::new(replication, &offset);

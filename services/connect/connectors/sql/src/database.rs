@@ -7,7 +7,8 @@ mod postgres;
 
 use std::time::Duration;
 
-use highwater_connect_api::{Context, Error, ErrorKind, Result};
+use highwater_connect_api::{Context, Error, ErrorKind, Result, Warnings};
+use highwater_connect_net::warn_while_stalled;
 
 use self::mysql::MySql;
 use self::postgres::Postgres;
@@ -22,8 +23,14 @@ pub const READER_NAME: &str = "highwater-connect-sql-source";
 /// A session.
 pub struct Connection {
     driver: Driver,
-    /// The server, for messages.
-    server: String,
+    server: Server,
+}
+
+/// The other end of a session, for errors and warnings.
+#[derive(Clone)]
+struct Server {
+    name: String,
+    warnings: Warnings,
 }
 
 enum Driver {
@@ -90,7 +97,8 @@ pub enum Row {
 /// The rows of a query. The server sends them no faster than they are taken.
 pub struct Rows<'a> {
     stream: RowStream<'a>,
-    server: &'a str,
+    server: &'a Server,
+    has_begun: bool,
 }
 
 enum RowStream<'a> {
@@ -108,7 +116,8 @@ impl Connection {
             }
             Dialect::MySql => ("MySQL", Driver::MySql(MySql::open(&url, &context.access, purpose).await?)),
         };
-        Ok(Self { driver, server: format!("{product} at {}:{}", url.host, url.port) })
+        let name = format!("{product} at {}:{}", url.host, url.port);
+        Ok(Self { driver, server: Server { name, warnings: context.warnings.clone() } })
     }
 
     pub fn dialect(&self) -> Dialect {
@@ -137,8 +146,8 @@ impl Connection {
     /// Runs statements that are separated by semicolons, up to the first that fails.
     pub async fn execute(&mut self, statements: &str) -> Result<()> {
         match &mut self.driver {
-            Driver::Postgres(postgres) => respond(&self.server, postgres.execute(statements)).await,
-            Driver::MySql(mysql) => respond(&self.server, mysql.execute(statements)).await,
+            Driver::Postgres(postgres) => self.server.respond(postgres.execute(statements)).await,
+            Driver::MySql(mysql) => self.server.respond(mysql.execute(statements)).await,
         }
     }
 
@@ -176,7 +185,7 @@ impl Connection {
         let row = match &self.driver {
             Driver::Postgres(postgres) => {
                 let query = list(|sign| format!("extract(timezone FROM now() {sign} interval '2 hours')::int"));
-                Some(Row::Postgres(respond(&self.server, postgres.query_without_setup(&query)).await?))
+                Some(Row::Postgres(self.server.respond(postgres.query_without_setup(&query)).await?))
             }
             Driver::MySql(_) => {
                 let query = list(|sign| {
@@ -205,31 +214,35 @@ impl Connection {
             }
             Ok(all)
         };
-        tokio::time::timeout(RESPONSE_TIMEOUT, collect).await.unwrap_or_else(|_| Err(locate(&server, timed_out())))
+        server.wait_for(collect).await?
     }
 
     /// Starts a query.
     pub async fn stream(&mut self, query: &str) -> Result<Rows<'_>> {
         let stream = match &mut self.driver {
-            Driver::Postgres(postgres) => postgres.stream(query).await.map(RowStream::Postgres),
-            Driver::MySql(mysql) => mysql.stream(query).await.map(RowStream::MySql),
+            Driver::Postgres(postgres) => self.server.watch(postgres.stream(query)).await.map(RowStream::Postgres),
+            Driver::MySql(mysql) => self.server.watch(mysql.stream(query)).await.map(RowStream::MySql),
         };
-        Ok(Rows { stream: stream.map_err(|error| locate(&self.server, error))?, server: &self.server })
+        Ok(Rows {
+            stream: stream.map_err(|error| locate(&self.server.name, error))?,
+            server: &self.server,
+            has_begun: false,
+        })
     }
 
     /// The columns of a table or view, if it exists.
     pub async fn describe_table(&mut self, table: &TableName) -> Result<Option<Vec<Column>>> {
         match &mut self.driver {
-            Driver::Postgres(postgres) => respond(&self.server, postgres.describe_table(table)).await,
-            Driver::MySql(mysql) => respond(&self.server, mysql.describe_table(table)).await,
+            Driver::Postgres(postgres) => self.server.respond(postgres.describe_table(table)).await,
+            Driver::MySql(mysql) => self.server.respond(mysql.describe_table(table)).await,
         }
     }
 
     /// The columns of what can follow `FROM`. All are nullable, since outer joins hide which are not.
     pub async fn describe(&mut self, relation: &str) -> Result<Vec<Column>> {
         match &mut self.driver {
-            Driver::Postgres(postgres) => respond(&self.server, postgres.describe(relation)).await,
-            Driver::MySql(mysql) => respond(&self.server, mysql.describe(relation)).await,
+            Driver::Postgres(postgres) => self.server.respond(postgres.describe(relation)).await,
+            Driver::MySql(mysql) => self.server.respond(mysql.describe(relation)).await,
         }
     }
 
@@ -237,7 +250,7 @@ impl Connection {
     pub async fn check_transactional(&mut self, table: &TableName) -> Result<()> {
         match &mut self.driver {
             Driver::Postgres(_) => Ok(()),
-            Driver::MySql(mysql) => respond(&self.server, mysql.check_transactional(table)).await,
+            Driver::MySql(mysql) => self.server.respond(mysql.check_transactional(table)).await,
         }
     }
 }
@@ -266,11 +279,16 @@ pub fn find_column(columns: &[Column], name: &str) -> Option<usize> {
 
 impl Rows<'_> {
     pub async fn next(&mut self) -> Result<Option<Row>> {
-        let next = match &mut self.stream {
-            RowStream::Postgres(rows) => postgres::next(rows).await,
-            RowStream::MySql(rows) => mysql::next(rows).await,
+        let next = async {
+            match &mut self.stream {
+                RowStream::Postgres(rows) => postgres::next(rows).await,
+                RowStream::MySql(rows) => mysql::next(rows).await,
+            }
         };
-        next.map_err(|error| locate(self.server, error))
+        // A query waits for its locks before its first row.
+        let next = if self.has_begun { next.await } else { self.server.watch(next).await };
+        self.has_begun = true;
+        next.map_err(|error| locate(&self.server.name, error))
     }
 }
 
@@ -297,13 +315,22 @@ impl Row {
     }
 }
 
-async fn respond<T>(server: &str, response: impl Future<Output = Result<T>>) -> Result<T> {
-    let result = tokio::time::timeout(RESPONSE_TIMEOUT, response).await.unwrap_or_else(|_| Err(timed_out()));
-    result.map_err(|error| locate(server, error))
-}
+impl Server {
+    async fn respond<T>(&self, response: impl Future<Output = Result<T>>) -> Result<T> {
+        self.wait_for(response).await?.map_err(|error| locate(&self.name, error))
+    }
 
-fn timed_out() -> Error {
-    Error::unavailable(format_args!("no response within {RESPONSE_TIMEOUT:?}"))
+    async fn wait_for<T>(&self, response: impl Future<Output = T>) -> Result<T> {
+        let bounded = tokio::time::timeout(RESPONSE_TIMEOUT, response);
+        let timed_out =
+            |_| locate(&self.name, Error::unavailable(format_args!("no response within {RESPONSE_TIMEOUT:?}")));
+        self.watch(bounded).await.map_err(timed_out)
+    }
+
+    async fn watch<T>(&self, response: impl Future<Output = T>) -> T {
+        let message = "a statement has no response yet. Look for a session that holds a lock on its table.";
+        warn_while_stalled(&self.warnings, &self.name, message, response).await
+    }
 }
 
 /// Names the server, and gives an outage its remedy.
