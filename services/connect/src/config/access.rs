@@ -13,6 +13,8 @@ use crate::providers::{Providers, real_paths};
 
 /// The worker's environment, and the default data directory of a broker that was started in the same folder.
 const ALWAYS_PROTECTED: [&str; 2] = ["/proc", "highwater-data"];
+/// The variables that name the files with which a pod proves its role.
+const TOKEN_FILE_VARIABLES: [&str; 2] = ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"];
 
 /// The limits of connectors from the REST API, which are also applied to `providers`. `worker` and `connectors` are
 /// the unresolved contents of the operator's `files`.
@@ -66,7 +68,7 @@ fn stores(config: &Properties) -> Vec<PathBuf> {
     paths
 }
 
-/// The programs and the state of this installation.
+/// The programs, the state and the tokens of this installation.
 fn installation(keys: &Config) -> Vec<PathBuf> {
     let programs = std::env::current_exe().into_iter().flat_map(|own| [own.with_file_name("highwater"), own]);
     let state = standalone::offsets_file(keys).into_iter().flat_map(|file| [standalone::id_file(file), file.into()]);
@@ -76,6 +78,7 @@ fn installation(keys: &Config) -> Vec<PathBuf> {
         .map(PathBuf::from)
         .chain(programs)
         .chain(state)
+        .chain(TOKEN_FILE_VARIABLES.iter().filter_map(std::env::var_os).map(PathBuf::from))
         .collect()
 }
 

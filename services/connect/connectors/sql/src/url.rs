@@ -98,9 +98,19 @@ impl Tls {
             key_password: parameters.remove("sslpassword"),
         };
         let is_about_security = |name: &&String| {
-            ["ssl", "keystore", "truststore", "socketfactory", "channelbinding", "gssenc", "unixsocket", "localsocket"]
-                .iter()
-                .any(|word| name.contains(word))
+            [
+                "ssl",
+                "keystore",
+                "truststore",
+                "socketfactory",
+                "channelbinding",
+                "gssenc",
+                "requireauth",
+                "unixsocket",
+                "localsocket",
+            ]
+            .iter()
+            .any(|word| name.contains(word))
         };
         match parameters.keys().find(is_about_security) {
             Some(name) => Err(format!(

@@ -255,11 +255,10 @@ impl Settings {
 
     /// Whether a field of a value is written.
     pub fn includes(&self, topic: &str, field: &str) -> bool {
-        let is_for_topic = |entry: &&String| entry.split_once(':').is_none_or(|(own, _)| own == topic);
-        let is_field = |entry: &String| entry.split_once(':').map_or(entry.as_str(), |(_, name)| name) == field;
-        let mut included = self.included.iter().filter(is_for_topic).peekable();
-        (included.peek().is_none() || included.any(is_field))
-            && !self.excluded.iter().filter(is_for_topic).any(is_field)
+        let mut included = fields_for(&self.included, topic).peekable();
+        let is_included = included.peek().is_none() || included.any(|name| name == field);
+        // A field finds its column in any case, so the column's spelling must exclude it too.
+        is_included && !fields_for(&self.excluded, topic).any(|name| name.eq_ignore_ascii_case(field))
     }
 
     fn format_of(&self, topic: &str) -> &Format {
@@ -308,6 +307,14 @@ fn action(config: &Config) -> Action {
         "update" => Action::Update,
         _ => Action::Insert,
     }
+}
+
+/// The fields that a list of `FIELD` and `TOPIC:FIELD` has for a topic.
+fn fields_for<'a>(entries: &'a [String], topic: &'a str) -> impl Iterator<Item = &'a str> {
+    entries.iter().filter_map(move |entry| match entry.split_once(':') {
+        Some((own, field)) => (own == topic).then_some(field),
+        None => Some(entry.as_str()),
+    })
 }
 
 fn foreign_key_wait(config: &Config) -> Duration {

@@ -356,3 +356,9 @@ fn fields_that_are_only_a_part_of_the_captured_key_are_noticed() {
         assert_eq!(change.omitted_key_field(&record), expected);
     }
 }
+
+#[test]
+fn a_field_is_excluded_by_its_columns_spelling() {
+    let scripts = run(&[("field.exclude.list", "v")], &[record(1, r#"{"id":1,"V":"hidden"}"#)]).unwrap();
+    assert_eq!(scripts, ["INSERT INTO t (id) VALUES ('1')"]);
+}
