@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //! * A schema is called unknown only by a state that has every write from before the batch arrived.
-//! * A shard never runs a JSON Schema check, since that library may backtrack or panic.
+//! * A shard never runs a JSON Schema check, since that library may backtrack or panic. Nor does it check large payloads.
 
 mod json_size;
 mod lookup;
@@ -32,6 +32,9 @@ use crate::state::State;
 /// is full it starts again, empty.
 const ACCEPTED_MAX: usize = 10_000;
 const TEXT_BYTES_MAX: usize = 16 << 20;
+/// The largest payload that a shard checks itself, and the most bytes of one batch. Its other topics wait meanwhile.
+const SHARD_PAYLOAD_BYTES_MAX: usize = 64 << 10;
+const SHARD_BATCH_BYTES_MAX: usize = 2 << 20;
 
 /// The schemas that each topic has accepted so far. A copy shares the tables of the topics.
 #[derive(Clone, Debug, Default)]
@@ -126,6 +129,7 @@ impl RecordValidator for Validator {
         let table = self.topics.get(&(Arc::clone(&batch.topic), batch.rules)).map_or(&empty, |table| table);
         // Nearly all records of a batch have the same schemas.
         let mut passed = [None; 2];
+        let mut checked_bytes = 0;
         judge(batch, |field| {
             if passed[field.part as usize] == Some(field.framed.schema) {
                 return Ok(());
@@ -135,7 +139,11 @@ impl RecordValidator for Validator {
             }
             match field.find(table)? {
                 (Payload::Unchecked, _) => Ok(()),
-                (Payload::Checked(codec), payload) => field.check(&**codec, payload),
+                (Payload::Checked(codec), payload) => {
+                    checked_bytes += payload.len();
+                    let is_small = payload.len() <= SHARD_PAYLOAD_BYTES_MAX && checked_bytes <= SHARD_BATCH_BYTES_MAX;
+                    if is_small { field.check(&**codec, payload) } else { Err(Problem::Unknown) }
+                }
                 (Payload::CheckedByRegistry(_), _) => Err(Problem::Unknown),
             }
         })

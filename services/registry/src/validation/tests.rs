@@ -118,6 +118,20 @@ fn the_payload_is_checked_on_request() {
 }
 
 #[test]
+fn a_shard_leaves_large_payloads_and_batches_to_the_registry() {
+    for (fields, records, expected) in
+        [(30_000, 1, Verdict::Valid), (40_000, 1, Verdict::Unknown), (30_000, 36, Verdict::Unknown)]
+    {
+        let record = value(framed(3, &[vec![0], [8, 1].repeat(fields)].concat()));
+        let batch = batch("t", values(TopicName, true), &vec![record; records]);
+
+        let mut validator = Validator::default();
+        assert_eq!(validator.learn(&batch, &state(), &mut Cache::default(), true), Verdict::Valid);
+        assert_eq!(validator.validate(&batch), expected);
+    }
+}
+
+#[test]
 fn json_that_would_fill_the_memory_is_rejected_before_it_is_parsed() {
     let objects = format!("[{}0]", r#"{"k":0},"#.repeat(200_000));
     let check = |text: &str, expected| check("t", values(TopicName, true), value(framed(4, text.as_bytes())), expected);
