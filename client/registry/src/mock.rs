@@ -1,6 +1,6 @@
 //! A registry in memory, with the requests that a [`Format`](crate::Format) makes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use highwater_formats::ParsedSchema;
@@ -50,6 +50,10 @@ impl Versions {
         match (method, &segments[..]) {
             (Method::Post, ["subjects", subject, "versions"]) => self.register(decode(subject)?, canonical(body)?),
             (Method::Post, ["subjects", subject]) => self.look_up(&decode(subject)?, &canonical(body)?),
+            (Method::Get, ["subjects"]) => Ok(json!(BTreeSet::from_iter(self.0.iter().map(|known| &known.subject)))),
+            (Method::Get, ["subjects", subject, "versions", "latest"]) => {
+                self.latest(&decode(subject)?).map(|version| json!(version)).ok_or_else(not_found)
+            }
             (Method::Get, ["schemas", "ids" | "guids", id]) => self.schema(id),
             _ => Err(Rejection(NO_ROUTE, format!("a mock registry does not support {method} {target}"))),
         }
@@ -60,7 +64,7 @@ impl Versions {
             return Ok(existing);
         }
 
-        let latest = self.0.iter().rfind(|known| known.subject == subject);
+        let latest = self.latest(&subject);
         if let Some(latest) = latest
             && let Some(reason) = parse(&definition)?.check_reads(&parse(&latest.definition)?).first()
         {
@@ -77,6 +81,10 @@ impl Versions {
         };
         self.0.push(SubjectVersion { subject, version, id, definition });
         Ok(json!({"id": id, "version": version}))
+    }
+
+    fn latest(&self, subject: &str) -> Option<&SubjectVersion> {
+        self.0.iter().rfind(|known| known.subject == subject)
     }
 
     fn look_up(&self, subject: &str, definition: &Definition) -> Result<Value, Rejection> {

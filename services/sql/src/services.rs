@@ -74,6 +74,17 @@ impl Registry for Remote {
     }
 
     fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32, SerdeError> {
+        // If the subjects cannot be listed, the registration reports why.
+        if self.latest(subject).is_ok_and(|id| id.is_none())
+            && let Ok(subjects) = self.0.client().subjects(false)
+            && let Some(other) = subjects.iter().find(|other| is_in_other_context(other, subject))
+        {
+            return Err(SerdeError::transient(format_args!(
+                "a new subject {subject} would hide the schemas of {other} from readers. Give VALUE_SCHEMA_ID or \
+                 KEY_SCHEMA_ID, or register {subject} yourself if the two belong to different topics"
+            )));
+        }
+
         let definition = Definition { schema_type: schema.kind(), text: schema.canonical(), references: Vec::new() };
         let id = self.0.client().register(subject, &definition, false);
         id.map_err(|error| {
@@ -91,6 +102,29 @@ fn explain(error: &RegistryError) -> String {
     error.to_string()
 }
 
+/// Whether `qualified` is `:.CONTEXT:` followed by `subject`.
+fn is_in_other_context(qualified: &str, subject: &str) -> bool {
+    qualified.strip_prefix(":.").and_then(|rest| rest.split_once(':')).is_some_and(|(_, name)| name == subject)
+}
+
 fn is_missing(error: &RegistryError) -> bool {
     error.code().is_some_and(|code| NOT_FOUND.contains(&code.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_formats::SchemaType;
+
+    use super::*;
+
+    /// One INSERT registered the same id in the default context, and older records were then read with its schema.
+    #[test]
+    fn no_subject_is_created_that_hides_one_of_another_context() {
+        let registry = Remote(highwater_registry_serdes::Registry::mock());
+        let schema = ParsedSchema::parse(SchemaType::Avro, r#""int""#, &[]).unwrap();
+        registry.register(":.eu:orders-value", &schema).unwrap();
+
+        assert!(registry.register("orders-value", &schema).unwrap_err().to_string().contains(":.eu:orders-value"));
+        assert!(registry.register("orders-key", &schema).is_ok());
+    }
 }
