@@ -106,6 +106,20 @@ def a_renamed_table_keeps_its_filters(it: Capture) -> None:
         assert json.loads(message.value())["after"] == {"id": number}, message.value()
 
 
+def an_unidentified_column_may_be_an_excluded_one(it: Capture) -> None:
+    """With an administrator's publication there is no trigger."""
+    it.sql(f"CREATE TABLE t {COLUMNS}; INSERT INTO t VALUES (1, 1, 'hidden');"
+           "CREATE PUBLICATION dbz_publication FOR TABLE t")
+    it.start({"column.exclude.list": "public.t.note"})
+    it.expect("t", [("r", 1)])
+    it.stop()
+    it.sql("ALTER TABLE t RENAME note TO old; UPDATE t SET n = 2; ALTER TABLE t DROP old")
+    it.resume()
+    it.expect("t", [("r", 1), ("u", 1)])
+    assert rows_in_topic(it, "t") == [{"id": 1, "n": 2}]
+    it.expect_warnings("snapshot_needed", {"public.t"})
+
+
 def exclusions_cover_partitions_or_are_rejected(it: Capture) -> None:
     it.sql(f"CREATE TABLE t {COLUMNS} PARTITION BY LIST (id); CREATE TABLE t_1 PARTITION OF t FOR VALUES IN (1);"
            "INSERT INTO t VALUES (1, 1, 'hidden')")
@@ -204,5 +218,6 @@ def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
 CHECKS = [unlogged_changes_are_reported_and_repaired, keys_and_filters_follow_the_table_as_of_the_change,
           a_renamed_table_keeps_its_filters, exclusions_cover_partitions_or_are_rejected,
           a_new_connector_rejects_keys_that_are_not_logged, an_owner_without_the_trigger_captures_later_tables,
+          an_unidentified_column_may_be_an_excluded_one,
           a_wider_selection_needs_a_snapshot, a_new_snapshot_truncates_no_topic_that_tables_share,
           the_snapshot_has_only_what_is_published_and_granted, a_publication_that_lists_all_tables_is_narrowed]

@@ -270,7 +270,7 @@ impl Entry {
     }
 
     /// The numbers of the columns of `shape` that the filter excludes, under their present or former names.
-    fn excluded_columns(&self, shape: &Shape, filter: &Filter) -> Vec<i16> {
+    pub fn excluded_columns(&self, shape: &Shape, filter: &Filter) -> Vec<i16> {
         let mut table_names = self.table_names();
         table_names.push(shape.qualified_name());
         table_names.extend(self.ancestors.iter().chain(&shape.ancestors).cloned());

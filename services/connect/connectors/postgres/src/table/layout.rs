@@ -78,7 +78,13 @@ impl<'a> Layout<'a> {
 
     /// Whether the filters allow a column. A rename neither reveals nor removes one.
     pub fn is_captured(&self, index: usize) -> bool {
-        self.settings.columns.allows_column(&self.filtered_names, self.names(index))
+        let filter = &self.settings.columns;
+        // A column that cannot be identified may be an excluded one under another name.
+        let has_exclusions = |entry: &Entry| !entry.excluded_columns(&entry.shape, filter).is_empty();
+        if self.number(index).is_none() && self.entry.is_some_and(has_exclusions) {
+            return false;
+        }
+        filter.allows_column(&self.filtered_names, self.names(index))
     }
 
     /// The places of the key's columns in a row.
