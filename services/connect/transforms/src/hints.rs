@@ -1,4 +1,4 @@
-//! Keeps the `__highwater.*` headers of change data capture true to a transformed record.
+//! Keeps the headers of change data capture true to a transformed record.
 //!
 //! They have entries by the names of fields, and `__highwater.exact` has values. Such an entry would reveal a field that
 //! is masked or removed, and the SQL sink would write it in place of one that is converted.
@@ -6,18 +6,21 @@
 use std::collections::BTreeMap;
 
 use highwater_connect_api::model::{Kind, Value};
-use highwater_connect_api::{Record, Result, Setup, Side, Transform, WarningKind, Warnings};
+use highwater_connect_api::{Data, Record, Result, Setup, Side, Transform, WarningKind, Warnings};
 use serde_json::Value as Json;
 
 const COLUMNS: &str = "__highwater.columns";
 const EXACT: &str = "__highwater.exact";
 const UNCHANGED: &str = "__highwater.unchanged";
+/// The other key of a row whose key has changed.
+const OTHER_KEYS: [&str; 2] = ["__debezium.oldkey", "__debezium.newkey"];
 
 /// A transform that changes fields, and the headers with them.
 pub(crate) struct WithHints {
     inner: Box<dyn Transform>,
     /// Those of `ReplaceField$Value`.
     renames: BTreeMap<String, String>,
+    side: Side,
     warnings: Warnings,
 }
 
@@ -26,7 +29,22 @@ impl WithHints {
         let list = setup.config.properties().get("renames").filter(|_| setup.side == Side::Value);
         let pairs = list.into_iter().flat_map(|list| list.split(',')).filter_map(|pair| pair.trim().split_once(':'));
         let renames = pairs.map(|(old, new)| (old.to_owned(), new.to_owned())).collect();
-        Box::new(Self { inner, renames, warnings: setup.warnings.clone() })
+        Box::new(Self { inner, renames, side: setup.side, warnings: setup.warnings.clone() })
+    }
+
+    /// Masks, removes or renames the same fields in a header's key as in the record's.
+    fn transform_other_key(&mut self, record: &mut Record) -> Result<()> {
+        let is_struct = |key: &Data| matches!(key.value, Value::Struct(_));
+        for header in &mut record.headers {
+            if OTHER_KEYS.contains(&header.key.as_str()) && is_struct(&header.data) {
+                let carrier = Record::new(record.topic.clone(), header.data.clone(), Data::NULL);
+                // The SQL sink finds an extracted field by its name.
+                if let Some(result) = self.inner.apply(carrier)?.filter(|result| is_struct(&result.key)) {
+                    header.data = result.key;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The name under which a field has kept its value, if it has.
@@ -65,6 +83,10 @@ impl WithHints {
 impl Transform for WithHints {
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
         remove_constants(&mut record);
+        if self.side == Side::Key {
+            self.transform_other_key(&mut record)?;
+        }
+
         let is_hint = |key: &str| key == EXACT || key == UNCHANGED;
         if !record.headers.iter().any(|header| is_hint(&header.key)) {
             return self.inner.apply(record);

@@ -242,3 +242,13 @@ fn the_constant_of_an_added_column_does_not_pass_a_mask() {
     let result = create("MaskField$Value", &[("fields", "a")]).unwrap().apply(record).unwrap().unwrap();
     assert_eq!(result.headers[0].data, text(r#"{"table":7}"#));
 }
+
+#[test]
+fn the_old_key_in_a_header_is_masked_with_the_key() {
+    let key = |number| row(vec![("a", Kind::Int8, Value::Int8(number))]);
+    let mut record = Record::new("t".into(), key(1), Data::NULL);
+    record.headers.push(Header { key: "__debezium.oldkey".to_owned(), data: key(2) });
+
+    let result = create("MaskField$Key", &[("fields", "a")]).unwrap().apply(record).unwrap().unwrap();
+    assert_eq!(result.headers[0].data.value, key(0).value);
+}
