@@ -29,6 +29,7 @@ def a_recreated_topic_is_read_from_its_start(it: Setting) -> None:
     it.write("reborn", [(None, {"n": n}) for n in (2, 3, 4)])
     it.worker.call("PUT", "/connectors/reborn/resume")
     it.expect("SELECT n FROM reborn ORDER BY n", [(1,), (2,), (3,), (4,)])
+    wait_for("warning", lambda: "lost_input" in warnings(it, "reborn"))
 
 
 def children_wait_for_their_parents(it: Setting) -> None:

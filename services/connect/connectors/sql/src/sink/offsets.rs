@@ -6,7 +6,7 @@
 //! * Rows are never deleted, so an epoch never repeats.
 //! * An offset counts only for the topic whose id is beside it. One without an id is adopted at the next takeover.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::PartitionIndex;
 use highwater_connect_api::{
@@ -65,6 +65,10 @@ impl OffsetTable {
         }
         let has_topic_ids = self.create(connection).await?;
         self.begin(connection).await?;
+        if has_topic_ids {
+            self.report_recreated(connection, partitions, topic_ids).await?;
+        }
+
         let mut statements = vec![self.fence(partitions.iter())];
         for partition in partitions.iter().filter(|_| has_topic_ids) {
             statements.extend(topic_ids.get(&partition.topic).map(|id| self.bind(partition, Some(id))));
@@ -123,6 +127,26 @@ impl OffsetTable {
         }
         self.begin(connection).await?;
         self.end(connection, &format!("{statements}; COMMIT")).await
+    }
+
+    async fn report_recreated(
+        &self,
+        connection: &mut Connection,
+        partitions: &[TopicPartition],
+        topic_ids: &TopicIds,
+    ) -> Result<()> {
+        let names = partitions.iter().map(|partition| (partition.topic.as_str(), i64::from(partition.index.0)));
+        let opened: BTreeSet<_> = names.collect();
+        let query = format!("SELECT topic, topic_id, partition_id FROM {} WHERE {}", self.table, self.is_own());
+        for row in connection.query(&query).await? {
+            let Some((topic, stored_id)) = row.text(0).zip(row.text(1)) else { continue };
+            let is_opened = row.integer(2).is_some_and(|index| opened.contains(&(topic, index)));
+            if is_opened && topic_ids.get(topic).is_some_and(|id| id != stored_id) {
+                let message = format_args!("topic {topic} was deleted and created again; any unread records are lost");
+                self.warnings.raise(WarningKind::LostInput, topic, message);
+            }
+        }
+        Ok(())
     }
 
     /// Creates or extends the table, and returns whether it has the column of topic ids.
