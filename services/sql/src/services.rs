@@ -96,8 +96,10 @@ impl Registry for Remote {
 /// An error of the registry, with advice if it has not accepted the credentials.
 fn explain(error: &RegistryError) -> String {
     if *error == RegistryError::Status(401) || error.code().is_some_and(|code| code.status() == 401) {
-        let advice = "Credentials go only to https or loopback, and a registry with users of its own needs";
-        return format!("{error}. {advice} {REGISTRY_AS_CALLER}=false");
+        return format!(
+            "{error}. Persistent queries need ksql.schema.registry.basic.auth.user.info. Statements send their \
+             caller's credentials, only to https or loopback, unless {REGISTRY_AS_CALLER}=false"
+        );
     }
     error.to_string()
 }
