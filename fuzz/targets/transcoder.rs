@@ -10,7 +10,7 @@ use libfuzzer_sys::fuzz_target;
 
 /// Used where the input has no valid schema, so that payloads are explored from the start.
 const SCHEMAS: [(SchemaType, &str); 2] = [
-    (SchemaType::Protobuf, include_str!("../../services/formats/src/protobuf/everything.proto")),
+    (SchemaType::Protobuf, include_str!("../../lib/formats/src/protobuf/everything.proto")),
     (
         SchemaType::Avro,
         r#"{"type": "record", "name": "R", "fields": [{"name": "a", "type": ["null", "bytes", "double", "R",

@@ -1,1 +1,1 @@
-//! Like `core/features`, for the libraries that the core does not depend on. This crate has no code.
+//! Like `lib/features`, for the libraries that the core does not depend on. This crate has no code.

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-TABLE = Path(__file__).parents[3] / "services/formats/src/protobuf/compatibility/pairs.txt"
+TABLE = Path(__file__).parents[3] / "lib/formats/src/protobuf/compatibility/pairs.txt"
 INTEGERS = ["int32", "int64", "uint32", "uint64", "sint32", "sint64", "fixed32", "fixed64", "sfixed32", "sfixed64"]
 KEYS = [*INTEGERS, "bool", "string"]
 TYPES = [*KEYS, "bytes", "float", "double", "A", "B", "M", "E", "F"]
