@@ -46,7 +46,6 @@ mod connector;
 mod halves;
 pub mod keys;
 mod socket;
-pub mod tls;
 #[cfg(not(madsim))]
 mod typed;
 
@@ -59,6 +58,9 @@ use highwater_client_machine::{
     Address, CallError, Client, ClientConfig, Command, Completion, Effect, Input, Operation, Output, ProducerHandle,
     Target, TopicPartition,
 };
+#[doc(inline)]
+pub use highwater_tls as tls;
+
 pub use highwater_serdes::{AsJson, Data, Json, Serde, SerdeError, Topic, Writable};
 use highwater_wire::{AnyRequest, DecodeError, RequestMessage};
 use tokio::sync::mpsc;

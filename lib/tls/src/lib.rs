@@ -7,6 +7,8 @@
 //! Deliberately absent: session resumption (every connection is verified against the current truststore), OCSP, and
 //! downloading CRLs.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
 mod certificate;
 mod ec_key;
 mod explain;
