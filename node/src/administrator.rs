@@ -11,10 +11,9 @@ use std::path::Path;
 use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::controller::META_FILE;
-use highwater_environment::entropy;
-use highwater_environment::properties;
 use highwater_security::Secret;
 use highwater_security::sasl::{Credential, Hash, Login, Mechanism, Nonces, jaas_options};
+use highwater_text::properties;
 use slog::{Logger, info};
 
 use crate::listeners::listed;
@@ -32,7 +31,7 @@ const USER: &str = "admin";
 pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&str>, log: &Logger) -> io::Result<()> {
     let listener = password_listener(config).filter(|_| listed::may_bootstrap(config));
     let Some((listener, mechanism)) = listener else { return Ok(()) };
-    let (path, mut nonces) = (directory.join(FILE), Nonces::new(&entropy::seed::<32>()?));
+    let (path, mut nonces) = (directory.join(FILE), Nonces::new(&highwater_entropy::seed::<32>()?));
     if !path.exists() && !directory.join(META_FILE).exists() {
         let certificate = config.tls.get(&listener.name).and_then(|tls| match tls.keystore {
             Some(_) => crate::tls::certificate_to_trust(tls),

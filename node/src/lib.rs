@@ -49,4 +49,4 @@ pub mod shard;
 pub mod signing_keys;
 pub mod tls;
 
-pub use highwater_environment::exit;
+pub use highwater_program::exit;

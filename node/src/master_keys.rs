@@ -8,8 +8,8 @@ use std::thread;
 use std::time::Duration;
 
 use highwater_core::config::KeySource;
-use highwater_environment::text::{self, TextError};
 use highwater_security::encryption::MasterKeys;
+use highwater_text::text_file::{self, TextError};
 
 /// Bytes of a file of master keys, or of what a command prints in its place.
 const BYTES_MAX: u64 = 64 * 1024;
@@ -24,7 +24,7 @@ const COMMAND_TIME_MAX: Duration = Duration::from_secs(60);
 pub fn load(source: &KeySource) -> Result<MasterKeys, String> {
     match source {
         KeySource::File(path) => {
-            let text = text::read(Path::new(path), BYTES_MAX).map_err(|error| match error {
+            let text = text_file::read(Path::new(path), BYTES_MAX).map_err(|error| match error {
                 TextError::Io(_) if MasterKeys::parse(path).is_ok() => {
                     "encryption.master.keys.file must be a path; the key itself belongs in encryption.master.keys"
                         .into()

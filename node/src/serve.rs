@@ -14,8 +14,6 @@ use highwater_core::controller::ControllerShard;
 use highwater_core::ids::BootId;
 use highwater_core::outbox::Halt;
 use highwater_core::shard::Shard;
-use highwater_environment::entropy;
-use highwater_environment::logging;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use slog::{Logger, debug, info, warn};
 
@@ -71,7 +69,7 @@ fn print_checked(loaded: &Loaded) -> Exit {
     }
 }
 
-fn logger(format: LogFormat, level: LogLevel) -> std::io::Result<(Logger, logging::FlushGuard)> {
+fn logger(format: LogFormat, level: LogLevel) -> std::io::Result<(Logger, highwater_logging::FlushGuard)> {
     let level = match level {
         LogLevel::Error => slog::Level::Error,
         LogLevel::Warn => slog::Level::Warning,
@@ -79,7 +77,7 @@ fn logger(format: LogFormat, level: LogLevel) -> std::io::Result<(Logger, loggin
         LogLevel::Debug => slog::Level::Debug,
         LogLevel::Trace => slog::Level::Trace,
     };
-    logging::logger(format == LogFormat::Json, level)
+    highwater_logging::logger(format == LogFormat::Json, level)
 }
 
 /// Unlike `eprintln!`, this does not panic if standard error cannot be written.
@@ -201,7 +199,7 @@ fn boot_id() -> Option<BootId> {
 
 /// Entropy for one start of a shard.
 fn seed() -> Result<[u8; 32], Halt> {
-    entropy::seed().map_err(|error| Halt::Io { action: "cannot read", path: "random bytes".into(), error })
+    highwater_entropy::seed().map_err(|error| Halt::Io { action: "cannot read", path: "random bytes".into(), error })
 }
 
 /// Connections and segments each hold a descriptor: take as many as the system allows.

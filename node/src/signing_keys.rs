@@ -13,7 +13,7 @@ use std::{io, thread};
 
 use highwater_core::Input;
 use highwater_core::config::{BearerConfig, BrokerConfig};
-use highwater_environment::http;
+use highwater_http_client as http;
 use highwater_jwt::KeySet;
 use highwater_security::Secret;
 use highwater_security::sasl::{BearerRules, SigningKeys, TokenError};

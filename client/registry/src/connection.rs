@@ -8,9 +8,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use highwater_base::config::TlsConfig;
 use highwater_client::{Config, Error};
-use highwater_environment::http::Endpoint;
 use highwater_formats::registry_client::{MEDIA_TYPE, Transport};
 use highwater_http::{Method, Response};
+use highwater_http_client::Endpoint;
 
 use crate::mock::Mock;
 

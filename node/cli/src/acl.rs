@@ -8,6 +8,7 @@ use highwater_security::Principal;
 use highwater_security::acl::{
     AclFilter, NameMatch, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
 };
+use highwater_terminal::table::{Table, print_line};
 use highwater_wire::create_acls::AclCreation;
 use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsMatchingAcl};
 use highwater_wire::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, ExplainAccessRequest};
@@ -16,7 +17,6 @@ use serde_json::json;
 use super::error::{CliError, check};
 use super::json;
 use super::options::{ClientOptions, usage};
-use super::table::{Table, print_line};
 
 /// Manage ACLs, and find out why a request is denied.
 #[derive(Debug, Subcommand)]

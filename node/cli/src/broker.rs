@@ -6,6 +6,7 @@ use clap::Subcommand;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::Target;
+use highwater_terminal::table::print_line;
 use highwater_wire::metadata::MetadataRequest;
 use highwater_wire::{DrainBrokerRequest, RevokeNodeRequest, UnregisterBrokerRequest};
 use serde::Serialize;
@@ -15,7 +16,6 @@ use super::error::{CliError, error_of};
 use super::json;
 use super::options::ClientOptions;
 use super::quorum;
-use super::table::print_line;
 
 /// Interval between two checks of a drain's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

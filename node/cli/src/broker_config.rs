@@ -2,6 +2,7 @@
 
 use clap::Subcommand;
 use highwater_client_machine::Target;
+use highwater_terminal::table::{Table, print_line};
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 use serde::Serialize;
 
@@ -10,7 +11,6 @@ use crate::configs::{self, ChangedRow, Changes, Resource};
 use crate::error::CliError;
 use crate::json;
 use crate::options::{ClientOptions, usage};
-use crate::table::{Table, print_line};
 
 /// The source of a key that nobody has set.
 const DEFAULT: &str = "default";

@@ -7,6 +7,7 @@ use clap::Args;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::Target;
+use highwater_terminal::table::print_line;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -18,7 +19,6 @@ use serde::Serialize;
 
 use super::error::{CliError, error_of};
 use super::options::parse_pair;
-use super::table::print_line;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;

@@ -7,7 +7,7 @@ use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_base::time::WallMs;
 use highwater_client::Session;
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
-use highwater_environment::signals::Signals;
+use highwater_program::signals::Signals;
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::records::Record;
 

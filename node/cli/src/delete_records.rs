@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::Session;
 use highwater_client_machine::{Isolation, Position, Target, TopicPartition};
+use highwater_terminal::table::Table;
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,6 @@ use crate::consume::parse_position;
 use crate::error::{CliError, check};
 use crate::offsets::{EARLIEST, LATEST, required_offsets};
 use crate::options::{ClientOptions, usage};
-use crate::table::Table;
 use crate::topic::{metadata, select_partitions};
 use crate::{json, partition_file};
 

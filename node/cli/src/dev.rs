@@ -12,8 +12,10 @@ use std::time::{Duration, Instant};
 
 use highwater_client::keys::Security;
 use highwater_client_machine::Login;
-use highwater_environment::signals::Signals;
-use highwater_environment::{login, properties};
+use highwater_client_options::login;
+use highwater_program::signals::Signals;
+use highwater_terminal::table::print_line;
+use highwater_text::properties;
 use serde_json::json;
 
 use self::program::Program;
@@ -21,7 +23,6 @@ pub use self::program::find as find_program;
 use crate::cluster::free_port;
 use crate::error::CliError;
 use crate::json;
-use crate::table::print_line;
 
 /// How often the programs are checked for having ended.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::{Target, TopicPartition};
+use highwater_terminal::table::{counted, print_line};
 use highwater_wire::ErrorCode;
 use highwater_wire::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use serde::Serialize;
@@ -12,7 +13,6 @@ use crate::admin::{Admin, by_topic};
 use crate::error::{CliError, check, error_of, explain};
 use crate::json;
 use crate::options::ClientOptions;
-use crate::table::{counted, print_line};
 use crate::topic::{metadata, select_partitions};
 
 /// The flags of `topic elect-leaders`.

@@ -4,7 +4,7 @@ use std::io;
 
 use highwater_client::{HUNG_UP, SessionError};
 use highwater_client_machine::{CallError, ConsumeError, MemberError, ProduceError, ProduceErrorReason};
-use highwater_environment::exit::Exit;
+use highwater_program::exit::Exit;
 use highwater_wire::ErrorCode;
 
 /// The longest word that a message repeats in full.

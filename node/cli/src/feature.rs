@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use highwater_client::Session;
 use highwater_client_machine::Target;
+use highwater_terminal::table::{Table, print_line};
 use highwater_wire::api_versions::ApiVersionsRequest;
 use highwater_wire::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 use serde::Serialize;
@@ -10,7 +11,6 @@ use serde::Serialize;
 use crate::error::{CliError, check};
 use crate::json;
 use crate::options::ClientOptions;
-use crate::table::{Table, print_line};
 
 /// Codes of upgrade types. The third, a downgrade that may lose metadata, is never requested.
 const UPGRADE: i8 = 1;

@@ -1,24 +1,12 @@
 //! JSON lines on standard output.
 
-use std::io::{self, Write};
-
 use bytes::Bytes;
 use highwater_client_machine::TopicPartition;
+pub use highwater_terminal::json::{print, write_line};
 use highwater_wire::records::Record;
 use serde::ser::Error as _;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
-
-/// Writes one object as one line.
-pub fn write_line(out: &mut impl Write, row: &impl Serialize) -> io::Result<()> {
-    serde_json::to_writer(&mut *out, row)?;
-    out.write_all(b"\n")
-}
-
-/// Prints one object as one line.
-pub fn print(row: &impl Serialize) -> io::Result<()> {
-    write_line(&mut io::stdout().lock(), row)
-}
 
 /// Bytes that are mostly text: a JSON string where they are UTF-8, else an object `{"base64": "..."}`.
 #[derive(Clone, Copy, Debug)]

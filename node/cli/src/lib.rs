@@ -14,6 +14,7 @@ pub mod balance;
 mod broker;
 mod broker_config;
 mod cluster;
+mod config_flag;
 mod configs;
 mod consume;
 mod coordinator;
@@ -24,14 +25,12 @@ pub mod error;
 mod feature;
 mod format;
 mod group;
-pub mod http;
 pub mod json;
 mod offsets;
 pub mod options;
 mod partition_file;
 pub mod produce;
 pub mod progress;
-mod properties;
 pub mod quorum;
 mod quota;
 mod reassignment;
@@ -40,7 +39,6 @@ mod schema;
 mod size;
 mod status;
 mod streams;
-pub mod table;
 mod timestamp;
 mod token;
 mod topic;
@@ -51,11 +49,11 @@ use std::io;
 use std::pin::Pin;
 
 use clap::Subcommand;
-use highwater_environment::exit::Exit;
+use highwater_program::exit::Exit;
 
+pub use self::config_flag::spell_out_config;
 pub use self::dev::find_program;
 use self::error::CliError;
-pub use self::properties::{PropertiesOption, spell_out_config};
 pub use self::topic::metadata as topic_metadata;
 
 /// The subcommands that are clients of a cluster.

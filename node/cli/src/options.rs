@@ -5,9 +5,9 @@ use std::time::Duration;
 use highwater_client::Session;
 use highwater_client::keys::parse_address;
 use highwater_client_machine::{Address, ClientConfig};
+use highwater_client_options::PropertiesOption;
 
 use super::error::CliError;
-use super::properties::PropertiesOption;
 use super::registry::{Registry, RegistryOption};
 
 /// The connection and output flags of a client subcommand.

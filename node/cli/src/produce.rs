@@ -11,7 +11,7 @@ use highwater_base::ids::PartitionIndex;
 use highwater_base::limits::REQUEST_BYTES_MAX;
 use highwater_client::Session;
 use highwater_client_machine::{Acks, Command, Completion, NewRecord, Produced, ProducerConfig};
-use highwater_environment::text;
+use highwater_text::text_file;
 use highwater_wire::records::Compression;
 use serde::Serialize;
 use tokio::sync::mpsc;
@@ -331,11 +331,11 @@ fn read_lines(mut input: BufReader<impl Read>, chunks: &Chunks) -> io::Result<()
     let mut is_first = true;
     while let Some(mut line) = read_line(&mut input)? {
         if std::mem::take(&mut is_first) {
-            if text::is_utf16(&line) {
+            if text_file::is_utf16(&line) {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, UTF16));
             }
-            if line.starts_with(text::UTF8_MARK) {
-                line = line.slice(text::UTF8_MARK.len()..);
+            if line.starts_with(text_file::UTF8_MARK) {
+                line = line.slice(text_file::UTF8_MARK.len()..);
             }
         }
         chunk_bytes += line.len();

@@ -6,6 +6,7 @@ use clap::Subcommand;
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{CallError, Target};
 use highwater_metadata::METADATA_TOPIC;
+use highwater_terminal::table::Table;
 use highwater_wire::add_raft_voter::{self, AddRaftVoterRequest};
 use highwater_wire::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, PartitionRequest, ReplicaState, TopicRequest,
@@ -16,7 +17,6 @@ use serde::Serialize;
 use crate::error::{CliError, error_of};
 use crate::json;
 use crate::options::ClientOptions;
-use crate::table::Table;
 use crate::timestamp::format_timestamp;
 
 /// How long a node may take to become a voter, in milliseconds.

@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use highwater_client_machine::Target;
 use highwater_metadata::quota::{Entity, QuotaKind};
+use highwater_terminal::table::Table;
 use highwater_wire::alter_client_quotas::{OpData, QuotaChange};
 use highwater_wire::describe_client_quotas::EntityData;
 use highwater_wire::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
@@ -11,7 +12,6 @@ use serde_json::json;
 use super::error::{CliError, check};
 use super::json;
 use super::options::{ClientOptions, parse_pair};
-use super::table::Table;
 
 /// The name of the default entity.
 const DEFAULT: &str = "<default>";

@@ -2,17 +2,20 @@
 
 use std::time::Duration;
 
-use highwater_environment::failure::printable;
+use highwater_client_options::PropertiesOption;
 use highwater_formats::registry_client::{MEDIA_TYPE, RegistryClient, RegistryError, Transport};
 use highwater_http::{Method, Response};
+use highwater_http_client::HttpClient;
+use highwater_terminal::sanitize::printable;
 
 use super::error::CliError;
-use super::http::HttpClient;
 use super::options::usage;
-use super::properties::PropertiesOption;
 
 /// A client of the registry that the flags name.
-pub type Registry = RegistryClient<HttpClient>;
+pub type Registry = RegistryClient<Connection>;
+
+/// The transport to that registry.
+pub struct Connection(HttpClient);
 
 /// The flag that names a registry.
 #[derive(Clone, Debug, clap::Args)]
@@ -34,14 +37,14 @@ impl RegistryOption {
     pub fn client(&self, properties: &PropertiesOption, timeout_seconds: u64) -> Result<Registry, CliError> {
         let (login, tls) = properties.security();
         let client = HttpClient::new(&self.registry, login, tls, Duration::from_secs(timeout_seconds));
-        Ok(RegistryClient::new(client.map_err(|why| usage(format!("--registry: {why}")))?))
+        Ok(RegistryClient::new(client.map(Connection).map_err(|why| usage(format!("--registry: {why}")))?))
     }
 }
 
-impl Transport for HttpClient {
+impl Transport for Connection {
     fn send(&self, method: Method, target: &str, body: Option<&[u8]>) -> Result<Response, String> {
         let hint = "is a schema registry running there? (use --registry URL for another address)";
-        Self::send(self, method, target, MEDIA_TYPE, body).map_err(|why| format!("{why}; {hint}"))
+        self.0.send(method, target, MEDIA_TYPE, body).map_err(|why| format!("{why}; {hint}"))
     }
 }
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 use highwater_client::keys::parse_address;
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{Address, CallError, ClientConfig, Target};
-use highwater_environment::exit::Exit;
+use highwater_client_options::PropertiesOption;
+use highwater_program::exit::Exit;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_cluster::DescribeClusterBroker;
 use highwater_wire::metadata::{MetadataRequest, MetadataResponse};
@@ -13,7 +14,6 @@ use serde_json::{Value, json};
 
 use crate::admin::describe_cluster;
 use crate::block_on;
-use crate::properties::PropertiesOption;
 use crate::quorum::{SILENT_CONTROLLER, controller_responds};
 
 /// The flags of `status`.

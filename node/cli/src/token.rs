@@ -5,6 +5,7 @@ use highwater_client::Session;
 use highwater_client_machine::Target;
 use highwater_security::Principal;
 use highwater_security::sasl::token_password;
+use highwater_terminal::table::{Table, print_line};
 use highwater_wire::create_delegation_token::TokenPrincipal;
 use highwater_wire::describe_delegation_token::DescribedDelegationToken;
 use highwater_wire::{
@@ -16,7 +17,6 @@ use serde_json::json;
 use super::error::{CliError, check};
 use super::json;
 use super::options::ClientOptions;
-use super::table::{Table, print_line};
 use super::timestamp::format_timestamp;
 
 /// Manage delegation tokens, which let a job authenticate as a user without the user's password.

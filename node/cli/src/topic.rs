@@ -6,6 +6,7 @@ use clap::Subcommand;
 use highwater_base::ids::PartitionIndex;
 use highwater_client::Session;
 use highwater_client_machine::{Target, TopicPartition};
+use highwater_terminal::table::{Table, counted, list, print_line};
 use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
@@ -19,7 +20,6 @@ use super::configs::{self, ChangedRow, Changes, Configured, Resource, configured
 use super::error::{CliError, error_of};
 use super::offsets::{EARLIEST, LATEST, offsets};
 use super::options::{ClientOptions, parse_pair, usage};
-use super::table::{Table, counted, list, print_line};
 use super::transaction::{OpenTransaction, open_transactions};
 use super::{delete_records, election, json};
 

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use highwater_client_machine::Target;
-use highwater_environment::{entropy, text};
 use highwater_security::Secret;
 use highwater_security::sasl::{Credential, Hash, Mechanism, Nonces};
+use highwater_terminal::table::{Table, print_line};
+use highwater_text::text_file;
 use highwater_wire::alter_user_scram_credentials::{ScramCredentialDeletion, ScramCredentialUpsertion};
 use highwater_wire::describe_user_scram_credentials::{DescribeUserScramCredentialsResult, UserName};
 use highwater_wire::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, ErrorCode};
@@ -15,7 +16,6 @@ use serde_json::json;
 use super::error::{CliError, check};
 use super::json;
 use super::options::{ClientOptions, usage};
-use super::table::{Table, print_line};
 
 /// The largest file with a password.
 const PASSWORD_BYTES_MAX: u64 = 1024;
@@ -63,7 +63,8 @@ pub async fn run(command: Command) -> Result<(), CliError> {
 }
 
 async fn create(options: &ClientOptions, name: &str, file: Option<&Path>, may_replace: bool) -> Result<(), CliError> {
-    let seed = entropy::seed::<32>().map_err(|error| CliError::Failed(format!("cannot generate a salt: {error}")))?;
+    let seed = highwater_entropy::seed::<32>()
+        .map_err(|error| CliError::Failed(format!("cannot generate a salt: {error}")))?;
     let mut nonces = Nonces::new(&seed);
     let password = file.map_or_else(|| Ok(nonces.draw().into()), read_password)?;
     if !may_replace && !users(options, Some(name)).await?.is_empty() {
@@ -91,7 +92,7 @@ async fn create(options: &ClientOptions, name: &str, file: Option<&Path>, may_re
 }
 
 fn read_password(file: &Path) -> Result<Secret, CliError> {
-    let text = text::read_or_stdin(file, PASSWORD_BYTES_MAX)
+    let text = text_file::read_or_stdin(file, PASSWORD_BYTES_MAX)
         .map_err(|error| usage(format!("cannot read {}: {error}", file.display())))?;
     let password = text.lines().next().filter(|line| !line.is_empty()).ok_or_else(|| usage("the password is empty"))?;
     if !stringprep::saslprep(password).is_ok_and(|prepared| prepared == password) {

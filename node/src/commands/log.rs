@@ -8,7 +8,6 @@ use clap::Subcommand;
 use highwater_cli::error::CliError;
 use highwater_cli::json::{self, RecordRow};
 use highwater_cli::progress::Progress;
-use highwater_cli::table::print_line;
 use highwater_core::Disk;
 use highwater_core::controller::METADATA_LOG;
 use highwater_core::disk::LogPath;
@@ -19,6 +18,7 @@ use highwater_core::log::inspect::{self, Finding, Found, FoundBatch, SegmentRead
 use highwater_core::log::{OpenLogError, RecoveryPoints};
 use highwater_core::metadata::METADATA_PARTITION;
 use highwater_core::partition::directory;
+use highwater_terminal::table::print_line;
 use highwater_wire::records::{ControlType, Marker, TimestampType, records};
 use serde::Serialize;
 

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use highwater_cli::error::CliError;
-use highwater_cli::table::print_line;
 use highwater_cli::{json, quorum, wait_for};
 use highwater_client::Clock;
 use highwater_core::controller::quorum::Member;
@@ -16,6 +15,7 @@ use highwater_core::controller::{METADATA_LOG, RecoveredQuorum, recover_quorum, 
 use highwater_core::disk::LogPath;
 use highwater_core::log::Dirty;
 use highwater_core::outbox::Halt;
+use highwater_terminal::table::print_line;
 use serde::Serialize;
 
 use crate::data_dir::{DataDir, DataDirError};

@@ -15,7 +15,6 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::json;
 use highwater_cli::progress::Progress;
-use highwater_cli::table::print_line;
 use highwater_core::controller::{META_FILE, raise_format_for_encryption};
 use highwater_core::disk::LogPath;
 use highwater_core::encryption::Encryptor;
@@ -23,7 +22,7 @@ use highwater_core::log::inspect;
 use highwater_core::log::reencryption::{self, ReencryptError};
 use highwater_core::partition::directory;
 use highwater_core::{Disk, wal};
-use highwater_environment::entropy;
+use highwater_terminal::table::print_line;
 use serde::Serialize;
 
 use super::data_keys::{DataKeys, KeyArgs};
@@ -125,7 +124,7 @@ impl Reencryption {
                 Ok(true) => match self.keys.of_log(log)? {
                     Some(keys) => {
                         self.maybe_raise_format()?;
-                        let random = entropy::seed().map_err(|error| failed(&root, error))?;
+                        let random = highwater_entropy::seed().map_err(|error| failed(&root, error))?;
                         self.replace(&segment, Encryptor::new(keys, u128::from_be_bytes(random)))
                     }
                     None => {

@@ -4,7 +4,8 @@
 
 use std::path::Path;
 
-use highwater_environment::{properties, text};
+use highwater_text::properties;
+use highwater_text::text_file;
 
 use super::kafka::is_known;
 use super::{LoadError, Pair};
@@ -14,8 +15,8 @@ const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The keys and values of a file.
 pub(super) fn pairs(path: &Path) -> Result<Vec<Pair>, LoadError> {
-    let text =
-        text::read(path, FILE_BYTES_MAX).map_err(|error| LoadError::Unreadable { path: path.to_owned(), error })?;
+    let text = text_file::read(path, FILE_BYTES_MAX)
+        .map_err(|error| LoadError::Unreadable { path: path.to_owned(), error })?;
     let source = path.display().to_string();
     if is_properties(path, &text) {
         let pair = |(line, key, value): (usize, String, String)| match is_setting(&key, &value) {

@@ -13,7 +13,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use highwater_core::config::{BrokerConfig, ConfigErrors};
-use highwater_environment::text::TextError;
+use highwater_text::text_file::TextError;
 
 use self::kafka::Foreign;
 use self::kafka::variables::{self, Variables};

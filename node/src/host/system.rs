@@ -4,7 +4,7 @@ mod open_sockets;
 mod socket;
 mod threads;
 
-pub use highwater_environment::signals::Signals;
+pub use highwater_program::signals::Signals;
 
 pub use self::open_sockets::OpenSockets;
 pub use self::socket::{Handed, Reserved, Socket, listen};

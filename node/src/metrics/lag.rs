@@ -18,7 +18,6 @@ use highwater_core::ids::{BrokerId, Offset, PartitionId, TopicId};
 use highwater_core::measure::Measures;
 use highwater_core::metadata::Image;
 use highwater_core::metadata::lag::{self, RECORDS_END};
-use highwater_environment::entropy;
 use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
 use highwater_wire::{decode_response, encode_request};
 use tokio::task::JoinSet;
@@ -171,7 +170,7 @@ impl HighWatermarks {
         let config = ClientConfig {
             client_id: format!("broker-{}", self.config.node_id),
             login: self.config.access.node_login.clone(),
-            seed: u64::from_ne_bytes(entropy::seed().ok()?),
+            seed: u64::from_ne_bytes(highwater_entropy::seed().ok()?),
             ..ClientConfig::new(vec![address])
         };
         Some(Session::with_connector(&config, self.connector.clone()))

@@ -60,7 +60,7 @@ pub fn serve(
     let (config, log, clock) = (Arc::clone(&setup.config), setup.log.clone(), setup.clock);
     let tls = setup.tls.listener(config.http.security_listener).cloned();
     let signing_keys = issuers.of_listener(&config.listeners[config.http.security_listener].name);
-    let (connector, salt) = (setup.tls.connector().clone(), highwater_environment::entropy::seed()?);
+    let (connector, salt) = (setup.tls.connector().clone(), highwater_entropy::seed()?);
     let brokers = Brokers { images: images.clone(), shards: shards.to_vec(), connector, log: log.clone() };
     let policy =
         BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };

@@ -16,7 +16,6 @@ use highwater_client::Clock;
 use highwater_core::Input as ShardInput;
 use highwater_core::ids::{ShardId, Ticket};
 use highwater_core::metadata::validation::ValidationRequest;
-use highwater_environment::entropy;
 use highwater_http::{Request, Response};
 use highwater_registry::{Event, Input, JobOutcome, Outbox, Registry, RequestId, api};
 use highwater_rest::Transport as _;
@@ -157,7 +156,7 @@ impl Driver {
     /// Ends with the broker.
     async fn run(mut self) -> Option<()> {
         let image = self.surroundings.brokers.images.wait_for(Option::is_some).await.ok()?.clone()?;
-        let seed = u64::from_ne_bytes(entropy::seed().expect("the shards have read entropy before"));
+        let seed = u64::from_ne_bytes(highwater_entropy::seed().expect("the shards have read entropy before"));
         let mut registry = Registry::new(image, own_address(), seed);
         // After a panic, the shards still have a validator that nobody would update.
         let mut out = Outbox { validator: Some(Arc::default()), ..Outbox::default() };

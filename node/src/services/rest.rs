@@ -7,7 +7,6 @@ use highwater_core::Now;
 use highwater_core::client::Address;
 use highwater_core::metadata::Image;
 use highwater_core::time::Instant;
-use highwater_environment::entropy;
 use highwater_http::{Request, Response};
 use highwater_rest::{Host, Task, Transport};
 
@@ -26,7 +25,7 @@ impl Host for ProxyHost {
     }
 
     fn random(&self) -> u64 {
-        u64::from_ne_bytes(entropy::seed().expect("the shards have read entropy before"))
+        u64::from_ne_bytes(highwater_entropy::seed().expect("the shards have read entropy before"))
     }
 
     fn image(&self) -> Arc<Image> {

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_console::{Body, Reply, Settings, Upstream};
 use highwater_core::config::{BrokerConfig, TlsConfig};
-use highwater_environment::http::Endpoint;
 use highwater_http::Request;
+use highwater_http_client::Endpoint;
 use highwater_rest::Task;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 

@@ -4,17 +4,19 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use highwater_cli::http::HttpClient;
-use highwater_cli::table::{Table, print_line};
-use highwater_cli::{PropertiesOption, json};
-use highwater_environment::exit::Exit;
-use highwater_environment::text;
+use highwater_client_options::PropertiesOption;
 use highwater_http::Method::{self, Delete, Get, Patch, Post, Put};
 use highwater_http::percent::encode;
+use highwater_http_client::HttpClient;
+use highwater_program::exit::Exit;
+use highwater_terminal::json;
+use highwater_terminal::table::{Table, print_line};
+use highwater_text::text_file;
 use serde_json::{Value, json};
 
 use crate::files;
-use highwater_environment::failure::{Failure, one_line};
+use highwater_program::failure::Failure;
+use highwater_terminal::sanitize::one_line;
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
@@ -254,7 +256,7 @@ fn offsets(options: &Options, args: &OffsetsArgs) -> Result<(), Failure> {
     let path = args.connector.path("/offsets");
     if let Some(file) = &args.set {
         let invalid = |why: &dyn std::fmt::Display| Failure::usage(format_args!("{}: {why}", file.display()));
-        let text = text::read(file, files::FILE_BYTES_MAX).map_err(|error| invalid(&error))?;
+        let text = text_file::read(file, files::FILE_BYTES_MAX).map_err(|error| invalid(&error))?;
         options.call(Patch, &path, Some(&serde_json::from_str(&text).map_err(|error| invalid(&error))?))?;
     } else if args.reset {
         options.call(Delete, &path, None)?;

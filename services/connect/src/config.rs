@@ -21,7 +21,7 @@ use self::keys::{CLIENT_KEYS, WORKER_KEYS};
 pub(crate) use self::standalone::host_name;
 use crate::files::{self, Contents};
 use crate::providers::Providers;
-use highwater_environment::failure::Failure;
+use highwater_program::failure::Failure;
 
 /// Where a worker's configuration comes from.
 #[derive(clap::Args)]

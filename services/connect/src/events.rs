@@ -4,7 +4,7 @@
 
 use std::fmt::{Debug, Write as _};
 
-use highwater_environment::failure::one_line;
+use highwater_terminal::sanitize::one_line;
 use slog::Logger;
 use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};

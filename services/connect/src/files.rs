@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use highwater_connect_api::Properties;
-use highwater_environment::{properties, text};
+use highwater_text::properties;
+use highwater_text::text_file;
 use serde_json::value::RawValue;
 
-use highwater_environment::failure::Failure;
+use highwater_program::failure::Failure;
 
 /// The largest file.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -35,7 +36,7 @@ type Fields<'a> = BTreeMap<String, &'a RawValue>;
 /// Reads a file, whatever its extension.
 pub(crate) fn read(path: &Path) -> Result<Contents, Failure> {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-    let text = text::read(path, FILE_BYTES_MAX).map_err(|error| error.to_string());
+    let text = text_file::read(path, FILE_BYTES_MAX).map_err(|error| error.to_string());
     text.and_then(|text| parse(&text, &stem)).map_err(|why| Failure::usage(format_args!("{}: {why}", path.display())))
 }
 

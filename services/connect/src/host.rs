@@ -15,13 +15,12 @@ use highwater_client_machine::{ClientConfig, Effect, PeerInput};
 use highwater_connect_api::{Access, Pending, Properties, Result};
 use highwater_connect_net::kafka;
 use highwater_connect_worker::{Host, Isolated, Level, Transport};
-use highwater_environment::entropy;
 use slog::Logger;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{LocalSet, spawn_local};
 
 use crate::providers::Providers;
-use highwater_environment::failure::one_line;
+use highwater_terminal::sanitize::one_line;
 
 /// As much as the main thread has, so that a value that can be validated can also be converted.
 const STACK_BYTES: usize = 8 << 20;
@@ -70,7 +69,7 @@ impl Host for ThreadHost {
     }
 
     fn random(&self) -> u64 {
-        u64::from_le_bytes(entropy::seed().expect("getrandom works once the kernel runs processes"))
+        u64::from_le_bytes(highwater_entropy::seed().expect("getrandom works once the kernel runs processes"))
     }
 
     fn sleep_until(&self, at: Instant) -> Pending<'static, ()> {

@@ -28,7 +28,8 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use highwater_connect_api::Plugins;
-use highwater_environment::{exit, failure};
+use highwater_program::exit;
+use highwater_program::failure;
 
 pub use self::plugins::plugins;
 

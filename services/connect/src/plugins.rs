@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use highwater_connect_api::{Config, Plugins};
 use slog::{Logger, warn};
 
-use highwater_environment::failure::one_line;
+use highwater_terminal::sanitize::one_line;
 
 /// The built-in connectors, transforms, predicates and converters.
 pub fn plugins() -> Plugins {

@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 
 use highwater_connect_api::{Access, Error, Pattern, Properties, Result, with_prefix};
 use highwater_connect_net::allowed_path;
-use highwater_environment::{properties, text};
+use highwater_text::properties;
+use highwater_text::text_file;
 
 /// The largest file of a provider, and the largest resolved value.
 const BYTES_MAX: usize = 1024 * 1024;
@@ -216,7 +217,7 @@ fn read_file(access: &Access, path: &Path, has_own_folders: bool) -> Result<Stri
     if !path.metadata().map_err(Error::config)?.is_file() {
         return Err(Error::config("it is not a regular file"));
     }
-    text::read(&path, BYTES_MAX as u64).map_err(Error::config)
+    text_file::read(&path, BYTES_MAX as u64).map_err(Error::config)
 }
 
 #[cfg(test)]

@@ -5,8 +5,7 @@ use std::rc::Rc;
 use highwater_client::Clock;
 use highwater_connect_api::{Error, Plugins};
 use highwater_connect_worker::{Host, Level, Mode, Worker};
-use highwater_environment::logging;
-use highwater_environment::signals::Signals;
+use highwater_program::signals::Signals;
 use slog::{Logger, info, warn};
 
 use crate::config::{Environment, Sources, WorkerConfig, invalid};
@@ -14,7 +13,8 @@ use crate::events;
 use crate::host::Process;
 use crate::plugins::with_programs;
 use crate::server::Server;
-use highwater_environment::failure::{Failure, one_line};
+use highwater_program::failure::Failure;
+use highwater_terminal::sanitize::one_line;
 
 /// Runs a worker until it gets SIGTERM or SIGINT.
 pub(crate) fn run(sources: &Sources, plugins: Plugins) -> Result<(), Failure> {
@@ -22,7 +22,7 @@ pub(crate) fn run(sources: &Sources, plugins: Plugins) -> Result<(), Failure> {
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
     let is_json = config.keys.string("log.format") == "json";
     // The worker filters its own lines, by levels that can change while it runs.
-    let (log, _flushed_when_dropped) = logging::logger(is_json, slog::Level::Debug).map_err(cannot_start)?;
+    let (log, _flushed_when_dropped) = highwater_logging::logger(is_json, slog::Level::Debug).map_err(cannot_start)?;
     config.warnings().iter().for_each(|warning| warn!(log, "{}", one_line(warning)));
     events::forward(&log, config.keys.string("log.level"));
     let process = Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone() };

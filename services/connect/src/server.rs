@@ -18,7 +18,7 @@ use slog::{Logger, info};
 
 use self::permissions::BrokerPermissions;
 use crate::config::{WorkerConfig, host_name};
-use highwater_environment::failure::Failure;
+use highwater_program::failure::Failure;
 
 /// The bound listeners.
 pub(crate) struct Server {

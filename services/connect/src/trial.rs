@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use clap::value_parser;
-use highwater_cli::table::print_line;
 use highwater_client::Clock;
 use highwater_connect_api::{Data, ErrorKind, Plugins, Record};
 use highwater_connect_converters::json::{DecimalFormat, Options, Writer};
 use highwater_connect_worker::{Mode, Sample, try_connector};
-use highwater_environment::logging;
+use highwater_terminal::table::print_line;
 use serde_json::json;
 use slog::warn;
 
@@ -16,7 +15,8 @@ use crate::config::{Environment, Sources, WorkerConfig};
 use crate::events;
 use crate::host::Process;
 use crate::plugins::with_programs;
-use highwater_environment::failure::{Failure, one_line};
+use highwater_program::failure::Failure;
+use highwater_terminal::sanitize::one_line;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -54,7 +54,7 @@ fn sample(args: &Args, plugins: Plugins) -> Result<Vec<Sample>, Failure> {
         return Err(Failure::usage("expected the file of exactly one connector"));
     };
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
-    let (log, _flushed_when_dropped) = logging::logger(false, slog::Level::Warning).map_err(cannot_start)?;
+    let (log, _flushed_when_dropped) = highwater_logging::logger(false, slog::Level::Warning).map_err(cannot_start)?;
     events::forward(&log, config.keys.string("log.level"));
     let process = Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone() };
     let (count, patience) = (args.count.into(), Duration::from_secs(args.timeout));

@@ -17,9 +17,9 @@ use highwater_client::{Connector, Session};
 use highwater_client_machine::{
     Acks, ClientConfig, Command, Completion, Isolation, NewRecord, OutOfRange, Position, Target, TopicPartition,
 };
-use highwater_environment::failure::{Failure, invalid};
-use highwater_environment::http::Endpoint;
 use highwater_http_access::{Callers, DELETE, READ, WRITE, may_use};
+use highwater_http_client::Endpoint;
+use highwater_program::failure::{Failure, invalid};
 use highwater_security::sasl::{Login, Mechanism};
 use highwater_sql_engine::{
     Access, Catalog, Change, Error, Feed, LogEntry, NewTopic, Platform, QueryStatus, Result, Services, TopicInfo,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, mpsc};
 use std::time::{Duration, Instant};
 
-use highwater_environment::http;
+use highwater_http_client as http;
 use highwater_sql_cluster::{Decision, Node, application, progress_topic};
 use highwater_sql_engine::{Catalog, Change, Error, LogEntry, Platform as _, QueryStatus, Result};
 use highwater_sql_syntax::fail;

@@ -6,11 +6,12 @@ use std::str::FromStr;
 
 use highwater_base::config::TlsConfig;
 use highwater_base::config::secrets::shown_name;
-use highwater_environment::failure::{Failure, invalid};
-use highwater_environment::{properties, text};
 use highwater_http_access::{UNAUTHENTICATED, with_prefix};
+use highwater_program::failure::{Failure, invalid};
 use highwater_sql_engine::{PROPERTIES, Settings, Venue};
 use highwater_sql_syntax::did_you_mean;
+use highwater_text::properties;
+use highwater_text::text_file;
 
 /// The largest file of configuration or statements.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -251,7 +252,7 @@ fn file_keys(file: Option<&Path>) -> Result<Keys, Failure> {
 
 pub(crate) fn read(path: &Path) -> Result<String, Failure> {
     let failed = |why: &dyn std::fmt::Display| Failure::usage(format_args!("{}: {why}", path.display()));
-    match text::read(path, FILE_BYTES_MAX).map_err(|error| failed(&error))? {
+    match text_file::read(path, FILE_BYTES_MAX).map_err(|error| failed(&error))? {
         text if text.contains('\0') => {
             Err(failed(&"the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8"))
         }

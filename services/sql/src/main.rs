@@ -20,7 +20,8 @@ mod test_runner;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use highwater_environment::{exit, failure};
+use highwater_program::exit;
+use highwater_program::failure;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -252,7 +252,7 @@ fn route(request: &Request) -> Result<Route, Response> {
 }
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Response> {
-    let body = body.strip_prefix(highwater_environment::text::UTF8_MARK).unwrap_or(body);
+    let body = body.strip_prefix(highwater_text::text_file::UTF8_MARK).unwrap_or(body);
     serde_json::from_slice(body).map_err(|why| error(400, &format!("The request is invalid: {why}")))
 }
 

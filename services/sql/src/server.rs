@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-use highwater_environment::failure::{Failure, invalid, one_line, printable};
-use highwater_environment::logging;
-use highwater_environment::signals::Signals;
 use highwater_http_access::{Listener, Listeners, UNAUTHENTICATED};
 use highwater_http_server::{Authorization, BrowserPolicy, Rejection};
+use highwater_program::failure::{Failure, invalid};
+use highwater_program::signals::Signals;
 use highwater_security::Principal;
 use highwater_sql_engine::{Catalog, Discard, Session, Settings, Venue};
 use highwater_sql_syntax::ast::Statement;
 use highwater_streams::internal::STACK_BYTES;
+use highwater_terminal::sanitize::{one_line, printable};
 use slog::{Logger, info, warn};
 use tokio::sync::{Semaphore, watch};
 
@@ -55,7 +55,7 @@ pub(crate) struct Admission {
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let config = Config::of_server(args.config.as_deref(), &args.sources)?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
-    let (log, _flushed_when_dropped) = logging::logger(false, slog::Level::Info).map_err(cannot_start)?;
+    let (log, _flushed_when_dropped) = highwater_logging::logger(false, slog::Level::Info).map_err(cannot_start)?;
     config.warnings().for_each(|warning| warn!(log, "{}", one_line(&warning)));
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use highwater_client::SerdeError;
-use highwater_environment::entropy;
-use highwater_environment::failure::{Failure, invalid};
 use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{Definition, RegistryError, Version};
 use highwater_http_access::with_prefix;
+use highwater_program::failure::{Failure, invalid};
 use highwater_sql_engine::{Environment, Registry, Services};
 
 use crate::config::{Config, REGISTRY_AS_CALLER};
@@ -39,7 +38,7 @@ impl Environment for System {
     }
 
     fn random(&self) -> u64 {
-        u64::from_le_bytes(entropy::seed().expect("the kernel has random bytes"))
+        u64::from_le_bytes(highwater_entropy::seed().expect("the kernel has random bytes"))
     }
 }
 

@@ -9,11 +9,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use highwater_environment::exit::Exit;
-use highwater_environment::failure::{Failure, printable};
+use highwater_program::exit::Exit;
+use highwater_program::failure::Failure;
 use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Session, Venue};
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{ErrorKind, fail, split};
+use highwater_terminal::sanitize::printable;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::printer::{Format, Printer};

@@ -3,8 +3,9 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use highwater_environment::failure::{Failure, printable};
+use highwater_program::failure::Failure;
 use highwater_sql_engine::testing;
+use highwater_terminal::sanitize::printable;
 
 use crate::config::read;
 

@@ -6,9 +6,9 @@ use std::time::Instant;
 use highwater_base::ids::PartitionIndex;
 use highwater_cli::error::CliError;
 use highwater_cli::options::ClientOptions;
-use highwater_cli::table::print_line;
 use highwater_cli::{json, topic_metadata};
 use highwater_client_machine::{Command, Completion, Position, TopicPartition};
+use highwater_terminal::table::print_line;
 
 use crate::Throughput;
 

@@ -1,5 +1,6 @@
 //! `cluster describe`.
 
+use highwater_terminal::table::{Table, print_line};
 use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
 use serde::Serialize;
 
@@ -8,7 +9,6 @@ use crate::error::{CliError, error_of};
 use crate::json;
 use crate::options::ClientOptions;
 use crate::quorum::{SILENT_CONTROLLER, controller_responds};
-use crate::table::{Table, print_line};
 
 #[derive(Serialize)]
 struct ClusterRow<'a> {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use highwater_client_machine::Target;
-use highwater_environment::join_token::{Token, TokenSecret};
+use highwater_join_token::{Token, TokenSecret};
+use highwater_terminal::table::print_line;
 use highwater_wire::{ErrorCode, InviteNodeRequest, InviteNodeResponse};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -11,7 +12,6 @@ use tokio::time::{Instant, sleep};
 use crate::error::{CliError, error_of};
 use crate::json;
 use crate::options::ClientOptions;
-use crate::table::print_line;
 
 /// Retry interval while no node can admit others yet, as just after bootstrap.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client_machine::TopicPartition;
+use highwater_terminal::table::{Table, counted, print_line};
 use serde::Serialize;
 
 use crate::admin::{Admin, Broker, Partition, Reassignment, Storage, partition_sizes, topics_of};
@@ -15,7 +16,6 @@ use crate::options::ClientOptions;
 use crate::reassignment::run::{Pace, Run, finish_running, until_interrupted};
 use crate::reassignment::{self, ReassignmentRow};
 use crate::size::format_size;
-use crate::table::{Table, counted, print_line};
 use crate::{balance, json};
 
 /// The flags of `cluster rebalance`.

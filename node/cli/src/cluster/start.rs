@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use highwater_environment::signals::Signals;
+use highwater_program::signals::Signals;
+use highwater_terminal::table::print_line;
 use tokio::process::Child;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -13,7 +14,6 @@ use super::status::{self, State};
 use super::{ports, process, stop};
 use crate::error::CliError;
 use crate::options::usage;
-use crate::table::print_line;
 
 const NODES: usize = 3;
 /// The default port of broker 1.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use highwater_client::Session;
 use highwater_client_machine::{ClientConfig, Target};
+use highwater_terminal::table::{Table, print_line};
 use highwater_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use rustix::process::Pid;
 use serde::Serialize;
@@ -14,7 +15,6 @@ use super::{Location, ports};
 use crate::error::CliError;
 use crate::json;
 use crate::quorum;
-use crate::table::{Table, print_line};
 
 /// Request timeout for a running broker.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);

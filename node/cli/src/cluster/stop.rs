@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use highwater_terminal::table::print_line;
 use tokio::time::{Instant, sleep};
 
 use super::Location;
 use super::local::LocalCluster;
 use super::process;
 use crate::error::CliError;
-use crate::table::print_line;
 
 /// How long brokers may take to stop: longer than their own shutdown timeout.
 const STOP_MAX: Duration = Duration::from_secs(40);

@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use highwater_http::Method;
+use highwater_http_client::HttpClient;
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -15,7 +16,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::{failed, url};
 use crate::cluster::last_line;
 use crate::error::CliError;
-use crate::http::HttpClient;
 
 /// How to get Connect and SQL.
 pub(super) const ADVICE: &str = "run `cargo build --release --bin highwater-connect --bin highwater-sql`";

@@ -9,14 +9,13 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use highwater_environment::entropy;
 use highwater_http::Method;
+use highwater_http_client::HttpClient;
 use highwater_security::sasl::Nonces;
 use serde_json::{Value, json};
 
 use super::{Platform, failed, program, url};
 use crate::error::CliError;
-use crate::http::HttpClient;
 
 /// The user with few ACLs.
 pub(super) const GUEST: &str = "alice";
@@ -39,7 +38,7 @@ struct Service(HttpClient);
 /// Sets the shop up and starts its traffic. Returns the password of [`GUEST`].
 pub(super) async fn open(platform: &Platform) -> Result<String, CliError> {
     let (own, password) =
-        (platform.clone(), Nonces::new(&entropy::seed::<32>().map_err(failed("draw a password"))?).draw());
+        (platform.clone(), Nonces::new(&highwater_entropy::seed::<32>().map_err(failed("draw a password"))?).draw());
     program::write_private(&platform.dir.join("alice.password"), &password).map_err(failed("write a password"))?;
     let set_up = tokio::task::spawn_blocking(move || set_up(&own)).await.expect("it is not cancelled");
     let traffic = set_up.map_err(|reason| CliError::Failed(format!("cannot set up the demo: {reason}")))?;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{CallError, Target};
 use highwater_metadata::lag::{self, RECORDS_END};
+use highwater_terminal::table::{Table, counted, print_line};
 use highwater_wire::consumer_group_describe::{ConsumerGroupDescribeRequest, Member};
 use highwater_wire::describe_groups::{DescribeGroupsRequest, DescribedGroupMember, LastRebalance};
 use highwater_wire::{ConsumerProtocolAssignment, ErrorCode};
@@ -16,7 +17,6 @@ use crate::error::{CliError, error_of};
 use crate::json;
 use crate::offsets::{LATEST, offsets};
 use crate::options::ClientOptions;
-use crate::table::{Table, counted, print_line};
 use crate::timestamp::format_timestamp;
 
 /// The protocol type of groups of consumers, whose assignments can be read.

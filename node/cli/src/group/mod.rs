@@ -10,6 +10,7 @@ use clap::Subcommand;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::Target;
+use highwater_terminal::table::{Table, print_line};
 use highwater_wire::delete_groups::DeleteGroupsRequest;
 use highwater_wire::describe_cluster::DescribeClusterRequest;
 use highwater_wire::find_coordinator::FindCoordinatorRequest;
@@ -24,7 +25,6 @@ use super::coordinator::{self, RETRY_AFTER};
 use super::error::{CliError, error_of};
 use super::json;
 use super::options::{ClientOptions, usage};
-use super::table::{Table, print_line};
 use super::topic::metadata;
 
 /// List, describe, configure and delete consumer groups, and reset their offsets.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::Session;
 use highwater_client_machine::{Position, Target};
+use highwater_terminal::table::{Table, print_line};
 use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
@@ -14,7 +15,6 @@ use crate::error::{CliError, error_of};
 use crate::json;
 use crate::offsets::{EARLIEST, LATEST, offsets};
 use crate::options::ClientOptions;
-use crate::table::{Table, print_line};
 
 /// A topic, or some of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::TopicPartition;
+use highwater_terminal::table::{Table, counted, list, print_line};
 use serde::{Deserialize, Serialize};
 
 use self::run::{Pace, Run, finish_running, until_interrupted};
@@ -17,7 +18,6 @@ use crate::admin::{Admin, Reassignment, partition_sizes, topics_of};
 use crate::error::CliError;
 use crate::options::{ClientOptions, usage};
 use crate::size::format_size;
-use crate::table::{Table, counted, list, print_line};
 use crate::topic::{metadata, select_partitions};
 use crate::{json, partition_file};
 

@@ -6,7 +6,8 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use highwater_client_machine::{Target, TopicPartition};
-use highwater_environment::signals::Signals;
+use highwater_program::signals::Signals;
+use highwater_terminal::table::{counted, list, print_line};
 use highwater_wire::ErrorCode;
 use highwater_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -19,7 +20,6 @@ use crate::admin::{Admin, Reassignment, by_topic, partition_sizes, topics_of};
 use crate::error::{CliError, check, error_of};
 use crate::json;
 use crate::size::format_size;
-use crate::table::{counted, list, print_line};
 
 /// Interval between two checks of the progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

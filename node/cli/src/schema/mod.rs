@@ -10,18 +10,18 @@ use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Subcommand, value_parser};
-use highwater_environment::failure::printable;
+use highwater_client_options::PropertiesOption;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{ErrorCode, Verdict, Version};
+use highwater_terminal::sanitize::printable;
+use highwater_terminal::table::{self, print_line};
 use serde_json::{Value, json};
 
 use self::layout::readable;
 use self::source::SourceOptions;
 use super::error::CliError;
 use super::json;
-use super::properties::PropertiesOption;
 use super::registry::{Registry, RegistryOption};
-use super::table::{self, print_line};
 
 const LEVELS: [&str; 7] =
     ["NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"];

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 use highwater_client::Session;
 use highwater_client_machine::Target;
+use highwater_terminal::table::print_line;
 use highwater_wire::delete_groups::DeleteGroupsRequest;
 use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use highwater_wire::describe_groups::DescribeGroupsRequest;
@@ -24,7 +25,6 @@ use crate::error::{CliError, error_of};
 use crate::group::{self, rejected};
 use crate::json;
 use crate::options::ClientOptions;
-use crate::table::print_line;
 use crate::topic::metadata;
 
 /// Reset Streams applications.

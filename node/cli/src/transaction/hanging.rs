@@ -9,6 +9,7 @@ use highwater_base::ids::BrokerId;
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{CallError, Target};
 use highwater_metadata::TRANSACTIONS_TOPIC;
+use highwater_terminal::table::{Table, counted, print_line};
 use highwater_wire::describe_producers::TopicRequest;
 use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -19,7 +20,6 @@ use super::{described, listed, require};
 use crate::error::CliError;
 use crate::json;
 use crate::options::ClientOptions;
-use crate::table::{Table, counted, print_line};
 use crate::timestamp::format_timestamp;
 use crate::topic::metadata;
 

@@ -8,6 +8,7 @@ use clap::Subcommand;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::Target;
+use highwater_terminal::table::{self, Table, print_line};
 use highwater_wire::describe_transactions::TransactionState;
 use highwater_wire::{
     DescribeClusterRequest, DescribeTransactionsRequest, ErrorCode, FindCoordinatorRequest, InitProducerIdRequest,
@@ -19,7 +20,6 @@ use super::coordinator::{self, call_with_retries};
 use super::error::{CliError, error_of};
 use super::json;
 use super::options::{ClientOptions, usage};
-use super::table::{self, Table, print_line};
 use super::timestamp::format_timestamp;
 pub use hanging::{OpenTransaction, open_transactions};
 

@@ -13,7 +13,6 @@ use highwater_core::replicated::LogRecord as _;
 use highwater_core::time::WallMs;
 use highwater_core::txn::{PartitionNames, Status, TransactionalId, TxnRecord, TxnState};
 use highwater_core::{Disk, Now};
-use highwater_environment::entropy;
 use highwater_wire::records::{BatchBuilder, Compression, Record, records};
 
 use super::Failure;
@@ -60,7 +59,7 @@ impl TransactionLog {
 
         let (mut log, _) = Log::open(disk, self.dir, LogConfig::default(), self.end, now).map_err(Failure::failed)?;
         if let Some(keys) = self.keys {
-            log.encrypt_with(Encryptor::new(keys, u128::from_be_bytes(entropy::seed()?)));
+            log.encrypt_with(Encryptor::new(keys, u128::from_be_bytes(highwater_entropy::seed()?)));
         }
         let epoch = log.latest_epoch().expect("the log has the record of an open transaction");
 

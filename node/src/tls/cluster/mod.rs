@@ -30,7 +30,7 @@ use std::io;
 use std::path::PathBuf;
 
 use highwater_client::tls::{StoreError, TlsError};
-pub use highwater_environment::join_token::{MalformedToken, Token, TokenSecret};
+pub use highwater_join_token::{MalformedToken, Token, TokenSecret};
 use rcgen::KeyPair;
 
 pub use self::admission::{JoinHandler, NotAdmitted};

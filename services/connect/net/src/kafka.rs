@@ -11,8 +11,9 @@ use std::sync::Arc;
 use highwater_client::keys::{self, Security, TOKEN_URL};
 use highwater_client::{AddressPolicy, Connector};
 use highwater_client_machine::ClientConfig;
+use highwater_client_options::login;
 use highwater_connect_api::{Access, Error, Properties, Result};
-use highwater_environment::{entropy, http::path_of, login};
+use highwater_http_client::path_of;
 use highwater_security::sasl::jaas_options;
 
 use crate::allowed_path;
@@ -27,7 +28,7 @@ pub fn client(access: &Access, keys: &Properties) -> Result<(ClientConfig, Conne
     let Security { tls, sasl } = Security::of(keys).map_err(Error::config)?;
     let connector = tls.as_ref().map(Connector::tls).transpose().map_err(Error::config)?.unwrap_or_default();
     config.login = sasl.as_ref().map(login::of).transpose().map_err(Error::unavailable)?;
-    config.seed = u64::from_le_bytes(entropy::seed().map_err(Error::failed)?);
+    config.seed = u64::from_le_bytes(highwater_entropy::seed().map_err(Error::failed)?);
     Ok((config, connector.with_policy(Arc::new(Policy(access.clone())))))
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use highwater_client::keys::TOKEN_URL;
 use highwater_connect_api::{Access, Config, Error, Hosts, Properties, Result};
 use highwater_connect_net::allowed_path;
-use highwater_environment::http::path_of;
+use highwater_http_client::path_of;
 use highwater_security::sasl::jaas_options;
 
 use super::standalone;

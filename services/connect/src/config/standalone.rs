@@ -8,7 +8,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use highwater_connect_api::{Config, Problem, SourceOffsets};
-use highwater_environment::text;
+use highwater_text::text_file;
 
 use super::java_offsets;
 
@@ -55,8 +55,8 @@ pub(super) fn id(keys: &Config) -> Result<String, Problem> {
     Ok(id)
 }
 
-fn recorded(file: &Path, default: String) -> Result<String, text::TextError> {
-    let found = if file.try_exists()? { text::read(file, 2 * ID_BYTES_MAX as u64)? } else { String::new() };
+fn recorded(file: &Path, default: String) -> Result<String, text_file::TextError> {
+    let found = if file.try_exists()? { text_file::read(file, 2 * ID_BYTES_MAX as u64)? } else { String::new() };
     if !found.trim().is_empty() {
         return Ok(found.trim().to_owned());
     }

@@ -9,7 +9,6 @@ use highwater_client_machine::Target;
 use highwater_connect_api::{Access, Error, Pending, Properties, Result};
 use highwater_connect_net::kafka;
 use highwater_connect_rest::{Permission, Permissions};
-use highwater_environment::entropy;
 use highwater_http_access::{Caller, Callers, READ, WRITE};
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -119,7 +118,7 @@ async fn may_join(session: &mut Session, group: &str) -> Result<bool> {
 }
 
 fn random_name() -> Result<String> {
-    Ok(format!("{:032x}", u128::from_le_bytes(entropy::seed().map_err(Error::failed)?)))
+    Ok(format!("{:032x}", u128::from_le_bytes(highwater_entropy::seed().map_err(Error::failed)?)))
 }
 
 fn unexpected(code: i16) -> Error {

@@ -15,7 +15,6 @@ use std::time::Duration;
 use highwater_base::config::SecurityProtocol;
 use highwater_client::{Config, Connector, Session, SessionError};
 use highwater_client_machine::{ClientConfig, Target};
-use highwater_environment::entropy;
 use highwater_http_server::{Authorization, Rejection};
 use highwater_security::Principal;
 use highwater_security::sasl::{Login, Mechanism};
@@ -26,7 +25,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::{Properties, with_prefix};
-use highwater_environment::failure::one_line;
+use highwater_terminal::sanitize::one_line;
 
 /// How long the brokers' verdict on credentials and on permissions is reused.
 const VALIDITY: Duration = Duration::from_secs(10);
@@ -83,7 +82,10 @@ impl Callers {
             keys,
             has_tls,
             mechanism: Some(mechanism).filter(|it| *it != Mechanism::OAuthBearer),
-            key: hmac::Key::new(hmac::HMAC_SHA256, &entropy::seed::<32>().map_err(|error| error.to_string())?),
+            key: hmac::Key::new(
+                hmac::HMAC_SHA256,
+                &highwater_entropy::seed::<32>().map_err(|error| error.to_string())?,
+            ),
             known: RefCell::default(),
             waiting: Semaphore::new(WAITING_MAX),
             checking: Semaphore::new(CHECKS_MAX),

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::Target;
-use highwater_environment::failure::{Failure, invalid};
+use highwater_program::failure::{Failure, invalid};
 use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 use slog::Logger;
 

@@ -12,7 +12,7 @@ use rustls::ServerConfig;
 use slog::{Logger, info, warn};
 
 use crate::{Properties, with_prefix};
-use highwater_environment::failure::{self, Failure};
+use highwater_program::failure::{self, Failure};
 
 /// The least time between two looks at the stores' files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use highwater_client_machine::{Position, Target};
-use highwater_environment::failure::one_line;
 use highwater_sql_engine::{Platform as _, Result};
 use highwater_sql_syntax::fail;
+use highwater_terminal::sanitize::one_line;
 use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 use highwater_wire::{ErrorCode, Uuid};

@@ -6,13 +6,14 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use highwater_base::time::{Instant, Now};
-use highwater_environment::failure::{Failure, invalid, one_line};
+use highwater_program::failure::{Failure, invalid};
 use highwater_sql_cluster::{self as cluster, Decision, Folders, Node};
 use highwater_sql_engine::{Catalog, Change, QueryStatus};
 use highwater_streams::internal::{Activity, Folder, REQUESTS_MAX, STACK_BYTES, StateDir, Thread, Watchdog, runtime};
 use highwater_streams_engine::{
     Directory, Driver, Endpoint, Input, Level, Machine, Membership, Outbox, Result, Settings,
 };
+use highwater_terminal::sanitize::one_line;
 use slog::{Logger, info, warn};
 use tokio::sync::watch;
 use tokio::task::JoinSet;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use highwater_environment::failure::Failure;
+use highwater_program::failure::Failure;
 use highwater_sql_engine::{Discard, Entity, Outcome, Piece};
 use highwater_sql_expr::{AGGREGATES, Function};
 use highwater_sql_syntax::is_complete;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use highwater_environment::failure::printable;
 use highwater_sql_engine::{Columns, Error, Outcome, Output, Result, Type, Value};
 use highwater_sql_expr::json::{self, Times};
 use highwater_sql_expr::value::Text;
 use highwater_sql_syntax::fail;
+use highwater_terminal::sanitize::printable;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 /// The rows that the widths of a table are taken from, unless they take longer than the delay.

@@ -5,6 +5,7 @@ mod report;
 
 use std::time::Duration;
 
+use highwater_terminal::table::{Table, list, print_line};
 use tokio::time::{Instant, sleep};
 
 use self::observe::Observation;
@@ -14,7 +15,6 @@ use crate::error::CliError;
 use crate::json;
 use crate::options::ClientOptions;
 use crate::size::format_size;
-use crate::table::{Table, list, print_line};
 
 /// A broker or controller that takes longer than this to respond counts as unreachable.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use highwater_client_machine::TopicPartition;
 use highwater_metadata::config::SCHEMAS_TOPIC;
+use highwater_terminal::table::{counted, list};
 use serde::{Serialize, Serializer};
 
 use super::observe::{Observation, SCHEMAS_SETTINGS};
 use crate::admin::{Broker, Partition, Storage};
-use crate::table::{counted, list};
 
 /// Partitions that one sentence names. The JSON form lists all.
 const NAMED_PARTITIONS_MAX: usize = 5;

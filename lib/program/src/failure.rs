@@ -1,7 +1,9 @@
-//! Why a command of Connect or SQL fails, in words and as an exit code, and how foreign text is printed.
+//! Why a command of Connect or SQL fails, in words and as an exit code.
 
 use std::fmt::Display;
 use std::io::{self, Write as _};
+
+use highwater_terminal::sanitize::one_line;
 
 use crate::exit::Exit;
 
@@ -47,14 +49,4 @@ pub fn report(program: &str, outcome: Result<(), Failure>) -> Exit {
         _ = writeln!(io::stderr(), "{program}: {}", one_line(&message));
     }
     exit
-}
-
-/// Foreign text, without the characters that would forge a line or control a terminal.
-pub fn one_line(text: &str) -> String {
-    text.replace(['\n', '\t'], " ").replace(char::is_control, "\u{fffd}")
-}
-
-/// The same for foreign text that may have several lines.
-pub fn printable(text: &str) -> String {
-    text.replace(|character: char| character.is_control() && !matches!(character, '\n' | '\t'), "\u{fffd}")
 }

@@ -3,21 +3,27 @@
 //! An attacker who can alter tokens or keys in transit can authenticate, so for those plain `http:` is allowed only to
 //! loopback. Redirects are never followed.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod authenticated;
+mod https;
+
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::config::TlsConfig;
-use highwater_client::tls::{self, TlsError};
 use highwater_security::Secret;
+use highwater_text::text_file::{self, TextError};
+use highwater_tls::TlsError;
 use ureq::http::{Request, Response, Uri};
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
 use ureq::{Agent, Body};
 
+pub use crate::authenticated::HttpClient;
 use crate::https::TlsConnector;
-use crate::text::{self, TextError};
 
 /// How long a request may take in all.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,7 +63,7 @@ pub fn path_of(url: &str) -> Option<&Path> {
 /// It cannot be fetched.
 pub fn get(url: &str, tls: &TlsConfig) -> Result<String, FetchError> {
     match path_of(url) {
-        Some(path) => Ok(text::read(path, BODY_BYTES_MAX)?),
+        Some(path) => Ok(text_file::read(path, BODY_BYTES_MAX)?),
         None => text_of(agent(url, tls)?.get(url).call()?),
     }
 }
@@ -164,7 +170,7 @@ fn agent(url: &str, tls: &TlsConfig) -> Result<Agent, FetchError> {
 fn agent_for(uri: &Uri, tls: Option<&TlsConfig>, timeout: Duration) -> Result<Agent, FetchError> {
     let config = Agent::config_builder().timeout_global(Some(timeout)).max_redirects(0).http_status_as_error(false);
     let config = if is_loopback(uri) { config.proxy(None) } else { config };
-    let tls = tls.map(tls::client_config).transpose()?.map(Arc::new);
+    let tls = tls.map(highwater_tls::client_config).transpose()?.map(Arc::new);
     let connector = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default()).chain(TlsConnector(tls));
     Ok(Agent::with_parts(config.build(), connector, DefaultResolver::default()))
 }

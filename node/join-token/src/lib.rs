@@ -1,5 +1,7 @@
 //! The token that `cluster invite` prints and `serve --join` takes: a node's address, its key hash, and a secret.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
 use std::fmt;
 
 use base64::Engine as _;

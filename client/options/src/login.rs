@@ -4,11 +4,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use highwater_base::config::TlsConfig;
 use highwater_client::keys::{Sasl, TOKEN_URL, TokenSource};
+use highwater_http_client as http;
 use highwater_security::Secret;
 use highwater_security::sasl::{Login, Mechanism};
 use serde_json::Value;
-
-use crate::http;
 
 /// The credentials. A bearer token is fetched now, which blocks.
 ///

@@ -3,6 +3,8 @@
 //! The log never stops or blocks the process. A dedicated thread writes it; lines that the thread cannot keep up with, or
 //! cannot write, are dropped, and their number is logged when writing works again.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
 use std::cell::Cell;
 use std::io;
 use std::sync::mpsc;

@@ -5,10 +5,11 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use highwater_base::config::TlsConfig;
-use highwater_environment::http::Endpoint;
 use highwater_http::{Method, Response};
 use highwater_security::Secret;
 use highwater_security::sasl::{Login, Mechanism};
+
+use crate::Endpoint;
 
 /// A client of one server. It connects with its first request.
 pub struct HttpClient {

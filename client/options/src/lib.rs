@@ -2,7 +2,10 @@
 //!
 //! Producer and consumer tuning keys are ignored, so that one file serves all programs.
 
-use std::ffi::OsString;
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod login;
+
 use std::fmt;
 use std::path::Path;
 
@@ -10,7 +13,8 @@ use highwater_base::config::{Configs, TlsConfig};
 use highwater_client::Connector;
 use highwater_client::keys::{self, Security, parse_address};
 use highwater_client_machine::{Address, ClientConfig, Login};
-use highwater_environment::{entropy, login, properties, text};
+use highwater_text::properties;
+use highwater_text::text_file;
 
 /// The largest file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -51,7 +55,8 @@ impl PropertiesOption {
         let mut config = ClientConfig::new(named.unwrap_or(&local).to_vec());
         config.client_id = file.client_id.unwrap_or_else(|| "highwater-cli".to_owned());
         config.login = file.login;
-        config.seed = u64::from_le_bytes(entropy::seed().expect("getrandom works once the kernel runs processes"));
+        config.seed =
+            u64::from_le_bytes(highwater_entropy::seed().expect("getrandom works once the kernel runs processes"));
         config
     }
 
@@ -69,8 +74,8 @@ impl PropertiesOption {
 impl ClientProperties {
     /// Reads the file, and the stores that it names.
     fn read(path: &str) -> Result<Self, String> {
-        let text =
-            text::read(Path::new(path), FILE_BYTES_MAX).map_err(|error| format!("cannot read the file: {error}"))?;
+        let text = text_file::read(Path::new(path), FILE_BYTES_MAX)
+            .map_err(|error| format!("cannot read the file: {error}"))?;
         Self::from_properties(&properties::parse(&text).into_iter().collect())
     }
 
@@ -89,47 +94,9 @@ impl fmt::Debug for ClientProperties {
     }
 }
 
-/// Rewrites a client's `--config FILE` as `--command-config FILE`. The parser allows a flag only one meaning, and
-/// `topic`, `group` and `broker alter` have `--config KEY=VALUE`.
-pub fn spell_out_config(mut args: Vec<OsString>) -> Vec<OsString> {
-    let subcommand = args.get(1).and_then(|arg| arg.to_str()).unwrap_or("serve").to_owned();
-    if subcommand == "serve" || subcommand.starts_with('-') {
-        return args;
-    }
-    let has_pairs = matches!(subcommand.as_str(), "topic" | "group")
-        || subcommand == "broker" && args.get(2).is_some_and(|arg| arg == "alter");
-    let is_file = |value: &str| !has_pairs || !value.contains('=') && Path::new(value).exists();
-    let end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
-    for at in 2..end {
-        let next = args.get(at + 1).and_then(|next| next.to_str());
-        let Some(rest) = args[at].to_str().and_then(|arg| arg.strip_prefix("--config")) else { continue };
-        let value = if rest.is_empty() { next } else { rest.strip_prefix('=') };
-        if value.is_some_and(is_file) {
-            args[at] = format!("--command-config{rest}").into();
-        }
-    }
-    args
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn config_names_a_file_wherever_it_is_no_key_and_no_broker_is_meant() {
-        let check = |line: &str, expected: &str| {
-            let args = spell_out_config(["highwater"].into_iter().chain(line.split(' ')).map(Into::into).collect());
-            assert_eq!(args[1..].join(" ".as_ref()), expected);
-        };
-        check("consume t --config c.properties", "consume t --command-config c.properties");
-        check("broker alter 1 --config a=b --config /", "broker alter 1 --config a=b --command-config /");
-        check("status --config=a=b", "status --command-config=a=b");
-        check("topic create t --config a=b --config /", "topic create t --config a=b --command-config /");
-        for same in ["serve --config /", "--config /", "topic create t --config retention.ms", "produce -- --config /"]
-        {
-            check(same, same);
-        }
-    }
 
     #[test]
     fn a_mistake_in_the_file_shows_no_secret() {
