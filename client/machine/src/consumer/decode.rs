@@ -33,13 +33,21 @@ pub fn decode(
     isolation: Isolation,
     aborted: &[AbortedTransaction],
 ) -> Result<Decoded, ConsumeError> {
-    let mut decoded = Decoded { records: Vec::new(), next_offset: from };
     let mut transactions = Transactions::new(isolation, aborted);
-    for batch in Batches(bytes) {
-        let result = batch.and_then(|(header, batch)| decoded.add(&header, &batch, from, &mut transactions));
-        result.map_err(|error| ConsumeError::Damaged { offset: decoded.next_offset, reason: error.to_string() })?;
-    }
-    Ok(decoded)
+    collect_batches(bytes, from, |header, batch, visible| {
+        verify_crc(&batch)?;
+        if transactions.hides(header, &batch)? || header.next_offset() <= from.0 {
+            return Ok(());
+        }
+
+        for record in records(&batch, DECOMPRESSED_BATCH_BYTES_MAX)? {
+            let record = record?;
+            if record.offset >= from.0 {
+                visible.push(record);
+            }
+        }
+        Ok(())
+    })
 }
 
 /// Like [`decode`], with each visible batch as the value of one record.
@@ -49,45 +57,36 @@ pub(crate) fn split(
     isolation: Isolation,
     aborted: &[AbortedTransaction],
 ) -> Result<Decoded, ConsumeError> {
-    let mut decoded = Decoded { records: Vec::new(), next_offset: from };
     let mut transactions = Transactions::new(isolation, aborted);
+    collect_batches(bytes, from, |header, batch, visible| {
+        if transactions.hides(header, &batch)? || header.next_offset() <= from.0 {
+            // The driver verifies only what it receives.
+            verify_crc(&batch)?;
+            return Ok(());
+        }
+
+        let offset = header.base_offset.max(from.0);
+        visible.push(Record { offset, value: Some(batch), ..Record::default() });
+        Ok(())
+    })
+}
+
+/// Passes each whole batch to `add_visible`, which appends its records. An error names the offset that was reached.
+fn collect_batches(
+    bytes: Bytes,
+    from: Offset,
+    mut add_visible: impl FnMut(&BatchHeader, Bytes, &mut Vec<Record>) -> Result<(), BatchError>,
+) -> Result<Decoded, ConsumeError> {
+    let mut decoded = Decoded { records: Vec::new(), next_offset: from };
     for batch in Batches(bytes) {
         let offset = decoded.next_offset;
         let damaged = |error: BatchError| ConsumeError::Damaged { offset, reason: error.to_string() };
+
         let (header, batch) = batch.map_err(damaged)?;
-        if transactions.hides(&header, &batch).map_err(damaged)? || header.next_offset() <= from.0 {
-            // The driver verifies only what it receives.
-            verify_crc(&batch).map_err(damaged)?;
-        } else {
-            let offset = header.base_offset.max(from.0);
-            decoded.records.push(Record { offset, value: Some(batch), ..Record::default() });
-        }
+        add_visible(&header, batch, &mut decoded.records).map_err(damaged)?;
         decoded.next_offset = offset.max(Offset(header.next_offset()));
     }
     Ok(decoded)
-}
-
-impl Decoded {
-    fn add(
-        &mut self,
-        header: &BatchHeader,
-        batch: &Bytes,
-        from: Offset,
-        transactions: &mut Transactions,
-    ) -> Result<(), BatchError> {
-        verify_crc(batch)?;
-        let hidden = transactions.hides(header, batch)?;
-        if !hidden && header.next_offset() > from.0 {
-            for record in records(batch, DECOMPRESSED_BATCH_BYTES_MAX)? {
-                let record = record?;
-                if record.offset >= from.0 {
-                    self.records.push(record);
-                }
-            }
-        }
-        self.next_offset = self.next_offset.max(Offset(header.next_offset()));
-        Ok(())
-    }
 }
 
 /// Which transactions a reader must not see.
