@@ -1,6 +1,5 @@
 //! The inputs that a driver passes to a [`Client`](super::Client), and the effects that it performs.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
@@ -348,13 +347,4 @@ pub enum ConsumeError {
     /// The broker and this client have no common version of a request.
     #[error("{0}")]
     Unsupported(String),
-}
-
-/// Rows of partitions, by topic.
-pub(super) fn by_topic<'a, T>(rows: impl Iterator<Item = (&'a TopicPartition, T)>) -> BTreeMap<String, Vec<T>> {
-    let mut topics: BTreeMap<String, Vec<T>> = BTreeMap::new();
-    for (partition, row) in rows {
-        topics.entry(partition.topic.clone()).or_default().push(row);
-    }
-    topics
 }

@@ -16,6 +16,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod admin;
 mod answer;
 mod authentication;
 mod boundary;
@@ -42,6 +43,7 @@ pub use highwater_security::sasl::Login;
 pub use highwater_wire::Isolation;
 use highwater_wire::{ActAsRequest, ErrorCode};
 
+use self::admin::error_of;
 pub use self::answer::Answer;
 pub use self::boundary::{
     Command, Completion, ConsumeError, Effect, Input, NewRecord, Outbox, PeerInput, Position, ProduceError,
@@ -448,11 +450,6 @@ impl Client {
         self.network.wake(&mut wake);
         self.wake_at = wake.earliest();
     }
-}
-
-/// Parses an error code. Codes that Kafka 4.3 does not define become unknown errors.
-fn error_of(code: i16) -> Option<ErrorCode> {
-    (code != 0).then(|| ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError))
 }
 
 #[cfg(test)]

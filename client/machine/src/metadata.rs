@@ -11,7 +11,7 @@ use std::time::Duration;
 use highwater_base::Address;
 use highwater_base::ids::{BrokerId, LeaderEpoch, TopicId};
 use highwater_base::time::Instant;
-use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic};
+use highwater_wire::metadata::{MetadataRequest, MetadataResponse, MetadataResponseTopic};
 use highwater_wire::{AnyRequest, ErrorCode};
 
 use super::answer::Answer;
@@ -21,6 +21,7 @@ use super::error_of;
 use super::network::{Backoff, Network};
 use super::purpose::Purpose;
 use super::wake::Wake;
+use crate::admin::topics;
 
 /// A partition's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -322,8 +323,9 @@ impl Topic {
 }
 
 fn request_for<'a>(names: impl Iterator<Item = &'a String>, allow_auto_topic_creation: bool) -> AnyRequest {
-    let topics = names.map(|name| MetadataRequestTopic { name: Some(name.clone()), ..Default::default() });
-    MetadataRequest { topics: Some(topics.collect()), allow_auto_topic_creation, ..Default::default() }.into()
+    let mut request = topics::describe(names);
+    request.allow_auto_topic_creation = allow_auto_topic_creation;
+    request.into()
 }
 
 /// Whether a topic's error is transient.

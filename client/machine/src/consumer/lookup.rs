@@ -3,20 +3,18 @@
 use highwater_base::ids::{BrokerId, Offset};
 use highwater_base::time::Instant;
 use highwater_wire::list_offsets::{
-    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
+    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
 };
 use highwater_wire::{AnyRequest, ApiKey};
 
 use super::{Consumer, Place};
+use crate::admin::offsets::{self, EARLIEST, LATEST};
 use crate::answer::Answer;
 use crate::boundary::{ConsumeError, Outbox, Position, TopicPartition};
 use crate::error_of;
 use crate::metadata::{Leader, Metadata};
 use crate::network::Network;
 use crate::purpose::Purpose;
-
-const LATEST: i64 = -1;
-const EARLIEST: i64 = -2;
 
 impl Consumer {
     pub(super) fn look_up(
@@ -35,20 +33,16 @@ impl Consumer {
                 return partitions.iter().for_each(|(partition, _)| self.fail(partition, error.clone(), out));
             }
         };
-        let topics = partitions.chunk_by(|a, b| a.0.topic == b.0.topic).map(|rows| ListOffsetsTopic {
-            name: rows[0].0.topic.clone(),
-            partitions: rows.iter().filter_map(|(partition, leader)| self.ask(partition, leader)).collect(),
+
+        let topics = partitions.chunk_by(|a, b| a.0.topic == b.0.topic).map(|rows| {
+            let queries = rows.iter().filter_map(|(partition, leader)| self.ask(partition, leader));
+            (&rows[0].0.topic, queries.collect())
         });
-        let request: AnyRequest = ListOffsetsRequest {
-            replica_id: -1,
-            isolation_level: self.config.isolation.code(),
-            topics: topics.collect(),
-            ..Default::default()
-        }
-        .into();
+        let request: AnyRequest = offsets::list(topics, self.config.isolation).into();
         let asked = partitions.iter().map(|(partition, _)| (partition.clone(), self.partitions[partition].assignment));
         let purpose = Purpose::ListOffsets(asked.collect());
         connection.send(now, &request, version, purpose, out).expect("every version can carry a consumer's look-up");
+
         for (partition, _) in partitions {
             if let Some(assigned) = self.partitions.get_mut(partition)
                 && let Place::Unknown(position) = assigned.place

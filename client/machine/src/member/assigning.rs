@@ -73,7 +73,7 @@ pub(super) fn by_range(
 
 /// Partitions as the consumer protocol lists them.
 pub(super) fn listed<'a>(partitions: impl Iterator<Item = &'a crate::TopicPartition>) -> Vec<TopicPartition> {
-    let topics = crate::boundary::by_topic(partitions.map(|partition| (partition, partition.index.0)));
+    let topics = crate::admin::by_topic(partitions.map(|partition| (partition, partition.index.0)));
     topics.into_iter().map(|(topic, partitions)| TopicPartition { topic, partitions }).collect()
 }
 

@@ -14,6 +14,7 @@ use highwater_wire::{AnyRequest, DecodeError, ErrorCode, JoinGroupRequest};
 
 use super::MemberError;
 use super::requests::{self, Terms};
+use crate::admin::coordinators;
 use crate::answer::Answer;
 use crate::boundary::{Outbox, TopicPartition};
 use crate::connection::Connection;
@@ -148,7 +149,7 @@ impl Link {
         if self.coordinator.is_none() {
             let ticket = network.ticket();
             if let Some(connection) = network.any_ready(now, out) {
-                let request = (Asked::Coordinator, requests::find_coordinator(&self.group));
+                let request = (Asked::Coordinator, coordinators::of_group(&self.group).into());
                 self.transmit(now, ticket, request, connection, out)?;
             }
         }

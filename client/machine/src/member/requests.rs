@@ -8,16 +8,18 @@ use highwater_base::ids::{BrokerId, Offset, PartitionIndex, TopicId};
 use highwater_wire::find_coordinator::FindCoordinatorRequest;
 use highwater_wire::heartbeat::HeartbeatRequest;
 use highwater_wire::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use highwater_wire::leave_group::{LeaveGroupRequest, MemberIdentity};
-use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use highwater_wire::leave_group::LeaveGroupRequest;
+use highwater_wire::offset_commit::OffsetCommitRequest;
+use highwater_wire::offset_fetch::OffsetFetchRequest;
 use highwater_wire::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use highwater_wire::{AnyRequest, ConsumerProtocolAssignment, DecodeError, ErrorCode, Uuid};
 
 use super::MemberError;
 use super::link::{Link, Rejection, Retry};
+use crate::admin::coordinators::{self, FindError};
+use crate::admin::{by_topic, group_offsets, groups};
 use crate::answer::Answer;
-use crate::boundary::{TopicPartition, by_topic};
+use crate::boundary::TopicPartition;
 use crate::error_of;
 
 /// The protocol type of consumers.
@@ -49,17 +51,12 @@ pub(super) fn version(request: &AnyRequest, common: i16) -> i16 {
     }
 }
 
-/// Asks any broker who coordinates a group.
-pub(super) fn find_coordinator(group: &str) -> AnyRequest {
-    FindCoordinatorRequest { coordinator_keys: vec![group.to_owned()], ..Default::default() }.into()
-}
-
 /// The group's coordinator.
 pub(super) fn coordinator(answer: &Answer) -> Result<BrokerId, Rejection> {
-    let response = answer.decode::<FindCoordinatorRequest>()?;
-    let found =
-        response.coordinators.first().ok_or_else(|| Rejection::senseless("the response names no coordinator"))?;
-    error_of(found.error_code).map_or(Ok(BrokerId(found.node_id)), |code| Err(code.into()))
+    coordinators::found(answer.decode::<FindCoordinatorRequest>()?).map_err(|error| match error {
+        FindError::Omitted => Rejection::senseless(error),
+        FindError::Rejected(code, _) => code.into(),
+    })
 }
 
 /// The member's assignment.
@@ -120,8 +117,7 @@ pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<O
 /// no longer matter.
 pub(super) fn committed(answer: &Answer, needs_known_topics: bool) -> Result<(), Rejection> {
     let response = answer.decode::<OffsetCommitRequest>()?;
-    let rows = response.topics.iter().flat_map(|topic| &topic.partitions);
-    let mut codes = rows.filter_map(|row| error_of(row.error_code));
+    let mut codes = group_offsets::commit_errors(&response);
     match codes.find(|code| needs_known_topics || *code != ErrorCode::UnknownTopicOrPartition) {
         Some(code @ (ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition)) => {
             Err(Rejection::Retry(Retry::Fatal(MemberError::Refused(code))))
@@ -162,21 +158,17 @@ impl Link {
 
     pub(super) fn offsets_request(&self, owned: &[TopicPartition]) -> AnyRequest {
         let topics = by_topic(owned.iter().map(|partition| (partition, partition.index.0)));
-        let topic =
-            |(name, partition_indexes)| OffsetFetchRequestTopics { name, partition_indexes, ..Default::default() };
-        let topics = Some(topics.into_iter().map(topic).collect());
-        let group = OffsetFetchRequestGroup { group_id: self.group.clone(), topics, ..Default::default() };
-        OffsetFetchRequest { groups: vec![group], require_stable: true, ..Default::default() }.into()
+        let topics = topics.into_iter().map(|(name, partitions)| (name, Uuid::ZERO, partitions));
+
+        let mut request = group_offsets::fetch(&self.group, topics);
+        request.require_stable = true;
+        request.into()
     }
 
     pub(super) fn heartbeat_request(&self) -> AnyRequest {
-        HeartbeatRequest {
-            group_id: self.group.clone(),
-            group_instance_id: self.terms.instance_id.clone(),
-            generation_id: self.generation,
-            member_id: self.member_id.clone(),
-        }
-        .into()
+        let mut request = groups::heartbeat(&self.group, &self.member_id, self.generation);
+        request.group_instance_id = self.terms.instance_id.clone();
+        request.into()
     }
 
     pub(super) fn commit_request(
@@ -184,28 +176,23 @@ impl Link {
         offsets: &BTreeMap<TopicPartition, Offset>,
         topic_ids: Option<&BTreeMap<String, TopicId>>,
     ) -> AnyRequest {
-        let rows = offsets.iter().map(|(partition, offset)| {
-            let (partition_index, committed_offset) = (partition.index.0, offset.0);
-            (partition, OffsetCommitRequestPartition { partition_index, committed_offset, ..Default::default() })
-        });
+        let rows = offsets
+            .iter()
+            .map(|(partition, offset)| (partition, group_offsets::offset(partition.index.0, offset.0, None)));
         let topics = by_topic(rows).into_iter().map(|(name, partitions)| {
             let topic_id = Uuid(topic_ids.and_then(|ids| ids.get(&name)).map_or(0, |id| id.0));
-            OffsetCommitRequestTopic { name, topic_id, partitions }
+            (name, topic_id, partitions)
         });
-        OffsetCommitRequest {
-            group_id: self.group.clone(),
-            generation_id_or_member_epoch: self.generation,
-            group_instance_id: self.terms.instance_id.clone(),
-            member_id: self.member_id.clone(),
-            topics: topics.collect(),
-            ..Default::default()
-        }
-        .into()
+
+        let mut request = group_offsets::commit(&self.group, topics);
+        request.generation_id_or_member_epoch = self.generation;
+        request.group_instance_id = self.terms.instance_id.clone();
+        request.member_id = self.member_id.clone();
+        request.into()
     }
 
     pub(super) fn leave_request(&self, member_id: &str) -> AnyRequest {
-        let members = vec![MemberIdentity { member_id: member_id.to_owned(), ..Default::default() }];
-        LeaveGroupRequest { group_id: self.group.clone(), members, ..Default::default() }.into()
+        groups::leave(&self.group, member_id).into()
     }
 }
 

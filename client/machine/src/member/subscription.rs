@@ -7,6 +7,7 @@ use highwater_wire::{AnyRequest, ErrorCode, MetadataRequest};
 
 use super::link::senseless;
 use super::{Context, MemberError};
+use crate::admin::topics;
 use crate::answer::Answer;
 use crate::error_of;
 use crate::operation::Topics;
@@ -50,7 +51,7 @@ impl Subscription {
         }
         let ticket = context.network.ticket();
         let Some(connection) = context.network.any_ready(context.now, context.out) else { return Ok(()) };
-        let request: AnyRequest = MetadataRequest { topics: None, ..Default::default() }.into();
+        let request: AnyRequest = topics::list().into();
         let version = connection.version_for(request.key()).map_err(senseless)?;
         connection.send(context.now, &request, version, Purpose::Topics(ticket), context.out).map_err(senseless)?;
         self.asked = Some(ticket);

@@ -42,6 +42,7 @@ use super::partitioner::Partitioner;
 use super::purpose::{ProducerPurpose, Purpose, SentBatch};
 use super::random::Random;
 use super::wake::Wake;
+use crate::admin::transactions;
 
 /// The last version of Produce that does not add its partitions to its transaction.
 const UNADDING_VERSION: i16 = 11;
@@ -387,9 +388,7 @@ impl Producer {
             return wake.at(retry_at);
         }
         let Some(connection) = network.any_ready(now, out) else { return };
-        let request: AnyRequest =
-            InitProducerIdRequest { transactional_id: None, transaction_timeout_ms: i32::MAX, ..Default::default() }
-                .into();
+        let request: AnyRequest = transactions::init_producer(None, i32::MAX).into();
         match connection.version_for(request.key()) {
             Ok(version) => {
                 connection

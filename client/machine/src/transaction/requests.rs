@@ -12,7 +12,7 @@ use highwater_wire::{
 };
 
 use super::GroupOffsets;
-use crate::boundary::by_topic;
+use crate::admin::{by_topic, coordinators, transactions};
 use crate::{Answer, TopicPartition, TransactionalConfig, error_of};
 
 /// The last version of AddPartitionsToTxn that is for clients.
@@ -71,16 +71,13 @@ impl Question {
                     Role::Group(group) => (FindCoordinatorRequest::GROUPS, group.clone()),
                     Role::Transactions => (FindCoordinatorRequest::TRANSACTIONS, transactional_id),
                 };
-                (
-                    FindCoordinatorRequest { key_type, coordinator_keys: vec![key], ..Default::default() }.into(),
-                    i16::MAX,
-                )
+                (coordinators::find(key_type, &key).into(), i16::MAX)
             }
             Self::Init => {
                 let transaction_timeout_ms = i32::try_from(config.timeout.as_millis()).unwrap_or(i32::MAX);
-                let transactional_id = Some(transactional_id);
-                let request =
-                    InitProducerIdRequest { transactional_id, transaction_timeout_ms, producer_id, producer_epoch };
+                let mut request = transactions::init_producer(Some(transactional_id), transaction_timeout_ms);
+                request.producer_id = producer_id;
+                request.producer_epoch = producer_epoch;
                 (request.into(), i16::MAX)
             }
             Self::AddPartitions(partitions) => {

@@ -1,0 +1,46 @@
+//! Creates, finds and deletes ACLs. Any broker handles these requests.
+
+use highwater_security::acl::{Operation, ResourceType};
+use highwater_wire::create_acls::{AclCreation, CreateAclsRequest};
+use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
+use highwater_wire::{DescribeAclsRequest, ExplainAccessRequest};
+
+/// Creates ACLs.
+pub fn create(creations: Vec<AclCreation>) -> CreateAclsRequest {
+    CreateAclsRequest { creations }
+}
+
+/// Lists the ACLs that match a filter, which are those that [`delete`] would delete.
+pub fn describe(filter: DeleteAclsFilter) -> DescribeAclsRequest {
+    DescribeAclsRequest {
+        resource_type_filter: filter.resource_type_filter,
+        resource_name_filter: filter.resource_name_filter,
+        pattern_type_filter: filter.pattern_type_filter,
+        principal_filter: filter.principal_filter,
+        host_filter: filter.host_filter,
+        operation: filter.operation,
+        permission_type: filter.permission_type,
+    }
+}
+
+/// Deletes the ACLs that match any of the filters.
+pub fn delete(filters: Vec<DeleteAclsFilter>) -> DeleteAclsRequest {
+    DeleteAclsRequest { filters }
+}
+
+/// Asks whether a principal at a host may perform an operation on a resource, and why. Only Highwater has this API.
+pub fn explain(
+    principal: &str,
+    host: &str,
+    operation: Operation,
+    resource_type: ResourceType,
+    resource_name: &str,
+) -> ExplainAccessRequest {
+    ExplainAccessRequest {
+        principal: principal.to_owned(),
+        host: host.to_owned(),
+        operation: operation.code(),
+        resource_type: resource_type.code(),
+        resource_name: resource_name.to_owned(),
+    }
+}
