@@ -14,7 +14,7 @@ use highwater_client::{Clock, Connector, Event, Link};
 use highwater_client_machine::{ClientConfig, Effect, PeerInput};
 use highwater_connect_api::{Access, Pending, Properties, Result};
 use highwater_connect_net::kafka;
-use highwater_connect_worker::{Host, Isolated, Level, Transport};
+use highwater_connect_worker::{Host, Isolated, Level, Runtime, Transport};
 use slog::Logger;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{LocalSet, spawn_local};
@@ -63,7 +63,7 @@ impl Process {
     }
 }
 
-impl Host for ThreadHost {
+impl Runtime for ThreadHost {
     fn now(&self) -> Now {
         self.process.clock.now()
     }
@@ -85,7 +85,9 @@ impl Host for ThreadHost {
             }
         });
     }
+}
 
+impl Host for ThreadHost {
     fn isolate(&self, name: &str, work: Isolated) {
         let (process, name) = (self.process.clone(), one_line(name));
         let builder = thread::Builder::new().name(name.clone()).stack_size(STACK_BYTES);

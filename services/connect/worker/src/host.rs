@@ -1,31 +1,17 @@
 //! What the worker needs from the process that it runs in.
 
 use std::rc::Rc;
-use std::task::{Context, Poll};
 
-use highwater_base::ids::ConnectionId;
-use highwater_base::time::{Instant, Now};
-use highwater_client_machine::{ClientConfig, Effect, PeerInput};
+use highwater_client_machine::ClientConfig;
+use highwater_client_session::{Runtime, Transport};
 use highwater_connect_api::{Access, Pending, Properties, Result};
 use serde::{Deserialize, Serialize};
 
 /// Work for a thread of its own. It is given that thread's host.
 pub type Isolated = Box<dyn FnOnce(Rc<dyn Host>) -> Pending<'static, ()> + Send>;
 
-/// Clocks, tasks and connections, for one thread.
-pub trait Host {
-    /// Reads both clocks.
-    fn now(&self) -> Now;
-
-    /// A number that nobody can predict.
-    fn random(&self) -> u64;
-
-    /// Completes at an instant of the monotonic clock.
-    fn sleep_until(&self, at: Instant) -> Pending<'static, ()>;
-
-    /// Runs a future in the background, on this thread.
-    fn spawn(&self, future: Pending<'static, ()>);
-
+/// The runtime of one thread, with its connections and its log.
+pub trait Host: Runtime {
     /// Runs work that calls a plug-in, so that blocking or a panic affects nothing else. If it panics or cannot be
     /// started, it is dropped. What it has spawned is dropped when it ends.
     fn isolate(&self, name: &str, work: Isolated);
@@ -51,15 +37,6 @@ pub trait Host {
     fn is_planted(&self, _bug: Bug) -> bool {
         false
     }
-}
-
-/// One client's connections. Dropping it closes them.
-pub trait Transport {
-    /// Performs an operation on a connection.
-    fn perform(&mut self, effect: Effect);
-
-    /// The next thing that has happened on a connection.
-    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<(ConnectionId, PeerInput)>;
 }
 
 /// The severity of a log line, and the threshold of a logger, with Log4j's names.

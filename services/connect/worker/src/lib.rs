@@ -37,7 +37,9 @@ mod view;
 mod waiting;
 mod worker;
 
-pub use self::host::{Bug, Host, Isolated, Level, Transport};
+pub use highwater_client_session::{Runtime, Transport};
+
+pub use self::host::{Bug, Host, Isolated, Level};
 pub use self::keys::{COMMON_KEYS, SINK_KEYS, SOURCE_KEYS, STEP_KEYS};
 pub use self::outline::{Outline, Section};
 pub use self::protection::unknown_protections;

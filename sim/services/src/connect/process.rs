@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use highwater_connect_api::{Access, Pending, Properties, Result};
-use highwater_connect_worker::{Bug, Host, Isolated, Level, Transport};
+use highwater_connect_worker::{Bug, Host, Isolated, Level, Runtime, Transport};
 use highwater_core::Now;
 use highwater_core::client::{Address, ClientConfig, Effect};
 use highwater_core::ids::ConnectionId;
@@ -170,7 +170,7 @@ impl Process {
     }
 }
 
-impl Host for Thread {
+impl Runtime for Thread {
     fn now(&self) -> Now {
         self.process.now.get()
     }
@@ -187,7 +187,9 @@ impl Host for Thread {
     fn spawn(&self, future: Pending<'static, ()>) {
         self.process.add((self.id, self.process.next_id()), future);
     }
+}
 
+impl Host for Thread {
     fn isolate(&self, _name: &str, work: Isolated) {
         let id = self.process.next_id();
         self.process.add((id, id), work(Rc::new(Self { process: Rc::clone(&self.process), id })));
