@@ -8,7 +8,7 @@ use highwater_core::client::Address;
 use highwater_core::metadata::Image;
 use highwater_core::time::Instant;
 use highwater_http::{Request, Response};
-use highwater_rest::{Host, Task, Transport};
+use highwater_rest::{Host, Runtime, Task, Transport};
 
 use super::connections::{self, Brokers, Connections};
 use super::registry::RegistryHandle;
@@ -19,7 +19,7 @@ pub(super) struct ProxyHost {
     pub(super) clock: Clock,
 }
 
-impl Host for ProxyHost {
+impl Runtime for ProxyHost {
     fn now(&self) -> Now {
         self.clock.now()
     }
@@ -28,16 +28,18 @@ impl Host for ProxyHost {
         u64::from_ne_bytes(highwater_entropy::seed().expect("the shards have read entropy before"))
     }
 
-    fn image(&self) -> Arc<Image> {
-        self.brokers.images.borrow().clone().expect("authenticating a request waits for the first image")
-    }
-
     fn sleep_until(&self, at: Instant) -> Task<'static, ()> {
         Box::pin(tokio::time::sleep_until(self.clock.deadline(at)))
     }
 
     fn spawn(&self, task: Task<'static, ()>) {
         tokio::task::spawn_local(task);
+    }
+}
+
+impl Host for ProxyHost {
+    fn image(&self) -> Arc<Image> {
+        self.brokers.images.borrow().clone().expect("authenticating a request waits for the first image")
     }
 
     fn offload(&self, job: Box<dyn FnOnce() + Send>) {

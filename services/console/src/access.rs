@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_rest::internal::Failure;
+use highwater_rest::Failure;
 use highwater_security::Secret;
 use highwater_security::acl::{Operation, ResourceType};
 use highwater_security::sasl::{Credential, Hash, Mechanism};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_rest::internal::Failure;
+use highwater_rest::Failure;
 use highwater_wire::DescribeActivityRequest;
 use highwater_wire::describe_activity::{ActivitySample, LagActivity};
 use serde::Serialize;

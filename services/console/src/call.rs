@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use highwater_client_machine::Target;
 use highwater_http::{Arguments, Method, Request, Response, Stream};
-use highwater_rest::Host;
-use highwater_rest::internal::{Failure, Lease};
+use highwater_rest::{Failure, Host, Lease};
 use highwater_security::acl::ResourceType;
 use highwater_wire::{AnyRequest, RequestMessage};
 use serde::Serialize;
@@ -91,7 +90,7 @@ impl Call {
 
     /// Sends a request that any broker can handle. This broker is preferred, so that a caller reads its own changes.
     pub async fn send<R: RequestMessage + Into<AnyRequest>>(&self, request: R) -> Result<R::Response, Failure> {
-        self.session()?.call(self.console.proxy.nearest_broker(), request).await
+        Ok(self.session()?.call(self.console.proxy.nearest_broker(), request).await?)
     }
 
     /// Sends a request to every broker that is not fenced. Also returns the ids of those that have not responded.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
 use highwater_metadata::METADATA_TOPIC;
-use highwater_rest::internal::Failure;
+use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
 use highwater_security::sasl::Mechanism;
 use highwater_wire::describe_activity::ActivitySample;

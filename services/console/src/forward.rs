@@ -8,8 +8,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use highwater_http::{Method, Request, Response, Stream};
-use highwater_rest::internal::Failure;
-use highwater_rest::{Proxy, Task};
+use highwater_rest::{Failure, Proxy, Task};
 use serde::Deserialize;
 use serde_json::json;
 

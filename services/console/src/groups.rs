@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use highwater_client_machine::admin::coordinators;
 use highwater_client_machine::{Isolation, Target};
 use highwater_metadata::OFFSETS_TOPIC;
 use highwater_metadata::lag::{self, RECORDS_END};
-use highwater_rest::internal::{Failure, coordinator};
+use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
 use highwater_wire::describe_groups::LastRebalance;
 use highwater_wire::metadata::{MetadataRequestTopic, MetadataResponseTopic};
@@ -114,7 +115,9 @@ async fn locate(call: &Call, id: &str) -> Result<Target, Failure> {
     if call.host().image().topic(OFFSETS_TOPIC).is_none() {
         return Err(Failure::new(404, "The cluster has no groups."));
     }
-    coordinator(&mut *call.session()?, id).await
+
+    let response = call.session()?.call(Target::Any, coordinators::of_group(id)).await?;
+    Ok(Target::Broker(coordinators::found(response)?))
 }
 
 async fn members(call: &Call, id: &str) -> Result<Value, Failure> {

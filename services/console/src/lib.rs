@@ -27,8 +27,7 @@ use std::sync::Arc;
 
 use highwater_http::{Api, Method, Request, Response, Stream};
 use highwater_metadata::config::BrokerConfig;
-use highwater_rest::Proxy;
-use highwater_rest::internal::Failure;
+use highwater_rest::{Failure, Proxy};
 
 use self::call::Call;
 pub use self::forward::{Body, Reply, Upstream};

@@ -1,11 +1,10 @@
 //! The offsets of partitions, and changes to those of a group.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
 use highwater_client_machine::{Isolation, Target, TopicPartition};
-use highwater_rest::internal::{Cluster, Failure};
+use highwater_rest::{Cluster, Failure};
 use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde::{Deserialize, Serialize};
@@ -117,7 +116,7 @@ pub(crate) async fn preview(call: &Call) -> Outcome {
 pub(crate) async fn commit(call: &Call) -> Outcome {
     let row = |it: Change| (TopicPartition::new(&it.topic, PartitionIndex(it.partition)), (Offset(it.to), None));
     let commits = call.body::<Vec<Change>>()?.into_iter().map(row).collect();
-    let cluster = Cluster { proxy: Rc::clone(&call.console.proxy), caller: call.request.caller.clone() };
+    let cluster = Cluster::new(&call.console.proxy, &call.request.caller);
     match cluster.commit(call.name()?, None, &commits).await {
         Err(Failure { status: 409, .. }) => Err(Failure::new(409, "The group has members. Stop its consumers first.")),
         outcome => outcome.and_then(|()| ok(&())),

@@ -2,8 +2,7 @@
 
 use highwater_http::Method::{Delete, Get, Post};
 use highwater_http::{Api, Content, Parameter, ParameterType, Route, Stream};
-use highwater_rest::Task;
-use highwater_rest::internal::Failure;
+use highwater_rest::{Failure, Task};
 
 use self::Effect::{Changes, Reads, Varies};
 use crate::call::{Call, JSON, Outcome};

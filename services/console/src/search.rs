@@ -24,9 +24,8 @@ use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_base::time::Instant;
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
 use highwater_http::Stream;
-use highwater_rest::internal::{
-    Backlog, Decoder, Failure, FetchEvent, Fetcher, Session, decode_failure, fetch_failure,
-};
+use highwater_rest::Failure;
+use highwater_rest::reading::{Backlog, Decoder, FetchEvent, Fetcher, client_config};
 use highwater_wire::records::Record;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -202,7 +201,7 @@ impl Search<'_> {
                 FetchEvent::Rejected(failure) => return Err(failure.into()),
                 FetchEvent::Other(Completion::ReachedEnd { partition, offset }) => (partition, None, offset.0),
                 FetchEvent::Other(Completion::ConsumeFailed { partition, error }) => {
-                    return Err(fetch_failure(&partition, &error).into());
+                    return Err(Failure::of_fetch(&partition, &error).into());
                 }
                 FetchEvent::Other(_) => continue,
             };
@@ -223,7 +222,7 @@ impl Search<'_> {
     /// A round has a session of its own, so that no fetch of the last one is taken for its own.
     fn fetcher(&self, windows: &BTreeMap<i32, Window>) -> Fetcher {
         let host = self.call.host();
-        let mut config = Session::config(&**host);
+        let mut config = client_config(&**host);
         config.client_id = "console".to_owned();
         config.consumer.isolation = self.query.isolation();
         // Retention may pass a search.
@@ -258,8 +257,7 @@ impl Search<'_> {
             }
 
             let line = self.line_of(backlog.partition().index.0, &record).await;
-            let Some(line) = line.map_err(|failure| decode_failure(backlog.partition(), record.offset, failure))?
-            else {
+            let Some(line) = line.map_err(|failure| failure.at_record(backlog.partition(), record.offset))? else {
                 self.maybe_report().await?;
                 continue;
             };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_client_machine::Isolation;
-use highwater_rest::internal::Failure;
+use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
 use highwater_wire::DescribeActivityRequest;
 use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};

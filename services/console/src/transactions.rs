@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
 use highwater_client_machine::{Isolation, Target};
-use highwater_rest::internal::Failure;
+use highwater_rest::Failure;
 use highwater_wire::describe_producers::{DescribeProducersRequest, TopicRequest};
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::{DescribeTransactionsRequest, ListTransactionsRequest};

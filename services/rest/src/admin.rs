@@ -31,7 +31,7 @@ pub(crate) use self::routes::ROUTES;
 pub(crate) use self::schemas::SCHEMAS;
 use crate::call::{Call, Outcome};
 use crate::failure::Failure;
-use crate::pool::Lease;
+use crate::session::Lease;
 
 /// How long a GET is retried, which covers an election or the loading of a coordinator.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(10);
@@ -71,7 +71,7 @@ impl Admin {
 
     /// Sends a request that any broker can handle.
     async fn send<R: RequestMessage + Into<AnyRequest>>(&mut self, request: R) -> Result<R::Response, Failure> {
-        self.session.call(self.call.proxy.nearest_broker(), request).await
+        Ok(self.session.call(self.call.proxy.nearest_broker(), request).await?)
     }
 
     /// An empty list, at the URL of the request.

@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 
 use crate::Proxy;
 use crate::failure::Failure;
-use crate::pool::Lease;
 use crate::routes::Operation;
+use crate::session::Lease;
 
 /// The result of a handler.
 pub(crate) type Outcome = Result<Response, Failure>;
@@ -59,7 +59,7 @@ impl Call {
 
     /// A client that acts as the caller.
     pub(crate) fn session(&self) -> Result<Lease, Failure> {
-        self.proxy.pool.lease(&self.request.caller)
+        Ok(self.proxy.pool.lease(&self.request.caller)?)
     }
 
     pub(crate) fn ok(&self, body: &impl Serialize) -> Outcome {

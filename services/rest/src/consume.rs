@@ -19,7 +19,6 @@ mod slots;
 
 pub(crate) use self::api::{ROUTES, SCHEMAS};
 pub use self::backlog::Backlog;
-pub use self::cluster::{Cluster, coordinator, decode_failure, fetch_failure};
+pub use self::cluster::Cluster;
 pub use self::fetcher::{FetchEvent, Fetcher};
 pub(crate) use self::instances::Instances;
-pub use self::settings::format_name;

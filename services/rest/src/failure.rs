@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-use highwater_client_machine::CallError;
+use highwater_client_machine::admin::coordinators::FindError;
+use highwater_client_machine::admin::error_of;
+use highwater_client_machine::{CallError, ConsumeError, TopicPartition};
+use highwater_client_session::{PoolExhausted, RequestError};
 use highwater_http::Response;
 use highwater_wire::ErrorCode;
 use serde_json::json;
@@ -51,15 +54,47 @@ impl Failure {
         }
     }
 
-    /// Turns an error code of a broker's response into a result.
-    pub fn check(code: i16, message: Option<&str>) -> Result<(), Self> {
-        match ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError) {
-            ErrorCode::None => Ok(()),
-            code => Err(Self::of_kafka(code, message)),
+    /// The failure for a partition that cannot be fetched.
+    pub fn of_fetch(partition: &TopicPartition, error: &ConsumeError) -> Self {
+        let error_code = match error {
+            ConsumeError::Refused(code) => Self::of_topic(&partition.topic, *code).error_code,
+            ConsumeError::OutOfRange(_) => 416,
+            ConsumeError::Damaged { .. } | ConsumeError::Unsupported(_) => 50002,
+        };
+        let TopicPartition { topic, index } = partition;
+        Self::new(error_code, format_args!("Cannot read topic {topic}, partition {index}: {error}"))
+    }
+
+    /// The failure for a consumed topic. A missing one is 40401, since in v2 40403 means that the instance is gone.
+    pub(crate) fn of_topic(name: &str, code: ErrorCode) -> Self {
+        match code {
+            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
+                Self::new(40401, format_args!("Topic {name} not found."))
+            }
+            code => Self::of_kafka(code, Some(&format!("topic {name}"))),
         }
     }
 
-    /// Its JSON form.
+    /// Turns an error code of a broker's response into a result.
+    pub fn check(code: i16, message: Option<&str>) -> Result<(), Self> {
+        match error_of(code) {
+            None => Ok(()),
+            Some(code) => Err(Self::of_kafka(code, message)),
+        }
+    }
+
+    /// Adds a record's position to the reason why it cannot be decoded.
+    pub fn at_record(self, partition: &TopicPartition, offset: i64) -> Self {
+        let TopicPartition { topic, index } = partition;
+        let reason = &self.message;
+        let message =
+            format!("Cannot decode the record at topic {topic}, partition {index}, offset {offset}: {reason}");
+
+        // A schema that is not found must not look like an instance or a topic that is not found.
+        if self.status == 404 { Self::new(422, message) } else { Self { message, ..self } }
+    }
+
+    /// The HTTP response, with the code and the message as JSON.
     pub fn into_response(self) -> Response {
         Response::json(self.status, JSON, &json!({"error_code": self.error_code, "message": self.message}))
     }
@@ -74,5 +109,29 @@ impl From<CallError> for Failure {
                 Self::new(503, error)
             }
         }
+    }
+}
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::Call(error) => error.into(),
+            RequestError::Malformed(error) => Self::new(500, format_args!("A broker's response is malformed: {error}")),
+        }
+    }
+}
+
+impl From<FindError> for Failure {
+    fn from(error: FindError) -> Self {
+        match error {
+            FindError::Omitted => Self::new(500, "A broker names no coordinator."),
+            FindError::Rejected(code, message) => Self::of_kafka(code, message.as_deref()),
+        }
+    }
+}
+
+impl From<PoolExhausted> for Failure {
+    fn from(error: PoolExhausted) -> Self {
+        Self::new(429, error)
     }
 }

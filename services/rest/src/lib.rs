@@ -5,6 +5,13 @@
 //!
 //! Unlike the registry, the proxy has no durable state and no invariant that spans requests. Its handlers are therefore
 //! `async` functions over the client's machine, and not a machine themselves.
+//!
+//! Another service in the broker, such as the console, can act for its own callers within the proxy's limits:
+//! * [`Proxy::session`] leases a client for any Kafka request.
+//! * [`Cluster`] commits a group's offsets.
+//! * [`reading`] fetches and decodes records within the memory budget.
+//!
+//! Each reports a [`Failure`], which is also an HTTP response.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -14,8 +21,8 @@ mod consume;
 mod failure;
 mod host;
 mod memory;
-mod pool;
 mod produce;
+pub mod reading;
 mod records;
 mod routes;
 mod session;
@@ -24,35 +31,25 @@ mod workers;
 use std::rc::Rc;
 
 use highwater_client_machine::Target;
+use highwater_client_session::Pool;
+pub use highwater_client_session::{Runtime, Task, Transport};
 use highwater_http::{Api, Caller, Request, Response, Stream};
 use highwater_metadata::features;
 
 use self::call::Call;
-use self::failure::Failure;
-pub use self::host::{Host, Task, Transport};
+pub use self::consume::Cluster;
+pub use self::failure::Failure;
+pub use self::host::Host;
 use self::memory::{Memory, Reservation};
-use self::pool::{Lease, Pool};
 use self::routes::{Handler, Operation};
+pub use self::session::Lease;
 use self::workers::Workers;
-
-/// What the console shares with the proxy.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::consume::{
-        Backlog, Cluster, FetchEvent, Fetcher, coordinator, decode_failure, fetch_failure, format_name,
-    };
-    pub use crate::failure::Failure;
-    pub use crate::memory::Reservation;
-    pub use crate::pool::Lease;
-    pub use crate::records::{Decoder, Format, Part};
-    pub use crate::session::Session;
-}
 
 /// The REST proxy of one broker.
 pub struct Proxy {
     host: Rc<dyn Host>,
     api: Api<Operation>,
-    pool: Rc<Pool>,
+    pool: Rc<Pool<Caller>>,
     instances: consume::Instances,
     schemas: records::Schemas,
     memory: Memory,
@@ -62,7 +59,7 @@ pub struct Proxy {
 impl Proxy {
     /// A proxy without connections. A process creates one: its route table is never freed.
     pub fn new(host: Rc<dyn Host>) -> Rc<Self> {
-        let pool = Pool::new(Rc::clone(&host));
+        let pool = session::pool(Rc::clone(&host));
         Rc::new(Self {
             memory: Memory::new(&host),
             workers: Workers::new(Rc::clone(&host)),
@@ -106,7 +103,7 @@ impl Proxy {
         }
     }
 
-    /// Its clocks, tasks and connections.
+    /// The proxy's clocks, tasks and connections.
     pub fn host(&self) -> &Rc<dyn Host> {
         &self.host
     }
@@ -116,7 +113,8 @@ impl Proxy {
     /// # Errors
     /// Too many requests are in progress, or a broker of the cluster cannot act for a caller yet.
     pub fn session(&self, caller: &Caller) -> Result<Lease, Failure> {
-        self.check_upgraded().and_then(|()| self.pool.lease(caller))
+        self.check_upgraded()?;
+        Ok(self.pool.lease(caller)?)
     }
 
     /// Waits for the memory of a response with records.
@@ -136,10 +134,10 @@ impl Proxy {
     }
 
     fn check_upgraded(&self) -> Result<(), Failure> {
-        let is_upgraded = features::has_hardening(&self.host.image());
-        is_upgraded
-            .then_some(())
-            .ok_or_else(|| Failure::new(503, "The REST proxy is available once all brokers are upgraded"))
+        if !features::has_hardening(&self.host.image()) {
+            return Err(Failure::new(503, "The REST proxy is available once all brokers are upgraded"));
+        }
+        Ok(())
     }
 
     fn accept(self: &Rc<Self>, request: Request, has_tls: bool) -> Result<(Handler, Call), Response> {

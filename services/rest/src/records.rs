@@ -57,6 +57,18 @@ pub enum Format {
 }
 
 impl Format {
+    /// The format's name in the API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Binary => "binary",
+            Self::String => "string",
+            Self::Json => "json",
+            Self::Schema(SchemaType::Avro) => "avro",
+            Self::Schema(SchemaType::Json) => "jsonschema",
+            Self::Schema(SchemaType::Protobuf) => "protobuf",
+        }
+    }
+
     /// Whether the bytes are written with a schema.
     pub fn has_schema(self) -> bool {
         matches!(self, Self::Schema(_))

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use highwater_client_session::Task;
 use highwater_http::{Api, Content, Method, NamedSchema, Parameter, ParameterType, Reply, Route, Stream};
 
 use crate::call::{Call, Outcome};
 use crate::failure::Failure;
-use crate::host::Task;
 use crate::{admin, consume, produce};
 
 pub(crate) const JSON: &str = "application/json";

@@ -1,8 +1,8 @@
 //! Which records a search finds: those that contain all of its texts, in any case.
 
 use highwater_formats::framing::{Framed, KEY_HEADER, VALUE_HEADER};
-use highwater_rest::Proxy;
-use highwater_rest::internal::{Decoder, Failure, Part};
+use highwater_rest::reading::{Decoder, Part};
+use highwater_rest::{Failure, Proxy};
 use highwater_wire::records::Record;
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;

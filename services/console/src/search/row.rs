@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use highwater_rest::Proxy;
-use highwater_rest::internal::{Decoder, Format, Part, format_name};
+use highwater_rest::reading::{Decoder, Format, Part};
 use highwater_wire::records::Record;
 use serde_json::{Value, json};
 
@@ -23,9 +23,9 @@ pub(super) async fn of(proxy: &Proxy, decoder: &mut Decoder, partition: i32, rec
         }
         text
     };
-    let describe = |bytes: &Bytes, format, text| {
+    let describe = |bytes: &Bytes, format: Format, text| {
         let base64 = is_whole.then(|| STANDARD.encode(bytes));
-        json!({"format": format_name(format), "text": text, "size": bytes.len(), "base64": base64})
+        json!({"format": format.name(), "text": text, "size": bytes.len(), "base64": base64})
     };
     let mut row = json!({"partition": partition, "offset": record.offset, "time": record.timestamp});
     for (name, part, bytes) in [("key", Part::Key, &record.key), ("value", Part::Value, &record.value)] {

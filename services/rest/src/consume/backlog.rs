@@ -10,7 +10,6 @@ use highwater_wire::records::{
     BatchError, BatchHeader, Batches, Codecs, Compression, Record, RecordIter, recompress, records, verify_crc,
 };
 
-use super::cluster::decode_failure;
 use crate::Proxy;
 use crate::failure::Failure;
 use crate::memory::{Reservation, SMALL_BYTES_MAX};
@@ -63,7 +62,7 @@ impl Backlog {
     /// # Errors
     /// Its batch is corrupt or too large, or there is no memory for it now. The position then stays.
     pub async fn next(&mut self, proxy: &Proxy) -> Result<Option<Record>, Failure> {
-        self.take(proxy).await.map_err(|failure| decode_failure(&self.partition, self.position.0, failure))
+        self.take(proxy).await.map_err(|failure| failure.at_record(&self.partition, self.position.0))
     }
 
     /// The offset after the last batch.

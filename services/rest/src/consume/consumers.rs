@@ -16,7 +16,7 @@ use super::api::RECORD_MEDIA_TYPES;
 use super::cluster::{Boundary, Cluster, Partitions};
 use super::instance::{Action, ITEMS_MAX, Instance, exclusive};
 use super::instances::{Key, Mailbox};
-use super::settings::{Settings, format_name};
+use super::settings::Settings;
 use crate::call::{Call, Outcome};
 use crate::failure::Failure;
 use crate::records::Format;
@@ -67,7 +67,7 @@ pub(super) async fn create(call: Call) -> Outcome {
         format!("{}/consumers/{}/instances/{}", call.base_url, percent::encode(group), percent::encode(&name));
     let key = Key { principal: caller.principal.clone(), group: group.to_owned(), name: name.clone() };
     let inbox = call.proxy.instances.add(key, settings.format)?;
-    let cluster = Cluster { proxy: Rc::clone(&call.proxy), caller: caller.clone() };
+    let cluster = Cluster::new(&call.proxy, caller);
     host.spawn(Box::pin(Instance::new(cluster, group.to_owned(), settings, inbox).run()));
     call.ok(&json!({ "instance_id": name, "base_uri": base_uri }))
 }
@@ -177,7 +177,7 @@ fn negotiate(call: &Call, format: Format) -> Result<&'static str, Failure> {
         let lines = call.request.headers.iter().filter(|(name, _)| *name == "accept");
         lines.flat_map(|(_, line)| line.split([',', ';'])).any(|it| it.trim().eq_ignore_ascii_case(media_type))
     };
-    let own = RECORD_MEDIA_TYPES.iter().find(|it| it.split('.').nth(2) == Some(format_name(format)));
+    let own = RECORD_MEDIA_TYPES.iter().find(|it| it.split('.').nth(2) == Some(format.name()));
     let own = own.expect("every format of an instance has a media type");
     if accepts(own) || !accepts(call.media_type) {
         Ok(own)

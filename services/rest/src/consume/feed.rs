@@ -21,11 +21,11 @@ use highwater_client_machine::{
 use highwater_wire::records::Record;
 
 use super::backlog::Backlog;
-use super::cluster::{Boundary, Cluster, Commits, Partitions, fetch_failure};
+use super::cluster::{Boundary, Cluster, Commits, Partitions};
 use super::fetcher::{FetchEvent, Fetcher};
 use super::settings::Settings;
 use crate::failure::Failure;
-use crate::session::Session;
+use crate::session::client_config;
 
 /// The buffered bytes at which fetching pauses. The fetches in flight come on top.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
@@ -83,7 +83,7 @@ struct Partition {
 impl Feed {
     pub(super) fn new(cluster: &Cluster, settings: &Settings) -> Self {
         let host = &cluster.proxy.host;
-        let mut config = Session::config(&**host);
+        let mut config = client_config(&**host);
         config.metadata_age_max = METADATA_AGE_MAX;
         config.consumer.fetch_wait_max = FETCH_WAIT;
         config.consumer.isolation = settings.isolation;
@@ -333,7 +333,7 @@ impl Feed {
 
     fn handle_failed(&mut self, partition: &TopicPartition, error: &ConsumeError) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
-        let failure = fetch_failure(partition, error);
+        let failure = Failure::of_fetch(partition, error);
         if failure.status == 404 && self.phase != Phase::Standalone {
             self.phase = Phase::Stale;
         } else {

@@ -12,17 +12,16 @@ use std::time::Duration;
 use highwater_base::ids::Offset;
 use highwater_base::time::Instant;
 use highwater_client_machine::{Client, ClientConfig, Command, Completion, TopicPartition};
+use highwater_client_session::{Session, Task};
 use highwater_http::{Caller, Stream, StreamError};
 use highwater_wire::records::Record;
 
 use super::backlog::Backlog;
-use super::cluster::decode_failure;
 use super::slots::FetchSlots;
 use crate::Proxy;
 use crate::failure::Failure;
-use crate::host::Task;
 use crate::memory::{Reservation, SHORTAGE_INTERVAL};
-use crate::session::{FETCH_BYTES_MAX, Session};
+use crate::session::{self, FETCH_BYTES_MAX};
 
 /// How long memory stays reserved for a fetch whose broker does not respond.
 const GRANT_AGE_MAX: Duration = Duration::from_secs(5);
@@ -55,9 +54,9 @@ enum Retry {
 }
 
 impl Fetcher {
-    /// It connects with its first command.
+    /// A consumer that acts as the caller. It connects with its first command.
     pub fn new(proxy: &Rc<Proxy>, caller: &Caller, config: &ClientConfig) -> Self {
-        let session = Session::new(Rc::clone(&proxy.host), caller, config);
+        let session = session::open(&proxy.host, caller, config);
         Self {
             proxy: Rc::clone(proxy),
             session,
@@ -197,7 +196,7 @@ impl Fetcher {
         self.retry = Some(Retry::Waiting(Box::pin(async move {
             // The partition may grow meanwhile.
             let reserved = budget.reserve(bytes.max(FETCH_BYTES_MAX as usize)).await;
-            reserved.map_err(|failure| decode_failure(&partition, start.0, failure))
+            reserved.map_err(|failure| failure.at_record(&partition, start.0))
         })));
         None
     }

@@ -17,7 +17,7 @@ use highwater_http::Response;
 use serde_json::{Value, json};
 
 use super::backlog::Backlog;
-use super::cluster::{Boundary, Cluster, Commits, Partitions, decode_failure};
+use super::cluster::{Boundary, Cluster, Commits, Partitions};
 use super::feed::{Feed, Phase, payload_bytes};
 use super::instances::{Inbox, Job, Responder};
 use super::page::{Page, Row};
@@ -405,7 +405,7 @@ impl Instance {
         let prepared = self.feed.during(unless(is_unwanted, prepare)).await;
         let _converted = self.decoder.finish_record()?;
         let Some(row) = prepared else { return Ok(false) };
-        let row = row.map_err(|failure| decode_failure(partition, record.offset, failure))?;
+        let row = row.map_err(|failure| failure.at_record(partition, record.offset))?;
 
         let is_owned = self.feed.advance(start, cursor);
         if is_owned {

@@ -7,7 +7,6 @@
 
 use std::cell::Cell;
 use std::future::poll_fn;
-use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -24,15 +23,15 @@ use serde_json::value::RawValue;
 
 use super::api::EVENT_STREAM;
 use super::backlog::{Backlog, HEADER_COST};
-use super::cluster::{Boundary, Cluster, Partitions, decode_failure, fetch_failure};
+use super::cluster::{Boundary, Cluster, Partitions};
 use super::fetcher::{FetchEvent, Fetcher};
-use super::settings::{format_name, parse_format, parse_isolation};
+use super::settings::{parse_format, parse_isolation};
 use crate::call::Call;
 use crate::failure::Failure;
 use crate::memory::Reservation;
 use crate::records::{Decoder, ESCAPE_BYTES_MAX, Format, Part};
 use crate::routes::JSON;
-use crate::session::Session;
+use crate::session::client_config;
 
 /// The most reads of a range at once, and the most followers.
 const READERS_MAX: usize = 128;
@@ -192,7 +191,7 @@ impl Query {
 
     /// The offsets at which the read starts and stops.
     async fn resolve(&self, call: &Call) -> Result<(i64, i64), Failure> {
-        let cluster = Cluster { proxy: Rc::clone(&call.proxy), caller: call.request.caller.clone() };
+        let cluster = Cluster::new(&call.proxy, &call.request.caller);
         let partitions = Partitions::from([self.partition.clone()]);
         let look_up = async |timestamp| {
             cluster.list_offsets(&partitions, timestamp, self.isolation).await.map(|found| found[&self.partition].0)
@@ -214,7 +213,7 @@ impl Query {
     }
 
     fn fetcher(&self, call: &Call, start: i64) -> Fetcher {
-        let mut config = Session::config(&*call.proxy.host);
+        let mut config = client_config(&*call.proxy.host);
         config.consumer.isolation = self.isolation;
         config.consumer.out_of_range = OutOfRange::Fail;
         // The broker would keep a fetch session long after the read.
@@ -253,7 +252,7 @@ impl Reader<'_> {
                 Some(FetchEvent::Rejected(failure)) => return Err(failure.into()),
                 Some(FetchEvent::Other(Completion::ReachedEnd { offset, .. })) => position = offset.0,
                 Some(FetchEvent::Other(Completion::ConsumeFailed { partition, error })) => {
-                    return Err(fetch_failure(&partition, &error).into());
+                    return Err(Failure::of_fetch(&partition, &error).into());
                 }
                 Some(FetchEvent::Other(_)) => continue,
                 None if self.query.is_following && self.output.has_begun => self.output.chunk.extend(b": idle\n\n"),
@@ -300,7 +299,7 @@ impl Reader<'_> {
     async fn send(&mut self, record: &Record) -> Result<(), Interruption> {
         let (key_format, key) = self.decode(record, Part::Key).await?.unzip();
         let (value_format, value) = self.decode(record, Part::Value).await?.unzip();
-        let failed = |failure| decode_failure(&self.query.partition, record.offset, failure);
+        let failed = |failure: Failure| failure.at_record(&self.query.partition, record.offset);
         let _converted = self.decoder.finish_record().map_err(failed)?;
 
         let parts = [&key, &value].into_iter().flatten().map(|json| json.get().len());
@@ -318,8 +317,8 @@ impl Reader<'_> {
             timestamp: record.timestamp,
             key,
             value,
-            key_format: key_format.map(format_name),
-            value_format: value_format.map(format_name),
+            key_format: key_format.map(Format::name),
+            value_format: value_format.map(Format::name),
             headers: record.headers.iter().map(|(name, value)| Header::new(name, value.as_ref(), is_binary)).collect(),
         });
         if self.output.chunk.len() >= CHUNK_BYTES || self.output.reservation.is_some() {
@@ -333,7 +332,7 @@ impl Reader<'_> {
         self.decoder.set_topic(&self.query.partition.topic);
         let Some(format) = self.query.format else { return Ok(self.decoder.detect(proxy, record, part).await) };
         let json = self.decoder.decode(proxy, format, record, part).await;
-        let json = json.map_err(|failure| decode_failure(&self.query.partition, record.offset, failure))?;
+        let json = json.map_err(|failure| failure.at_record(&self.query.partition, record.offset))?;
         Ok(json.map(|json| (format, json)))
     }
 }
@@ -400,8 +399,8 @@ impl<'a> Header<'a> {
     /// The value is a string if it is UTF-8, unless `is_binary`.
     fn new(name: &'a str, value: Option<&Bytes>, is_binary: bool) -> Self {
         let encode = |bytes: &Bytes| match str::from_utf8(bytes) {
-            Ok(text) if !is_binary => (text.to_owned(), format_name(Format::String)),
-            Ok(_) | Err(_) => (STANDARD.encode(bytes), format_name(Format::Binary)),
+            Ok(text) if !is_binary => (text.to_owned(), Format::String.name()),
+            Ok(_) | Err(_) => (STANDARD.encode(bytes), Format::Binary.name()),
         };
         let (value, format) = value.map(encode).unzip();
         Self { name, value, format }

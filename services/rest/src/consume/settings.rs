@@ -70,20 +70,8 @@ impl Settings {
     }
 }
 
-/// The name of a format in the API.
-pub fn format_name(format: Format) -> &'static str {
-    match format {
-        Format::Binary => "binary",
-        Format::String => "string",
-        Format::Json => "json",
-        Format::Schema(SchemaType::Avro) => "avro",
-        Format::Schema(SchemaType::Json) => "jsonschema",
-        Format::Schema(SchemaType::Protobuf) => "protobuf",
-    }
-}
-
 pub(super) fn parse_format(name: &str) -> Option<Format> {
-    FORMATS.into_iter().find(|format| format_name(*format).eq_ignore_ascii_case(name))
+    FORMATS.into_iter().find(|format| format.name().eq_ignore_ascii_case(name))
 }
 
 pub(super) fn parse_isolation(name: &str) -> Option<Isolation> {

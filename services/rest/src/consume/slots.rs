@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use highwater_client_session::Task;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit};
 
 use crate::Proxy;
-use crate::host::Task;
 use crate::memory::FETCHES_MAX;
 
 /// After this time a reader queues again, so that neither a busy one nor a hung broker keeps slots.

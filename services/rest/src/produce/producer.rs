@@ -14,7 +14,7 @@ use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataRe
 use crate::call::Call;
 use crate::failure::Failure;
 use crate::memory::{Budget, Reservation};
-use crate::pool::Lease;
+use crate::session::Lease;
 
 /// The memory that a record takes beyond its bytes, until its outcome is reported.
 const RECORD_COST: usize = 256;
@@ -54,7 +54,7 @@ impl<T> Producer<T> {
             return Err(Failure::of_kafka(ErrorCode::TopicAuthorizationFailed, None));
         }
         let partition_count = topic.partitions.len();
-        session.prepare_to_produce(name, (topic.topic_id, partition_count));
+        session.prepare_to_produce(name, topic.topic_id, partition_count);
         let (window, unsubmitted) = (VecDeque::new(), Vec::new());
         Ok(Self {
             session,

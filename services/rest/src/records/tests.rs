@@ -12,7 +12,7 @@ use highwater_metadata::Image;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{Host, Task, Transport};
+use crate::{Host, Runtime, Task, Transport};
 
 const ORDER: &str = r#"{"type":"record","name":"shop.Order","fields":[{"name":"note","type":["null","string"]}]}"#;
 const GUID: [u8; 16] = [0x11; 16];
@@ -56,17 +56,13 @@ fn respond(request: &str) -> (u16, Value) {
     (200, found)
 }
 
-impl Host for FixedRegistry {
+impl Runtime for FixedRegistry {
     fn now(&self) -> Now {
         self.now.get()
     }
 
     fn random(&self) -> u64 {
         unreachable!("records need no random numbers")
-    }
-
-    fn image(&self) -> Arc<Image> {
-        unreachable!("records need no metadata")
     }
 
     fn sleep_until(&self, _: Instant) -> Task<'static, ()> {
@@ -76,6 +72,12 @@ impl Host for FixedRegistry {
 
     fn spawn(&self, _: Task<'static, ()>) {
         unreachable!("records need no task")
+    }
+}
+
+impl Host for FixedRegistry {
+    fn image(&self) -> Arc<Image> {
+        unreachable!("records need no metadata")
     }
 
     fn offload(&self, job: Box<dyn FnOnce() + Send>) {
