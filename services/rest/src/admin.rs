@@ -54,9 +54,11 @@ impl Admin {
         if call.arguments.text("cluster_id").is_some() {
             call.check_cluster()?;
         }
+
         let host = call.proxy.host.clone();
         let cluster = Resource::cluster(&call.base_url, host.image().cluster_id());
         let mut admin = Self { session: call.session()?, call, cluster };
+
         let deadline = host.now().mono + RETRY_TIME_MAX;
         loop {
             let outcome = handler(&mut admin).await;

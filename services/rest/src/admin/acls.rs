@@ -2,11 +2,11 @@
 
 use std::str::FromStr;
 
+use highwater_client_machine::admin::acls;
 use highwater_http::{Arguments, Response, percent};
 use highwater_security::acl::{AclFilter, NameMatch, Operation, PatternType, Permission, ResourceType};
-use highwater_wire::create_acls::{AclCreation, CreateAclsRequest};
-use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
-use highwater_wire::describe_acls::DescribeAclsRequest;
+use highwater_wire::create_acls::AclCreation;
+use highwater_wire::delete_acls::DeleteAclsFilter;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -33,9 +33,10 @@ struct Batch {
 }
 
 pub(super) async fn search(admin: &mut Admin) -> Outcome {
-    let request = filter(&admin.call.arguments)?;
+    let request = acls::describe(filter(&admin.call.arguments)?);
     let response = admin.send(request).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
+
     let mut list = admin.list("KafkaAclList");
     for resource in response.resources {
         list.extend(resource.acls.into_iter().map(|acl| {
@@ -60,17 +61,9 @@ pub(super) async fn create_batch(admin: &mut Admin) -> Outcome {
 pub(super) async fn delete(admin: &mut Admin) -> Outcome {
     check_explicit(&admin.call.arguments)?;
     let filter = filter(&admin.call.arguments)?;
-    let filters = vec![DeleteAclsFilter {
-        resource_type_filter: filter.resource_type_filter,
-        resource_name_filter: filter.resource_name_filter,
-        pattern_type_filter: filter.pattern_type_filter,
-        principal_filter: filter.principal_filter,
-        host_filter: filter.host_filter,
-        operation: filter.operation,
-        permission_type: filter.permission_type,
-    }];
-    let result = only(admin.send(DeleteAclsRequest { filters }).await?.filter_results)?;
+    let result = only(admin.send(acls::delete(vec![filter])).await?.filter_results)?;
     Failure::check(result.error_code, result.error_message.as_deref())?;
+
     let mut deleted = Vec::new();
     for acl in result.matching_acls {
         Failure::check(acl.error_code, acl.error_message.as_deref())?;
@@ -83,7 +76,7 @@ pub(super) async fn delete(admin: &mut Admin) -> Outcome {
 
 async fn create_all(admin: &mut Admin, acls: Vec<Acl>) -> Outcome {
     let creations = acls.into_iter().map(Acl::into_creation).collect::<Result<_, _>>()?;
-    for result in admin.send(CreateAclsRequest { creations }).await?.results {
+    for result in admin.send(acls::create(creations)).await?.results {
         Failure::check(result.error_code, result.error_message.as_deref())?;
     }
     Ok(Response::empty(201))
@@ -144,14 +137,15 @@ impl Acl {
 }
 
 /// The filter in a query. A parameter that is missing or empty matches everything.
-fn filter(arguments: &Arguments) -> Result<DescribeAclsRequest, Failure> {
+fn filter(arguments: &Arguments) -> Result<DeleteAclsFilter, Failure> {
     fn code<T: FromStr<Err = String>>(arguments: &Arguments, name: &str, code: fn(T) -> i8) -> Result<i8, Failure> {
         let value = arguments.text(name).filter(|value| !value.is_empty() && !value.eq_ignore_ascii_case("ANY"));
         value.map_or(Ok(AclFilter::ANY), |value| parse(name, value, code))
     }
+
     let text = |name| arguments.text(name).filter(|value| !value.is_empty()).map(str::to_owned);
     let is_match = arguments.text("pattern_type").is_some_and(|value| value.eq_ignore_ascii_case("MATCH"));
-    Ok(DescribeAclsRequest {
+    Ok(DeleteAclsFilter {
         resource_type_filter: code(arguments, "resource_type", ResourceType::code)?,
         resource_name_filter: text("resource_name"),
         pattern_type_filter: if is_match {

@@ -1,11 +1,11 @@
 //! Brokers, and the replicas on each.
 
 use highwater_base::ids::BrokerId;
+use highwater_client_machine::admin::topics::{self, name_of};
 use highwater_wire::metadata::MetadataResponseBroker;
 use serde_json::{Value, json};
 
 use super::Admin;
-use super::metadata::name_of;
 use super::partitions::describe_replica;
 use crate::call::Outcome;
 
@@ -22,7 +22,7 @@ pub(super) async fn get(admin: &mut Admin) -> Outcome {
 pub(super) async fn list_replicas(admin: &mut Admin) -> Outcome {
     let broker = admin.broker().await?.node_id;
     let mut list = admin.list("KafkaReplicaList");
-    for topic in admin.metadata(None).await?.topics {
+    for topic in admin.metadata(topics::describe_all()).await?.topics {
         let hosted = topic.partitions.iter().filter(|partition| partition.replica_nodes.contains(&broker));
         list.extend(hosted.map(|partition| describe_replica(&admin.cluster, name_of(&topic), partition, broker)))?;
     }
@@ -35,6 +35,7 @@ fn describe(admin: &Admin, broker: &MetadataResponseBroker) -> Value {
     let config = image.broker_config();
     let listener = &config.listeners[config.http.security_listener].name;
     let endpoint = image.broker(BrokerId(broker.node_id)).and_then(|broker| broker.endpoint(listener));
+
     let resource = admin.cluster.broker(broker.node_id);
     let fields = json!({
         "host": endpoint.map(|endpoint| &endpoint.host),

@@ -17,7 +17,7 @@ pub(super) async fn get(admin: &mut Admin) -> Outcome {
 }
 
 async fn describe(admin: &mut Admin) -> Result<Value, Failure> {
-    let controller = admin.metadata(Some(Vec::new())).await?.controller_id;
+    let controller = admin.cluster_metadata().await?.controller_id;
     let cluster = &admin.cluster;
     let fields = json!({
         "controller": (controller >= 0).then(|| cluster.broker(controller).link()),

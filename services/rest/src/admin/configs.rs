@@ -2,16 +2,13 @@
 
 use highwater_base::ids::BrokerId;
 use highwater_client_machine::Target;
-use highwater_wire::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsSynonym,
-};
-use highwater_wire::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
+use highwater_client_machine::admin::configs;
+use highwater_client_machine::admin::topics::name_of;
+use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResourceResult, DescribeConfigsSynonym};
+use highwater_wire::incremental_alter_configs::AlterableConfig;
 use serde::Deserialize;
 use serde_json::{Number, Value, json};
 
-use super::metadata::name_of;
 use super::resource::Resource;
 use super::{Admin, DESCRIBED_MAX, no_content, not_found, only};
 use crate::call::Outcome;
@@ -28,10 +25,6 @@ const SOURCES: [&str; 7] = [
     "DYNAMIC_BROKER_LOGGER_CONFIG",
 ];
 const DEFAULT_SOURCE: &str = "DEFAULT_CONFIG";
-
-/// Kafka's codes for the types of resources that have a configuration.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
 
 /// What has the configuration.
 pub(super) enum Owner {
@@ -82,7 +75,8 @@ pub(super) async fn list(admin: &mut Admin) -> Outcome {
 }
 
 pub(super) async fn get(admin: &mut Admin) -> Outcome {
-    let (owner, name) = (Owner::of_path(admin).await?, admin.call.path("name").to_owned());
+    let owner = Owner::of_path(admin).await?;
+    let name = admin.call.path("name").to_owned();
     let config = owner.read(admin, Some(&name)).await?.into_iter().find(|config| config.name == name);
     let config = config.ok_or_else(|| not_found(format_args!("Config {name}")))?;
     admin.call.ok(&owner.describe(&admin.cluster, &config))
@@ -100,14 +94,15 @@ pub(super) async fn list_of_brokers(admin: &mut Admin) -> Outcome {
 pub(super) async fn list_of_topics(admin: &mut Admin) -> Outcome {
     let mut list = admin.list("KafkaTopicConfigList");
     for topics in admin.topics().await?.chunks(DESCRIBED_MAX) {
-        let resources = topics.iter().map(|topic| Owner::Topic(name_of(topic).to_owned()).query(None)).collect();
-        let request = DescribeConfigsRequest { resources, include_synonyms: true, ..Default::default() };
+        let resources = topics.iter().map(|topic| configs::Resource::Topic(name_of(topic)));
+        let request = describe_with_synonyms(resources, None);
         for result in admin.send(request).await?.results {
             match Failure::check(result.error_code, result.error_message.as_deref()) {
                 // The caller may not read this configuration, or the topic has just been deleted.
                 Err(Failure { status: 403 | 404, .. }) => continue,
                 checked => checked?,
             }
+
             let owner = Owner::Topic(result.resource_name);
             list.extend(result.configs.iter().map(|config| owner.describe(&admin.cluster, config)))?;
         }
@@ -132,15 +127,17 @@ pub(super) async fn alter(admin: &mut Admin) -> Outcome {
 }
 
 async fn apply(admin: &mut Admin, changes: Vec<Change>, validate_only: bool) -> Outcome {
-    let (resource_type, resource_name) = Owner::of_path(admin).await?.key();
+    let owner = Owner::of_path(admin).await?;
     let config = |Change { name, value, operation }| AlterableConfig {
         name,
         config_operation: operation.unwrap_or(Operation::Set) as i8,
         value: value.map(String::from),
     };
-    let configs = changes.into_iter().map(config).collect();
-    let resources = vec![AlterConfigsResource { resource_type, resource_name, configs }];
-    let result = only(admin.send(IncrementalAlterConfigsRequest { resources, validate_only }).await?.responses)?;
+    let operations = changes.into_iter().map(config).collect();
+
+    let mut request = configs::alter(vec![owner.resource().operations(operations)]);
+    request.validate_only = validate_only;
+    let result = only(admin.send(request).await?.responses)?;
     Failure::check(result.error_code, result.error_message.as_deref())?;
     no_content()
 }
@@ -159,29 +156,23 @@ impl Owner {
         admin: &mut Admin,
         name: Option<&str>,
     ) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
-        let request =
-            DescribeConfigsRequest { resources: vec![self.query(name)], include_synonyms: true, ..Default::default() };
+        let request = describe_with_synonyms([self.resource()], name);
         let response = match self {
             Self::Broker(id) => admin.session.call(Target::Broker(BrokerId(*id)), request).await?,
             Self::Cluster | Self::Topic(_) => admin.send(request).await?,
         };
+
         let result = only(response.results)?;
         Failure::check(result.error_code, result.error_message.as_deref())?;
         Ok(result.configs)
     }
 
-    /// The resource's type and name in requests.
-    fn key(&self) -> (i8, String) {
+    fn resource(&self) -> configs::Resource<'_> {
         match self {
-            Self::Cluster => (BROKER, String::new()),
-            Self::Broker(id) => (BROKER, id.to_string()),
-            Self::Topic(name) => (TOPIC, name.clone()),
+            Self::Cluster => configs::Resource::Broker(None),
+            Self::Broker(id) => configs::Resource::Broker(Some(*id)),
+            Self::Topic(name) => configs::Resource::Topic(name),
         }
-    }
-
-    fn query(&self, name: Option<&str>) -> DescribeConfigsResource {
-        let (resource_type, resource_name) = self.key();
-        DescribeConfigsResource { resource_type, resource_name, configuration_keys: name.map(|name| vec![name.into()]) }
     }
 
     fn list_kind(&self) -> &'static str {
@@ -193,8 +184,10 @@ impl Owner {
     }
 
     fn describe(&self, cluster: &Resource, config: &DescribeConfigsResourceResult) -> Value {
-        let synonym =
-            |it: &DescribeConfigsSynonym| json!({"name": it.name, "value": it.value, "source": source_name(it.source)});
+        let synonym = |synonym: &DescribeConfigsSynonym| {
+            let source = source_name(synonym.source);
+            json!({"name": synonym.name, "value": synonym.value, "source": source})
+        };
         let mut fields = json!({
             "value": config.value,
             "is_default": source_name(config.config_source) == DEFAULT_SOURCE,
@@ -203,6 +196,7 @@ impl Owner {
             "source": source_name(config.config_source),
             "synonyms": config.synonyms.iter().map(synonym).collect::<Value>(),
         });
+
         let below = |owner: Resource| owner.child("configs", "config", "name", &*config.name);
         match self {
             Self::Cluster => {
@@ -224,6 +218,16 @@ impl From<ConfigValue> for String {
             ConfigValue::Boolean(boolean) => boolean.to_string(),
         }
     }
+}
+
+/// The request for one key of each resource, or for all.
+fn describe_with_synonyms<'a>(
+    resources: impl IntoIterator<Item = configs::Resource<'a>>,
+    key: Option<&str>,
+) -> DescribeConfigsRequest {
+    let mut request = configs::describe(resources, key.as_ref().map(std::slice::from_ref));
+    request.include_synonyms = true;
+    request
 }
 
 fn source_name(code: i8) -> &'static str {

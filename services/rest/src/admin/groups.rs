@@ -3,10 +3,9 @@
 use highwater_base::ids::BrokerId;
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
 use highwater_client_machine::Target;
+use highwater_client_machine::admin::{coordinators, groups};
 use highwater_metadata::OFFSETS_TOPIC;
-use highwater_wire::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
-use highwater_wire::describe_groups::{self, DescribeGroupsRequest};
-use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, FindCoordinatorRequest, ListGroupsRequest};
+use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, consumer_group_describe, describe_groups};
 use serde_json::{Value, json};
 
 use super::resource::Resource;
@@ -43,20 +42,9 @@ pub(super) struct Consumer {
 pub(super) async fn list(admin: &mut Admin) -> Outcome {
     let mut groups = Vec::new();
     for broker in admin.brokers().await? {
-        let coordinator = BrokerId(broker.node_id);
-        let listed = admin.session.call(Target::Broker(coordinator), ListGroupsRequest::default()).await?;
-        Failure::check(listed.error_code, None)?;
-        let of_consumers = listed.groups.into_iter().filter(|it| matches!(&*it.protocol_type, "" | CONSUMER_PROTOCOL));
-        for ids in of_consumers.map(|group| group.group_id).collect::<Vec<_>>().chunks(DESCRIBED_MAX) {
-            for group in read(admin, coordinator, ids.to_vec()).await? {
-                match group {
-                    // The caller may list the group but not describe it, or it has just been deleted.
-                    Err(Failure { status: 403 | 404, .. }) => {}
-                    group => groups.push(group?),
-                }
-            }
-        }
+        groups.extend(coordinated_by(admin, BrokerId(broker.node_id)).await?);
     }
+
     groups.sort_by(|left, right| left.id.cmp(&right.id));
     // A group whose coordinator has moved meanwhile was listed twice.
     groups.dedup_by(|left, right| left.id == right.id);
@@ -98,7 +86,7 @@ impl Group {
     pub(super) async fn of_path(admin: &mut Admin) -> Result<Self, Failure> {
         let id = admin.call.path("consumer_group_id").to_owned();
         let coordinator = find_coordinator(admin, &id).await?;
-        only(read(admin, coordinator, vec![id]).await?)?
+        only(read(admin, coordinator, &[id]).await?)?
     }
 
     fn of_consumer_protocol(
@@ -106,12 +94,13 @@ impl Group {
         group: consumer_group_describe::DescribedGroup,
     ) -> Result<Self, Failure> {
         Failure::check(group.error_code, group.error_message.as_deref())?;
+
         let consumer = |member: consumer_group_describe::Member| Consumer {
             id: member.member_id,
             instance_id: member.instance_id,
             client_id: member.client_id,
             assignment: flatten(
-                member.assignment.topic_partitions.into_iter().map(|it| (it.topic_name, it.partitions)),
+                member.assignment.topic_partitions.into_iter().map(|topic| (topic.topic_name, topic.partitions)),
             ),
         };
         Ok(Self {
@@ -131,6 +120,7 @@ impl Group {
         if !matches!(&*group.protocol_type, "" | CONSUMER_PROTOCOL) {
             return Err(Failure::new(404, format_args!("Group {} is not a consumer group.", group.group_id)));
         }
+
         let consumer = |member: describe_groups::DescribedGroupMember| {
             // The bytes are whatever the group's leader has sent, and empty during a rebalance.
             let assignment = ConsumerProtocolAssignment::from_bytes(&member.member_assignment);
@@ -139,7 +129,7 @@ impl Group {
                 id: member.member_id,
                 instance_id: member.group_instance_id,
                 client_id: member.client_id,
-                assignment: flatten(topics.map(|it| (it.topic, it.partitions))),
+                assignment: flatten(topics.map(|topic| (topic.topic, topic.partitions))),
             }
         };
         Ok(Self {
@@ -202,45 +192,71 @@ impl Consumer {
 async fn find_coordinator(admin: &mut Admin, group: &str) -> Result<BrokerId, Failure> {
     if admin.call.proxy.host.image().topic(OFFSETS_TOPIC).is_none() {
         // FindCoordinator would create the topic. No group exists yet, but a broker must still authorize the caller.
-        let request = DescribeGroupsRequest { groups: vec![group.to_owned()], ..Default::default() };
+        let request = groups::describe_classic([group]);
         let code = only(admin.send(request).await?.groups)?.error_code;
         let denial = Failure::check(code, None).err().filter(|failure| failure.status == 403);
         return Err(denial.unwrap_or_else(|| not_found(format_args!("Consumer group {group}"))));
     }
-    let request = FindCoordinatorRequest {
-        key_type: FindCoordinatorRequest::GROUPS,
-        coordinator_keys: vec![group.to_owned()],
-        ..Default::default()
-    };
+
+    let request = coordinators::of_group(group);
     let coordinator = only(admin.send(request).await?.coordinators)?;
     Failure::check(coordinator.error_code, coordinator.error_message.as_deref())?;
     Ok(BrokerId(coordinator.node_id))
+}
+
+/// The consumer groups of one coordinator that the caller may describe.
+async fn coordinated_by(admin: &mut Admin, coordinator: BrokerId) -> Result<Vec<Group>, Failure> {
+    let mut listed = admin.session.call(Target::Broker(coordinator), groups::list()).await?;
+    Failure::check(listed.error_code, None)?;
+    listed.groups.retain(|group| matches!(&*group.protocol_type, "" | CONSUMER_PROTOCOL));
+    let ids: Vec<_> = listed.groups.into_iter().map(|group| group.group_id).collect();
+
+    let mut described = Vec::new();
+    for ids in ids.chunks(DESCRIBED_MAX) {
+        for group in read(admin, coordinator, ids).await? {
+            match group {
+                // The caller may list the group but not describe it, or it has just been deleted.
+                Err(Failure { status: 403 | 404, .. }) => {}
+                group => described.push(group?),
+            }
+        }
+    }
+    Ok(described)
 }
 
 /// Describes groups of one coordinator, in any order. Those that are not KIP-848 groups need a second request.
 async fn read(
     admin: &mut Admin,
     coordinator: BrokerId,
-    group_ids: Vec<String>,
+    group_ids: &[String],
 ) -> Result<Vec<Result<Group, Failure>>, Failure> {
-    let request = ConsumerGroupDescribeRequest { group_ids, ..Default::default() };
-    let described = admin.session.call(Target::Broker(coordinator), request).await?.groups.into_iter();
-    let (others, found): (Vec<_>, _) = described.partition(|it| it.error_code == ErrorCode::GroupIdNotFound.code());
-    let mut groups: Vec<_> = found.into_iter().map(|group| Group::of_consumer_protocol(coordinator, group)).collect();
-    if !others.is_empty() {
-        let ids = others.into_iter().map(|group| group.group_id).collect();
-        let request = DescribeGroupsRequest { groups: ids, ..Default::default() };
-        let described = admin.session.call(Target::Broker(coordinator), request).await?.groups;
-        groups.extend(described.into_iter().map(|group| Group::of_classic_protocol(coordinator, group)));
+    let target = Target::Broker(coordinator);
+    let mut described = Vec::new();
+    let mut classic_ids = Vec::new();
+    for group in admin.session.call(target.clone(), groups::describe(group_ids)).await?.groups {
+        if group.error_code == ErrorCode::GroupIdNotFound.code() {
+            classic_ids.push(group.group_id);
+        } else {
+            described.push(Group::of_consumer_protocol(coordinator, group));
+        }
     }
-    Ok(groups)
+
+    if !classic_ids.is_empty() {
+        for group in admin.session.call(target, groups::describe_classic(classic_ids)).await?.groups {
+            described.push(Group::of_classic_protocol(coordinator, group));
+        }
+    }
+    Ok(described)
 }
 
 /// The partitions of some topics, sorted. A name longer than any topic's is dropped, since it would be repeated.
 fn flatten(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Vec<(String, i32)> {
-    let topics = topics.filter(|(topic, _)| topic.len() <= TOPIC_NAME_BYTES_MAX);
-    let mut partitions: Vec<_> =
-        topics.flat_map(|(topic, partitions)| partitions.into_iter().map(move |it| (topic.clone(), it))).collect();
+    let mut partitions = Vec::new();
+    for (topic, indexes) in topics {
+        if topic.len() <= TOPIC_NAME_BYTES_MAX {
+            partitions.extend(indexes.into_iter().map(|index| (topic.clone(), index)));
+        }
+    }
     partitions.sort();
     partitions
 }

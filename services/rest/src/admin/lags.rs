@@ -4,13 +4,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use highwater_client_machine::Target;
+use highwater_client_machine::admin::group_offsets;
+use highwater_client_machine::admin::offsets::LATEST;
+use highwater_client_machine::admin::topics::{self, name_of};
 use highwater_metadata::lag::{self, RECORDS_END};
-use highwater_wire::metadata::{MetadataRequestTopic, MetadataResponseTopic};
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseTopics};
+use highwater_wire::metadata::MetadataResponseTopic;
 use serde_json::{Value, json};
 
 use super::groups::{Consumer, Group};
-use super::metadata::{LATEST, Offsets, name_of};
+use super::metadata::Offsets;
 use super::resource::Resource;
 use super::{Admin, not_found, only};
 use crate::call::Outcome;
@@ -31,7 +33,8 @@ struct Lag<'a> {
 
 pub(super) async fn list(admin: &mut Admin) -> Outcome {
     let group = Group::of_path(admin).await?;
-    let (lags, resource) = (read(admin, &group, None).await?, admin.cluster.group(&group.id));
+    let lags = read(admin, &group, None).await?;
+    let resource = admin.cluster.group(&group.id);
     admin.respond_with_list("KafkaConsumerLagList", lags.iter().map(|lag| lag.describe(&resource)))
 }
 
@@ -48,6 +51,7 @@ pub(super) async fn summarize(admin: &mut Admin) -> Outcome {
     let lags = read(admin, &group, None).await?;
     let max = lags.iter().min_by_key(|lag| Reverse(lag.records()));
     let max = max.ok_or_else(|| not_found(format_args!("A committed offset of group {}", group.id)))?;
+
     let resource = admin.cluster.group(&group.id);
     let fields = json!({
         "max_lag": max.records(),
@@ -89,37 +93,45 @@ async fn read<'a>(
 ) -> Result<Vec<Lag<'a>>, Failure> {
     let (mut committed, topics) = committed_offsets(admin, group).await?;
     committed.retain(|partition, _| wanted.is_none_or(|wanted| wanted == partition));
-    let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (name_of(topic), it)));
-    let partitions = partitions.filter(|(topic, it)| committed.contains_key(&(topic.to_string(), it.partition_index)));
+
+    let mut partitions = Vec::new();
+    for topic in &topics {
+        let name = name_of(topic);
+        for partition in &topic.partitions {
+            if committed.contains_key(&(name.to_owned(), partition.partition_index)) {
+                partitions.push((name, partition));
+            }
+        }
+    }
     let ends = admin.offsets(partitions.clone(), LATEST).await?;
     // A broker of an earlier version rejects this request.
     let records_ends = admin.offsets(partitions, RECORDS_END).await.unwrap_or_default();
+
     let owned = |consumer: &'a Consumer| consumer.assignment.iter().map(move |partition| (partition, consumer));
     let owners: BTreeMap<_, _> = group.consumers.iter().flat_map(owned).collect();
-    let lag = |(key, current_offset)| {
-        let (log_end_offset, consumer) = (*ends.get(&key)?, owners.get(&key).copied().unwrap_or(NO_CONSUMER));
+
+    let mut lags = Vec::new();
+    for (key, current_offset) in committed {
+        let Some(&log_end_offset) = ends.get(&key) else { continue };
+        let consumer = owners.get(&key).copied().unwrap_or(NO_CONSUMER);
         let records_end = records_ends.get(&key).copied();
-        Some(Lag { topic: key.0, partition: key.1, consumer, current_offset, log_end_offset, records_end })
-    };
-    Ok(committed.into_iter().filter_map(lag).collect())
+        let (topic, partition) = key;
+        lags.push(Lag { topic, partition, consumer, current_offset, log_end_offset, records_end });
+    }
+    Ok(lags)
 }
 
 /// The committed offsets with the metadata of their topics, for the topics that exist and that the caller may describe.
 async fn committed_offsets(admin: &mut Admin, group: &Group) -> Result<(Offsets, Vec<MetadataResponseTopic>), Failure> {
-    let groups = vec![OffsetFetchRequestGroup { group_id: group.id.clone(), topics: None, ..Default::default() }];
-    let request = OffsetFetchRequest { groups, ..Default::default() };
+    let request = group_offsets::fetch_all(&group.id);
     let fetched = only(admin.session.call(Target::Broker(group.coordinator), request).await?.groups)?;
     Failure::check(fetched.error_code, None)?;
+
     // The version that brokers agree on identifies a topic only by its id.
-    let by_id = |topic: &OffsetFetchResponseTopics| MetadataRequestTopic { topic_id: topic.topic_id, name: None };
-    let mut topics = admin.metadata(Some(fetched.topics.iter().map(by_id).collect())).await?.topics;
+    let request = topics::describe_by_id(fetched.topics.iter().map(|topic| topic.topic_id));
+    let mut topics = admin.metadata(request).await?.topics;
     topics.retain(|topic| topic.error_code == 0);
-    let names: BTreeMap<_, _> = topics.iter().map(|topic| (topic.topic_id, name_of(topic))).collect();
-    let mut offsets = Offsets::new();
-    for topic in fetched.topics {
-        let Some(name) = names.get(&topic.topic_id) else { continue };
-        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.committed_offset >= 0);
-        offsets.extend(known.map(|it| ((name.to_string(), it.partition_index), it.committed_offset)));
-    }
+
+    let offsets = group_offsets::committed(&fetched.topics, &topics::names_by_id(&topics));
     Ok((offsets, topics))
 }

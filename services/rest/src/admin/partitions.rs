@@ -1,8 +1,6 @@
 //! Partitions, with their replicas and reassignments.
 
-use highwater_wire::list_partition_reassignments::{
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsTopics,
-};
+use highwater_client_machine::admin::partitions;
 use highwater_wire::metadata::MetadataResponsePartition;
 use serde_json::{Value, json};
 
@@ -28,7 +26,8 @@ pub(super) async fn list_replicas(admin: &mut Admin) -> Outcome {
 }
 
 pub(super) async fn get_replica(admin: &mut Admin) -> Outcome {
-    let (partition, broker) = (admin.partition().await?, admin.call.path_integer("broker_id"));
+    let partition = admin.partition().await?;
+    let broker = admin.call.path_integer("broker_id");
     if !partition.replica_nodes.contains(&broker) {
         return Err(not_found(format_args!("A replica on broker {broker}")));
     }
@@ -81,12 +80,14 @@ async fn reassignments(
     admin: &mut Admin,
     partitions: Option<&[MetadataResponsePartition]>,
 ) -> Result<impl Iterator<Item = Value> + use<>, Failure> {
-    let topics = partitions.map(|partitions| {
+    let topic = partitions.map(|partitions| {
         let partition_indexes = partitions.iter().map(|partition| partition.partition_index).collect();
-        vec![ListPartitionReassignmentsTopics { name: admin.call.path("topic_name").to_owned(), partition_indexes }]
+        (admin.call.path("topic_name"), partition_indexes)
     });
-    let response = admin.send(ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics }).await?;
+    let request = partitions::list_reassignments(topic, TIMEOUT_MS);
+    let response = admin.send(request).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
+
     let cluster = admin.cluster.clone();
     Ok(response.topics.into_iter().flat_map(move |topic| {
         let resource = cluster.topic(&topic.name);

@@ -83,7 +83,9 @@ impl Resource {
     pub(super) fn describe(&self, kind: &str, mut fields: Value) -> Value {
         fields["kind"] = kind.into();
         fields["metadata"] = json!({"self": self.url, "resource_name": self.name});
-        self.ids.iter().for_each(|(field, id)| fields[field] = id.clone());
+        for (field, id) in &self.ids {
+            fields[field] = id.clone();
+        }
         fields
     }
 }

@@ -1,18 +1,14 @@
 //! Topics.
 
+use highwater_client_machine::admin::topics::{self, name_of};
 use highwater_http::Response;
 use highwater_security::acl::Operation;
-use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use highwater_wire::create_topics::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
-use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use highwater_wire::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::configs::ConfigValue;
-use super::metadata::name_of;
 use super::resource::Resource;
 use super::{Admin, TIMEOUT_MS, constant_name, no_content, only};
 use crate::call::Outcome;
@@ -70,9 +66,12 @@ pub(super) async fn create(admin: &mut Admin) -> Outcome {
     let creation: Creation = admin.call.body()?;
     let validate_only = creation.validate_only.unwrap_or(false);
     let wanted = CreatableTopic::from(creation);
-    let request = CreateTopicsRequest { topics: vec![wanted.clone()], timeout_ms: TIMEOUT_MS, validate_only };
+
+    let mut request = topics::create(vec![wanted.clone()], TIMEOUT_MS);
+    request.validate_only = validate_only;
     let created = only(admin.send(request).await?.topics)?;
     Failure::check(created.error_code, created.error_message.as_deref())?;
+
     // The broker reports -1 to a caller who may not describe the topic's configuration.
     let assigned_factor = wanted.assignments.first().map_or(0, |partition| partition.broker_ids.len());
     let factor = created.replication_factor.max(wanted.replication_factor);
@@ -83,6 +82,7 @@ pub(super) async fn create(admin: &mut Admin) -> Outcome {
         partitions_count: count.try_into().unwrap_or(wanted.assignments.len()),
         ..Topic::default()
     };
+
     let body = topic.describe(&admin.cluster);
     if validate_only {
         return admin.call.ok(&body);
@@ -93,17 +93,17 @@ pub(super) async fn create(admin: &mut Admin) -> Outcome {
 pub(super) async fn add_partitions(admin: &mut Admin) -> Outcome {
     let Growth { partitions_count: count } = admin.call.body()?;
     let before = admin.topic().await?;
-    let topics = vec![CreatePartitionsTopic { name: name_of(&before).to_owned(), count, assignments: None }];
-    let request = CreatePartitionsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false };
+
+    let request = topics::grow([(name_of(&before), count)], TIMEOUT_MS);
     let result = only(admin.send(request).await?.results)?;
     Failure::check(result.error_code, result.error_message.as_deref())?;
+
     let after = Topic { partitions_count: count.try_into().unwrap_or(0), ..Topic::of(&before) };
     admin.call.ok(&after.describe(&admin.cluster))
 }
 
 pub(super) async fn delete(admin: &mut Admin) -> Outcome {
-    let topic = DeleteTopicState { name: Some(admin.call.path("topic_name").to_owned()), ..Default::default() };
-    let request = DeleteTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, ..Default::default() };
+    let request = topics::delete([admin.call.path("topic_name")], TIMEOUT_MS);
     let result = only(admin.send(request).await?.responses)?;
     Failure::check(result.error_code, result.error_message.as_deref())?;
     no_content()
@@ -123,6 +123,7 @@ impl<'a> Topic<'a> {
     fn describe(&self, cluster: &Resource) -> Value {
         let codes = (0..31).filter(|code| self.authorized_operations & (1 << code) != 0);
         let operations: Vec<_> = codes.filter_map(Operation::from_code).map(constant_name).collect();
+
         let resource = cluster.topic(self.name);
         let fields = json!({
             "is_internal": self.is_internal,

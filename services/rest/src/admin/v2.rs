@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
+use highwater_client_machine::admin::topics::name_of;
 use highwater_wire::metadata::MetadataResponsePartition;
 use serde_json::{Value, json};
 
 use super::configs::Owner;
-use super::metadata::{EARLIEST, LATEST, name_of};
 use super::{Admin, only};
 use crate::call::Outcome;
 
@@ -39,7 +40,9 @@ pub(super) async fn get_partition(admin: &mut Admin) -> Outcome {
 }
 
 pub(super) async fn get_offsets(admin: &mut Admin) -> Outcome {
-    let (partition, topic) = (admin.partition().await?, admin.call.path("topic_name").to_owned());
+    let partition = admin.partition().await?;
+    let topic = admin.call.path("topic_name").to_owned();
+
     let mut offsets = json!({});
     for (field, timestamp) in [("beginning_offset", EARLIEST), ("end_offset", LATEST)] {
         let found = admin.offsets([(&*topic, &partition)], timestamp).await?;

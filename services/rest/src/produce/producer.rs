@@ -6,10 +6,11 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use highwater_base::ids::CommandId;
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
+use highwater_client_machine::admin::{error_of, topics};
 use highwater_client_machine::{Command, Completion, NewRecord, ProduceError, ProduceErrorReason, Produced, Target};
 use highwater_security::acl::Operation;
 use highwater_wire::ErrorCode;
-use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponseTopic};
+use highwater_wire::metadata::MetadataResponseTopic;
 
 use crate::call::Call;
 use crate::failure::Failure;
@@ -47,24 +48,25 @@ impl<T> Producer<T> {
     /// Fails unless the path's topic exists and the caller may write to it. `missing_code` is the error code for a
     /// topic that does not exist.
     pub(super) async fn open(call: &Call, missing_code: u32) -> Result<Self, Failure> {
-        let (name, mut session) = (call.path("topic_name"), call.session()?);
+        let name = call.path("topic_name");
+        let mut session = call.session()?;
         let topic = describe(&mut session, name).await?;
         let topic = topic.ok_or_else(|| Failure::new(missing_code, format_args!("Topic {name} does not exist.")))?;
         if topic.topic_authorized_operations & (1 << Operation::Write.code()) == 0 {
             return Err(Failure::of_kafka(ErrorCode::TopicAuthorizationFailed, None));
         }
+
         let partition_count = topic.partitions.len();
         session.prepare_to_produce(name, topic.topic_id, partition_count);
-        let (window, unsubmitted) = (VecDeque::new(), Vec::new());
         Ok(Self {
             session,
             topic: name.to_owned(),
             partition_count,
-            window,
+            window: VecDeque::new(),
             cost: 0,
             budget: call.proxy.memory.produced.clone(),
             reservation: Reservation::default(),
-            unsubmitted,
+            unsubmitted: Vec::new(),
         })
     }
 
@@ -105,6 +107,7 @@ impl<T> Producer<T> {
                 (RECORD_COST + failure.message.len(), Err(failure))
             }
         };
+
         self.cost += cost;
         self.window.push_back(Entry { id, cost, tag, produced: None });
     }
@@ -142,6 +145,7 @@ impl<T> Producer<T> {
         let first = self.window.front().expect("a record stays until its outcome is known").id;
         let entry = &mut self.window[(id.0 - first.0) as usize];
         assert_eq!(entry.id, id, "ids are consecutive, or a record would get another's outcome");
+
         match outcome {
             Ok(produced) => entry.produced = Some(produced),
             Err(error) => entry.tag = Err(failure_of(&error)),
@@ -154,20 +158,16 @@ async fn describe(session: &mut Lease, name: &str) -> Result<Option<MetadataResp
     if name.len() > TOPIC_NAME_BYTES_MAX {
         return Ok(None);
     }
-    let request = MetadataRequest {
-        topics: Some(vec![MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() }]),
-        allow_auto_topic_creation: false,
-        include_topic_authorized_operations: true,
-        ..Default::default()
-    };
+
+    let mut request = topics::describe([name]);
+    request.include_topic_authorized_operations = true;
     let Some(topic) = session.call(Target::Any, request).await?.topics.pop() else { return Ok(None) };
-    if [ErrorCode::UnknownTopicOrPartition, ErrorCode::InvalidTopicException]
-        .map(ErrorCode::code)
-        .contains(&topic.error_code)
-    {
-        return Ok(None);
+
+    match error_of(topic.error_code) {
+        None => Ok(Some(topic)),
+        Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException) => Ok(None),
+        Some(code) => Err(Failure::of_kafka(code, None)),
     }
-    Failure::check(topic.error_code, None).map(|()| Some(topic))
 }
 
 fn cost_of(record: &NewRecord) -> usize {
