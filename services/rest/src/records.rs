@@ -348,8 +348,10 @@ impl Decoder {
         {
             return Ok(transcoder);
         }
+
         let found = Registry { proxy, caller: &self.caller }.find(schema, &format!("{}-{part}", self.topic)).await;
         let found = found.map_err(|error| schemas::failure(&error, CONVERSION_FAILED));
+
         if self.lookups.len() == LOOKUPS_MAX {
             self.lookups.clear();
         }
@@ -389,12 +391,15 @@ fn decode_schemaless(format: Option<Format>, part: Part, bytes: &[u8]) -> Conver
     cost::check_text(bytes.len())?;
     let Some(format) = format else {
         // Numbers and framed payloads are often valid UTF-8 too.
-        let is_text = |text: &str| !text.contains(|it: char| it.is_control() && !matches!(it, '\t' | '\n' | '\r'));
+        let is_text = |text: &str| {
+            !text.contains(|character: char| character.is_control() && !matches!(character, '\t' | '\n' | '\r'))
+        };
         return decode_schemaless(Some(Format::Json), part, bytes).or_else(|_| {
             let format = if str::from_utf8(bytes).is_ok_and(is_text) { Format::String } else { Format::Binary };
             decode_schemaless(Some(format), part, bytes)
         });
     };
+
     let json = match format {
         Format::Binary => {
             cost::check_text(bytes.len().div_ceil(3) * 4)?;

@@ -61,10 +61,14 @@ pub(super) async fn create(call: Call) -> Outcome {
         return Err(Failure::new(413, format_args!("The settings may have {SETTINGS_BYTES_MAX} bytes.")));
     }
     let settings = Settings::parse(&optional_body(&call)?)?;
-    let (host, caller, group) = (&call.proxy.host, &call.request.caller, call.path("group_name"));
+
+    let host = &call.proxy.host;
+    let caller = &call.request.caller;
+    let group = call.path("group_name");
     let name = settings.name.clone().unwrap_or_else(|| format!("rest-consumer-{:016x}", host.random()));
     let base_uri =
         format!("{}/consumers/{}/instances/{}", call.base_url, percent::encode(group), percent::encode(&name));
+
     let key = Key { principal: caller.principal.clone(), group: group.to_owned(), name: name.clone() };
     let inbox = call.proxy.instances.add(key, settings.format)?;
     let cluster = Cluster::new(&call.proxy, caller);
@@ -114,6 +118,7 @@ pub(super) async fn records(call: Call) -> Outcome {
     if call.request.is_head {
         return Ok(Response::new(200, media_type, "[]"));
     }
+
     // A negative number stands for the default.
     let number = |name| call.arguments.long(name).and_then(|number| u64::try_from(number).ok());
     let timeout = number("timeout").map(Duration::from_millis);
@@ -175,10 +180,13 @@ async fn send(call: &Call, action: Action) -> Outcome {
 fn negotiate(call: &Call, format: Format) -> Result<&'static str, Failure> {
     let accepts = |media_type: &str| {
         let lines = call.request.headers.iter().filter(|(name, _)| *name == "accept");
-        lines.flat_map(|(_, line)| line.split([',', ';'])).any(|it| it.trim().eq_ignore_ascii_case(media_type))
+        lines
+            .flat_map(|(_, line)| line.split([',', ';']))
+            .any(|accepted| accepted.trim().eq_ignore_ascii_case(media_type))
     };
-    let own = RECORD_MEDIA_TYPES.iter().find(|it| it.split('.').nth(2) == Some(format.name()));
+    let own = RECORD_MEDIA_TYPES.iter().find(|media_type| media_type.split('.').nth(2) == Some(format.name()));
     let own = own.expect("every format of an instance has a media type");
+
     if accepts(own) || !accepts(call.media_type) {
         Ok(own)
     } else if V2_MEDIA_TYPES.contains(&call.media_type) {

@@ -155,7 +155,9 @@ impl Feed {
     pub(super) fn seek(&mut self, partition: &TopicPartition, offset: Offset) {
         self.drop_records(partition);
         let Some(state) = self.partitions.get_mut(partition).filter(|_| self.phase != Phase::Revoked) else { return };
-        (state.fetched_end, state.is_stopped, state.failure) = (Some(offset), false, None);
+        state.fetched_end = Some(offset);
+        state.is_stopped = false;
+        state.failure = None;
         self.fetcher.submit([Command::Assign { partition: partition.clone(), from: Position::Offset(offset) }]);
     }
 
@@ -168,7 +170,10 @@ impl Feed {
     pub(super) fn next_with_records(&self, previous: Option<&TopicPartition>) -> Option<TopicPartition> {
         let start = previous.map_or(Bound::Unbounded, Bound::Excluded);
         let after = self.partitions.range::<TopicPartition, _>((start, Bound::Unbounded));
-        after.chain(&self.partitions).find(|(_, state)| !state.records.is_empty()).map(|(it, _)| it.clone())
+        after
+            .chain(&self.partitions)
+            .find(|(_, state)| !state.records.is_empty())
+            .map(|(partition, _)| partition.clone())
     }
 
     /// A cursor at a partition's position. Reading from it moves nothing before [`advance`](Self::advance).
@@ -214,12 +219,17 @@ impl Feed {
 
     /// The offset of the next record of each partition, where it is known.
     pub(super) fn positions(&self) -> Commits {
-        self.partitions.iter().filter_map(|(it, state)| Some((it.clone(), (state.position()?, None)))).collect()
+        self.partitions
+            .iter()
+            .filter_map(|(partition, state)| Some((partition.clone(), (state.position()?, None))))
+            .collect()
     }
 
     /// Notes that the caller has processed all that was handed out.
     pub(super) fn acknowledge(&mut self) {
-        self.partitions.values_mut().for_each(Partition::acknowledge);
+        for state in self.partitions.values_mut() {
+            state.acknowledge();
+        }
     }
 
     pub(super) fn is_commit_due(&self) -> bool {
@@ -229,13 +239,16 @@ impl Feed {
     /// The acknowledged offsets that are not committed.
     pub(super) fn due_commits(&self) -> Commits {
         let due = self.partitions.iter().filter(|(_, state)| state.is_commit_due);
-        due.filter_map(|(it, state)| Some((it.clone(), (state.acknowledged?, None)))).collect()
+        due.filter_map(|(partition, state)| Some((partition.clone(), (state.acknowledged?, None)))).collect()
     }
 
     /// Notes that these partitions need no commit until they are acknowledged again.
     pub(super) fn settle(&mut self, commits: &Commits) {
-        let settled = self.partitions.iter_mut().filter(|(partition, _)| commits.contains_key(partition));
-        settled.for_each(|(_, state)| state.is_commit_due = false);
+        for (partition, state) in &mut self.partitions {
+            if commits.contains_key(partition) {
+                state.is_commit_due = false;
+            }
+        }
     }
 
     /// Keeps a failure for the next request for records.
@@ -244,7 +257,8 @@ impl Feed {
     }
 
     pub(super) fn has_failure(&self) -> bool {
-        self.failure.is_some() || self.partitions.values().any(|it| it.failure.is_some() && it.records.is_empty())
+        self.failure.is_some()
+            || self.partitions.values().any(|state| state.failure.is_some() && state.records.is_empty())
     }
 
     /// Returns the failures that no buffered record precedes as one error, once.
@@ -304,10 +318,13 @@ impl Feed {
             }
             Completion::Revoked => {
                 self.phase = Phase::Revoked;
-                self.partitions().iter().for_each(|partition| self.drop_records(partition));
+                for partition in self.partitions() {
+                    self.drop_records(&partition);
+                }
             }
             Completion::Left { outcome } => {
-                (self.phase, self.buffered_bytes) = (Phase::Stale, 0);
+                self.phase = Phase::Stale;
+                self.buffered_bytes = 0;
                 self.partitions.clear();
                 self.failure = outcome.err().map(|error| member_failure(&error));
             }
@@ -325,6 +342,7 @@ impl Feed {
         let Some(state) = self.partitions.get_mut(partition) else { return };
         self.buffered_bytes += records.iter().map(Backlog::bytes).sum::<usize>();
         state.records.extend(records);
+
         // Without a committed start, the partition's next owner would reset to a later end and skip records.
         if state.fetched_end.replace(end).is_none() && self.reset == Boundary::End {
             state.acknowledge();
@@ -337,7 +355,8 @@ impl Feed {
         if failure.status == 404 && self.phase != Phase::Standalone {
             self.phase = Phase::Stale;
         } else {
-            (state.is_stopped, state.failure) = (true, Some(failure));
+            state.is_stopped = true;
+            state.failure = Some(failure);
         }
     }
 
@@ -367,7 +386,10 @@ impl Partition {
 
     fn acknowledge(&mut self) {
         let position = self.position();
-        self.is_commit_due |= std::mem::replace(&mut self.acknowledged, position) != position;
+        if self.acknowledged != position {
+            self.acknowledged = position;
+            self.is_commit_due = true;
+        }
     }
 }
 

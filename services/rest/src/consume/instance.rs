@@ -111,10 +111,12 @@ impl Instance {
             let Some(Job { action, media_type, is_early, responder }) = self.inbox.pop() else {
                 return self.stop().await;
             };
+
             let is_last = matches!(action, Action::Delete);
             if !is_early && matches!(action, Action::Delete | Action::Records { .. }) {
                 self.feed.acknowledge();
             }
+
             let outcome = self.serve(action, media_type, &responder).await;
             responder.respond(outcome);
             if is_last {
@@ -211,11 +213,17 @@ impl Instance {
         if self.is_subscribed() {
             return Err(exclusive());
         }
+
         let current = self.feed.partitions();
         let starts = self.start_offsets(&(&partitions - &current)).await?;
         self.auto_commit().await;
-        current.difference(&partitions).for_each(|partition| self.feed.unassign(partition));
-        starts.into_iter().for_each(|(partition, offset)| self.feed.assign(partition, offset));
+
+        for partition in current.difference(&partitions) {
+            self.feed.unassign(partition);
+        }
+        for (partition, offset) in starts {
+            self.feed.assign(partition, offset);
+        }
         Ok(())
     }
 
@@ -244,7 +252,9 @@ impl Instance {
         if let Some(partition) = offsets.keys().find(|partition| !self.feed.owns(partition)) {
             return Err(Failure::new(40903, format_args!("Illegal state: partition {partition} is not assigned.")));
         }
-        offsets.iter().for_each(|(partition, offset)| self.feed.seek(partition, *offset));
+        for (partition, offset) in offsets {
+            self.feed.seek(&partition, offset);
+        }
         Ok(())
     }
 
@@ -261,9 +271,13 @@ impl Instance {
         if !self.is_commit_due() {
             return;
         }
+
+        // A deleted topic would fail the whole commit.
         let due = self.feed.due_commits();
-        let (mut commits, image) = (due.clone(), self.cluster.proxy.host.image());
+        let mut commits = due.clone();
+        let image = self.cluster.proxy.host.image();
         commits.retain(|partition, _| image.topic(&partition.topic).is_some());
+
         let outcome = self.send_commit(&commits).await;
         self.commit_at = self.now() + COMMIT_INTERVAL;
         match outcome {
@@ -323,6 +337,7 @@ impl Instance {
         if self.feed.phase() == Phase::Stale {
             self.rejoin().await;
         }
+
         let mut unknown = Partitions::new();
         for (partition, position) in self.feed.stopped() {
             match position {
@@ -330,8 +345,11 @@ impl Instance {
                 None => _ = unknown.insert(partition),
             }
         }
+
         let starts = self.start_offsets(&unknown).await?;
-        starts.iter().for_each(|(partition, offset)| self.feed.seek(partition, *offset));
+        for (partition, offset) in starts {
+            self.feed.seek(&partition, offset);
+        }
         Ok(())
     }
 
@@ -471,6 +489,7 @@ impl Instance {
         if matcher.image_offset == self.cluster.proxy.host.image().offset() {
             return;
         }
+
         match self.feed.during(matching_topics(&self.cluster, &matcher.pattern)).await {
             Ok((topics, image_offset)) => {
                 matcher.image_offset = image_offset;
@@ -509,6 +528,8 @@ async fn matching_topics(cluster: &Cluster, pattern: &Pattern) -> Result<(BTreeS
     let matches = pattern.select(image.topics().filter(|topic| !topic.is_internal()), |topic| &topic.name);
     let matches = matches.map_err(|_| Failure::new(422, "The topic_pattern takes too much work to match."))?;
     let mut topics: BTreeSet<String> = matches.into_iter().map(|topic| topic.name.to_string()).collect();
+
+    // The image is not filtered by the caller's ACLs.
     let hidden = cluster.unusable(&topics).await?;
     topics.retain(|topic| !hidden.contains_key(topic));
     if topics.len() > ITEMS_MAX {
@@ -522,14 +543,14 @@ pub(super) fn exclusive() -> Failure {
 }
 
 fn partitions_json(partitions: &Partitions) -> Value {
-    let rows = partitions.iter().map(|it| json!({ "topic": it.topic, "partition": it.index.0 }));
+    let rows = partitions.iter().map(|partition| json!({ "topic": partition.topic, "partition": partition.index.0 }));
     json!({ "partitions": rows.collect::<Value>() })
 }
 
 fn commits_json(commits: &Commits) -> Value {
-    let rows = commits.iter().map(|(it, (offset, metadata))| {
+    let rows = commits.iter().map(|(partition, (offset, metadata))| {
         let metadata = metadata.as_deref().unwrap_or_default();
-        json!({ "topic": it.topic, "partition": it.index.0, "offset": offset.0, "metadata": metadata })
+        json!({ "topic": partition.topic, "partition": partition.index.0, "offset": offset.0, "metadata": metadata })
     });
     json!({ "offsets": rows.collect::<Value>() })
 }

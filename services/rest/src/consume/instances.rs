@@ -88,6 +88,7 @@ impl Instances {
                 format_args!("This broker has {INSTANCES_MAX} consumer instances. {advice}"),
             ));
         }
+
         let mailbox = Rc::new(Mailbox { format, jobs: RefCell::default(), task: RefCell::default() });
         table.insert(key.clone(), Rc::clone(&mailbox));
         Ok(Inbox { table: Rc::clone(&self.table), key, mailbox })
@@ -104,10 +105,12 @@ impl Mailbox {
         if self.jobs.borrow().len() >= QUEUED_MAX {
             return Err(Failure::new(429, format_args!("{QUEUED_MAX} requests wait for this instance already.")));
         }
+
         let slot = Rc::new(Slot::default());
         let responder = Responder(Rc::clone(&slot));
         self.jobs.borrow_mut().push_back(Job { action, media_type, is_early: false, responder });
         self.wake();
+
         let _cancellation = WakeOnDrop(self);
         poll_fn(|context| {
             slot.handler.set(Some(context.waker().clone()));
@@ -145,7 +148,9 @@ impl Inbox {
 
     /// Notes that records are being handed out.
     pub(super) fn note_delivery(&self) {
-        self.mailbox.jobs.borrow_mut().iter_mut().for_each(|job| job.is_early = true);
+        for job in self.mailbox.jobs.borrow_mut().iter_mut() {
+            job.is_early = true;
+        }
     }
 }
 
@@ -171,7 +176,9 @@ impl Drop for Responder {
     fn drop(&mut self) {
         let Slot { outcome, handler } = &*self.0;
         outcome.set(outcome.take().or_else(|| Some(Err(not_found()))));
-        handler.take().into_iter().for_each(Waker::wake);
+        if let Some(handler) = handler.take() {
+            handler.wake();
+        }
     }
 }
 

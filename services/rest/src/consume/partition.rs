@@ -127,6 +127,7 @@ pub(super) async fn records(call: Call, stream: &mut dyn Stream) -> Result<(), F
     let query = Query::parse(&call)?;
     let readers = &call.proxy.instances.readers;
     let _permit = Permit::acquire(if query.is_following { &readers.followers } else { &readers.ranges })?;
+
     let (start, end) = query.resolve(&call).await?;
     let mut reader = Reader {
         fetcher: query.fetcher(&call, start),
@@ -143,6 +144,7 @@ pub(super) async fn records(call: Call, stream: &mut dyn Stream) -> Result<(), F
         query,
         end,
     };
+
     let failure = match reader.run(start).await {
         Ok(()) => None,
         Err(Interruption::Disconnected) => return Ok(()),
@@ -198,16 +200,20 @@ impl Query {
         };
         let log_start = look_up(Boundary::Start.timestamp()).await?;
         let log_end = look_up(Boundary::End.timestamp()).await?;
+
         let start = match self.start {
             Start::Beginning => log_start,
             Start::BeforeEnd(distance) => log_end.saturating_sub_unsigned(distance).max(log_start),
-            Start::Timestamp(timestamp) => Some(look_up(timestamp).await?).filter(|it| *it >= 0).unwrap_or(log_end),
+            Start::Timestamp(timestamp) => {
+                Some(look_up(timestamp).await?).filter(|offset| *offset >= 0).unwrap_or(log_end)
+            }
             Start::Offset(offset) if (log_start..=log_end).contains(&offset) => offset,
             Start::Offset(offset) => {
                 let range = format!("the partition starts at {log_start} and ends at {log_end}");
                 return Err(Failure::new(416, format_args!("Offset {offset} is out of range: {range}.")));
             }
         };
+
         let end = if self.is_following { i64::MAX } else { log_end };
         Ok((start, self.end_offset.map_or(end, |offset| offset.min(end))))
     }
@@ -221,6 +227,7 @@ impl Query {
         if !self.is_following {
             config.consumer.fetch_wait_max = RANGE_FETCH_WAIT;
         }
+
         let mut fetcher = Fetcher::new(&call.proxy, &call.request.caller, &config);
         fetcher.submit([Command::Assign { partition: self.partition.clone(), from: Position::Offset(Offset(start)) }]);
         fetcher
@@ -258,6 +265,7 @@ impl Reader<'_> {
                 None if self.query.is_following && self.output.has_begun => self.output.chunk.extend(b": idle\n\n"),
                 None => return Err(Failure::new(503, "The partition's leader does not respond.").into()),
             }
+
             if position >= self.end || self.output.records >= self.query.count {
                 return Ok(());
             }
@@ -366,6 +374,7 @@ impl Output<'_> {
         if let Some(Failure { error_code, message, .. }) = &failure {
             self.push_item("event: error", &json!({ "error_code": error_code, "message": message }));
         }
+
         match (self.is_events, failure) {
             (true, Some(_)) => {}
             (true, None) => self.push_item("event: end", &json!({})),

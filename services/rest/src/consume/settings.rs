@@ -44,28 +44,31 @@ pub(super) struct Settings {
 impl Settings {
     /// Parses the body that creates an instance. Values may be quoted, and unknown keys are ignored.
     pub(super) fn parse(body: &Map<String, Value>) -> Result<Self, Failure> {
-        let name = |text: &str| (1..=NAME_BYTES_MAX).contains(&text.len()).then(|| text.to_owned());
-        let name = |key| setting(body, key, &format!("1 to {NAME_BYTES_MAX} bytes long"), name);
-        // A negative number stands for the default.
-        let number = |key| setting(body, key, "an integer", |text| Some(u32::try_from(text.parse::<i32>().ok()?).ok()));
-        let format = |text: &str| parse_format(text).filter(|format| *format != Format::String);
-        let boolean = |text: &str| text.to_ascii_lowercase().parse().ok();
-        let format =
-            setting(body, "format", "binary, json, avro, jsonschema or protobuf", format)?.unwrap_or(Format::Binary);
+        let value_format = |text: &str| parse_format(text).filter(|format| *format != Format::String);
+        let format = setting(body, "format", "binary, json, avro, jsonschema or protobuf", value_format)?;
+        let format = format.unwrap_or(Format::Binary);
         let key_format =
             setting(body, "key.format", "binary, string, json, avro, jsonschema or protobuf", parse_format)?;
+
+        let name = name_setting(body, "name")?;
+        let id = name_setting(body, "id")?;
+
+        let reset = setting(body, "auto.offset.reset", "earliest or latest", parse_reset)?;
+        let boolean = |text: &str| text.to_ascii_lowercase().parse().ok();
+        let is_auto_commit = setting(body, "auto.commit.enable", "true or false", boolean)?;
+        let bytes_min = number_setting(body, "fetch.min.bytes")?;
+        let timeout_ms = number_setting(body, "consumer.request.timeout.ms")?;
+        let isolation = setting(body, "isolation.level", "read_uncommitted or read_committed", parse_isolation)?;
+
         Ok(Self {
-            name: name("name")?.or(name("id")?),
+            name: name.or(id),
             format,
             key_format: key_format.unwrap_or(format),
-            reset: setting(body, "auto.offset.reset", "earliest or latest", parse_reset)?.unwrap_or(Boundary::End),
-            is_auto_commit: setting(body, "auto.commit.enable", "true or false", boolean)?.unwrap_or(true),
-            bytes_min: number("fetch.min.bytes")?.flatten().map_or(1, |bytes| bytes as usize),
-            timeout: number("consumer.request.timeout.ms")?
-                .flatten()
-                .map_or(TIMEOUT, |millis| Duration::from_millis(millis.into())),
-            isolation: setting(body, "isolation.level", "read_uncommitted or read_committed", parse_isolation)?
-                .unwrap_or_default(),
+            reset: reset.unwrap_or(Boundary::End),
+            is_auto_commit: is_auto_commit.unwrap_or(true),
+            bytes_min: bytes_min.map_or(1, |bytes| bytes as usize),
+            timeout: timeout_ms.map_or(TIMEOUT, |millis| Duration::from_millis(millis.into())),
+            isolation: isolation.unwrap_or_default(),
         })
     }
 }
@@ -88,6 +91,17 @@ fn parse_reset(name: &str) -> Option<Boundary> {
         "latest" | "largest" => Some(Boundary::End),
         _ => None,
     }
+}
+
+fn name_setting(body: &Map<String, Value>, key: &str) -> Result<Option<String>, Failure> {
+    let parse = |text: &str| (1..=NAME_BYTES_MAX).contains(&text.len()).then(|| text.to_owned());
+    setting(body, key, &format!("1 to {NAME_BYTES_MAX} bytes long"), parse)
+}
+
+/// The value of a numeric key. A negative number stands for the default, and is `None` too.
+fn number_setting(body: &Map<String, Value>, key: &str) -> Result<Option<u32>, Failure> {
+    let number = setting(body, key, "an integer", |text| text.parse::<i32>().ok())?;
+    Ok(number.and_then(|number| u32::try_from(number).ok()))
 }
 
 /// The value of a key; `None` if it is absent or null.

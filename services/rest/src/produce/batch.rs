@@ -46,6 +46,7 @@ pub(super) async fn produce_entries(call: Call) -> Outcome {
     let mut producer = Producer::open(&call, 40403).await?;
     let Batch { entries: List(entries) } = call.body()?;
     let ids = ids_of(&entries)?;
+
     let mut encoders = Encoders::default();
     for entry in entries {
         let prepared = async { Record::parse(entry.get().as_bytes())?.encode(&call, &mut encoders).await };
@@ -54,6 +55,7 @@ pub(super) async fn produce_entries(call: Call) -> Outcome {
     }
     producer.submit();
     producer.settle().await;
+
     let mut outcomes = Outcomes::default();
     for id in ids {
         let outcome = producer.pop().expect("every record has settled");
@@ -64,13 +66,17 @@ pub(super) async fn produce_entries(call: Call) -> Outcome {
 }
 
 fn ids_of(entries: &[Box<RawValue>]) -> Result<Vec<String>, Failure> {
+    let mut ids = Vec::new();
     let mut seen = BTreeSet::new();
-    let id_of = |(index, entry): (usize, &RawValue)| {
-        let id = serde_json::from_str::<Identified>(entry.get()).ok().map(|entry| entry.id);
-        id.filter(|id| (1..=ID_CHARS_MAX).contains(&id.chars().count()) && seen.insert(id.clone())).ok_or_else(|| {
+    for (index, entry) in entries.iter().enumerate() {
+        let id = serde_json::from_str::<Identified>(entry.get()).map(|entry| entry.id).unwrap_or_default();
+        if !(1..=ID_CHARS_MAX).contains(&id.chars().count()) || seen.contains(&id) {
             let expected = format!("a string of 1 to {ID_CHARS_MAX} characters that no other entry has");
-            Failure::new(422, format_args!("The id of the entry at index {index} must be {expected}."))
-        })
-    };
-    entries.iter().map(Box::as_ref).enumerate().map(id_of).collect()
+            return Err(Failure::new(422, format_args!("The id of the entry at index {index} must be {expected}.")));
+        }
+
+        seen.insert(id.clone());
+        ids.push(id);
+    }
+    Ok(ids)
 }

@@ -30,13 +30,16 @@ struct Cached {
 
 impl Encoders {
     pub(super) async fn find(&mut self, call: &Call, part: Part, choice: SchemaChoice) -> Result<Rc<Encoder>, Failure> {
-        let (key, host) = ((part, choice), &call.proxy.host);
+        let key = (part, choice);
+        let host = &call.proxy.host;
         if let Some(cached) = self.0.get(&key).filter(|cached| host.now().mono < cached.expires_at) {
             return cached.encoder.clone();
         }
+
         let encoder = Encoder::with_schema(&call.proxy, &call.request.caller, call.path("topic_name"), part, &key.1);
         let encoder = encoder.await.map(Rc::new);
         let expires_at = host.now().mono + if encoder.is_ok() { ENCODER_AGE_MAX } else { FAILURE_AGE_MAX };
+
         let texts = self.0.keys().chain([&key]).flat_map(|(_, choice)| choice.text.iter().chain(&choice.subject));
         let choice_bytes: usize = texts.map(String::len).sum();
         if self.0.len() == ENCODERS_MAX || choice_bytes > CHOICE_BYTES_MAX {

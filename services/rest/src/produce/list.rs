@@ -19,8 +19,9 @@ pub(super) struct List<T>(pub(super) Vec<T>);
 
 /// Fails if the records that are waiting to be submitted take too much memory.
 pub(super) fn check_cost<T>(producer: &mut Producer<T>) -> Result<(), Failure> {
-    let too_large = || Failure::new(413, format_args!("The encoded records take more than {COST_MAX} bytes."));
-    (producer.cost() <= COST_MAX).then_some(()).ok_or_else(too_large)?;
+    if producer.cost() > COST_MAX {
+        return Err(Failure::new(413, format_args!("The encoded records take more than {COST_MAX} bytes.")));
+    }
     producer.reserve(None, 0)
 }
 

@@ -53,6 +53,7 @@ impl Objects {
         if self.depth == 0 {
             self.skip_to_object()?;
         }
+
         let end = self.scan();
         let piece = self.chunk.split_to(end.unwrap_or(self.chunk.len()));
         self.offset += piece.len() as u64;
@@ -60,6 +61,8 @@ impl Objects {
             let message = format_args!("A record has more than {OBJECT_BYTES_MAX} bytes of JSON, or lacks a brace.");
             return Err(Failure::new(413, message));
         }
+
+        // An object within one chunk needs no copy.
         if end.is_some() && self.partial.is_empty() {
             return Ok(Some(piece));
         }
@@ -76,7 +79,8 @@ impl Objects {
         while let Some(&byte) = self.chunk.first().filter(|&&byte| byte != b'{') {
             let is_mark = self.offset < 3 && BYTE_ORDER_MARK[self.offset as usize] == byte;
             if !is_mark && !matches!(byte, b' ' | b'\t' | b'\r' | b'\n') {
-                let (found, offset) = (byte.escape_ascii(), self.offset);
+                let found = byte.escape_ascii();
+                let offset = self.offset;
                 let message = format!(
                     "The body has '{found}' at byte {offset}, where a record must begin. \
                      Send JSON objects one after the other, without commas or brackets."
@@ -99,7 +103,10 @@ impl Objects {
                 (Place::String, b'"') => self.place = Place::Structure,
                 (Place::String, b'\\') => self.place = Place::Escape,
                 // The object is invalid. A client that has left out a quote must not wait for its receipt in vain.
-                (Place::String, b'\n') => (self.place, self.depth) = (Place::Structure, 0),
+                (Place::String, b'\n') => {
+                    self.place = Place::Structure;
+                    self.depth = 0;
+                }
                 (Place::Structure | Place::String, _) => {}
             }
             if self.depth == 0 {
@@ -116,7 +123,8 @@ mod tests {
 
     /// The objects of a body, followed by the status of a failure.
     fn split(body: &str, chunk_bytes: usize) -> Vec<String> {
-        let (mut objects, mut found) = (Objects::default(), Vec::new());
+        let mut objects = Objects::default();
+        let mut found = Vec::new();
         let outcome = body.as_bytes().chunks(chunk_bytes).try_for_each(|chunk| {
             objects.push(Bytes::copy_from_slice(chunk));
             while let Some(object) = objects.pop()? {

@@ -161,7 +161,8 @@ impl Data<'_> {
         encoders: &mut Encoders,
     ) -> Result<Option<(Bytes, DataSummary)>, Failure> {
         let Some((data, this)) = this.and_then(|this| Some((this.data?, this))) else { return Ok(None) };
-        let (kind, choice) = (this.kind, this.into_choice());
+        let kind = this.kind;
+        let choice = this.into_choice();
         let encoded = match kind.filter(|_| choice.kind.is_none()) {
             None => match encoders.find(call, part, choice).await {
                 Ok(encoder) => encode_with(call, &encoder, kind, data).await,

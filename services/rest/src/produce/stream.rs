@@ -30,6 +30,7 @@ pub(super) async fn produce_records(call: Call, stream: &mut dyn Stream) -> Resu
     call.check_cluster()?;
     let producer = Producer::open(&call, 40403).await?;
     let mut pipeline = Pipeline { call, producer, objects: Objects::default(), is_reading: true };
+
     // The response must not wait for a record: a client may wait for the response first.
     match stream.poll_read(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(Ok(None)) => return Err(Failure::new(400, "The body is empty, and must have a record.")),
@@ -37,6 +38,7 @@ pub(super) async fn produce_records(call: Call, stream: &mut dyn Stream) -> Resu
         Poll::Pending => {}
     }
     stream.begin(Response::new(200, pipeline.call.media_type, Bytes::new()));
+
     let mut encoders = Encoders::default();
     while pipeline.is_reading || !pipeline.producer.is_empty() {
         pipeline.fill(&mut encoders).await;
@@ -66,6 +68,7 @@ impl Pipeline {
                 Err(failure) => self.stop(failure),
             }
         }
+
         if let Err(failure) = self.producer.reserve(None, self.objects.partial_bytes())
             && self.is_reading
         {
@@ -83,6 +86,7 @@ impl Pipeline {
                 Err(error) => return self.stop(Failure::new(400, format_args!("The record is not JSON: {error}."))),
             },
         };
+
         match self.producer.reserve(prepared.as_ref().ok().map(|(record, _)| record), 0) {
             Ok(()) => self.producer.push(prepared),
             Err(failure) => self.stop(failure),
@@ -93,12 +97,14 @@ impl Pipeline {
     fn poll_progress(&mut self, context: &mut Context<'_>, stream: &mut dyn Stream) -> Poll<Result<(), StreamError>> {
         let mut progress = Poll::Pending;
         self.producer.poll_outcomes(context);
+
         if stream.poll_writable(context)?.is_ready()
             && let Some(receipts) = self.take_receipts()
         {
             stream.write(receipts);
             progress = Poll::Ready(Ok(()));
         }
+
         if self.wants_record()
             && self.objects.needs_chunk()
             && let Poll::Ready(read) = stream.poll_read(context)

@@ -1,5 +1,6 @@
 //! v2: a list of records in one format, which `Content-Type` names. None is produced unless all can be encoded.
 
+use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::{NewRecord, Produced};
 use highwater_formats::SchemaType;
@@ -76,6 +77,7 @@ async fn produce(call: &Call, partition: Option<i32>) -> Outcome {
     let mut producer = Producer::open(call, 40401).await?;
     let Body { key_schema, key_schema_id, value_schema, value_schema_id, records: List(records) } = call.body()?;
     check_partitions(&records, partition, producer.partition_count())?;
+
     let has_keys = records.iter().any(|record| record.key.is_some());
     let has_values = records.iter().any(|record| record.value.is_some());
     // Both are checked before either is registered.
@@ -83,20 +85,15 @@ async fn produce(call: &Call, partition: Option<i32>) -> Outcome {
     let value_choice = has_values.then(|| choose(call, Part::Value, value_schema_id, value_schema)).transpose()?;
     let keys = encoder(call, Part::Key, key_choice.flatten()).await?;
     let values = encoder(call, Part::Value, value_choice.flatten()).await?;
+
     for (index, record) in records.into_iter().enumerate() {
-        let encode = async |encoder: &Encoder, data: Option<Box<RawValue>>, part: Part| {
-            let Some(data) = data else { return Ok(None) };
-            encoder.encode(&call.proxy, &data).await.map_err(|Failure { status, error_code, message }| {
-                let code = if status == 422 { 42203 } else { error_code };
-                Failure::new(code, format_args!("Cannot encode the {part} of the record at index {index}: {message}"))
-            })
-        };
-        let key = encode(&keys, record.key, Part::Key).await?;
-        let value = encode(&values, record.value, Part::Value).await?;
+        let key = encode(call, &keys, record.key, Part::Key, index).await?;
+        let value = encode(call, &values, record.value, Part::Value, index).await?;
         let partition = partition.or(record.partition).map(PartitionIndex);
         producer.push(Ok((NewRecord { partition, key, value, ..NewRecord::default() }, ())));
         check_cost(&mut producer)?;
     }
+
     producer.submit();
     producer.settle().await;
     call.ok(&Offsets {
@@ -165,4 +162,19 @@ async fn encoder(call: &Call, part: Part, choice: Option<SchemaChoice>) -> Resul
         (None, Format::Schema(_)) => Ok(Encoder::schemaless(Format::Binary)),
         (None, format @ (Format::Binary | Format::String | Format::Json)) => Ok(Encoder::schemaless(format)),
     }
+}
+
+/// The bytes of the key or value of the record at `index`.
+async fn encode(
+    call: &Call,
+    encoder: &Encoder,
+    data: Option<Box<RawValue>>,
+    part: Part,
+    index: usize,
+) -> Result<Option<Bytes>, Failure> {
+    let Some(data) = data else { return Ok(None) };
+    encoder.encode(&call.proxy, &data).await.map_err(|Failure { status, error_code, message }| {
+        let code = if status == 422 { 42203 } else { error_code };
+        Failure::new(code, format_args!("Cannot encode the {part} of the record at index {index}: {message}"))
+    })
 }

@@ -31,6 +31,7 @@ pub(super) async fn choose(registry: Registry<'_>, topic: &str, part: Part, choi
         (None, None, version) => search.by_version(version.map_or(Version::Latest, Version::Number)).await?,
         _ => return Err(Failure::new(422, format_args!("Give the {part}'s schema, its id or its version: only one"))),
     };
+
     if let Some(wanted) = choice.kind.filter(|&wanted| wanted != schema.kind) {
         return Err(Failure::new(422, format_args!("Schema {} has the type {}, not {wanted}", schema.id, schema.kind)));
     }
@@ -60,6 +61,7 @@ impl Search<'_> {
             Err(error) if error.code().is_some_and(|code| code.status() == 404) => {}
             found => return found.map(|found| (found.id, found.version)),
         }
+
         let registered = self.registry.send(Call::register(subject, definition, false)).await?;
         let version = registered.version.ok_or_else(|| RegistryError::Malformed("a registration".to_owned()))?;
         Ok((registered.id, version))
@@ -71,7 +73,9 @@ impl Search<'_> {
         let hint = named.map_or_else(|| format!("{}-{}", self.topic, self.part), str::to_owned);
         let definition = self.registry.definition(SchemaRef::Id(id), &hint).await;
         let definition = definition.map_err(|error| self.failure(&error))?;
-        let (kind, transcoder) = (definition.schema_type, self.load(definition).await?);
+        let kind = definition.schema_type;
+        let transcoder = self.load(definition).await?;
+
         let wanted = self.subject(transcoder.borrow().schema().record_name(FIRST_MESSAGE))?;
         let usages = self.send(Call::usages(id, &hint)).await?;
         let is_wanted = |usage: &&Usage| without_context(&usage.subject) == without_context(&wanted);

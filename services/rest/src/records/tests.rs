@@ -229,7 +229,8 @@ fn a_payload_in_another_format_is_an_error() {
 #[test]
 fn a_cached_schema_is_denied_to_a_caller_whom_the_registry_denies() {
     let (registry, proxy) = setup();
-    let (mut alice, order) = (Decoder::new(&caller(ALICE)), record(b"\0\0\0\0\x01\0"));
+    let mut alice = Decoder::new(&caller(ALICE));
+    let order = record(b"\0\0\0\0\x01\0");
     registry.denied.set(Some(BOB));
     assert!(decode(&mut alice, &proxy, AVRO, &order).is_ok());
     assert_eq!(decode(&mut Decoder::new(&caller(BOB)), &proxy, AVRO, &order), Err(40301));
@@ -243,7 +244,8 @@ fn a_cached_schema_is_denied_to_a_caller_whom_the_registry_denies() {
 #[test]
 fn records_share_a_lookup_and_decoders_share_a_parse() {
     let (registry, proxy) = setup();
-    let (mut alice, mut bob) = (Decoder::new(&caller(ALICE)), Decoder::new(&caller(BOB)));
+    let mut alice = Decoder::new(&caller(ALICE));
+    let mut bob = Decoder::new(&caller(BOB));
     for id in [1, 9, 1, 9] {
         assert_eq!(decode(&mut alice, &proxy, AVRO, &record(&[0, 0, 0, 0, id, 0])).is_ok(), id == 1);
     }
