@@ -2,17 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use highwater_client_machine::admin::{acls, quotas, users};
 use highwater_rest::Failure;
 use highwater_security::Secret;
 use highwater_security::acl::{Operation, ResourceType};
-use highwater_security::sasl::{Credential, Hash, Mechanism};
-use highwater_wire::ExplainAccessRequest;
-use highwater_wire::alter_client_quotas::{AlterClientQuotasRequest, OpData, QuotaChange};
-use highwater_wire::alter_user_scram_credentials::{
-    AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
-};
-use highwater_wire::describe_client_quotas::{DescribeClientQuotasRequest, EntityData};
-use highwater_wire::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
+use highwater_security::sasl::{Hash, Mechanism};
+use highwater_wire::AlterUserScramCredentialsRequest;
+use highwater_wire::alter_client_quotas::OpData;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -51,76 +47,74 @@ pub(crate) async fn users(call: &Call) -> Outcome {
 
 /// Creates a user for both SCRAM mechanisms, or replaces the password.
 pub(crate) async fn set_password(call: &Call) -> Outcome {
-    let (name, password) = (call.name()?, Secret::from(call.body::<Password>()?.password));
+    let name = call.name()?;
+    let password = Secret::from(call.body::<Password>()?.password);
     if password.expose().is_empty() {
         return Err(Failure::new(400, "The password is empty."));
     }
+
     // Hashing takes milliseconds of this thread, which a caller without permission must not get.
     credentials(call, Some(name)).await?;
-    let upsertions = Hash::ALL.map(|hash| {
-        let salt: Vec<u8> = (0..3).flat_map(|_| call.host().random().to_be_bytes()).collect();
-        let iterations = *Credential::ITERATIONS.start();
-        ScramCredentialUpsertion {
-            name: name.to_owned(),
-            mechanism: hash.code(),
-            iterations: iterations.cast_signed(),
-            salted_password: hash.salted(password.expose().as_bytes(), &salt, iterations).into(),
-            salt: salt.into(),
-        }
-    });
-    alter(call, AlterUserScramCredentialsRequest { upsertions: upsertions.into(), deletions: Vec::new() }).await
+
+    let draw_salt = || (0..3).flat_map(|_| call.host().random().to_be_bytes()).collect();
+    alter(call, users::set_password(name, &password, draw_salt)).await
 }
 
 pub(crate) async fn delete_user(call: &Call) -> Outcome {
-    let (name, hashes) = credentials(call, Some(call.name()?))
-        .await?
-        .pop()
-        .ok_or_else(|| Failure::new(404, "There is no such user."))?;
-    let deletions = hashes.iter().map(|hash| ScramCredentialDeletion { name: name.clone(), mechanism: hash.code() });
-    alter(call, AlterUserScramCredentialsRequest { upsertions: Vec::new(), deletions: deletions.collect() }).await
+    let Some((name, hashes)) = credentials(call, Some(call.name()?)).await?.pop() else {
+        return Err(Failure::new(404, "There is no such user."));
+    };
+    alter(call, users::delete(&name, hashes.iter().map(|hash| hash.code()))).await
 }
 
 pub(crate) async fn quotas(call: &Call) -> Outcome {
-    let response = call.send(DescribeClientQuotasRequest::default()).await?;
+    let response = call.send(quotas::list()).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
+
     let rows = response.entries.iter().flatten().flat_map(|entry| {
-        let entity: BTreeMap<_, _> = entry.entity.iter().map(|it| (&it.entity_type, &it.entity_name)).collect();
-        entry.values.iter().map(move |it| json!({"entity": entity, "key": it.key, "value": it.value}))
+        let entity: BTreeMap<_, _> = entry.entity.iter().map(|part| (&part.entity_type, &part.entity_name)).collect();
+        entry.values.iter().map(move |quota| json!({"entity": entity, "key": quota.key, "value": quota.value}))
     });
     ok(&rows.collect::<Value>())
 }
 
 pub(crate) async fn set_quota(call: &Call) -> Outcome {
     let Quota { entity, key, value } = call.body()?;
-    let entity = entity.into_iter().map(|(entity_type, entity_name)| EntityData { entity_type, entity_name }).collect();
     let ops = vec![OpData { key, value: value.unwrap_or(0.0), remove: value.is_none() }];
-    let request = AlterClientQuotasRequest { entries: vec![QuotaChange { entity, ops }], validate_only: false };
+    let request = quotas::alter(entity, ops);
     let result = only(call.send(request).await?.entries)?;
-    Failure::check(result.error_code, result.error_message.as_deref()).and_then(|()| ok(&()))
+    Failure::check(result.error_code, result.error_message.as_deref())?;
+    ok(&())
 }
 
 pub(crate) async fn explain(call: &Call) -> Outcome {
     let Question { principal, host, operation, resource_type, resource_name } = call.body()?;
     let invalid = |reason: String| Failure::new(400, reason);
-    let operation = operation.parse::<Operation>().map_err(invalid)?.code();
-    let resource_type = resource_type.parse::<ResourceType>().map_err(invalid)?.code();
-    let response = call.send(ExplainAccessRequest { principal, host, operation, resource_type, resource_name }).await?;
+    let operation = operation.parse::<Operation>().map_err(invalid)?;
+    let resource_type = resource_type.parse::<ResourceType>().map_err(invalid)?;
+
+    let response = call.send(acls::explain(&principal, &host, operation, resource_type, &resource_name)).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
     ok(&json!({"is_allowed": response.is_allowed, "reason": response.reason}))
 }
 
 /// The users that exist: all, or one.
 async fn credentials(call: &Call, name: Option<&str>) -> Result<Vec<(String, Vec<Hash>)>, Failure> {
-    let users = name.map(|name| vec![UserName { name: name.to_owned() }]);
-    let response = call.send(DescribeUserScramCredentialsRequest { users }).await?;
+    let response = call.send(users::describe(name)).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
-    let found = response.results.into_iter().filter(|it| it.error_code == 0);
-    Ok(found
-        .map(|it| (it.user, it.credential_infos.iter().filter_map(|it| Hash::from_code(it.mechanism)).collect()))
-        .collect())
+
+    let mut found = Vec::new();
+    for result in response.results {
+        if result.error_code == 0 {
+            let hashes = result.credential_infos.iter().filter_map(|credential| Hash::from_code(credential.mechanism));
+            found.push((result.user, hashes.collect()));
+        }
+    }
+    Ok(found)
 }
 
 async fn alter(call: &Call, request: AlterUserScramCredentialsRequest) -> Outcome {
     let result = only(call.send(request).await?.results)?;
-    Failure::check(result.error_code, result.error_message.as_deref()).and_then(|()| ok(&()))
+    Failure::check(result.error_code, result.error_message.as_deref())?;
+    ok(&())
 }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use highwater_client_machine::admin::cluster::describe_activity;
 use highwater_rest::Failure;
 use highwater_wire::DescribeActivityRequest;
-use highwater_wire::describe_activity::{ActivitySample, LagActivity};
+use highwater_wire::describe_activity::{ActivitySample, LagActivity, TopicActivity};
 use serde::Serialize;
 use serde_json::json;
 
@@ -17,7 +18,7 @@ pub(crate) struct Activity {
     pub silent: Vec<i32>,
 }
 
-/// Of a topic, on all brokers. Rates are per second.
+/// The size and the rates of a topic, on all brokers. Rates are per second.
 #[derive(Clone, Copy, Default, Serialize)]
 pub(crate) struct Traffic {
     bytes: i64,
@@ -27,7 +28,7 @@ pub(crate) struct Traffic {
     bytes_out: f64,
 }
 
-/// Of a group, in all its topics.
+/// The lag of a group, in all its topics.
 #[derive(Clone, Copy, Default, Serialize)]
 pub(crate) struct Lag {
     lag: i64,
@@ -52,12 +53,27 @@ pub(crate) struct Reading<'a> {
 
 /// The edges between topics and groups.
 pub(crate) async fn lags(call: &Call) -> Outcome {
-    let activity = Activity::read(call, DescribeActivityRequest::default()).await?;
+    let activity = Activity::read(call).await?;
     ok(&json!({"lags": activity.readings(), "silent": activity.silent}))
 }
 
 impl Activity {
-    pub async fn read(call: &Call, request: DescribeActivityRequest) -> Result<Self, Failure> {
+    /// The samples without the history of any topic or group.
+    pub async fn read(call: &Call) -> Result<Self, Failure> {
+        Self::gather(call, describe_activity(None, None)).await
+    }
+
+    /// The samples with a topic's history, for [`traffic_series`](Self::traffic_series).
+    pub async fn of_topic(call: &Call, topic: &str) -> Result<Self, Failure> {
+        Self::gather(call, describe_activity(Some(topic), None)).await
+    }
+
+    /// The samples with a group's history, for [`lag_series`](Self::lag_series).
+    pub async fn of_group(call: &Call, group: &str) -> Result<Self, Failure> {
+        Self::gather(call, describe_activity(None, Some(group))).await
+    }
+
+    async fn gather(call: &Call, request: DescribeActivityRequest) -> Result<Self, Failure> {
         let (responses, silent) = call.send_to_all(request).await?;
         Ok(Self { brokers: responses.into_iter().map(|(id, response)| (id, response.samples)).collect(), silent })
     }
@@ -76,12 +92,16 @@ impl Activity {
 
     pub fn readings(&self) -> Vec<Reading<'_>> {
         let lags = self.newest().flat_map(|sample| &sample.lags);
-        lags.map(|it| Reading { group: &it.group, topic: &it.topic, lag: Lag::default().and(it) }).collect()
+        lags.map(|lag| Reading { group: &lag.group, topic: &lag.topic, lag: Lag::default().and(lag) }).collect()
     }
 
     /// The history of the topic that the request has named.
     pub fn traffic_series(&self) -> Vec<Point<Traffic>> {
-        self.series(|sum: &mut Traffic, sample| sample.topics.iter().for_each(|topic| sum.add(topic)))
+        self.series(|sum: &mut Traffic, sample| {
+            for topic in &sample.topics {
+                sum.add(topic);
+            }
+        })
     }
 
     /// The history of the group that the request has named.
@@ -91,19 +111,26 @@ impl Activity {
 
     /// Brokers sample at the same times. A time is left out if a broker may have dropped the rows that are asked for.
     fn series<T: Default>(&self, add: impl Fn(&mut T, &ActivitySample)) -> Vec<Point<T>> {
-        let mut sums: BTreeMap<i64, Option<T>> = BTreeMap::new();
+        // A later sum would lack the brokers that have not taken that sample yet.
         let last = self.newest().map(|sample| sample.time_ms).min().unwrap_or(0);
-        for sample in self.brokers.iter().flat_map(|(_, samples)| samples).filter(|it| it.time_ms <= last) {
+        let samples = self.brokers.iter().flat_map(|(_, samples)| samples);
+
+        let mut sums: BTreeMap<i64, Option<T>> = BTreeMap::new();
+        for sample in samples.filter(|sample| sample.time_ms <= last) {
             let sum = sums.entry(sample.time_ms).or_insert_with(|| Some(T::default()));
-            sum.take_if(|_| !sample.is_complete && sample.topics.is_empty() && sample.lags.is_empty());
-            sum.iter_mut().for_each(|sum| add(sum, sample));
+            let may_lack_rows = !sample.is_complete && sample.topics.is_empty() && sample.lags.is_empty();
+            if may_lack_rows {
+                *sum = None;
+            } else if let Some(sum) = sum {
+                add(sum, sample);
+            }
         }
         sums.into_iter().filter_map(|(time, value)| Some(Point { time, value: value? })).collect()
     }
 }
 
 impl Traffic {
-    fn add(&mut self, topic: &highwater_wire::describe_activity::TopicActivity) {
+    fn add(&mut self, topic: &TopicActivity) {
         self.bytes = self.bytes.saturating_add(topic.bytes);
         self.offsets = self.offsets.saturating_add(topic.offsets);
         self.records_in += topic.records_in_rate;

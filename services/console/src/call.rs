@@ -39,11 +39,14 @@ pub(crate) struct Call {
 struct Permit(Rc<Console>);
 
 impl Call {
+    /// Runs the handler, and repeats a GET while it fails with a retriable error.
     pub async fn retrying(self, handler: Whole) -> Outcome {
         let deadline = self.host().now().mono + RETRY_TIME_MAX;
         loop {
-            let (outcome, retry_at) = (handler(&self).await, self.host().now().mono + RETRY_BACKOFF);
-            let is_retriable = self.request.method == Method::Get && outcome.as_ref().is_err_and(|it| it.status == 503);
+            let outcome = handler(&self).await;
+            let retry_at = self.host().now().mono + RETRY_BACKOFF;
+            let is_retriable =
+                self.request.method == Method::Get && outcome.as_ref().is_err_and(|failure| failure.status == 503);
             if !is_retriable || retry_at > deadline {
                 return outcome;
             }
@@ -53,15 +56,18 @@ impl Call {
 
     /// Reads the request's body, and runs the handler.
     pub async fn streaming(mut self, handler: Streamed, stream: &mut dyn Stream) -> Result<(), Failure> {
-        let (mut body, _permit) = (Vec::new(), Permit::acquire(&self.console)?);
+        let _permit = Permit::acquire(&self.console)?;
+
+        let mut body = Vec::new();
         while let Some(chunk) =
-            poll_fn(|context| stream.poll_read(context)).await.map_err(|it| Failure::new(400, it))?
+            poll_fn(|context| stream.poll_read(context)).await.map_err(|error| Failure::new(400, error))?
         {
             body.extend(chunk);
             if body.len() > BODY_BYTES_MAX {
                 return Err(Failure::new(413, format_args!("The request is larger than {BODY_BYTES_MAX} bytes.")));
             }
         }
+
         self.request.body = body.into();
         handler(&self, stream).await
     }
@@ -98,8 +104,12 @@ impl Call {
     where
         R: RequestMessage + Into<AnyRequest> + Clone,
     {
-        let (mut session, mut responses, mut silent) = (self.session()?, Vec::new(), Vec::new());
-        let brokers: Vec<_> = self.host().image().brokers().filter(|it| !it.is_fenced).map(|it| it.id).collect();
+        let mut session = self.session()?;
+        let mut responses = Vec::new();
+        let mut silent = Vec::new();
+
+        let brokers: Vec<_> =
+            self.host().image().brokers().filter(|broker| !broker.is_fenced).map(|broker| broker.id).collect();
         for broker in brokers {
             match session.call(Target::Broker(broker), request.clone()).await {
                 Ok(response) => responses.push((broker.0, response)),
@@ -142,5 +152,5 @@ pub(crate) fn only<T>(results: Vec<T>) -> Result<T, Failure> {
 
 /// The names of the operations in a response's bit field (KIP-430).
 pub(crate) fn operations(kind: ResourceType, bits: i32) -> Vec<String> {
-    kind.operations().iter().filter(|it| bits & (1 << it.code()) != 0).map(ToString::to_string).collect()
+    kind.operations().iter().filter(|operation| bits & (1 << operation.code()) != 0).map(ToString::to_string).collect()
 }

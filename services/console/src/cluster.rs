@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
-use highwater_metadata::METADATA_TOPIC;
+use highwater_client_machine::admin::{cluster, partitions};
 use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
 use highwater_security::sasl::Mechanism;
 use highwater_wire::describe_activity::ActivitySample;
-use highwater_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
-use highwater_wire::describe_quorum::{DescribeQuorumRequest, PartitionRequest, ReplicaState, TopicRequest};
+use highwater_wire::describe_cluster::DescribeClusterResponse;
+use highwater_wire::describe_quorum::ReplicaState;
 use highwater_wire::metadata::MetadataResponseTopic;
-use highwater_wire::{DescribeActivityRequest, DescribeLogDirsRequest, ListPartitionReassignmentsRequest};
 use serde_json::{Value, json};
 
 use crate::activity::Activity;
@@ -20,21 +19,29 @@ use crate::topics;
 
 /// The most partitions that are listed as unhealthy, or as being reassigned.
 const LISTED_MAX: usize = 200;
-/// The `endpoint_type` of brokers.
-const BROKERS: i8 = 1;
+
+/// The number of partitions that a broker leads, and of its replicas.
+#[derive(Clone, Copy, Default)]
+struct Load {
+    leaders: usize,
+    replicas: usize,
+}
 
 /// What the sign-in page asks for. It is public.
 pub(crate) async fn about(call: &Call) -> Outcome {
     let config = &call.console.settings.broker;
     let listener = &config.listeners[config.http.security_listener];
-    let mechanisms = config.access.logins.get(&listener.name).filter(|_| listener.protocol.has_sasl());
-    let takes =
-        |tokens| mechanisms.is_some_and(|it| it.mechanisms.iter().any(|it| (*it == Mechanism::OAuthBearer) == tokens));
-    ok(&json!({"takes_password": takes(false), "takes_token": takes(true)}))
+    let logins = config.access.logins.get(&listener.name).filter(|_| listener.protocol.has_sasl());
+
+    let mechanisms = || logins.iter().flat_map(|logins| &logins.mechanisms);
+    let takes_password = mechanisms().any(|mechanism| *mechanism != Mechanism::OAuthBearer);
+    let takes_token = mechanisms().any(|mechanism| *mechanism == Mechanism::OAuthBearer);
+    ok(&json!({"takes_password": takes_password, "takes_token": takes_token}))
 }
 
 pub(crate) async fn session(call: &Call) -> Outcome {
-    let (cluster, settings) = (describe(call).await?, &call.console.settings);
+    let cluster = describe(call).await?;
+    let settings = &call.console.settings;
     ok(&json!({
         "user": call.request.caller.principal.name().map(|name| &**name),
         "address": call.request.caller.address,
@@ -50,11 +57,14 @@ pub(crate) async fn session(call: &Call) -> Outcome {
 
 /// The quorum and the reassignments are an `error` if they cannot be read, since the rest helps to find out why.
 pub(crate) async fn overview(call: &Call) -> Outcome {
-    let (cluster, topics) = (describe(call).await?, topics::metadata(call, None).await?);
-    let activity = Activity::read(call, DescribeActivityRequest::default()).await?;
+    let cluster = describe(call).await?;
+    let topics = topics::all(call).await?;
+    let activity = Activity::read(call).await?;
     let may_describe =
         operations(ResourceType::Cluster, cluster.cluster_authorized_operations).contains(&"Describe".to_owned());
-    let or_error = |outcome: Result<Value, Failure>| outcome.unwrap_or_else(|it| json!({"error": it.message}));
+
+    let or_error =
+        |outcome: Result<Value, Failure>| outcome.unwrap_or_else(|failure| json!({"error": failure.message}));
     let mut body = health(&topics);
     body["brokers"] = brokers(call, &cluster, &topics, &activity, may_describe).await?;
     body["silent"] = activity.silent.into();
@@ -66,29 +76,42 @@ pub(crate) async fn overview(call: &Call) -> Outcome {
 }
 
 async fn describe(call: &Call) -> Result<DescribeClusterResponse, Failure> {
-    let request = DescribeClusterRequest {
-        include_cluster_authorized_operations: true,
-        endpoint_type: BROKERS,
-        include_fenced_brokers: true,
-    };
+    let mut request = cluster::describe_with_fenced();
+    request.include_cluster_authorized_operations = true;
     let response = call.send(request).await?;
     Failure::check(response.error_code, response.error_message.as_deref()).map(|()| response)
 }
 
 fn health(topics: &[MetadataResponseTopic]) -> Value {
-    let partitions = || topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it)));
-    let unhealthy = partitions().filter(|(_, it)| !topics::is_healthy(it)).take(LISTED_MAX).map(|(topic, it)| {
-        json!({
-            "topic": topic, "partition": it.partition_index, "leader": it.leader_id, "replicas": it.replica_nodes,
-            "isr": it.isr_nodes,
-        })
-    });
+    let mut offline = 0;
+    let mut under_replicated = 0;
+    let mut unhealthy = Vec::new();
+    for topic in topics {
+        for partition in topic.partitions.iter().filter(|partition| !topics::is_healthy(partition)) {
+            if partition.leader_id < 0 {
+                offline += 1;
+            } else {
+                under_replicated += 1;
+            }
+
+            if unhealthy.len() < LISTED_MAX {
+                unhealthy.push(json!({
+                    "topic": topic.name,
+                    "partition": partition.partition_index,
+                    "leader": partition.leader_id,
+                    "replicas": partition.replica_nodes,
+                    "isr": partition.isr_nodes,
+                }));
+            }
+        }
+    }
+
     json!({
         "topics": topics.len(),
-        "partitions": partitions().count(),
-        "offline": partitions().filter(|(_, it)| it.leader_id < 0).count(),
-        "under_replicated": partitions().filter(|(_, it)| it.leader_id >= 0 && !topics::is_healthy(it)).count(),
-        "unhealthy": unhealthy.collect::<Value>(),
+        "partitions": topics.iter().map(|topic| topic.partitions.len()).sum::<usize>(),
+        "offline": offline,
+        "under_replicated": under_replicated,
+        "unhealthy": unhealthy,
     })
 }
 
@@ -99,39 +122,61 @@ async fn brokers(
     activity: &Activity,
     may_describe: bool,
 ) -> Result<Value, Failure> {
-    let mut counts: BTreeMap<i32, (usize, usize)> = BTreeMap::new();
-    for partition in topics.iter().flat_map(|topic| &topic.partitions) {
-        counts.entry(partition.leader_id).or_default().0 += 1;
-        partition.replica_nodes.iter().for_each(|id| counts.entry(*id).or_default().1 += 1);
-    }
-    let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
-    let disks = if may_describe { call.send_to_all(request).await?.0 } else { Vec::new() };
+    let loads = loads(topics);
+    let disks = if may_describe { disks(call).await? } else { BTreeMap::new() };
+
     // The session's metadata has the inter-broker addresses, which are of no use to a client.
-    let (image, config) = (call.host().image(), &call.console.settings.broker);
+    let image = call.host().image();
+    let config = &call.console.settings.broker;
     let listener = &config.listeners[config.http.security_listener].name;
+
     let rows = cluster.brokers.iter().map(|broker| {
         let id = broker.broker_id;
-        let (leaders, replicas) = counts.get(&id).copied().unwrap_or_default();
-        let disk = disks.iter().find(|it| it.0 == id).and_then(|it| it.1.results.first());
-        let disk = disk.filter(|it| it.total_bytes > 0);
-        let address = image.broker(BrokerId(id)).and_then(|it| it.endpoint(listener)?.address());
-        let samples = activity.brokers.iter().filter(|it| it.0 == id).flat_map(|it| &it.1);
+        let Load { leaders, replicas } = loads.get(&id).copied().unwrap_or_default();
+        let address = image.broker(BrokerId(id)).and_then(|registration| registration.endpoint(listener)?.address());
+        let samples = activity.brokers.iter().filter(|(sampled, _)| *sampled == id).flat_map(|(_, samples)| samples);
         json!({
             "id": id,
-            "address": address.map(|it| it.to_string()),
+            "address": address.map(|address| address.to_string()),
             "rack": broker.rack,
             "is_fenced": broker.is_fenced,
             "leaders": leaders,
             "replicas": replicas,
-            "disk": disk.map(|it| json!({"total": it.total_bytes, "free": it.usable_bytes})),
+            "disk": disks.get(&id),
             "series": samples.filter_map(point).collect::<Value>(),
         })
     });
     Ok(rows.collect())
 }
 
+fn loads(topics: &[MetadataResponseTopic]) -> BTreeMap<i32, Load> {
+    let mut loads: BTreeMap<i32, Load> = BTreeMap::new();
+    for partition in topics.iter().flat_map(|topic| &topic.partitions) {
+        loads.entry(partition.leader_id).or_default().leaders += 1;
+        for broker in &partition.replica_nodes {
+            loads.entry(*broker).or_default().replicas += 1;
+        }
+    }
+    loads
+}
+
+/// The size and the free space of the disk of each broker that reports them.
+async fn disks(call: &Call) -> Result<BTreeMap<i32, Value>, Failure> {
+    let (responses, _silent) = call.send_to_all(cluster::describe_log_dirs(Some(BTreeMap::new()))).await?;
+
+    let mut disks = BTreeMap::new();
+    for (broker, response) in responses {
+        if let Some(disk) = response.results.first().filter(|disk| disk.total_bytes > 0) {
+            disks.insert(broker, json!({"total": disk.total_bytes, "free": disk.usable_bytes}));
+        }
+    }
+    Ok(disks)
+}
+
+/// One point of a broker's charts. A negative latency is unknown.
 fn point(sample: &ActivitySample) -> Option<Value> {
-    let (totals, known) = (sample.broker.as_ref()?, |ms: f64| (ms >= 0.0).then_some(ms));
+    let totals = sample.broker.as_ref()?;
+    let known = |ms: f64| (ms >= 0.0).then_some(ms);
     Some(json!({
         "time": sample.time_ms,
         "records_in": totals.records_in_rate,
@@ -144,30 +189,32 @@ fn point(sample: &ActivitySample) -> Option<Value> {
 }
 
 async fn quorum(call: &Call) -> Result<Value, Failure> {
-    let partitions = vec![PartitionRequest { partition_index: 0 }];
-    let topics = vec![TopicRequest { topic_name: METADATA_TOPIC.to_owned(), partitions }];
-    let response = call.send(DescribeQuorumRequest { topics }).await?;
+    let response = call.send(cluster::describe_quorum()).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
     let quorum = only(only(response.topics)?.partitions)?;
     Failure::check(quorum.error_code, quorum.error_message.as_deref())?;
-    let node = |it: &ReplicaState, role| {
-        let behind = (it.log_end_offset >= 0).then(|| (quorum.high_watermark - it.log_end_offset).max(0));
-        let role = if it.replica_id == quorum.leader_id { "Leader" } else { role };
-        json!({"id": it.replica_id, "role": role, "behind": behind})
+
+    let node = |replica: &ReplicaState, role| {
+        let behind = (replica.log_end_offset >= 0).then(|| (quorum.high_watermark - replica.log_end_offset).max(0));
+        let role = if replica.replica_id == quorum.leader_id { "Leader" } else { role };
+        json!({"id": replica.replica_id, "role": role, "behind": behind})
     };
-    let voters = quorum.current_voters.iter().map(|it| node(it, "Voter"));
-    let nodes: Value = voters.chain(quorum.observers.iter().map(|it| node(it, "Observer"))).collect();
+    let voters = quorum.current_voters.iter().map(|replica| node(replica, "Voter"));
+    let nodes: Value = voters.chain(quorum.observers.iter().map(|replica| node(replica, "Observer"))).collect();
     Ok(json!({"epoch": quorum.leader_epoch, "offset": quorum.high_watermark, "nodes": nodes}))
 }
 
 async fn reassignments(call: &Call) -> Result<Value, Failure> {
-    let response = call.send(ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics: None }).await?;
+    let response = call.send(partitions::list_reassignments(None, TIMEOUT_MS)).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
-    let all = || response.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it)));
-    let listed = all().take(LISTED_MAX).map(|(topic, it)| {
+
+    let all = || response.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |row| (&topic.name, row)));
+    let listed = all().take(LISTED_MAX).map(|(topic, row)| {
         json!({
-            "topic": topic, "partition": it.partition_index, "adding": it.adding_replicas,
-            "removing": it.removing_replicas,
+            "topic": topic,
+            "partition": row.partition_index,
+            "adding": row.adding_replicas,
+            "removing": row.removing_replicas,
         })
     });
     Ok(json!({"count": all().count(), "partitions": listed.collect::<Value>()}))

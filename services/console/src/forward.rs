@@ -60,7 +60,8 @@ struct Service<'a> {
 }
 
 pub(crate) async fn rest(call: &Call) -> Outcome {
-    let (request, proxy) = (unwrap(call, |_| false)?, &call.console.proxy);
+    let request = enclosed_request(call, |_| false)?;
+    let proxy = &call.console.proxy;
     if !Proxy::serves(&request.path) || proxy.is_streamed(&request) {
         return Err(Failure::new(404, "The console does not use this route of the REST proxy."));
     }
@@ -69,12 +70,12 @@ pub(crate) async fn rest(call: &Call) -> Outcome {
 
 pub(crate) async fn registry(call: &Call) -> Outcome {
     let is_check = |request: &Request| request.method == Method::Post && request.path.starts_with("/compatibility/");
-    Ok(call.host().registry(unwrap(call, is_check)?).await)
+    Ok(call.host().registry(enclosed_request(call, is_check)?).await)
 }
 
 pub(crate) async fn connect(call: &Call) -> Outcome {
     let service = Service { name: "Connect", upstream: call.console.settings.connect.as_deref(), probe: "/connectors" };
-    service.collect(call, unwrap(call, |_| false)?).await
+    service.collect(call, enclosed_request(call, |_| false)?).await
 }
 
 pub(crate) async fn statements(call: &Call) -> Outcome {
@@ -93,6 +94,7 @@ pub(crate) async fn query(call: &Call, stream: &mut dyn Stream) -> Result<(), Fa
         stream.begin(Response { body: read_all(&mut *body).await?, ..lines_head(status) });
         return Ok(());
     }
+
     stream.begin(lines_head(status));
     poll_fn(|context| {
         while ready!(stream.poll_writable(context)).is_ok() {
@@ -111,11 +113,12 @@ pub(crate) async fn query(call: &Call, stream: &mut dyn Stream) -> Result<(), Fa
 }
 
 /// The request in the body. In read-only mode it must be a GET, or pass `is_harmless`.
-fn unwrap(call: &Call, is_harmless: fn(&Request) -> bool) -> Result<Request, Failure> {
+fn enclosed_request(call: &Call, is_harmless: fn(&Request) -> bool) -> Result<Request, Failure> {
     let Envelope { method, target, body } = call.body()?;
     if !target.starts_with('/') || !target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#') {
         return Err(Failure::new(400, "The target is not a percent-encoded path."));
     }
+
     let request = Request { caller: call.request.caller.clone(), ..Request::new(Method::parse(&method), &target) };
     if request.method != Method::Get && !is_harmless(&request) {
         call.check_writable()?;
@@ -150,12 +153,15 @@ impl<'a> Service<'a> {
         let name = self.name;
         let upstream = self.upstream.ok_or_else(|| Failure::new(404, format_args!("{name} is not configured.")))?;
         let unreachable = |reason| Failure::new(502, format_args!("{name} does not respond: {reason}"));
-        let is_bound =
-            call.host().image().authorizer().is_some_and(|it| !it.is_super_user(&call.request.caller.principal));
-        if is_bound && upstream.send(Request::new(Method::Get, self.probe)).await.map_err(unreachable)?.0 != 401 {
+
+        let principal = &call.request.caller.principal;
+        let is_subject_to_acls =
+            call.host().image().authorizer().is_some_and(|authorizer| !authorizer.is_super_user(principal));
+        if is_subject_to_acls && !self.needs_credentials(upstream).await.map_err(unreachable)? {
             let reason = "does not authenticate its callers, so the console opens it only to super users";
             return Err(Failure::new(403, format_args!("{name} {reason}.")));
         }
+
         if let Some(credentials) = call.request.headers.get("authorization") {
             request = request.with_header("authorization", credentials);
         }
@@ -166,6 +172,11 @@ impl<'a> Service<'a> {
         }
     }
 
+    async fn needs_credentials(&self, upstream: &dyn Upstream) -> Result<bool, String> {
+        let (status, _body) = upstream.send(Request::new(Method::Get, self.probe)).await?;
+        Ok(status == 401)
+    }
+
     async fn collect(&self, call: &Call, request: Request) -> Outcome {
         let (status, mut body) = self.send(call, request).await?;
         Ok(Response::new(status, JSON, read_all(&mut *body).await?))
@@ -174,7 +185,9 @@ impl<'a> Service<'a> {
 
 async fn read_all(body: &mut dyn Body) -> Result<Bytes, Failure> {
     let mut all = Vec::new();
-    while let Some(chunk) = poll_fn(|context| body.poll_chunk(context)).await.map_err(|it| Failure::new(502, it))? {
+    while let Some(chunk) =
+        poll_fn(|context| body.poll_chunk(context)).await.map_err(|reason| Failure::new(502, reason))?
+    {
         all.extend(chunk);
         if all.len() > RESPONSE_BYTES_MAX {
             return Err(Failure::new(502, format_args!("The response is larger than {RESPONSE_BYTES_MAX} bytes.")));

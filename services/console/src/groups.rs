@@ -2,26 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use highwater_client_machine::admin::coordinators;
+use highwater_client_machine::admin::offsets::LATEST;
+use highwater_client_machine::admin::{self, coordinators, group_offsets, groups};
 use highwater_client_machine::{Isolation, Target};
 use highwater_metadata::OFFSETS_TOPIC;
 use highwater_metadata::lag::{self, RECORDS_END};
 use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
-use highwater_wire::describe_groups::LastRebalance;
-use highwater_wire::metadata::{MetadataRequestTopic, MetadataResponseTopic};
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use highwater_wire::{
-    ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DeleteGroupsRequest, DescribeActivityRequest,
-    DescribeGroupsRequest, ErrorCode, ListGroupsRequest,
-};
+use highwater_wire::describe_groups::{self, LastRebalance};
+use highwater_wire::metadata::MetadataResponseTopic;
+use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, consumer_group_describe};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::activity::{Activity, Lag};
 use crate::call::{Call, Outcome, ok, only, operations};
-use crate::offsets::{self, LATEST, Offsets};
-use crate::topics::{self, name_of};
+use crate::offsets::{self, Offsets};
+use crate::topics;
 
 #[derive(Serialize)]
 struct List<'a> {
@@ -39,6 +36,18 @@ struct Row<'a> {
     lag: Option<Lag>,
 }
 
+/// The state and the members of a group of either protocol.
+#[derive(Serialize)]
+struct Membership {
+    state: String,
+    protocol: String,
+    assignor: String,
+    /// What the caller may do with the group.
+    operations: Vec<String>,
+    rebalance: Option<Value>,
+    members: Vec<Member>,
+}
+
 #[derive(Serialize)]
 struct Member {
     id: String,
@@ -49,33 +58,42 @@ struct Member {
 }
 
 pub(crate) async fn list(call: &Call) -> Outcome {
-    let (responses, mut silent) = call.send_to_all(ListGroupsRequest::default()).await?;
-    responses.iter().try_for_each(|(_, response)| Failure::check(response.error_code, None))?;
-    let activity = Activity::read(call, DescribeActivityRequest::default()).await?;
-    let listed = responses.iter().flat_map(|(_, response)| &response.groups);
-    let mut rows: BTreeMap<_, _> = listed
-        .map(|it| (&*it.group_id, Row { name: &it.group_id, state: &it.group_state, ..Row::default() }))
-        .collect();
+    let (responses, mut silent) = call.send_to_all(groups::list()).await?;
+    let mut rows = BTreeMap::new();
+    for (_, response) in &responses {
+        Failure::check(response.error_code, None)?;
+        for group in &response.groups {
+            let row = Row { name: &group.group_id, state: &group.group_state, ..Row::default() };
+            rows.insert(row.name, row);
+        }
+    }
+
+    let activity = Activity::read(call).await?;
     for sample in activity.newest() {
         for group in &sample.groups {
-            rows.entry(&group.group).and_modify(|row| row.members = group.members);
+            let Some(row) = rows.get_mut(&*group.group) else { continue };
+            row.members = group.members;
         }
         for lag in &sample.lags {
             let Some(row) = rows.get_mut(&*lag.group) else { continue };
-            (row.topics, row.lag) = (row.topics + 1, Some(row.lag.unwrap_or_default().and(lag)));
+            row.topics += 1;
+            row.lag = Some(row.lag.unwrap_or_default().and(lag));
         }
     }
+
+    // Those that have missed both requests are in the list already.
     silent.extend(activity.silent.iter().filter(|id| responses.iter().any(|(responded, _)| responded == *id)));
     ok(&List { groups: rows.into_values().collect(), silent })
 }
 
 pub(crate) async fn describe(call: &Call) -> Outcome {
     let id = call.name()?;
-    let mut group = members(call, id).await?;
+    let mut group = json!(membership(call, id).await?);
     let (committed, topics) = committed(call, id).await?;
     let ends = offsets::list(call, &topics, LATEST, Isolation::ReadUncommitted).await?;
     let records_ends = offsets::list(call, &topics, RECORDS_END, Isolation::ReadUncommitted).await?;
-    let activity = Activity::read(call, DescribeActivityRequest { topic: None, group: Some(id.to_owned()) }).await?;
+    let activity = Activity::of_group(call, id).await?;
+
     let row = |(key, offset): (&(String, i32), &i64)| {
         let (topic, partition) = key;
         let lag = ends.get(key).map(|end| lag::records(*offset, *end, records_ends.get(key).copied()));
@@ -87,26 +105,25 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
 }
 
 pub(crate) async fn delete(call: &Call) -> Outcome {
-    let (id, target) = (call.name()?, locate(call, call.name()?).await?);
-    let response = call.session()?.call(target, DeleteGroupsRequest { groups_names: vec![id.to_owned()] }).await?;
-    Failure::check(only(response.results)?.error_code, None).and_then(|()| ok(&()))
+    let id = call.name()?;
+    let target = locate(call, id).await?;
+    let response = call.session()?.call(target, groups::delete(id)).await?;
+    Failure::check(only(response.results)?.error_code, None)?;
+    ok(&())
 }
 
 /// The committed offsets with the metadata of their topics, for the topics that the caller may describe.
 pub(crate) async fn committed(call: &Call, id: &str) -> Result<(Offsets, Vec<MetadataResponseTopic>), Failure> {
-    let groups = vec![OffsetFetchRequestGroup { group_id: id.to_owned(), topics: None, ..Default::default() }];
-    let (target, request) = (locate(call, id).await?, OffsetFetchRequest { groups, ..Default::default() });
-    let fetched = only(call.session()?.call(target, request).await?.groups)?;
+    let target = locate(call, id).await?;
+    let fetched = only(call.session()?.call(target, group_offsets::fetch_all(id)).await?.groups)?;
     Failure::check(fetched.error_code, None)?;
-    let ids = fetched.topics.iter().map(|topic| MetadataRequestTopic { topic_id: topic.topic_id, name: None });
-    let mut topics = topics::metadata(call, Some(ids.collect())).await?;
+
+    // The response identifies a topic only by its id.
+    let request = admin::topics::describe_by_id(fetched.topics.iter().map(|topic| topic.topic_id));
+    let mut topics = topics::metadata(call, request).await?;
     topics.retain(|topic| topic.error_code == 0);
-    let (names, mut offsets): (BTreeMap<_, _>, _) =
-        (topics.iter().map(|topic| (topic.topic_id, name_of(topic))).collect(), Offsets::new());
-    for (name, topic) in fetched.topics.iter().filter_map(|topic| Some((*names.get(&topic.topic_id)?, topic))) {
-        let known = topic.partitions.iter().filter(|it| it.error_code == 0 && it.committed_offset >= 0);
-        offsets.extend(known.map(|it| ((name.to_owned(), it.partition_index), it.committed_offset)));
-    }
+
+    let offsets = group_offsets::committed(&fetched.topics, &admin::topics::names_by_id(&topics));
     Ok((offsets, topics))
 }
 
@@ -120,54 +137,77 @@ async fn locate(call: &Call, id: &str) -> Result<Target, Failure> {
     Ok(Target::Broker(coordinators::found(response)?))
 }
 
-async fn members(call: &Call, id: &str) -> Result<Value, Failure> {
-    let (target, mut session) = (locate(call, id).await?, call.session()?);
-    let request = ConsumerGroupDescribeRequest { group_ids: vec![id.to_owned()], include_authorized_operations: true };
+async fn membership(call: &Call, id: &str) -> Result<Membership, Failure> {
+    let target = locate(call, id).await?;
+    let mut session = call.session()?;
+
+    let mut request = groups::describe([id]);
+    request.include_authorized_operations = true;
     let group = only(session.call(target.clone(), request).await?.groups)?;
     if group.error_code != ErrorCode::GroupIdNotFound.code() {
         Failure::check(group.error_code, group.error_message.as_deref())?;
-        let members = group.members.into_iter().map(|it| Member {
-            id: it.member_id,
-            instance_id: it.instance_id,
-            client_id: it.client_id,
-            host: it.client_host,
-            assignment: it.assignment.topic_partitions.into_iter().map(|it| (it.topic_name, it.partitions)).collect(),
-        });
-        let (protocol, rebalance) = (["consumer (KIP-848)", &group.assignor_name], group.last_rebalance);
-        return Ok(summary(&group.group_state, protocol, group.authorized_operations, rebalance, members.collect()));
+        return Ok(Membership::of_consumer_protocol(group));
     }
-    let request = DescribeGroupsRequest { groups: vec![id.to_owned()], include_authorized_operations: true };
+
+    let mut request = groups::describe_classic([id]);
+    request.include_authorized_operations = true;
     let group = only(session.call(target, request).await?.groups)?;
     Failure::check(group.error_code, group.error_message.as_deref())?;
-    let members = group.members.into_iter().map(|it| {
-        // The bytes are whatever the group's leader has sent, and empty during a rebalance.
-        let assignment = ConsumerProtocolAssignment::from_bytes(&it.member_assignment).into_iter();
-        let topics = assignment.filter(|_| group.protocol_type == "consumer").flat_map(|it| it.assigned_partitions);
-        Member {
-            id: it.member_id,
-            instance_id: it.group_instance_id,
-            client_id: it.client_id,
-            host: it.client_host,
-            assignment: topics.map(|it| (it.topic, it.partitions)).collect(),
-        }
-    });
-    let protocol = [&*group.protocol_type, &group.protocol_data];
-    Ok(summary(&group.group_state, protocol, group.authorized_operations, group.last_rebalance, members.collect()))
+    Ok(Membership::of_classic_protocol(group))
 }
 
-fn summary(
-    state: &str,
-    protocol: [&str; 2],
-    bits: i32,
-    rebalance: Option<LastRebalance>,
-    members: Vec<Member>,
-) -> Value {
-    json!({
-        "state": state,
-        "protocol": protocol[0],
-        "assignor": protocol[1],
-        "operations": operations(ResourceType::Group, bits),
-        "rebalance": rebalance.map(|it| json!({"time": it.began_ms, "reason": it.reason})),
-        "members": members,
-    })
+impl Membership {
+    fn of_consumer_protocol(group: consumer_group_describe::DescribedGroup) -> Self {
+        let mut members = Vec::new();
+        for member in group.members {
+            let topics = member.assignment.topic_partitions.into_iter();
+            members.push(Member {
+                id: member.member_id,
+                instance_id: member.instance_id,
+                client_id: member.client_id,
+                host: member.client_host,
+                assignment: topics.map(|topic| (topic.topic_name, topic.partitions)).collect(),
+            });
+        }
+
+        Self {
+            state: group.group_state,
+            protocol: "consumer (KIP-848)".to_owned(),
+            assignor: group.assignor_name,
+            operations: operations(ResourceType::Group, group.authorized_operations),
+            rebalance: group.last_rebalance.map(describe_rebalance),
+            members,
+        }
+    }
+
+    fn of_classic_protocol(group: describe_groups::DescribedGroup) -> Self {
+        let mut members = Vec::new();
+        for member in group.members {
+            // The bytes are whatever the group's leader has sent, and empty during a rebalance.
+            let topics = match ConsumerProtocolAssignment::from_bytes(&member.member_assignment) {
+                Ok(assignment) if group.protocol_type == "consumer" => assignment.assigned_partitions,
+                Ok(_) | Err(_) => Vec::new(),
+            };
+            members.push(Member {
+                id: member.member_id,
+                instance_id: member.group_instance_id,
+                client_id: member.client_id,
+                host: member.client_host,
+                assignment: topics.into_iter().map(|topic| (topic.topic, topic.partitions)).collect(),
+            });
+        }
+
+        Self {
+            state: group.group_state,
+            protocol: group.protocol_type,
+            assignor: group.protocol_data,
+            operations: operations(ResourceType::Group, group.authorized_operations),
+            rebalance: group.last_rebalance.map(describe_rebalance),
+            members,
+        }
+    }
+}
+
+fn describe_rebalance(rebalance: LastRebalance) -> Value {
+    json!({"time": rebalance.began_ms, "reason": rebalance.reason})
 }

@@ -3,21 +3,17 @@
 use std::collections::BTreeMap;
 
 use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
+use highwater_client_machine::admin::offsets::{self, EARLIEST, LATEST};
+use highwater_client_machine::admin::topics::name_of;
 use highwater_client_machine::{Isolation, Target, TopicPartition};
 use highwater_rest::{Cluster, Failure};
-use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde::{Deserialize, Serialize};
 
 use crate::call::{Call, Outcome, TIMEOUT_MS, ok};
-use crate::groups;
-use crate::topics::{self, name_of};
+use crate::{groups, topics};
 
-/// The timestamps by which ListOffsets asks for the two ends of a log.
-pub(crate) const LATEST: i64 = -1;
-pub(crate) const EARLIEST: i64 = -2;
-
-/// By topic and partition.
+/// Offsets by topic and partition.
 pub(crate) type Offsets = BTreeMap<(String, i32), i64>;
 
 #[derive(Deserialize)]
@@ -56,26 +52,26 @@ pub(crate) async fn list(
     timestamp: i64,
     isolation: Isolation,
 ) -> Result<Offsets, Failure> {
-    let mut leaders: BTreeMap<i32, BTreeMap<&str, Vec<ListOffsetsPartition>>> = BTreeMap::new();
+    let mut queries = Vec::new();
     for topic in topics {
-        for it in topic.partitions.iter().filter(|it| it.leader_id >= 0) {
-            let row = ListOffsetsPartition { partition_index: it.partition_index, timestamp, ..Default::default() };
-            leaders.entry(it.leader_id).or_default().entry(name_of(topic)).or_default().push(row);
+        for partition in topic.partitions.iter().filter(|partition| partition.leader_id >= 0) {
+            let query = offsets::at(partition.partition_index, timestamp);
+            queries.push((BrokerId(partition.leader_id), name_of(topic), query));
         }
     }
-    let (mut offsets, mut session) = (Offsets::new(), call.session()?);
-    for (leader, led) in leaders {
-        let topics =
-            led.into_iter().map(|(name, partitions)| ListOffsetsTopic { name: name.into(), partitions }).collect();
-        let request =
-            ListOffsetsRequest { replica_id: -1, isolation_level: isolation.code(), topics, timeout_ms: TIMEOUT_MS };
-        for topic in session.call(Target::Broker(BrokerId(leader)), request).await.into_iter().flat_map(|it| it.topics)
-        {
-            let found = topic.partitions.iter().filter(|it| it.error_code == 0);
-            offsets.extend(found.map(|it| ((topic.name.clone(), it.partition_index), it.offset)));
+
+    let mut session = call.session()?;
+    let mut found = Offsets::new();
+    for (leader, mut request) in offsets::list_by_leader(queries, isolation) {
+        request.timeout_ms = TIMEOUT_MS;
+        let Ok(response) = session.call(Target::Broker(leader), request).await else { continue };
+        for (topic, row) in offsets::rows(&response) {
+            if row.error_code == 0 {
+                found.insert((topic.to_owned(), row.partition_index), row.offset);
+            }
         }
     }
-    Ok(offsets)
+    Ok(found)
 }
 
 /// The offset of a partition that the caller cannot do without.
@@ -84,38 +80,59 @@ pub(crate) fn required(offsets: &Offsets, key: &(String, i32)) -> Result<i64, Fa
     offsets.get(key).copied().ok_or_else(unavailable)
 }
 
+/// The changes that a reset of a group's offsets would make. Each new offset lies within its log.
 pub(crate) async fn preview(call: &Call) -> Outcome {
     let Reset { topic, partition, to } = call.body()?;
     let (committed, mut topics) = groups::committed(call, call.name()?).await?;
     if let Some(name) = &topic {
         topics = vec![topics::named(call, name).await?];
     }
-    topics.iter_mut().for_each(|it| it.partitions.retain(|it| partition.is_none_or(|only| it.partition_index == only)));
+    if let Some(index) = partition {
+        for topic in &mut topics {
+            topic.partitions.retain(|partition| partition.partition_index == index);
+        }
+    }
+
     let at = async |timestamp| list(call, &topics, timestamp, Isolation::ReadUncommitted).await;
-    let (starts, ends) = (at(EARLIEST).await?, at(LATEST).await?);
+    let starts = at(EARLIEST).await?;
+    let ends = at(LATEST).await?;
     let times = if let Destination::Time(ms) = to { at(ms.cast_signed().max(0)).await? } else { Offsets::new() };
+
+    let keys = topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index))
+    });
     let mut changes = Vec::new();
-    for key in
-        topics.iter().flat_map(|it| it.partitions.iter().map(|row| (name_of(it).to_owned(), row.partition_index)))
-    {
-        let (start, end, from) = (required(&starts, &key)?, required(&ends, &key)?, committed.get(&key).copied());
+    for key in keys {
+        let start = required(&starts, &key)?;
+        let end = required(&ends, &key)?;
+        let from = committed.get(&key).copied();
         let wanted = match to {
             Destination::Earliest => start,
             Destination::Latest => end,
-            Destination::Time(_) => Some(required(&times, &key)?).filter(|found| *found >= 0).unwrap_or(end),
+            Destination::Time(_) => match required(&times, &key)? {
+                // All records are older.
+                ..0 => end,
+                offset => offset,
+            },
             Destination::Offset(offset) => offset,
             Destination::Shift(by) if let Some(from) = from => from.saturating_add(by),
             Destination::Shift(_) => continue,
         };
         changes.push(Change { topic: key.0, partition: key.1, from, to: wanted.min(end).max(start), end });
     }
+
     changes.sort_by(|left, right| (&left.topic, left.partition).cmp(&(&right.topic, right.partition)));
     ok(&changes)
 }
 
+/// Commits the rows of a [`preview`].
 pub(crate) async fn commit(call: &Call) -> Outcome {
-    let row = |it: Change| (TopicPartition::new(&it.topic, PartitionIndex(it.partition)), (Offset(it.to), None));
-    let commits = call.body::<Vec<Change>>()?.into_iter().map(row).collect();
+    let mut commits = BTreeMap::new();
+    for change in call.body::<Vec<Change>>()? {
+        let partition = TopicPartition::new(change.topic, PartitionIndex(change.partition));
+        commits.insert(partition, (Offset(change.to), None));
+    }
+
     let cluster = Cluster::new(&call.console.proxy, &call.request.caller);
     match cluster.commit(call.name()?, None, &commits).await {
         Err(Failure { status: 409, .. }) => Err(Failure::new(409, "The group has members. Stop its consumers first.")),

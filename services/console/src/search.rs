@@ -22,6 +22,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_base::time::Instant;
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
 use highwater_http::Stream;
 use highwater_rest::Failure;
@@ -32,8 +33,7 @@ use serde_json::{Value, json};
 
 use self::filter::Filter;
 use crate::call::{Call, lines_head};
-use crate::offsets::{self, EARLIEST, LATEST};
-use crate::topics;
+use crate::{offsets, topics};
 
 /// The most records that one request returns, unless it follows.
 const LIMIT_MAX: usize = 500;
@@ -112,9 +112,11 @@ enum Interruption {
 pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Failure> {
     let mut query: Query = call.body()?;
     query.limit = query.limit.clamp(1, if query.is_whole { 1 } else { LIMIT_MAX });
-    let (filter, left) = (Filter::new(&query.texts)?, query.ranges(call).await?);
+    let filter = Filter::new(&query.texts)?;
+    let left = query.ranges(call).await?;
+
     let mut search = Search {
-        total: left.values().map(|it| it.end - it.start).fold(0, i64::saturating_add),
+        total: left.values().map(|range| range.end - range.start).fold(0, i64::saturating_add),
         decoder: Decoder::for_display(&call.request.caller, &query.topic),
         report_at: call.host().now().mono + PROGRESS_INTERVAL,
         call,
@@ -126,6 +128,7 @@ pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Fail
         scanned: 0,
         hits: 0,
     };
+
     let last = match search.rounds().await {
         Ok(()) => search.summary(),
         Err(Interruption::Disconnected) => return Ok(()),
@@ -141,31 +144,44 @@ impl Query {
         if self.is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted }
     }
 
+    /// The offsets to scan in each partition that has any.
     async fn ranges(&self, call: &Call) -> Result<Ranges, Failure> {
         let mut topics = [topics::named(call, &self.topic).await?];
-        topics[0].partitions.retain(|it| self.partition.is_none_or(|only| only == it.partition_index));
+        topics[0].partitions.retain(|partition| self.partition.is_none_or(|only| only == partition.partition_index));
         if topics[0].partitions.is_empty() {
             return Err(Failure::new(404, "The topic has no such partition."));
         }
+
         let at = async |timestamp| offsets::list(call, &topics, timestamp, self.isolation()).await;
-        let (starts, ends) = (at(EARLIEST).await?, at(LATEST).await?);
+        let starts = at(EARLIEST).await?;
+        let ends = at(LATEST).await?;
         let times = if let Start::Time(ms) = self.from { at(ms.cast_signed().max(0)).await? } else { BTreeMap::new() };
+
         let mut ranges = Ranges::new();
-        for index in topics[0].partitions.iter().map(|it| it.partition_index) {
+        for index in topics[0].partitions.iter().map(|partition| partition.partition_index) {
             let key = (self.topic.clone(), index);
-            let (start, end) = (offsets::required(&starts, &key)?, offsets::required(&ends, &key)?);
+            let start = offsets::required(&starts, &key)?;
+            let end = offsets::required(&ends, &key)?;
             let within = |offset: i64| offset.min(end).max(start.min(end));
-            let range = match (self.cursor.as_ref().map(|cursor| cursor.get(&index)), self.from) {
-                (_, Start::Live) => end..i64::MAX,
-                (Some(None), _) => continue,
-                (Some(Some(offset)), Start::Newest) => start..within(*offset),
-                (Some(Some(&offset)), _) | (None, Start::Offset(offset)) => within(offset)..end,
-                (None, Start::Newest | Start::Oldest) => start..end,
-                (None, Start::Time(_)) => {
-                    Some(offsets::required(&times, &key)?).filter(|it| *it >= 0).map_or(end, within)..end
+
+            let range = match (self.from, &self.cursor) {
+                (Start::Live, _) => end..i64::MAX,
+                (from, Some(cursor)) => {
+                    // A cursor omits the partitions that have been scanned completely.
+                    let Some(&offset) = cursor.get(&index) else { continue };
+                    if from == Start::Newest { start..within(offset) } else { within(offset)..end }
                 }
+                (Start::Newest | Start::Oldest, None) => start..end,
+                (Start::Offset(offset), None) => within(offset)..end,
+                (Start::Time(_), None) => match offsets::required(&times, &key)? {
+                    // All records are older.
+                    ..0 => continue,
+                    offset => within(offset)..end,
+                },
             };
-            ranges.extend((!range.is_empty()).then_some((index, range)));
+            if !range.is_empty() {
+                ranges.insert(index, range);
+            }
         }
         Ok(ranges)
     }
@@ -176,6 +192,7 @@ impl Search<'_> {
         if self.query.from == Start::Live {
             return self.round(i64::MAX, usize::MAX).await;
         }
+
         let mut size = 0;
         while self.hits < self.query.limit && !self.left.is_empty() {
             let quota = (self.query.limit - self.hits).div_ceil(self.left.len());
@@ -195,6 +212,7 @@ impl Search<'_> {
         };
         let mut windows: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (*index, window(left))).collect();
         let mut fetcher = self.fetcher(&windows);
+
         while !windows.is_empty() {
             let (partition, backlog, position) = match self.next(&mut fetcher).await? {
                 FetchEvent::Records(backlog) => (backlog.partition().clone(), Some(backlog), 0),
@@ -205,12 +223,14 @@ impl Search<'_> {
                 }
                 FetchEvent::Other(_) => continue,
             };
+
             let index = partition.index.0;
             let Some(window) = windows.get_mut(&index) else { continue };
             if let Some(backlog) = backlog {
                 self.scan(&mut fetcher, window, backlog, quota).await?;
             }
             self.advance(window, position);
+
             if window.offsets.is_empty() || !is_backward && window.hits == quota {
                 fetcher.submit([Command::Unassign(partition)]);
                 self.close(index, windows.remove(&index).expect("it was just used")).await?;
@@ -231,6 +251,7 @@ impl Search<'_> {
         if self.query.from != Start::Live {
             config.consumer.fetch_wait_max = FETCH_WAIT;
         }
+
         let mut fetcher = Fetcher::new(&self.call.console.proxy, &self.call.request.caller, &config);
         fetcher.submit(windows.iter().map(|(index, window)| Command::Assign {
             partition: TopicPartition::new(&self.query.topic, PartitionIndex(*index)),
@@ -239,6 +260,7 @@ impl Search<'_> {
         fetcher
     }
 
+    /// Searches fetched records. A forward search sends its hits at once, and a backward one keeps the newest.
     async fn scan(
         &mut self,
         fetcher: &mut Fetcher,
@@ -261,9 +283,12 @@ impl Search<'_> {
                 self.maybe_report().await?;
                 continue;
             };
+
             window.hits += 1;
             if is_backward {
-                window.kept.pop_front_if(|_| window.hits > quota);
+                if window.hits > quota {
+                    window.kept.pop_front();
+                }
                 window.kept.push_back((record.offset, line));
             } else {
                 self.hit(line).await?;
@@ -293,16 +318,22 @@ impl Search<'_> {
         Ok(Some(proxy.reserve_response(line.len()).await?.attach(line.into_bytes())))
     }
 
+    /// Counts a window's offsets below `position` as scanned.
     fn advance(&mut self, window: &mut Window, position: i64) {
         let position = position.clamp(window.offsets.start, window.offsets.end);
-        self.scanned += position - std::mem::replace(&mut window.offsets.start, position);
+        self.scanned += position - window.offsets.start;
+        window.offsets.start = position;
     }
 
     /// Takes what a window has covered out of what is left. Hits that it has dropped are found again.
     async fn close(&mut self, index: i32, window: Window) -> Result<(), Interruption> {
         let left = self.left.get_mut(&index).expect("a window is part of what is left");
         if self.query.from == Start::Newest {
-            left.end = window.kept.front().filter(|_| window.hits > window.kept.len()).map_or(window.start, |it| it.0);
+            let has_dropped_hits = window.hits > window.kept.len();
+            left.end = match window.kept.front() {
+                Some((oldest_kept, _)) if has_dropped_hits => *oldest_kept,
+                _ => window.start,
+            };
             self.scanned -= left.end - window.start;
         } else {
             left.start = window.offsets.start;
@@ -310,6 +341,7 @@ impl Search<'_> {
         if left.is_empty() {
             self.left.remove(&index);
         }
+
         for (_, row) in window.kept {
             self.hit(row).await?;
         }
@@ -325,6 +357,7 @@ impl Search<'_> {
             if self.query.from != Start::Live && deadline <= host.now().mono {
                 return Err(Failure::new(503, "A partition's leader does not respond.").into());
             }
+
             let mut timer = host.sleep_until(self.report_at);
             let next = poll_fn(|context| match fetcher.poll_next(context) {
                 Poll::Ready(event) => Poll::Ready(Some(event)),
@@ -355,7 +388,8 @@ impl Search<'_> {
     }
 
     async fn send(&mut self, line: Bytes) -> Result<(), Interruption> {
-        if !std::mem::replace(&mut self.has_begun, true) {
+        if !self.has_begun {
+            self.has_begun = true;
             self.stream.begin(lines_head(200));
         }
         poll_fn(|context| self.stream.poll_writable(context)).await.map_err(|_| Interruption::Disconnected)?;

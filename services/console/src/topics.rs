@@ -3,23 +3,18 @@
 use std::collections::BTreeMap;
 
 use highwater_client_machine::Isolation;
+use highwater_client_machine::admin::configs::{self, Resource};
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
+use highwater_client_machine::admin::topics::{self, name_of};
 use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
-use highwater_wire::DescribeActivityRequest;
-use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use highwater_wire::metadata::{
-    MetadataRequest, MetadataRequestTopic, MetadataResponsePartition, MetadataResponseTopic,
-};
+use highwater_wire::metadata::{MetadataRequest, MetadataResponsePartition, MetadataResponseTopic};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::activity::{Activity, Traffic};
 use crate::call::{Call, Outcome, ok, only, operations};
-use crate::offsets::{self, EARLIEST, LATEST};
-
-/// Kafka's codes for a topic as the owner of a configuration, and for a value that is set on the topic itself.
-const TOPIC_RESOURCE: i8 = 2;
-const TOPIC_SOURCE: i8 = 1;
+use crate::offsets;
 
 #[derive(Serialize)]
 struct List<'a> {
@@ -40,16 +35,21 @@ struct Row<'a> {
 }
 
 pub(crate) async fn list(call: &Call) -> Outcome {
-    let (topics, activity) = (metadata(call, None).await?, Activity::read(call, Default::default()).await?);
-    let (traffic, mut lags) = (activity.traffic(), BTreeMap::new());
+    let topics = all(call).await?;
+    let activity = Activity::read(call).await?;
+    let traffic = activity.traffic();
+
+    let mut lags = BTreeMap::new();
     for lag in activity.newest().flat_map(|sample| &sample.lags) {
-        lags.entry(&*lag.topic).and_modify(|most| *most = lag.records.max(*most)).or_insert(lag.records);
+        let highest = lags.entry(&*lag.topic).or_insert(lag.records);
+        *highest = lag.records.max(*highest);
     }
+
     let rows = topics.iter().map(|topic| Row {
         name: name_of(topic),
         partitions: topic.partitions.len(),
-        replicas: topic.partitions.first().map_or(0, |it| it.replica_nodes.len()),
-        unhealthy: topic.partitions.iter().filter(|it| !is_healthy(it)).count(),
+        replicas: topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len()),
+        unhealthy: topic.partitions.iter().filter(|partition| !is_healthy(partition)).count(),
         traffic: traffic.get(name_of(topic)).copied(),
         lag: lags.get(name_of(topic)).copied(),
     });
@@ -58,15 +58,22 @@ pub(crate) async fn list(call: &Call) -> Outcome {
 
 pub(crate) async fn describe(call: &Call) -> Outcome {
     let topics = [named(call, call.name()?).await?];
-    let (topic, name) = (&topics[0], name_of(&topics[0]));
+    let topic = &topics[0];
+    let name = name_of(topic);
+
     let starts = offsets::list(call, &topics, EARLIEST, Isolation::ReadUncommitted).await?;
     let ends = offsets::list(call, &topics, LATEST, Isolation::ReadUncommitted).await?;
-    let activity = Activity::read(call, DescribeActivityRequest { topic: Some(name.to_owned()), group: None }).await?;
-    let partitions = topic.partitions.iter().map(|it| {
-        let key = (name.to_owned(), it.partition_index);
+    let activity = Activity::of_topic(call, name).await?;
+
+    let partitions = topic.partitions.iter().map(|partition| {
+        let key = (name.to_owned(), partition.partition_index);
         json!({
-            "partition": key.1, "leader": it.leader_id, "replicas": it.replica_nodes, "isr": it.isr_nodes,
-            "start": starts.get(&key), "end": ends.get(&key),
+            "partition": key.1,
+            "leader": partition.leader_id,
+            "replicas": partition.replica_nodes,
+            "isr": partition.isr_nodes,
+            "start": starts.get(&key),
+            "end": ends.get(&key),
         })
     });
     ok(&json!({
@@ -81,46 +88,40 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
 }
 
 pub(crate) async fn configs(call: &Call) -> Outcome {
-    let resource_name = call.name()?.to_owned();
-    let resources =
-        vec![DescribeConfigsResource { resource_type: TOPIC_RESOURCE, resource_name, configuration_keys: None }];
-    let request = DescribeConfigsRequest { resources, include_synonyms: false, include_documentation: true };
+    let topic = Resource::Topic(call.name()?);
+    let mut request = configs::describe([topic], None);
+    request.include_documentation = true;
     let result = only(call.send(request).await?.results)?;
     Failure::check(result.error_code, result.error_message.as_deref())?;
-    let rows = result.configs.iter().map(|it| {
+
+    let rows = result.configs.iter().map(|config| {
         json!({
-            "name": it.name, "value": it.value, "is_own": it.config_source == TOPIC_SOURCE,
-            "is_read_only": it.read_only, "documentation": it.documentation,
+            "name": config.name,
+            "value": config.value,
+            "is_own": config.config_source == topic.source(),
+            "is_read_only": config.read_only,
+            "documentation": config.documentation,
         })
     });
     ok(&rows.collect::<Value>())
 }
 
-/// Some topics, or all that the caller may describe. It never creates one.
-pub(crate) async fn metadata(
-    call: &Call,
-    topics: Option<Vec<MetadataRequestTopic>>,
-) -> Result<Vec<MetadataResponseTopic>, Failure> {
-    let include_topic_authorized_operations = topics.as_ref().is_some_and(|named| named.len() == 1);
-    let request = MetadataRequest {
-        topics,
-        allow_auto_topic_creation: false,
-        include_topic_authorized_operations,
-        ..Default::default()
-    };
+/// All topics that the caller may describe.
+pub(crate) async fn all(call: &Call) -> Result<Vec<MetadataResponseTopic>, Failure> {
+    metadata(call, topics::describe_all()).await
+}
+
+/// Sends a Metadata request. A single topic comes with the caller's permissions for it.
+pub(crate) async fn metadata(call: &Call, mut request: MetadataRequest) -> Result<Vec<MetadataResponseTopic>, Failure> {
+    request.include_topic_authorized_operations = request.topics.as_ref().is_some_and(|named| named.len() == 1);
     let response = call.send(request).await?;
     Failure::check(response.error_code, None).map(|()| response.topics)
 }
 
 pub(crate) async fn named(call: &Call, name: &str) -> Result<MetadataResponseTopic, Failure> {
-    let wanted = MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() };
-    let mut topic = only(metadata(call, Some(vec![wanted])).await?)?;
-    topic.partitions.sort_by_key(|it| it.partition_index);
+    let mut topic = only(metadata(call, topics::describe([name])).await?)?;
+    topic.partitions.sort_by_key(|partition| partition.partition_index);
     Failure::check(topic.error_code, Some(&format!("topic {name}"))).map(|()| topic)
-}
-
-pub(crate) fn name_of(topic: &MetadataResponseTopic) -> &str {
-    topic.name.as_deref().unwrap_or_default()
 }
 
 pub(crate) fn is_healthy(partition: &MetadataResponsePartition) -> bool {

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
+use highwater_client_machine::admin::offsets::LATEST;
+use highwater_client_machine::admin::topics::name_of;
+use highwater_client_machine::admin::transactions;
 use highwater_client_machine::{Isolation, Target};
-use highwater_rest::Failure;
-use highwater_wire::describe_producers::{DescribeProducersRequest, TopicRequest};
-use highwater_wire::metadata::MetadataResponseTopic;
-use highwater_wire::{DescribeTransactionsRequest, ListTransactionsRequest};
+use highwater_rest::{Failure, Lease};
+use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use serde_json::{Value, json};
 
 use crate::call::{Call, Outcome, ok};
-use crate::offsets::{self, LATEST};
-use crate::topics::{self, name_of};
+use crate::{offsets, topics};
 
 /// The states in which a transaction has not written all its markers.
 const OPEN: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
@@ -21,22 +21,33 @@ const LISTED_MAX: usize = 500;
 
 pub(crate) async fn list(call: &Call) -> Outcome {
     // In this order, a transaction that holds a partition back is listed unless it has ended meanwhile.
-    let held = held_back(call, &topics::metadata(call, None).await?).await?;
-    let request = ListTransactionsRequest { state_filters: OPEN.map(Into::into).into(), ..Default::default() };
+    let held = held_back(call, &topics::all(call).await?).await?;
+
+    let request = transactions::list(OPEN.map(String::from).into(), Vec::new());
     let (responses, silent) = call.send_to_all(request).await?;
     let mut open = Vec::new();
     for (broker, listed) in responses {
         Failure::check(listed.error_code, None)?;
-        let ids = listed.transaction_states.into_iter().take(LISTED_MAX).map(|it| it.transactional_id);
-        let request = DescribeTransactionsRequest { transactional_ids: ids.collect() };
+        let ids =
+            listed.transaction_states.into_iter().take(LISTED_MAX).map(|transaction| transaction.transactional_id);
+        let request = transactions::describe(ids);
         let described = call.session()?.call(Target::Broker(BrokerId(broker)), request).await?.transaction_states;
-        open.extend(described.into_iter().filter(|it| it.error_code == 0 && OPEN.contains(&&*it.transaction_state)));
+        open.extend(
+            described
+                .into_iter()
+                .filter(|transaction| transaction.error_code == 0 && OPEN.contains(&&*transaction.transaction_state)),
+        );
     }
-    let open = open.iter().map(|it| {
+
+    let open = open.iter().map(|transaction| {
+        let topics: BTreeMap<_, _> = transaction.topics.iter().map(|topic| (&topic.topic, &topic.partitions)).collect();
         json!({
-            "id": it.transactional_id, "state": it.transaction_state, "producer_id": it.producer_id,
-            "since": it.transaction_start_time_ms, "timeout_ms": it.transaction_timeout_ms,
-            "topics": it.topics.iter().map(|it| (&it.topic, &it.partitions)).collect::<BTreeMap<_, _>>(),
+            "id": transaction.transactional_id,
+            "state": transaction.transaction_state,
+            "producer_id": transaction.producer_id,
+            "since": transaction.transaction_start_time_ms,
+            "timeout_ms": transaction.transaction_timeout_ms,
+            "topics": topics,
         })
     });
     ok(&json!({"open": open.collect::<Value>(), "held_back": held, "now": call.host().now().wall.0, "silent": silent}))
@@ -47,23 +58,45 @@ async fn held_back(call: &Call, topics: &[MetadataResponseTopic]) -> Result<Vec<
     // The end is read first, or every partition that is written to meanwhile would seem held back.
     let ends = offsets::list(call, topics, LATEST, Isolation::ReadUncommitted).await?;
     let stable = offsets::list(call, topics, LATEST, Isolation::ReadCommitted).await?;
-    let held =
-        topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it))).filter_map(|(topic, it)| {
-            let key = (name_of(topic).to_owned(), it.partition_index);
-            let (stable, end) = (*stable.get(&key)?, *ends.get(&key)?);
-            (stable < end).then_some((key, it.leader_id, stable, end))
-        });
-    let (mut rows, mut session) = (Vec::new(), call.session()?);
-    for ((topic, partition), leader, stable, end) in held.take(LISTED_MAX) {
-        let topics = vec![TopicRequest { name: topic.clone(), partition_indexes: vec![partition] }];
-        let response = session.call(Target::Broker(BrokerId(leader)), DescribeProducersRequest { topics }).await?;
-        let producers = response.topics.into_iter().flat_map(|it| it.partitions).flat_map(|it| it.active_producers);
-        let oldest =
-            producers.filter(|it| it.current_txn_start_offset >= 0).min_by_key(|it| it.current_txn_start_offset);
-        rows.push(json!({
-            "topic": topic, "partition": partition, "stable": stable, "end": end,
-            "producer_id": oldest.map(|it| it.producer_id),
-        }));
+
+    let mut session = call.session()?;
+    let mut rows = Vec::new();
+    for topic in topics {
+        let name = name_of(topic);
+        for partition in &topic.partitions {
+            let key = (name.to_owned(), partition.partition_index);
+            let Some(stable) = stable.get(&key) else { continue };
+            let Some(end) = ends.get(&key).filter(|&end| stable < end) else { continue };
+
+            let producer_id = oldest_open_producer(&mut session, name, partition).await?;
+            rows.push(json!({
+                "topic": name,
+                "partition": partition.partition_index,
+                "stable": stable,
+                "end": end,
+                "producer_id": producer_id,
+            }));
+            if rows.len() == LISTED_MAX {
+                return Ok(rows);
+            }
+        }
     }
     Ok(rows)
+}
+
+/// The id of the producer whose open transaction begins first in a partition.
+async fn oldest_open_producer(
+    session: &mut Lease,
+    topic: &str,
+    partition: &MetadataResponsePartition,
+) -> Result<Option<i64>, Failure> {
+    let request = transactions::describe_producers(topic, vec![partition.partition_index]);
+    let response = session.call(Target::Broker(BrokerId(partition.leader_id)), request).await?;
+
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let oldest = partitions
+        .flat_map(|partition| &partition.active_producers)
+        .filter(|producer| producer.current_txn_start_offset >= 0)
+        .min_by_key(|producer| producer.current_txn_start_offset);
+    Ok(oldest.map(|producer| producer.producer_id))
 }

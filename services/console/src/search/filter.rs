@@ -45,11 +45,13 @@ impl Filter {
         if !self.header.as_ref().is_none_or(has_header) {
             return false;
         }
+
         let parts =
             [(&self.key, &record.key, Part::Key, KEY_HEADER), (&self.value, &record.value, Part::Value, VALUE_HEADER)];
         for (wanted, bytes, part, header) in parts {
             let Some(wanted) = wanted else { continue };
             let Some(bytes) = bytes else { return false };
+
             let may_have_schema = bytes.first().is_some_and(|magic| *magic <= 1) || !record.headers.is_empty();
             let is_framed = may_have_schema && Framed::new(&record.headers, header, bytes).is_ok();
             let decoded = if is_framed { decoder.detect(proxy, record, part).await } else { None };

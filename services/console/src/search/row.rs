@@ -14,38 +14,65 @@ use super::text::readable;
 const TEXT_BYTES_MAX: usize = 4096;
 const HEADERS_MAX: usize = 16;
 
+/// Turns the parts of one record into texts.
+struct Renderer {
+    is_whole: bool,
+    /// Whether anything has been left out so far.
+    is_shortened: bool,
+}
+
+/// The row for a record. Unless `is_whole`, long texts and lists of headers are truncated.
 pub(super) async fn of(proxy: &Proxy, decoder: &mut Decoder, partition: i32, record: &Record, is_whole: bool) -> Value {
-    let mut is_shortened = !is_whole && record.headers.len() > HEADERS_MAX;
-    let mut shorten = |mut text: String| {
-        if !is_whole && text.len() > TEXT_BYTES_MAX {
+    let headers_max = if is_whole { usize::MAX } else { HEADERS_MAX };
+    let mut renderer = Renderer { is_whole, is_shortened: record.headers.len() > headers_max };
+    let mut row = json!({"partition": partition, "offset": record.offset, "time": record.timestamp});
+
+    for (name, part, bytes) in [("key", Part::Key, &record.key), ("value", Part::Value, &record.value)] {
+        let detected = decoder.detect(proxy, record, part).await;
+        row[name] = match (bytes, detected) {
+            (Some(bytes), Some((format, json))) => renderer.describe(bytes, format, text_of(format, json.get())),
+            _ => Value::Null,
+        };
+    }
+
+    let headers = record.headers.iter().take(headers_max);
+    row["headers"] = headers.map(|(name, value)| renderer.header(name, value.as_ref())).collect();
+    row["is_shortened"] = renderer.is_shortened.into();
+    row
+}
+
+impl Renderer {
+    fn header(&mut self, name: &str, value: Option<&Bytes>) -> Value {
+        let value = value.map(|bytes| match str::from_utf8(bytes) {
+            Ok(text) if !text.contains(is_unprintable) => self.describe(bytes, Format::String, text.to_owned()),
+            _ => self.describe(bytes, Format::Binary, STANDARD.encode(bytes)),
+        });
+        json!({"name": self.shorten(name.to_owned()), "value": value})
+    }
+
+    fn describe(&mut self, bytes: &Bytes, format: Format, text: String) -> Value {
+        let text = self.shorten(text);
+        let base64 = self.is_whole.then(|| STANDARD.encode(bytes));
+        json!({"format": format.name(), "text": text, "size": bytes.len(), "base64": base64})
+    }
+
+    fn shorten(&mut self, mut text: String) -> String {
+        if !self.is_whole && text.len() > TEXT_BYTES_MAX {
             text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
-            is_shortened = true;
+            self.is_shortened = true;
         }
         text
-    };
-    let describe = |bytes: &Bytes, format: Format, text| {
-        let base64 = is_whole.then(|| STANDARD.encode(bytes));
-        json!({"format": format.name(), "text": text, "size": bytes.len(), "base64": base64})
-    };
-    let mut row = json!({"partition": partition, "offset": record.offset, "time": record.timestamp});
-    for (name, part, bytes) in [("key", Part::Key, &record.key), ("value", Part::Value, &record.value)] {
-        row[name] =
-            json!(decoder.detect(proxy, record, part).await.zip(bytes.as_ref()).map(|((format, json), bytes)| {
-                let is_quoted = matches!(format, Format::String | Format::Binary);
-                let text = is_quoted.then(|| serde_json::from_str(json.get()).ok()).flatten();
-                describe(bytes, format, shorten(text.unwrap_or_else(|| readable(json.get()))))
-            }));
     }
-    let headers = record.headers.iter().take(if is_whole { usize::MAX } else { HEADERS_MAX }).map(|(name, value)| {
-        let value = value.as_ref().map(|bytes| match str::from_utf8(bytes) {
-            Ok(text) if !text.contains(is_unprintable) => describe(bytes, Format::String, shorten(text.to_owned())),
-            _ => describe(bytes, Format::Binary, shorten(STANDARD.encode(bytes))),
-        });
-        json!({"name": shorten(name.clone()), "value": value})
-    });
-    row["headers"] = headers.collect();
-    row["is_shortened"] = is_shortened.into();
-    row
+}
+
+/// The text to show for a decoded key or value. Strings and Base64 lose their quotes.
+fn text_of(format: Format, json: &str) -> String {
+    if matches!(format, Format::String | Format::Binary)
+        && let Ok(text) = serde_json::from_str(json)
+    {
+        return text;
+    }
+    readable(json)
 }
 
 /// Small binary numbers are valid UTF-8 too.
