@@ -32,6 +32,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The syncs are read to their end, where there is nothing to wait for.
 const FETCH_WAIT_MAX: Duration = Duration::from_millis(1);
 
+/// Translates the offsets of all selected groups, one group for each poll.
 pub(crate) struct CheckpointTask {
     source: Cluster,
     target: Cluster,
@@ -40,6 +41,7 @@ pub(crate) struct CheckpointTask {
     topics: Filter,
     groups: Filter,
     checkpoints_topic: Option<Arc<str>>,
+    /// Whether translated offsets are committed in the target.
     commits: bool,
     schedule: Schedule,
     round: Round,
@@ -59,6 +61,7 @@ struct Round {
     log_starts: BTreeMap<TopicPartition, i64>,
 }
 
+/// Reads the topic of offset syncs in the target.
 struct SyncReader {
     session: Session,
     partition: TopicPartition,
@@ -87,12 +90,18 @@ struct Step {
 impl CheckpointTask {
     pub async fn start(context: &Context, offsets: SourceOffsets) -> Result<Self> {
         let config = &context.config;
-        let (naming, mut target) = (Naming::new(config), Cluster::target(context).await?);
+        let naming = Naming::new(config);
+        let mut target = Cluster::target(context).await?;
+
         let checkpoints_topic = config.boolean("emit.checkpoints.enabled").then(|| Arc::from(naming.checkpoints()));
-        if let Some(topic) = checkpoints_topic.as_ref().filter(|_| !context.is_trial) {
+        if !context.is_trial
+            && let Some(topic) = &checkpoints_topic
+        {
             target.ensure_internal(topic, config.integer("checkpoints.topic.replication.factor")).await?;
         }
+
         let intervals = ["emit.checkpoints", "sync.group.offsets"].map(|work| Schedule::interval(config, work));
+        let translations = offsets.into_iter().filter_map(|(key, stored)| Some((key, Translation::parse(&stored)?)));
         Ok(Self {
             source: Cluster::source(context)?,
             target,
@@ -105,7 +114,7 @@ impl CheckpointTask {
             schedule: Schedule::new(intervals.into_iter().flatten().min()),
             round: Round::default(),
             warnings: context.warnings.clone(),
-            translations: offsets.into_iter().filter_map(|(key, it)| Some((key, Translation::parse(&it)?))).collect(),
+            translations: translations.collect(),
         })
     }
 
@@ -114,13 +123,20 @@ impl CheckpointTask {
         if self.round.groups.is_empty() && self.schedule.wait().await {
             self.round = self.begin_round().await?;
         }
+
         let Some((group, coordinator)) = self.round.groups.pop_first() else { return Ok(SourceBatch::default()) };
         let steps = self.sync(&group, coordinator).await.map_err(|error| error.about(format_args!("group {group}")))?;
+
         let mut batch = SourceBatch { has_more: !self.round.groups.is_empty(), ..SourceBatch::default() };
-        for Step { partition, key, next, metadata, .. } in steps.into_iter().filter(|it| it.previous != Some(it.next)) {
-            let offsets = (next.upstream, next.downstream);
-            let checkpoint = |topic| format::checkpoint(topic, (&group, &partition), offsets, &metadata);
-            batch.records.extend(self.checkpoints_topic.as_ref().map(checkpoint));
+        for Step { partition, key, previous, next, metadata } in steps {
+            if previous == Some(next) {
+                continue;
+            }
+
+            if let Some(topic) = &self.checkpoints_topic {
+                let offsets = (next.upstream, next.downstream);
+                batch.records.push(format::checkpoint(topic, (&group, &partition), offsets, &metadata));
+            }
             batch.offsets.push(SourceOffset { partition: key.clone(), offset: Some(next.stored()) });
             self.translations.insert(key, next);
         }
@@ -128,7 +144,9 @@ impl CheckpointTask {
     }
 
     async fn begin_round(&mut self) -> Result<Round> {
-        let (source, target) = (self.source.list().await?, self.target.list().await?);
+        let source = self.source.list().await?;
+        let target = self.target.list().await?;
+        // This fails if topics would be copied into themselves.
         source.is_also(&target, &self.naming)?;
 
         let topic = &self.reader.partition.topic;
@@ -141,6 +159,7 @@ impl CheckpointTask {
         self.warnings.clear(WarningKind::StalledInput, topic);
 
         self.reader.catch_up().await.map_err(|error| Side::Target.blame(error.about(&self.reader.partition)))?;
+
         let mut groups = self.source.groups().await?;
         groups.retain(|group, _| self.groups.selects(group));
         self.warnings.retain(WarningKind::Other, |subject| {
@@ -152,36 +171,53 @@ impl CheckpointTask {
     /// Translates a group's offsets, and commits them in the target if that is wanted.
     async fn sync(&mut self, group: &str, coordinator: BrokerId) -> Result<Vec<Step>> {
         let mut offsets = self.source.offsets(group, Some(coordinator), &self.round.source).await?;
-        offsets.retain(|it, _| self.topics.selects(&it.topic) && !self.naming.is_excluded(&it.topic));
+        offsets.retain(|source, _| self.topics.selects(&source.topic) && !self.naming.is_excluded(&source.topic));
+
         let copies = offsets.keys().map(|partition| self.copy_of(partition));
         let unknown: BTreeSet<_> = copies.filter(|copy| !self.round.log_starts.contains_key(copy)).collect();
-        self.round.log_starts.extend(self.target.log_starts(&self.round.target, unknown.iter()).await?);
+        let log_starts = self.target.log_starts(&self.round.target, unknown.iter()).await?;
+        self.round.log_starts.extend(log_starts);
+
         let steps: Vec<_> =
             offsets.into_iter().filter_map(|(source, offset)| self.step(group, &source, offset)).collect();
         if self.commits && !steps.is_empty() {
-            let current = self.target.offsets(group, None, &self.round.target).await?;
-            let is_due = |it: &&Step| it.next.replaces(current.get(&it.partition).map(|it| it.0), it.previous);
-            let row = |it: &Step| (it.partition.clone(), (it.next.downstream, it.metadata.clone()));
-            let due: GroupOffsets = steps.iter().filter(is_due).map(row).collect();
-
-            let subject = format!("group {group}");
-            if !due.is_empty() && !self.target.commit(group, &due, &self.round.target).await? {
-                let message = format!("{subject} has members in the target, so its offsets are not committed there");
-                self.warnings.raise(WarningKind::Other, &subject, message);
-            } else {
-                self.warnings.clear(WarningKind::Other, &subject);
-            }
+            self.commit(group, &steps).await?;
         }
         Ok(steps)
     }
 
-    /// `None` if the partition has no copy.
+    /// Commits those translations that replace the group's offsets in the target, or warns that it has members there.
+    async fn commit(&mut self, group: &str, steps: &[Step]) -> Result<()> {
+        let committed = self.target.offsets(group, None, &self.round.target).await?;
+        let mut due = GroupOffsets::new();
+        for step in steps {
+            let current = committed.get(&step.partition).map(|(offset, _)| *offset);
+            if step.next.replaces(current, step.previous) {
+                due.insert(step.partition.clone(), (step.next.downstream, step.metadata.clone()));
+            }
+        }
+
+        let is_up_to_date = due.is_empty() || self.target.commit(group, &due, &self.round.target).await?;
+
+        let subject = format!("group {group}");
+        if is_up_to_date {
+            self.warnings.clear(WarningKind::Other, &subject);
+        } else {
+            let message = format!("{subject} has members in the target, so its offsets are not committed there");
+            self.warnings.raise(WarningKind::Other, &subject, message);
+        }
+        Ok(())
+    }
+
+    /// Translates a group's offset in one source partition; `None` if the partition has no copy.
     fn step(&self, group: &str, source: &TopicPartition, (upstream, metadata): (i64, String)) -> Option<Step> {
         let partition = self.copy_of(source);
         let target = self.round.target.topics.get(&partition.topic)?.id;
+
         // An offset below the log start would reset the consumers, possibly to the end.
         let log_start = *self.round.log_starts.get(&partition)?;
         let downstream = self.reader.syncs.translate(source, upstream, target).unwrap_or(log_start).max(log_start);
+
         let fields = [("group", json!(group)), ("topic", json!(partition.topic)), ("partition", json!(source.index.0))];
         let key = SourcePartition::new(fields);
         let previous = self.translations.get(&key).copied();
@@ -204,28 +240,38 @@ impl SyncReader {
     fn new(context: &Context, naming: &Naming) -> Result<Self> {
         let session = Side::Target.session(context, Role::Consumer, |config| {
             let consumer = &mut config.consumer;
-            (consumer.isolation, consumer.out_of_range) = (Isolation::ReadCommitted, OutOfRange::Earliest);
+            consumer.isolation = Isolation::ReadCommitted;
+            consumer.out_of_range = OutOfRange::Earliest;
             consumer.fetch_wait_max = FETCH_WAIT_MAX;
         })?;
+
         let partition = TopicPartition::new(naming.offset_syncs(), PartitionIndex(0));
         Ok(Self { session, partition, position: Position::Earliest, syncs: Syncs::default() })
     }
 
+    /// Reads the syncs that have been committed since the last call.
     async fn catch_up(&mut self) -> Result<()> {
         self.session.command(Command::Assign { partition: self.partition.clone(), from: self.position });
+
         let end: Offset = loop {
             let next = timeout(READ_TIMEOUT, self.session.next()).await;
             let next = next.map_err(|_| Error::unavailable("its leader does not respond"))?;
             match next.map_err(|error| Side::Target.session_error(error))? {
                 Completion::Fetched { records, .. } => {
-                    let whole = records.iter().filter_map(|record| record.key.as_ref().zip(record.value.as_ref()));
-                    whole.for_each(|(key, value)| _ = self.syncs.add(key, value));
+                    for record in &records {
+                        if let Some(key) = &record.key
+                            && let Some(value) = &record.value
+                        {
+                            self.syncs.add(key, value);
+                        }
+                    }
                 }
                 Completion::ReachedEnd { offset, .. } => break offset,
                 Completion::ConsumeFailed { error, .. } => return Err(Error::failed(error)),
                 _ => {}
             }
         };
+
         self.position = Position::Offset(end);
         self.session.command(Command::Unassign(self.partition.clone()));
         Ok(())
@@ -233,19 +279,19 @@ impl SyncReader {
 }
 
 impl Translation {
-    /// This, or the previous one's offset in the target if that is higher and still safe.
+    /// This translation, with the previous one's offset in the target if that is higher and still safe.
     pub fn following(self, previous: Option<Self>) -> Self {
         let safe = previous.filter(|previous| previous.target == self.target && previous.upstream <= self.upstream);
         Self { downstream: safe.map_or(self.downstream, |previous| previous.downstream.max(self.downstream)), ..self }
     }
 
-    /// Whether it is committed in the place of the group's `current` offset in the target.
+    /// Whether this translation is committed in the place of the group's `current` offset in the target.
     pub fn replaces(self, current: Option<i64>, previous: Option<Self>) -> bool {
         let is_untouched = current == previous.map(|previous| previous.downstream);
         current < Some(self.downstream) || (current > Some(self.downstream) && is_untouched)
     }
 
-    /// Its source offset. Java's is always `{"offset": 0}`.
+    /// The translation as a source offset of the connector. Java's is always `{"offset": 0}`.
     pub fn stored(self) -> Object {
         let fields = [
             ("offset", json!(0)),

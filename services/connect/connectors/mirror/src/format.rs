@@ -71,9 +71,11 @@ pub(crate) fn checkpoint(
     (upstream, downstream): (i64, i64),
     metadata: &str,
 ) -> Record {
-    let (mut key, mut value) = (Vec::new(), Vec::new());
+    let mut key = Vec::new();
     put_string(&mut key, group);
     put_partition(&mut key, partition);
+
+    let mut value = Vec::new();
     value.put_i16(VERSION);
     value.put_i64(upstream);
     value.put_i64(downstream);
@@ -82,9 +84,11 @@ pub(crate) fn checkpoint(
 }
 
 pub(crate) fn heartbeat(topic: &Arc<str>, source: &str, target: &str, timestamp: i64) -> Record {
-    let (mut key, mut value) = (Vec::new(), Vec::new());
+    let mut key = Vec::new();
     put_string(&mut key, source);
     put_string(&mut key, target);
+
+    let mut value = Vec::new();
     value.put_i16(VERSION);
     value.put_i64(timestamp);
     Record { timestamp: Some(timestamp), ..record(topic, key, value) }
@@ -101,7 +105,7 @@ pub(crate) fn take_partition(bytes: &mut &[u8]) -> Option<TopicPartition> {
     Some(TopicPartition::new(topic, PartitionIndex(bytes.try_get_i32().ok()?)))
 }
 
-/// No string in Kafka's protocol is too long, so only an alias can be truncated.
+/// Writes a string with its length. No string in Kafka's protocol is too long, so only an alias can be truncated.
 fn put_string(out: &mut Vec<u8>, text: &str) {
     let text = &text[..text.floor_char_boundary(i16::MAX as usize)];
     out.put_i16(text.len() as i16);

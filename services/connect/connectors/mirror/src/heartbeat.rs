@@ -24,6 +24,7 @@ impl HeartbeatTask {
         if !context.is_trial {
             target.ensure_internal(HEARTBEATS, config.integer("heartbeats.topic.replication.factor")).await?;
         }
+
         let schedule = Schedule::new(Schedule::interval(config, "emit.heartbeats"));
         Ok(Self { naming: Naming::new(config), topic: HEARTBEATS.into(), schedule })
     }
@@ -35,6 +36,7 @@ impl Source for HeartbeatTask {
             if !self.schedule.wait().await {
                 return Ok(SourceBatch::default());
             }
+
             let Naming { source, target, .. } = &self.naming;
             let partition = SourcePartition::new([("sourceClusterAlias", &**source), ("targetClusterAlias", target)]);
             Ok(SourceBatch {

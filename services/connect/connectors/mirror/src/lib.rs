@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending, Problem,
-    Properties, Result, SourceOffsets, Task,
+    Properties, Result, SourceOffset, SourceOffsets, Task,
 };
 
 use self::checkpoint::CheckpointTask;
@@ -50,7 +50,7 @@ enum Mirror {
 }
 
 impl Mirror {
-    /// Its keys that are lists of patterns.
+    /// The connector's keys that are lists of patterns.
     fn pattern_keys(self) -> &'static [&'static str] {
         match self {
             Self::Source => &["topics", "topics.exclude", "config.properties.exclude"],
@@ -100,11 +100,15 @@ impl Connector for Mirror {
     /// The tasks find their partitions themselves, so a new topic restarts none of them.
     fn plan<'a>(&'a self, context: &'a Context, tasks_max: usize) -> Pending<'a, Result<Vec<Properties>>> {
         let count = self.task_count(&context.config, tasks_max);
+
         // The workers' usual converters would turn the bytes into Base64.
-        let converters = ["key.converter", "value.converter", "header.converter"].into_iter();
-        let unset =
-            converters.filter(|key| context.config.properties().get(*key).is_none_or(|it| it.trim().is_empty()));
-        let mut additions: Properties = unset.map(|key| (key.to_owned(), BYTE_ARRAY_CONVERTER.to_owned())).collect();
+        let mut additions = Properties::new();
+        for key in ["key.converter", "value.converter", "header.converter"] {
+            if context.config.properties().get(key).is_none_or(|class| class.trim().is_empty()) {
+                additions.insert(key.to_owned(), BYTE_ARRAY_CONVERTER.to_owned());
+            }
+        }
+
         if *self == Self::Source {
             additions.insert("task.count".to_owned(), count.to_string());
         }
@@ -124,14 +128,15 @@ impl Connector for Mirror {
     fn alter_offsets<'a>(&'a self, _: &'a Context, change: &'a OffsetChange) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             let (Self::Source, OffsetChange::Source(offsets)) = (self, change) else { return Ok(()) };
-            let mut set = offsets.iter().filter_map(|it| Some((&it.partition, it.offset.as_ref()?)));
-            match set.find(|(partition, offset)| format::parse_position(partition, offset).is_none()) {
-                Some((partition, _)) => Err(Error::config(format_args!("the offset for {partition} is not valid"))
-                    .with_remedy(
-                        "Give a partition of cluster, topic and partition, and the last copied offset or -1.",
-                    )),
-                None => Ok(()),
+
+            for SourceOffset { partition, offset } in offsets {
+                if offset.as_ref().is_some_and(|offset| format::parse_position(partition, offset).is_none()) {
+                    let error = Error::config(format_args!("the offset for {partition} is not valid"));
+                    let remedy = "Give a partition of cluster, topic and partition, and the last copied offset or -1.";
+                    return Err(error.with_remedy(remedy));
+                }
             }
+            Ok(())
         })
     }
 }

@@ -56,7 +56,7 @@ pub(crate) struct Survey {
 }
 
 impl Share {
-    /// Its partitions of a topic. They are dealt in turn, starting at a task that depends on the name.
+    /// The task's partitions of a topic. They are dealt in turn, starting at a task that depends on the name.
     pub fn partitions(self, topic: &str, count: usize) -> impl Iterator<Item = PartitionIndex> + use<> {
         let first = (self.task + self.count - partition_of_key(topic.as_bytes(), self.count)) % self.count;
         (0..).take(count).skip(first).step_by(self.count).map(PartitionIndex)
@@ -82,7 +82,7 @@ impl Replicas {
             share: Share { task: context.task as usize, count: config.integer("task.count") },
             is_trial: context.is_trial,
             refresh: Schedule::new(Schedule::interval(config, "refresh.topics")),
-            reconfigure: Schedule::interval(config, "sync.topic.configs").map(|it| Schedule::new(Some(it))),
+            reconfigure: Schedule::interval(config, "sync.topic.configs").map(|interval| Schedule::new(Some(interval))),
             configured: BTreeSet::new(),
         })
     }
@@ -97,7 +97,9 @@ impl Replicas {
         if self.reconfigure.as_mut().is_some_and(Schedule::take) {
             self.configured.clear();
         }
-        let (mut source, mut target) = (self.source.list().await?, self.target.list().await?);
+
+        let mut source = self.source.list().await?;
+        let mut target = self.target.list().await?;
         let is_same_cluster = source.is_also(&target, &self.naming)?;
 
         let mut stalls = BTreeMap::new();
@@ -108,22 +110,18 @@ impl Replicas {
 
         source.topics.retain(|name, topic| {
             let is_own_copy = is_same_cluster && self.naming.has_passed(name, &self.naming.source);
-            self.selects(name) && !is_own_copy && self.share.partitions(name, topic.leaders.len()).next().is_some()
+            let has_share = || self.share.partitions(name, topic.leaders.len()).next().is_some();
+            self.selects(name) && !is_own_copy && has_share()
         });
+
         if !self.is_trial {
             for (name, topic) in &source.topics {
                 self.prepare(name, topic.leaders.len(), &target).await?;
             }
             target = self.wait_for_copies(&source).await?;
         }
-        let mut partitions = BTreeMap::new();
-        for (name, topic) in &source.topics {
-            let copy = target.topics.get(&self.naming.remote(name));
-            let ids = TopicIds { source: topic.id, target: copy.map(|copy| copy.id).unwrap_or_default() };
-            let own = self.share.partitions(name, topic.leaders.len());
-            partitions.extend(own.map(|index| (TopicPartition::new(name, index), ids)));
-        }
 
+        let partitions = self.own_partitions(&source, &target);
         for partition in partitions.keys().filter(|partition| source.leader(partition).is_none()) {
             stalls.insert(partition.topic.clone(), format!("{partition} has no leader in the source"));
         }
@@ -140,6 +138,19 @@ impl Replicas {
         is_wanted && !self.naming.is_excluded(topic)
     }
 
+    /// The task's share of the partitions in `source`, with the ids of their topics in both clusters.
+    fn own_partitions(&self, source: &Listing, target: &Listing) -> BTreeMap<TopicPartition, TopicIds> {
+        let mut partitions = BTreeMap::new();
+        for (name, topic) in &source.topics {
+            let copy = target.topics.get(&self.naming.remote(name));
+            let ids = TopicIds { source: topic.id, target: copy.map(|copy| copy.id).unwrap_or_default() };
+            let own = self.share.partitions(name, topic.leaders.len());
+            partitions.extend(own.map(|index| (TopicPartition::new(name, index), ids)));
+        }
+        partitions
+    }
+
+    /// Creates the copy of a source topic, or brings its partition count and configuration up to date.
     async fn prepare(&mut self, topic: &str, partitions: usize, target: &Listing) -> Result<()> {
         let remote = self.naming.remote(topic);
         let Some(copy) = target.topics.get(&remote) else {
@@ -147,10 +158,13 @@ impl Replicas {
             self.configured.insert(topic.to_owned());
             return self.target.create(&remote, partitions, self.replication_factor, settings).await;
         };
+
         if copy.leaders.len() < partitions {
             self.target.grow(&remote, partitions).await?;
         }
-        if self.reconfigure.is_some() && self.configured.insert(topic.to_owned()) {
+
+        if self.reconfigure.is_some() && !self.configured.contains(topic) {
+            self.configured.insert(topic.to_owned());
             let settings = self.rules.settings(self.source.describe(topic).await?);
             self.target.configure(&remote, settings).await?;
         }

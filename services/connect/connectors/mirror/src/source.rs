@@ -34,6 +34,7 @@ const UNREACHABLE: &str = "source brokers";
 /// How long that warning outlasts the last failed connection.
 const UNREACHABLE_LINGER: Duration = Duration::from_secs(30);
 
+/// Copies one task's share of the source partitions.
 pub(crate) struct SourceTask {
     replicas: Replicas,
     consumer: Session,
@@ -43,17 +44,19 @@ pub(crate) struct SourceTask {
     /// The position in each partition when the task started.
     stored: BTreeMap<TopicPartition, StoredPosition>,
     partitions: BTreeMap<TopicPartition, Copied>,
+    /// Records that are not in a batch yet.
     fetched: VecDeque<(TopicPartition, std::vec::IntoIter<records::Record>)>,
-    /// What the last batch has told the worker.
+    /// The `has_more` of the last batch. While it is true, the worker may keep its transaction open.
     has_more: bool,
     warnings: Warnings,
     /// When a connection to the source last failed.
     unreachable_at: Option<Instant>,
 }
 
-/// A source partition.
+/// The progress of copying one source partition.
 struct Copied {
     key: SourcePartition,
+    /// The topic's name in the target.
     remote: Arc<str>,
     ids: TopicIds,
     /// Where reading starts, or goes on after an interruption.
@@ -68,6 +71,7 @@ struct Copied {
     last_sync: Option<OffsetSync>,
 }
 
+/// A range of source offsets, and the number of records in it.
 #[derive(Clone, Copy)]
 struct Span {
     start: i64,
@@ -79,15 +83,22 @@ impl SourceTask {
     pub async fn start(context: &Context, offsets: &SourceOffsets) -> Result<Self> {
         let config = &context.config;
         let mut replicas = Replicas::new(context).await?;
+
         let has_syncs = config.boolean("emit.offset-syncs.enabled") && !context.is_trial;
         let syncs_topic = has_syncs.then(|| Arc::from(replicas.naming.offset_syncs()));
         if let Some(topic) = &syncs_topic {
             replicas.target.ensure_internal(topic, config.integer("offset-syncs.topic.replication.factor")).await?;
         }
-        let positions = offsets.iter().filter_map(|(partition, offset)| format::parse_position(partition, offset));
-        let stored = positions.filter(|(alias, ..)| *alias == replicas.naming.source);
+
+        let stored = offsets
+            .iter()
+            .filter_map(|(partition, offset)| format::parse_position(partition, offset))
+            .filter(|(alias, ..)| *alias == replicas.naming.source)
+            .map(|(_, partition, position)| (partition, position))
+            .collect();
+
         let mut task = Self {
-            stored: stored.map(|(_, partition, position)| (partition, position)).collect(),
+            stored,
             replicas,
             consumer: consumer(context)?,
             reset: match config.string("consumer.auto.offset.reset") {
@@ -108,19 +119,14 @@ impl SourceTask {
 
     async fn next_batch(&mut self) -> Result<SourceBatch> {
         if self.fetched.is_empty() && self.replicas.is_due() {
+            // A refresh may take long, so an empty batch first lets the worker commit.
             if std::mem::take(&mut self.has_more) {
                 return Ok(SourceBatch { lag: self.lag(None), ..SourceBatch::default() });
             }
             self.refresh().await?;
         }
-        let deadline = Instant::now() + POLL_WAIT_MAX;
-        while self.fetched.is_empty() {
-            let Ok(completion) = timeout_at(deadline, self.consumer.next()).await else { break };
-            self.handle(completion.map_err(|error| Side::Source.blame(Side::Source.session_error(error)))?)?;
-            while let Some(completion) = self.consumer.take_completion() {
-                self.handle(completion)?;
-            }
-        }
+
+        self.wait_for_records().await?;
         if self.unreachable_at.take_if(|at| at.elapsed() >= UNREACHABLE_LINGER).is_some() {
             self.warnings.clear(WarningKind::StalledInput, UNREACHABLE);
         }
@@ -128,8 +134,24 @@ impl SourceTask {
         let mut batch = self.take_batch();
         self.add_dirty_positions(&mut batch);
         self.has_more = !self.fetched.is_empty() || self.partitions.values().any(|copied| copied.is_behind);
-        (batch.has_more, batch.lag) = (self.has_more, self.lag(batch.records.last()));
+        batch.has_more = self.has_more;
+        batch.lag = self.lag(batch.records.last());
         Ok(batch)
+    }
+
+    /// Handles the consumer's completions until there are records, for as long as a poll may wait.
+    async fn wait_for_records(&mut self) -> Result<()> {
+        let deadline = Instant::now() + POLL_WAIT_MAX;
+        while self.fetched.is_empty() {
+            let Ok(outcome) = timeout_at(deadline, self.consumer.next()).await else { break };
+            let completion = outcome.map_err(|error| Side::Source.blame(Side::Source.session_error(error)))?;
+            self.handle(completion)?;
+
+            while let Some(completion) = self.consumer.take_completion() {
+                self.handle(completion)?;
+            }
+        }
+        Ok(())
     }
 
     /// Starts reading new partitions, and stops reading those that are gone.
@@ -138,19 +160,23 @@ impl SourceTask {
         self.report_stalls(&found, stalls);
 
         for (partition, copied) in &mut self.partitions {
-            if !found.contains_key(partition) && std::mem::take(&mut copied.is_assigned) {
+            if copied.is_assigned && !found.contains_key(partition) {
+                copied.is_assigned = false;
                 copied.is_behind = false;
                 self.consumer.command(Command::Unassign(partition.clone()));
             }
         }
+
         let mut commands = Vec::new();
         for (partition, ids) in found {
             if !self.partitions.contains_key(&partition) {
                 self.partitions.insert(partition.clone(), self.resume(&partition, ids));
             }
+
             let copied = self.partitions.get_mut(&partition).expect("it was just inserted");
             copied.bind(&partition.topic, ids, &self.warnings)?;
-            if !std::mem::replace(&mut copied.is_assigned, true) {
+            if !copied.is_assigned {
+                copied.is_assigned = true;
                 commands.push(Command::Assign { partition, from: copied.position });
             }
         }
@@ -204,29 +230,13 @@ impl SourceTask {
     fn handle(&mut self, completion: Completion) -> Result<()> {
         match completion {
             Completion::Fetched { partition, records, .. } => {
-                self.partitions.entry(partition.clone()).and_modify(|copied| copied.is_behind = true);
+                if let Some(copied) = self.partitions.get_mut(&partition) {
+                    copied.is_behind = true;
+                }
                 self.fetched.push_back((partition, records.into_iter()));
             }
-            Completion::ReachedEnd { partition, offset } => {
-                self.partitions.entry(partition).and_modify(|copied| {
-                    copied.is_behind = false;
-                    // Otherwise an interruption would look the end up again, and skip what has arrived since.
-                    if !matches!(copied.position, Position::Offset(_)) {
-                        copied.position = Position::Offset(offset);
-                    }
-                });
-            }
-            Completion::ConsumeFailed { partition, error } => {
-                let position = self.position_after(&partition, &error).map_err(|it| it.about(&partition));
-                let position = position.map_err(|error| Side::Source.blame(error))?;
-                self.partitions.entry(partition).and_modify(|copied| {
-                    copied.position = position.unwrap_or(copied.position);
-                    copied.is_dirty |= position.is_some();
-                    copied.is_assigned = false;
-                    copied.is_behind = false;
-                });
-                self.replicas.refresh.hurry();
-            }
+            Completion::ReachedEnd { partition, offset } => self.handle_end(&partition, offset),
+            Completion::ConsumeFailed { partition, error } => self.handle_failure(&partition, &error)?,
             // The client retries for ever. A refresh fails the task if the whole cluster is gone.
             Completion::Unreachable { address, reason, .. } => {
                 let message = format!("the source's broker {address} cannot be reached: {reason}");
@@ -237,6 +247,33 @@ impl SourceTask {
             // The others belong to producers and groups.
             _ => {}
         }
+        Ok(())
+    }
+
+    fn handle_end(&mut self, partition: &TopicPartition, end: Offset) {
+        let Some(copied) = self.partitions.get_mut(partition) else { return };
+        copied.is_behind = false;
+
+        // Otherwise an interruption would look the end up again, and skip what has arrived since.
+        if !matches!(copied.position, Position::Offset(_)) {
+            copied.position = Position::Offset(end);
+        }
+    }
+
+    /// Leaves a partition that the consumer has dropped to the next refresh, unless the error fails the task.
+    fn handle_failure(&mut self, partition: &TopicPartition, error: &ConsumeError) -> Result<()> {
+        let reset =
+            self.position_after(partition, error).map_err(|error| Side::Source.blame(error.about(partition)))?;
+
+        if let Some(copied) = self.partitions.get_mut(partition) {
+            copied.is_assigned = false;
+            copied.is_behind = false;
+            if let Some(position) = reset {
+                copied.position = position;
+                copied.is_dirty = true;
+            }
+        }
+        self.replicas.refresh.hurry();
         Ok(())
     }
 
@@ -257,8 +294,11 @@ impl SourceTask {
         }
     }
 
+    /// Moves fetched records into a batch, until it is full.
     fn take_batch(&mut self) -> SourceBatch {
-        let (mut batch, mut bytes) = (SourceBatch::default(), 0);
+        let mut batch = SourceBatch::default();
+        let mut bytes = 0;
+
         while let Some((partition, records)) = self.fetched.front_mut() {
             let copied = self.partitions.get_mut(partition).expect("only known partitions are assigned");
             let before = batch.records.len();
@@ -266,13 +306,18 @@ impl SourceTask {
                 && bytes < BATCH_BYTES_MAX
                 && let Some(record) = records.next()
             {
-                bytes += [&record.key, &record.value].into_iter().flatten().map(|it| it.len()).sum::<usize>();
+                bytes += [&record.key, &record.value].into_iter().flatten().map(|part| part.len()).sum::<usize>();
                 batch.records.push(copied.pass(partition.index.0, record));
             }
-            if let Some(span) = copied.open.filter(|_| batch.records.len() > before) {
+
+            if batch.records.len() > before
+                && let Some(span) = copied.open
+            {
                 batch.offsets.push(format::position(copied.key.clone(), span.end - 1, copied.ids));
             }
-            if records.len() > 0 {
+
+            let is_batch_full = records.len() > 0;
+            if is_batch_full {
                 break;
             }
             self.fetched.pop_front();
@@ -286,6 +331,7 @@ impl SourceTask {
         if !self.fetched.is_empty() {
             return;
         }
+
         for copied in self.partitions.values_mut().filter(|copied| copied.is_dirty) {
             if let Position::Offset(next) = copied.position {
                 batch.offsets.push(format::position(copied.key.clone(), next.0 - 1, copied.ids));
@@ -294,12 +340,13 @@ impl SourceTask {
         }
     }
 
-    /// Unknown while that of any partition is, since operators take 0 for a complete copy.
+    /// The task's lag. It is unknown while that of any partition is, since operators take 0 for a complete copy.
     fn lag(&self, last: Option<&Record>) -> Lag {
         let assigned = self.partitions.iter().filter(|(_, copied)| copied.is_assigned);
         let unread = assigned.map(|(partition, _)| self.consumer.lag(partition));
         let waiting = self.fetched.iter().map(|(_, records)| Some(records.len() as u64));
         let records = unread.chain(waiting).try_fold(0, |sum: u64, count| Some(sum.saturating_add(count?)));
+
         let age = |timestamp| u64::try_from(Clock::start().now().wall.0 - timestamp).unwrap_or(0);
         let ms = if records == Some(0) { Some(0) } else { last.and_then(|record| record.timestamp).map(age) };
         Lag { records, bytes: None, ms }
@@ -312,14 +359,19 @@ impl Source for SourceTask {
     }
 
     fn annotate(&mut self, written: &Committed) -> Vec<OutgoingRecord> {
-        let sync_of = |(partition, copied): (&TopicPartition, &mut Copied)| {
-            let (span, topic) = (copied.open.take()?, self.syncs_topic.as_ref()?);
-            let target_end = *written.ends.get(&TopicPartition::new(&*copied.remote, partition.index))?;
+        let mut syncs = Vec::new();
+        for (partition, copied) in &mut self.partitions {
+            // The span ends with the transaction, even if it gets no offset sync.
+            let Some(span) = copied.open.take() else { continue };
+            let Some(topic) = &self.syncs_topic else { continue };
+            let copy = TopicPartition::new(&*copied.remote, partition.index);
+            let Some(&target_end) = written.ends.get(&copy) else { continue };
+
             let sync = OffsetSync::after(copied.last_sync, span.end, target_end, span.count);
             copied.last_sync = Some(sync);
-            Some(sync.record(topic, partition, span.start, copied.ids.target))
-        };
-        self.partitions.iter_mut().filter_map(sync_of).collect()
+            syncs.push(sync.record(topic, partition, span.start, copied.ids.target));
+        }
+        syncs
     }
 }
 
@@ -349,8 +401,10 @@ impl Copied {
     /// Moves past a record, and returns its copy.
     fn pass(&mut self, partition: i32, record: records::Record) -> Record {
         let span = self.open.get_or_insert(Span { start: record.offset, end: 0, count: 0 });
-        (span.end, span.count) = (record.offset.saturating_add(1), span.count + 1);
+        span.end = record.offset.saturating_add(1);
+        span.count += 1;
         self.position = Position::Offset(Offset(span.end));
+
         Record {
             topic: Arc::clone(&self.remote),
             partition: Some(partition),
@@ -375,6 +429,7 @@ fn deleted_copy(topic: &str) -> Error {
 
 fn consumer(context: &Context) -> Result<Session> {
     Side::Source.session(context, Role::Consumer, |config| {
-        (config.consumer.isolation, config.consumer.out_of_range) = (Isolation::ReadCommitted, OutOfRange::Fail);
+        config.consumer.isolation = Isolation::ReadCommitted;
+        config.consumer.out_of_range = OutOfRange::Fail;
     })
 }

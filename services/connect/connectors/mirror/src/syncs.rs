@@ -43,17 +43,26 @@ impl OffsetSync {
         Self { source_end, target_end, run: if target_end - start == count { count } else { 0 } }
     }
 
-    /// Its record. `source_start` is the offset of the first record that it adds.
+    /// The sync as a record. `source_start` is the offset of the first record that it adds.
     pub fn record(self, topic: &Arc<str>, source: &TopicPartition, source_start: i64, target: Uuid) -> OutgoingRecord {
-        let (mut key, mut value) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
         put_partition(&mut key, source);
         key.put_u16(slot(source_start, self.source_end));
+
+        // Java's two fields are the offsets of the last record.
+        let mut value = Vec::new();
         value.put_i64(self.source_end - 1);
         value.put_i64(self.target_end - 1);
         value.put_i64(self.run);
         value.put_u128(target.0);
-        let (topic, partition) = (Arc::clone(topic), Some(PartitionIndex(0)));
-        OutgoingRecord { topic, partition, key: Some(key.into()), value: Some(value.into()), ..Default::default() }
+
+        OutgoingRecord {
+            topic: Arc::clone(topic),
+            partition: Some(PartitionIndex(0)),
+            key: Some(key.into()),
+            value: Some(value.into()),
+            ..Default::default()
+        }
     }
 
     /// The highest target offset that this sync proves safe for a source offset.
@@ -64,16 +73,20 @@ impl OffsetSync {
     }
 }
 
+/// The slot of the sync for these source offsets. Compaction keeps the last sync in each slot.
+///
 /// The level is the highest power of two whose multiple the offsets have reached. Each level's slots are used in turn.
 fn slot(source_start: i64, source_end: i64) -> u16 {
     let level = (source_start ^ source_end).checked_ilog2().unwrap_or(0);
-    (i64::from(level) * SLOTS_PER_LEVEL + (source_end >> level >> 1).rem_euclid(SLOTS_PER_LEVEL)) as u16
+    let turn = (source_end >> level >> 1).rem_euclid(SLOTS_PER_LEVEL);
+    (i64::from(level) * SLOTS_PER_LEVEL + turn) as u16
 }
 
 /// The syncs that have been read, by source partition.
 #[derive(Debug, Default)]
 pub(crate) struct Syncs(BTreeMap<TopicPartition, History>);
 
+/// The syncs of one source partition, for one incarnation of its copy.
 #[derive(Debug, Default)]
 struct History {
     target: Uuid,
@@ -84,16 +97,21 @@ struct History {
 impl Syncs {
     /// Adds the next record of the topic. Returns `None` for one of another format, such as Java's.
     pub fn add(&mut self, mut key: &[u8], mut value: &[u8]) -> Option<()> {
-        let (partition, slot) = (take_partition(&mut key)?, key.try_get_u16().ok()?);
-        let mut end = || value.try_get_i64().ok()?.checked_add(1);
-        let (source_end, target_end) = (end()?, end()?);
-        let sync = OffsetSync { source_end, target_end, run: value.try_get_i64().ok()? };
+        let partition = take_partition(&mut key)?;
+        let slot = key.try_get_u16().ok()?;
+
+        let source_end = value.try_get_i64().ok()?.checked_add(1)?;
+        let target_end = value.try_get_i64().ok()?.checked_add(1)?;
+        let run = value.try_get_i64().ok()?;
         let target = Uuid(value.try_get_u128().ok()?);
+
         let recent_max = (RECENT_TOTAL / self.0.len().max(1)).clamp(RECENT_MIN, RECENT_MAX);
         let history = self.0.entry(partition).or_default();
         if history.target != target {
             *history = History { target, ..History::default() };
         }
+
+        let sync = OffsetSync { source_end, target_end, run };
         history.slots.insert(slot, sync);
         history.recent.push_front(sync);
         history.recent.truncate(recent_max);
