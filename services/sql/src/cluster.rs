@@ -1,38 +1,32 @@
 //! Where a statement finds the catalog and the persistent queries: on the server's threads, or in a shell's own memory.
 
 mod command_topic;
+mod lookup;
 mod worker;
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use highwater_http_client as http;
 use highwater_sql_cluster::{Decision, Node, application, progress_topic};
 use highwater_sql_engine::{Catalog, Change, Error, LogEntry, Platform as _, QueryStatus, Result};
 use highwater_sql_syntax::fail;
 use highwater_streams::internal::Request;
-use highwater_streams_engine::{Endpoint, Error as StreamsError, ErrorKind, Query, Rows};
-use serde::{Deserialize, Serialize};
+use highwater_streams_engine::{Error as StreamsError, ErrorKind, Query, Rows};
 use slog::{Logger, warn};
 
 use self::command_topic::CommandTopic;
+pub(crate) use self::lookup::LOOKUP_PATH;
 use self::worker::Monitor;
 pub(crate) use self::worker::{Launch, Worker};
 use crate::brokers::{Brokers, Context};
 
-/// The route at which one server asks another for a key.
-pub(crate) const LOOKUP_PATH: &str = "/lookup";
-/// How long a lookup waits for a task that is moving, and for one server.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(20);
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The internal topics of a terminated query are deleted when its members have had the time to end.
 const CLEANUP_DELAY: Duration = Duration::from_secs(3);
 /// How long a thread may be blocked before its last published status is used.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
-const PEERS_MAX: usize = 256;
 
 /// The part of the engine's platform that the brokers do not have.
 pub(crate) trait Cluster: Send + Sync {
@@ -63,26 +57,18 @@ pub(crate) struct Workers {
     own: Weak<Self>,
     context: Arc<Context>,
     service_id: String,
+    /// A random number that identifies this process among the servers.
     instance: u64,
     threads: Vec<tokio::sync::mpsc::Sender<Request<Worker>>>,
-    /// `None` until it is up to date.
+    /// The catalog; `None` until it is up to date.
     pub catalog: tokio::sync::watch::Receiver<Option<Arc<Catalog>>>,
     /// What each thread has last published, so that a probe need not wait for it.
     monitors: Vec<Monitor>,
     /// `None` on a headless server.
     command_topic: Option<Arc<CommandTopic>>,
-    /// By URL.
+    /// The other servers, by URL.
     peers: Mutex<BTreeMap<String, Arc<http::Endpoint>>>,
     log: Logger,
-}
-
-/// The body of a request to [`LOOKUP_PATH`].
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Lookup {
-    query: String,
-    lookup: Query,
-    partition: i32,
-    owner: Endpoint,
 }
 
 impl Cluster for Local {
@@ -107,68 +93,7 @@ impl Workers {
         self.command_topic.as_ref().is_some_and(|topic| topic.has_fault())
     }
 
-    /// Reads a key that one of this server's threads has, if the caller may read its table.
-    pub fn answer(
-        &self,
-        caller: &Brokers,
-        Lookup { query, lookup, partition, owner }: Lookup,
-    ) -> Result<Rows, StreamsError> {
-        self.authorize(caller, &query).map_err(|error| StreamsError::new(ErrorKind::Config, error))?;
-        let thread = if owner.instance == self.instance { owner.thread } else { usize::MAX };
-        self.ask(thread, move |node| node.look_up(&query, &lookup, partition))?
-    }
-
-    fn authorize(&self, caller: &Brokers, query: &str) -> Result<()> {
-        let catalog = self.catalog();
-        let Some(sink) = catalog.queries.get(query).and_then(|it| catalog.sources.get(&it.sink)) else {
-            fail!("there is no query {query}")
-        };
-        caller.authorize_lookup(&sink.topic)
-    }
-
-    /// A key that is not where Java's partitioner puts it is looked for in all partitions, since librdkafka has another
-    /// by default.
-    fn attempt(&self, caller: &Brokers, query: &str, lookup: &Query) -> Result<Rows, StreamsError> {
-        let mut anywhere = lookup.clone();
-        anywhere.key = None;
-        for routed in [lookup.clone(), anywhere] {
-            let id = query.to_owned();
-            for (partition, owner) in self.ask(0, move |node| node.route(&id, &routed))?? {
-                let request = Lookup { query: query.to_owned(), lookup: lookup.clone(), partition, owner };
-                match self.forward(caller, request)? {
-                    rows if rows.is_empty() => {}
-                    rows => return Ok(rows),
-                }
-            }
-        }
-        Ok(Rows::default())
-    }
-
-    fn forward(&self, caller: &Brokers, request: Lookup) -> Result<Rows, StreamsError> {
-        if request.owner.instance == self.instance {
-            return self.answer(caller, request);
-        }
-        let peer = self.peer(&request.owner.server).map_err(|error| StreamsError::new(ErrorKind::Config, error))?;
-        let (status, body) =
-            caller.identity.send(&peer, "POST", LOOKUP_PATH, serde_json::to_vec(&request).ok()).map_err(unavailable)?;
-        serde_json::from_slice(&body)
-            .map_err(|_| unavailable(format_args!("{} has responded with status {status}", peer.url())))?
-    }
-
-    fn peer(&self, url: &str) -> Result<Arc<http::Endpoint>, http::FetchError> {
-        let mut peers = lock(&self.peers);
-        if !peers.contains_key(url) {
-            if peers.len() == PEERS_MAX {
-                peers.clear();
-            }
-            peers.insert(
-                url.to_owned(),
-                Arc::new(http::Endpoint::new(url, self.context.tls.as_ref(), ATTEMPT_TIMEOUT)?),
-            );
-        }
-        Ok(Arc::clone(&peers[url]))
-    }
-
+    /// A query's status on one thread, or the last that it has published if it is blocked.
     fn status_on(&self, thread: usize, query: &str) -> QueryStatus {
         let monitor = &self.monitors[thread];
         let id = query.to_owned();
@@ -185,6 +110,7 @@ impl Workers {
         monitor.last_status(query)
     }
 
+    /// Calls a function with a thread's node, and waits for the result.
     fn ask<T: Send + 'static>(
         &self,
         thread: usize,
@@ -193,35 +119,40 @@ impl Workers {
         self.send(thread, |worker, reply| _ = reply.send(ask(&mut worker.node)))
     }
 
+    /// Runs `work` on a thread, and waits for its reply, which may be sent later.
     fn send<T: Send + 'static>(
         &self,
         thread: usize,
         work: impl FnOnce(&mut Worker, mpsc::Sender<T>) + Send + 'static,
     ) -> Result<T, StreamsError> {
         let (reply, result) = mpsc::channel();
-        _ = self.threads.get(thread).map(|it| it.blocking_send(Box::new(|worker| work(worker, reply))));
+        let request: Request<Worker> = Box::new(|worker| work(worker, reply));
+
+        // A request that is not delivered must be dropped, since that ends the wait.
+        match self.threads.get(thread) {
+            Some(thread) => _ = thread.blocking_send(request),
+            None => drop(request),
+        }
         result.recv().map_err(|_| unavailable("the server is stopping"))
     }
 
     /// Deletes the internal topics of what a statement has removed from the catalog.
     fn clean_up(self: Arc<Self>, before: &Catalog, queries: &[String]) {
         std::thread::sleep(CLEANUP_DELAY);
-        let brokers = Brokers::new(&self.context, self.clone(), self.context.own.clone());
+
         let prefixes: Vec<_> = queries.iter().map(|id| application(&self.service_id, id) + "-").collect();
         let progress = &self.progress_topics(before) - &self.progress_topics(&self.catalog());
-        let is_unused =
-            |name: &&String| progress.contains(*name) || prefixes.iter().any(|prefix| name.starts_with(prefix));
+        let is_unused = |name: &str| progress.contains(name) || prefixes.iter().any(|prefix| name.starts_with(prefix));
 
-        let topics = brokers.topics(None);
-        let deleted =
-            topics.and_then(|topics| topics.keys().filter(is_unused).try_for_each(|name| brokers.delete_topic(name)));
-        if let Err(error) = deleted {
+        let brokers = Brokers::new(&self.context, self.clone(), self.context.own.clone());
+        if let Err(error) = delete_topics(&brokers, is_unused) {
             let left: Vec<_> = prefixes.iter().map(|prefix| format!("{prefix}*")).chain(progress).collect();
             warn!(self.log, "the internal topics {} are left: {}", left.join(", "), error);
         }
     }
 
-    /// Progress stays for as long as its stream or table, since a later query may read that from its start.
+    /// The progress topics of a catalog. Each stays for as long as its stream or table, since a later query may read
+    /// that from its start.
     fn progress_topics(&self, catalog: &Catalog) -> BTreeSet<String> {
         catalog.written_topics.iter().map(|topic| progress_topic(&self.service_id, topic)).collect()
     }
@@ -237,18 +168,13 @@ impl Cluster for Workers {
     }
 
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool> {
-        let dropped: Vec<_> = changes
-            .iter()
-            .filter_map(|it| if let Change::DropQuery(id) = it { Some(id.clone()) } else { None })
-            .collect();
         let before = self.catalog();
-        let is_written =
-            |name| before.sources.get(name).is_some_and(|source| before.written_topics.contains(&source.topic));
-        let drops_sink = changes.iter().any(|change| matches!(change, Change::DropSource(name) if is_written(name)));
+        let dropped = dropped_queries(&changes);
+        let needs_cleanup = !dropped.is_empty() || changes.iter().any(|change| drops_sink(&before, change));
 
         match self.send(0, move |worker, reply| worker.submit(sequence, &changes, reply)).map_err(Error::new)? {
             Decision::Applied => {
-                if let Some(own) = self.own.upgrade().filter(|_| drops_sink || !dropped.is_empty()) {
+                if needs_cleanup && let Some(own) = self.own.upgrade() {
                     std::thread::Builder::new().spawn(move || own.clean_up(&before, &dropped)).map_err(Error::new)?;
                 }
                 Ok(true)
@@ -268,22 +194,36 @@ impl Cluster for Workers {
 
     fn look_up(&self, caller: &Brokers, query: &str, lookup: &Query) -> Result<Rows> {
         self.authorize(caller, query)?;
-        let deadline = Instant::now() + LOOKUP_TIMEOUT;
-        loop {
-            match self.attempt(caller, query, lookup) {
-                Err(error)
-                    if error.kind() == ErrorKind::Unavailable
-                        && Instant::now() < deadline
-                        && !self.threads[0].is_closed() => {}
-                outcome => return outcome.map_err(Error::new),
-            }
-            std::thread::sleep(RETRY_PAUSE);
-        }
+        self.look_up_with_retries(caller, query, lookup).map_err(Error::new)
     }
 
     fn log(&self, entries: Vec<LogEntry>) {
         _ = self.threads[0].try_send(Box::new(|worker| worker.node.log(entries)));
     }
+}
+
+/// The ids of the queries that these changes terminate.
+fn dropped_queries(changes: &[Change]) -> Vec<String> {
+    let mut ids = Vec::new();
+    for change in changes {
+        if let Change::DropQuery(id) = change {
+            ids.push(id.clone());
+        }
+    }
+    ids
+}
+
+/// Whether a change drops a stream or table to which a query has written.
+fn drops_sink(catalog: &Catalog, change: &Change) -> bool {
+    let Change::DropSource(name) = change else { return false };
+    catalog.sources.get(name).is_some_and(|source| catalog.written_topics.contains(&source.topic))
+}
+
+fn delete_topics(brokers: &Brokers, is_unused: impl Fn(&str) -> bool) -> Result<()> {
+    for name in brokers.topics(None)?.keys().filter(|name| is_unused(name)) {
+        brokers.delete_topic(name)?;
+    }
+    Ok(())
 }
 
 fn unavailable(why: impl std::fmt::Display) -> StreamsError {

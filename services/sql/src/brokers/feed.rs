@@ -7,10 +7,12 @@ use highwater_client::Session;
 use highwater_client_machine::{Command, Completion, Operation, Position, TopicPartition};
 use highwater_sql_engine::{Error, Feed, Polled, Result};
 use highwater_sql_syntax::fail;
+use highwater_streams_engine::RawRecord;
 use tokio::runtime::Handle;
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// A consumer with a session of its own. The engine names a partition by its index in `partitions`.
 pub(super) struct Fetcher<'a> {
     session: Session,
     runtime: &'a Handle,
@@ -18,40 +20,51 @@ pub(super) struct Fetcher<'a> {
 }
 
 impl<'a> Fetcher<'a> {
+    /// Starts to fetch each topic and partition in `starts` from its offset.
     pub fn new(mut session: Session, runtime: &'a Handle, starts: &[(&str, i32, i64)]) -> Self {
-        let partitions: Vec<_> =
-            starts.iter().map(|(topic, index, _)| TopicPartition::new(*topic, PartitionIndex(*index))).collect();
+        let mut partitions = Vec::new();
+        let mut assignments = Vec::new();
+        for &(topic, index, start) in starts {
+            let partition = TopicPartition::new(topic, PartitionIndex(index));
+            partitions.push(partition.clone());
+            assignments.push(Command::Assign { partition, from: Position::Offset(Offset(start)) });
+        }
+
         let _runtime = runtime.enter();
-        let assign = |(partition, (.., start)): (&TopicPartition, &(&str, i32, i64))| Command::Assign {
-            partition: partition.clone(),
-            from: Position::Offset(Offset(*start)),
-        };
-        session.commands(partitions.iter().zip(starts).map(assign));
+        session.commands(assignments);
         Self { session, runtime, partitions }
+    }
+
+    /// The result of a poll that has read a partition up to the offset `next`.
+    fn polled(&self, partition: &TopicPartition, records: Vec<RawRecord>, next: i64) -> Polled {
+        match self.partitions.iter().position(|assigned| assigned == partition) {
+            Some(index) => Polled::Records(index, records, next),
+            None => Polled::Idle,
+        }
     }
 }
 
 impl Feed for Fetcher<'_> {
     fn poll(&mut self) -> Result<Polled> {
-        let Ok(completion) =
-            self.runtime.block_on(async { tokio::time::timeout(POLL_TIMEOUT, self.session.next()).await })
-        else {
-            return Ok(Polled::Idle);
-        };
-        let (partition, next, records) = match completion.map_err(Error::new)? {
+        let wait = async { tokio::time::timeout(POLL_TIMEOUT, self.session.next()).await };
+        let Ok(completion) = self.runtime.block_on(wait) else { return Ok(Polled::Idle) };
+
+        match completion.map_err(Error::new)? {
             Completion::Fetched { partition, records, .. } => {
-                (partition, records.last().map(|it| it.offset + 1), records)
+                let Some(next) = records.last().map(|record| record.offset + 1) else { return Ok(Polled::Idle) };
+                Ok(self.polled(&partition, records, next))
             }
-            Completion::ReachedEnd { partition, offset } => (partition, Some(offset.0), Vec::new()),
+            Completion::ReachedEnd { partition, offset } => Ok(self.polled(&partition, Vec::new(), offset.0)),
             Completion::ConsumeFailed { partition, error } => fail!("cannot read {partition}: {error}"),
-            _ => return Ok(Polled::Idle),
-        };
-        let index = self.partitions.iter().position(|it| *it == partition);
-        Ok(index.zip(next).map_or(Polled::Idle, |(index, next)| Polled::Records(index, records, next)))
+            _ => Ok(Polled::Idle),
+        }
     }
 
     fn pause(&mut self, index: usize, is_paused: bool) {
-        let (partitions, _runtime) = (vec![self.partitions[index].clone()], self.runtime.enter());
-        self.session.operate([if is_paused { Operation::Pause(partitions) } else { Operation::Resume(partitions) }]);
+        let partitions = vec![self.partitions[index].clone()];
+        let operation = if is_paused { Operation::Pause(partitions) } else { Operation::Resume(partitions) };
+
+        let _runtime = self.runtime.enter();
+        self.session.operate([operation]);
     }
 }

@@ -2,20 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use highwater_base::time::{Instant, Now};
+use highwater_client_machine::ClientConfig;
 use highwater_program::failure::{Failure, invalid};
 use highwater_sql_cluster::{self as cluster, Decision, Folders, Node};
 use highwater_sql_engine::{Catalog, Change, QueryStatus};
-use highwater_streams::internal::{Activity, Folder, REQUESTS_MAX, STACK_BYTES, StateDir, Thread, Watchdog, runtime};
+use highwater_streams::internal::{
+    Activity, Folder, REQUESTS_MAX, Request, STACK_BYTES, StateDir, Thread, Watchdog, runtime,
+};
 use highwater_streams_engine::{
     Directory, Driver, Endpoint, Input, Level, Machine, Membership, Outbox, Result, Settings,
 };
 use highwater_terminal::sanitize::one_line;
 use slog::{Logger, info, warn};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
 use super::{CommandTopic, Workers};
@@ -52,96 +55,143 @@ pub(crate) struct Launch<'a> {
     pub context: &'a Arc<Context>,
     /// Where other servers reach this one.
     pub url: String,
-    /// That of a headless server.
+    /// The catalog of a headless server.
     pub fixed: Option<Catalog>,
     pub stop: watch::Receiver<bool>,
     pub log: &'a Logger,
 }
 
-/// Has a folder for each query.
+/// The handles of a running thread.
+struct Started {
+    requests: tokio::sync::mpsc::Sender<Request<Worker>>,
+    monitor: Monitor,
+    /// Closed when the thread ends, also by a panic.
+    end: oneshot::Receiver<()>,
+}
+
+/// The channel on which the first thread publishes each new catalog.
+type CatalogPublisher = watch::Sender<Option<Arc<Catalog>>>;
+
+/// The state directory of one thread, with a folder for each query.
 struct ThreadFolder(PathBuf);
 
 impl Launch<'_> {
-    /// The set has a task for each thread, which ends with it. The folder of state is locked for as long as its value
-    /// exists.
+    /// Starts the threads. The set has a task for each thread, which ends with it. The state directory stays locked
+    /// until the [`StateDir`] is dropped.
     pub fn start(self) -> Result<(Arc<Workers>, JoinSet<()>, StateDir), Failure> {
-        let Self { config, context, url, fixed, stop, log } = self;
-        let (service_id, streams) = (config.service_id().to_owned(), config.streams_keys());
-        let keys = streams.clone().into_iter().chain([("application.id".to_owned(), service_id.clone())]);
-        let settings =
-            Settings::parse(&keys.collect()).map_err(|error| invalid(format_args!("ksql.streams.{error}")))?;
-        let instance = context.services.environment.random();
+        let settings = self.settings()?;
+        let instance = self.context.services.environment.random();
         let state = StateDir::open(&settings, instance).map_err(Failure::failed)?;
-        let ((publish, catalog), mut threads, mut ends) = (watch::channel(None), Vec::new(), JoinSet::new());
-        let mut monitors = Vec::new();
-        for number in 0..settings.threads {
-            let (client, connector) = context.own.client().map_err(invalid)?;
-            let watchdog_log = log.clone();
-            let warn = move |line: &str| warn!(watchdog_log, "{}", one_line(line));
-            let watchdog =
-                Watchdog::start(&client, &connector, settings.stall_timeout, warn).map_err(Failure::failed)?;
-            let snapshot = watch::Sender::new(Snapshot::default());
-            monitors.push(Monitor { activity: watchdog.activity(), snapshot: snapshot.subscribe() });
 
-            let (sender, requests) = tokio::sync::mpsc::channel(REQUESTS_MAX);
-            let thread = Thread { connector, requests, stop: stop.clone(), watchdog };
-            let folder = ThreadFolder(state.of_thread(number).0);
-            let (service_id, streams, fixed, process) =
-                (service_id.clone(), streams.clone(), fixed.clone(), state.process.clone());
-            let (endpoint, services) =
-                (Endpoint { instance, server: url.clone(), thread: number }, context.services.clone());
-            let (publish, log, (ended, end)) =
-                ((number == 0).then(|| publish.clone()), log.clone(), tokio::sync::oneshot::channel::<()>());
-            let work = move || {
-                let (memory_bytes, folders, _ended) = (settings.memory_bytes, Box::new(folder), ended);
-                let config = cluster::Config {
-                    service_id,
-                    client,
-                    streams,
-                    memory_bytes,
-                    process,
-                    endpoint,
-                    fixed,
-                    services,
-                    folders,
-                    slice: None,
-                    bug: None,
-                };
-                let worker =
-                    Worker { node: Node::new(config), waiting: BTreeMap::new(), snapshot, snapshot_due: Instant(0) };
-                let run = thread.run(worker, |worker, lines| worker.observe(publish.as_ref(), lines, &log));
-                runtime()
-                    .and_then(|runtime| runtime.block_on(run))
-                    .unwrap_or_else(|error| warn!(log, "a thread has failed: {}", error));
-            };
-            std::thread::Builder::new()
-                .name(format!("queries-{number}"))
-                .stack_size(STACK_BYTES)
-                .spawn(work)
-                .map_err(Failure::failed)?;
+        let (publisher, catalog) = watch::channel(None);
+        let mut threads = Vec::new();
+        let mut monitors = Vec::new();
+        let mut ends = JoinSet::new();
+        for number in 0..settings.threads {
+            let endpoint = Endpoint { instance, server: self.url.clone(), thread: number };
+            let publisher = (number == 0).then(|| publisher.clone());
+            let Started { requests, monitor, end } = self.start_thread(&settings, &state, endpoint, publisher)?;
+
+            threads.push(requests);
+            monitors.push(monitor);
             ends.spawn(async { _ = end.await });
-            threads.push(sender);
         }
 
-        let command_topic = fixed.is_none().then(|| CommandTopic::watch(&service_id, context, stop, log));
-        let command_topic = command_topic.transpose().map_err(Failure::failed)?;
-        let (context, log, peers) = (Arc::clone(context), log.clone(), Default::default());
-        Ok((
-            Arc::new_cyclic(|own| Workers {
-                own: own.clone(),
-                context,
+        let Self { config, context, fixed, stop, log, .. } = self;
+        let service_id = config.service_id().to_owned();
+        let command_topic = match fixed {
+            Some(_) => None,
+            None => Some(CommandTopic::watch(&service_id, context, stop, log).map_err(Failure::failed)?),
+        };
+
+        let workers = Arc::new_cyclic(|own| Workers {
+            own: own.clone(),
+            context: Arc::clone(context),
+            service_id,
+            instance,
+            threads,
+            catalog,
+            monitors,
+            command_topic,
+            peers: Mutex::default(),
+            log: log.clone(),
+        });
+        Ok((workers, ends, state))
+    }
+
+    /// The settings of Streams that apply to the whole server.
+    fn settings(&self) -> Result<Settings, Failure> {
+        let mut keys = self.config.streams_keys();
+        keys.insert("application.id".to_owned(), self.config.service_id().to_owned());
+        Settings::parse(&keys).map_err(|error| invalid(format_args!("ksql.streams.{error}")))
+    }
+
+    /// Starts the thread that `endpoint` names, and its watchdog.
+    fn start_thread(
+        &self,
+        settings: &Settings,
+        state: &StateDir,
+        endpoint: Endpoint,
+        publisher: Option<CatalogPublisher>,
+    ) -> Result<Started, Failure> {
+        let (client, connector) = self.context.own.client().map_err(invalid)?;
+        let watchdog_log = self.log.clone();
+        let warn = move |line: &str| warn!(watchdog_log, "{}", one_line(line));
+        let watchdog = Watchdog::start(&client, &connector, settings.stall_timeout, warn).map_err(Failure::failed)?;
+
+        let snapshot = watch::Sender::new(Snapshot::default());
+        let monitor = Monitor { activity: watchdog.activity(), snapshot: snapshot.subscribe() };
+        let (requests, inbox) = tokio::sync::mpsc::channel(REQUESTS_MAX);
+        let thread = Thread { connector, requests: inbox, stop: self.stop.clone(), watchdog };
+
+        let name = format!("queries-{}", endpoint.thread);
+        let create_node = self.node_factory(settings, state, endpoint, client);
+        let log = self.log.clone();
+        let (running, end) = oneshot::channel();
+        let work = move || {
+            let _running = running;
+            let worker = Worker { node: create_node(), waiting: BTreeMap::new(), snapshot, snapshot_due: Instant(0) };
+            let run = thread.run(worker, |worker, lines| worker.observe(publisher.as_ref(), lines, &log));
+            if let Err(error) = runtime().and_then(|runtime| runtime.block_on(run)) {
+                warn!(log, "a thread has failed: {}", error);
+            }
+        };
+
+        std::thread::Builder::new().name(name).stack_size(STACK_BYTES).spawn(work).map_err(Failure::failed)?;
+        Ok(Started { requests, monitor, end })
+    }
+
+    /// A function that creates a thread's node. The node itself cannot be sent to another thread.
+    fn node_factory(
+        &self,
+        settings: &Settings,
+        state: &StateDir,
+        endpoint: Endpoint,
+        client: ClientConfig,
+    ) -> impl FnOnce() -> Node + Send + use<> {
+        let service_id = self.config.service_id().to_owned();
+        let streams = self.config.streams_keys();
+        let memory_bytes = settings.memory_bytes;
+        let process = state.process.clone();
+        let fixed = self.fixed.clone();
+        let services = self.context.services.clone();
+        let folders = Box::new(ThreadFolder(state.of_thread(endpoint.thread).0));
+
+        move || {
+            Node::new(cluster::Config {
                 service_id,
-                instance,
-                threads,
-                catalog,
-                monitors,
-                command_topic,
-                peers,
-                log,
-            }),
-            ends,
-            state,
-        ))
+                client,
+                streams,
+                memory_bytes,
+                process,
+                endpoint,
+                fixed,
+                services,
+                folders,
+                slice: None,
+                bug: None,
+            })
+        }
     }
 }
 
@@ -161,7 +211,8 @@ impl Monitor {
 
 impl Worker {
     pub(super) fn submit(&mut self, sequence: u64, changes: &[Change], reply: mpsc::Sender<Decision>) {
-        self.waiting.insert(self.node.submit(sequence, changes), reply);
+        let id = self.node.submit(sequence, changes);
+        self.waiting.insert(id, reply);
     }
 
     fn take_snapshot(&self) -> Snapshot {
@@ -174,20 +225,23 @@ impl Worker {
         Snapshot { statuses, stall }
     }
 
-    /// A statement finds the new catalog when it gets its decision.
-    fn observe(
-        &mut self,
-        publish: Option<&watch::Sender<Option<Arc<Catalog>>>>,
-        lines: Vec<(Level, String)>,
-        log: &Logger,
-    ) {
-        let sequence = |catalog: Option<&Arc<Catalog>>| catalog.map(|it| it.sequence);
-        if let Some(publish) = publish.filter(|it| sequence(it.borrow().as_ref()) != sequence(self.node.catalog())) {
-            publish.send_replace(self.node.catalog().cloned());
+    /// Passes on the node's output: its catalog, its decisions and its log lines.
+    fn observe(&mut self, publisher: Option<&CatalogPublisher>, lines: Vec<(Level, String)>, log: &Logger) {
+        // The catalog comes first, so that a statement finds it when it gets its decision.
+        if let Some(publisher) = publisher {
+            let published = publisher.borrow().as_ref().map(|catalog| catalog.sequence);
+            let current = self.node.catalog();
+            if current.map(|catalog| catalog.sequence) != published {
+                publisher.send_replace(current.cloned());
+            }
         }
+
         for (id, decision) in self.node.take_decisions() {
-            _ = self.waiting.remove(&id).map(|reply| reply.send(decision));
+            if let Some(reply) = self.waiting.remove(&id) {
+                _ = reply.send(decision);
+            }
         }
+
         for (level, line) in lines {
             match level {
                 Level::Info => info!(log, "{}", one_line(&line)),
@@ -228,15 +282,18 @@ impl Machine for Worker {
     }
 }
 
-/// An id is part of a valid `application.id`, so it has no slash.
 impl Folders for ThreadFolder {
     fn of_query(&self, id: &str) -> Box<dyn Directory> {
+        // A query's id is part of a valid `application.id`, so it has no slash.
         Box::new(Folder(self.0.join(format!("query-{id}"))))
     }
 
     fn retain(&self, is_kept: &dyn Fn(&str) -> bool) {
-        for entry in std::fs::read_dir(&self.0).into_iter().flatten().flatten() {
-            if entry.file_name().to_str().and_then(|name| name.strip_prefix("query-")).is_some_and(|id| !is_kept(id)) {
+        let Ok(entries) = std::fs::read_dir(&self.0) else { return };
+        for entry in entries.flatten() {
+            let name = entry.file_name();
+            let query = name.to_str().and_then(|name| name.strip_prefix("query-"));
+            if query.is_some_and(|id| !is_kept(id)) {
                 _ = std::fs::remove_dir_all(entry.path());
             }
         }
