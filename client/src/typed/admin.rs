@@ -3,20 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_base::ids::{BrokerId, PartitionIndex};
-use highwater_client_machine::{CallError, Target, TopicPartition};
-use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
-use highwater_wire::delete_groups::DeleteGroupsRequest;
-use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use highwater_wire::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
-use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use highwater_wire::metadata::{MetadataRequest, MetadataResponse};
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, RequestMessage};
+use highwater_base::ids::PartitionIndex;
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::admin::coordinators::FindError;
+use highwater_client_machine::{CallError, Isolation, Target, TopicPartition, admin};
+use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig};
+use highwater_wire::metadata::MetadataResponse;
+use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 use tokio::time::{Instant, sleep};
 
 use super::{Config, Error};
@@ -24,8 +17,6 @@ use crate::{Session, SessionError};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const TIMEOUT_MS: i32 = 30_000;
-/// The resource type of a topic's configuration.
-const TOPIC_RESOURCE: i8 = 2;
 
 /// Manages topics and groups. A call is repeated while its error is transient, for `default.api.timeout.ms`.
 ///
@@ -45,7 +36,7 @@ pub struct NewTopic(CreatableTopic);
 impl NewTopic {
     /// A topic of this name.
     pub fn new(name: &str) -> Self {
-        Self(CreatableTopic { name: name.to_owned(), num_partitions: -1, replication_factor: -1, ..Default::default() })
+        Self(admin::topics::new_topic(name, -1, -1, []))
     }
 
     /// Sets the number of partitions.
@@ -77,9 +68,9 @@ impl Admin {
     /// Creates a topic. Returns false if one of its name exists, which is left as it is.
     pub async fn create_topic(&mut self, NewTopic(topic): NewTopic) -> Result<bool, Error> {
         let about = format!("cannot create topic {}", topic.name);
-        let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only: false };
-        let created = self.call(To::Target(Target::Controller), request, &about, |it| {
-            it.topics.into_iter().next().map(|it| (it.error_code, it.error_message, true))
+        let request = admin::topics::create(vec![topic], TIMEOUT_MS);
+        let created = self.call(To::Target(Target::Controller), request, &about, |response| {
+            response.topics.into_iter().next().map(|result| (result.error_code, result.error_message, true))
         });
         match created.await {
             Err(Error::Rejected { code, .. }) if code == ErrorCode::TopicAlreadyExists.name() => Ok(false),
@@ -89,26 +80,20 @@ impl Admin {
 
     /// Deletes a topic with its records.
     pub async fn delete_topic(&mut self, name: &str) -> Result<(), Error> {
-        let topics = vec![DeleteTopicState { name: Some(name.to_owned()), ..Default::default() }];
-        let (request, about) = (
-            DeleteTopicsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() },
-            format!("cannot delete topic {name}"),
-        );
-        self.call(To::Target(Target::Controller), request, &about, |it| {
-            it.responses.into_iter().next().map(|it| (it.error_code, it.error_message, ()))
+        let about = format!("cannot delete topic {name}");
+        let request = admin::topics::delete([name], TIMEOUT_MS);
+        self.call(To::Target(Target::Controller), request, &about, |response| {
+            response.responses.into_iter().next().map(|result| (result.error_code, result.error_message, ()))
         })
         .await
     }
 
     /// Raises a topic's number of partitions. Keys then go to other partitions than before.
     pub async fn grow_topic(&mut self, name: &str, partitions: i32) -> Result<(), Error> {
-        let topics = vec![CreatePartitionsTopic { name: name.to_owned(), count: partitions, assignments: None }];
-        let (request, about) = (
-            CreatePartitionsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false },
-            format!("cannot grow topic {name}"),
-        );
-        self.call(To::Target(Target::Controller), request, &about, |it| {
-            it.results.into_iter().next().map(|it| (it.error_code, it.error_message, ()))
+        let about = format!("cannot grow topic {name}");
+        let request = admin::topics::grow([(name, partitions)], TIMEOUT_MS);
+        self.call(To::Target(Target::Controller), request, &about, |response| {
+            response.results.into_iter().next().map(|result| (result.error_code, result.error_message, ()))
         })
         .await
     }
@@ -121,80 +106,61 @@ impl Admin {
 
     /// A topic's configuration, with the defaults.
     pub async fn topic_config(&mut self, name: &str) -> Result<BTreeMap<String, String>, Error> {
-        let resource = DescribeConfigsResource {
-            resource_type: TOPIC_RESOURCE,
-            resource_name: name.to_owned(),
-            configuration_keys: None,
-        };
-        let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-        let configs = self.call(To::Target(Target::Any), request, name, |it| {
-            it.results.into_iter().next().map(|it| (it.error_code, it.error_message, it.configs))
+        let request = admin::configs::describe([Resource::Topic(name)], None);
+        let configs = self.call(To::Target(Target::Any), request, name, |response| {
+            response.results.into_iter().next().map(|result| (result.error_code, result.error_message, result.configs))
         });
         Ok(configs.await?.into_iter().filter_map(|config| Some((config.name, config.value?))).collect())
     }
 
     /// Sets a key of a topic, or with `None` returns it to its default.
     pub async fn set_topic_config(&mut self, name: &str, key: &str, value: Option<&str>) -> Result<(), Error> {
-        let configs = vec![AlterableConfig {
-            name: key.to_owned(),
-            config_operation: i8::from(value.is_none()),
-            value: value.map(str::to_owned),
-        }];
-        let resources =
-            vec![AlterConfigsResource { resource_type: TOPIC_RESOURCE, resource_name: name.to_owned(), configs }];
-        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-        self.call(To::Target(Target::Any), request, name, |it| {
-            it.responses.into_iter().next().map(|it| (it.error_code, it.error_message, ()))
+        let alteration = Resource::Topic(name).alteration([(key, value.map(str::to_owned))]);
+        let request = admin::configs::alter(vec![alteration]);
+        self.call(To::Target(Target::Any), request, name, |response| {
+            response.responses.into_iter().next().map(|result| (result.error_code, result.error_message, ()))
         })
         .await
     }
 
     /// The offset after a partition's last record.
     pub async fn end_offset(&mut self, topic: &str, partition: i32) -> Result<i64, Error> {
-        let partitions = vec![ListOffsetsPartition { partition_index: partition, timestamp: -1, ..Default::default() }];
-        let request = ListOffsetsRequest {
-            replica_id: -1,
-            topics: vec![ListOffsetsTopic { name: topic.to_owned(), partitions }],
-            ..Default::default()
-        };
+        let partitions = vec![admin::offsets::at(partition, admin::offsets::LATEST)];
+        let request = admin::offsets::list([(topic, partitions)], Isolation::ReadUncommitted);
         let leader = To::Target(Target::Leader(TopicPartition::new(topic, PartitionIndex(partition))));
-        self.call(leader, request, topic, |it| {
-            it.topics.into_iter().flat_map(|it| it.partitions).next().map(|it| (it.error_code, None, it.offset))
+        self.call(leader, request, topic, |response| {
+            admin::offsets::rows(&response).next().map(|(_, row)| (row.error_code, None, row.offset))
         })
         .await
     }
 
     /// A group's committed offsets, by topic and partition.
     pub async fn group_offsets(&mut self, group: &str) -> Result<BTreeMap<(String, i32), i64>, Error> {
-        let groups = vec![OffsetFetchRequestGroup { group_id: group.to_owned(), topics: None, ..Default::default() }];
-        let request = OffsetFetchRequest { groups, ..Default::default() };
+        let request = admin::group_offsets::fetch_all(group);
         let topics = self
-            .call(To::Coordinator(group), request, group, |it| {
-                it.groups.into_iter().next().map(|it| (it.error_code, None, it.topics))
+            .call(To::Coordinator(group), request, group, |response| {
+                response.groups.into_iter().next().map(|result| (result.error_code, None, result.topics))
             })
             .await?;
-        let names: BTreeMap<_, _> =
-            self.metadata().await?.topics.into_iter().filter_map(|it| Some((it.topic_id, it.name?))).collect();
-        let mut offsets = BTreeMap::new();
-        for topic in &topics {
-            let name = if topic.name.is_empty() { names.get(&topic.topic_id) } else { Some(&topic.name) };
-            let rows = topic.partitions.iter().filter(|row| row.committed_offset >= 0);
-            offsets.extend(rows.filter_map(|row| Some(((name?.clone(), row.partition_index), row.committed_offset))));
-        }
-        Ok(offsets)
+
+        let names = admin::topics::names_by_id(&self.metadata().await?.topics);
+        let rows = admin::group_offsets::rows(&topics, &names).filter(|(_, row)| row.committed_offset >= 0);
+        Ok(rows.map(|(topic, row)| ((topic.to_owned(), row.partition_index), row.committed_offset)).collect())
     }
 
     /// Deletes a group that has no members, with its offsets.
     pub async fn delete_group(&mut self, group: &str) -> Result<(), Error> {
-        let (request, about) =
-            (DeleteGroupsRequest { groups_names: vec![group.to_owned()] }, format!("cannot delete group {group}"));
-        self.call(To::Coordinator(group), request, &about, |it| it.results.first().map(|it| (it.error_code, None, ())))
-            .await
+        let about = format!("cannot delete group {group}");
+        let request = admin::groups::delete(group);
+        self.call(To::Coordinator(group), request, &about, |response| {
+            response.results.first().map(|result| (result.error_code, None, ()))
+        })
+        .await
     }
 
     async fn metadata(&mut self) -> Result<MetadataResponse, Error> {
-        let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
-        self.call(To::Target(Target::Any), request, "metadata", |it| Some((0, None, it))).await
+        let request = admin::topics::describe_all();
+        self.call(To::Target(Target::Any), request, "metadata", |response| Some((0, None, response))).await
     }
 
     /// `pick` takes the error code, the error message and the result from a response.
@@ -211,6 +177,7 @@ impl Admin {
                 Some(target) => self.session.call(target, request.clone()).await.map(&pick),
                 None => Ok(None),
             };
+
             let error = match response {
                 Ok(Some((0, _, result))) => return Ok(result),
                 Ok(Some((code, message, _))) => {
@@ -228,6 +195,7 @@ impl Admin {
                 Err(error @ SessionError::Call(_)) => error.into(),
                 Err(error) => return Err(error.into()),
             };
+
             if Instant::now() >= deadline {
                 return Err(error);
             }
@@ -241,16 +209,19 @@ impl Admin {
             To::Target(target) => return Ok(Some(target.clone())),
             To::Coordinator(group) => *group,
         };
-        let request = FindCoordinatorRequest { coordinator_keys: vec![group.to_owned()], ..Default::default() };
-        let Some(found) = self.session.call(Target::Any, request).await?.coordinators.pop() else { return Ok(None) };
-        match ErrorCode::try_from(found.error_code).unwrap_or(ErrorCode::UnknownServerError) {
-            ErrorCode::None => Ok(Some(Target::Broker(BrokerId(found.node_id)))),
-            code if code.retriable() => Ok(None),
-            code => Err(Error::rejected(code, group, found.error_message.as_deref())),
+
+        let response = self.session.call(Target::Any, admin::coordinators::of_group(group)).await?;
+        match admin::coordinators::found(response) {
+            Ok(broker) => Ok(Some(Target::Broker(broker))),
+            Err(FindError::Rejected(code, message)) if !code.retriable() => {
+                Err(Error::rejected(code, group, message.as_deref()))
+            }
+            Err(_) => Ok(None),
         }
     }
 }
 
+/// Where a request goes.
 enum To<'a> {
     Target(Target),
     Coordinator(&'a str),

@@ -4,8 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use highwater_client_machine::{ClientConfig, Completion, Event, Target};
-use highwater_wire::leave_group::{LeaveGroupRequest, MemberIdentity};
+use highwater_client_machine::{ClientConfig, Completion, Event, Target, admin};
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
@@ -148,8 +147,7 @@ impl Driver {
     fn leave_at_shutdown(&self) -> Option<()> {
         let identity = self.session.client.group_offsets()?;
         let coordinator = Target::Broker(self.session.client.coordinator()?);
-        let members = vec![MemberIdentity { member_id: identity.member_id, ..Default::default() }];
-        let request = LeaveGroupRequest { group_id: identity.group, members, ..Default::default() };
+        let request = admin::groups::leave(&identity.group, &identity.member_id);
 
         let config = ClientConfig { seed: random_seed().ok()?, ..self.config.clone() };
         let connector = self.connector.clone();
