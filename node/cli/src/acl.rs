@@ -3,15 +3,15 @@
 use std::net::IpAddr;
 
 use clap::Subcommand;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_security::Principal;
 use highwater_security::acl::{
     AclFilter, NameMatch, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
 };
 use highwater_terminal::table::{Table, print_line};
+use highwater_wire::ExplainAccessRequest;
 use highwater_wire::create_acls::AclCreation;
 use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsMatchingAcl};
-use highwater_wire::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, ExplainAccessRequest};
 use serde_json::json;
 
 use super::error::{CliError, check};
@@ -138,13 +138,7 @@ pub async fn run(command: Command) -> Result<(), CliError> {
             let [resource] = resources.named()[..] else {
                 return Err(usage("specify exactly one resource, such as --topic NAME"));
             };
-            let request = ExplainAccessRequest {
-                principal,
-                host: host.to_string(),
-                operation: operation.code(),
-                resource_type: resource.kind.code(),
-                resource_name: resource.name.to_owned(),
-            };
+            let request = admin::acls::explain(&principal, &host.to_string(), operation, resource.kind, resource.name);
             why(&client, request).await
         }
     }
@@ -176,22 +170,15 @@ async fn create(
             ..rule.clone()
         })
     });
-    let response = options.session().call(Target::Any, CreateAclsRequest { creations: creations.collect() }).await?;
+    let response = options.session().call(Target::Any, admin::acls::create(creations.collect())).await?;
     response.results.iter().try_for_each(|result| check("create the ACL", result.error_code, &result.error_message))
 }
 
 async fn list(filter: &Filter) -> Result<(), CliError> {
-    let (mut session, mut rules) = (filter.client.session(), Vec::new());
+    let mut session = filter.client.session();
+    let mut rules = Vec::new();
     for wanted in filter.on_wire(NameMatch::Covering) {
-        let request = DescribeAclsRequest {
-            resource_type_filter: wanted.resource_type_filter,
-            resource_name_filter: wanted.resource_name_filter,
-            pattern_type_filter: wanted.pattern_type_filter,
-            principal_filter: wanted.principal_filter,
-            host_filter: wanted.host_filter,
-            operation: wanted.operation,
-            permission_type: wanted.permission_type,
-        };
+        let request = admin::acls::describe(wanted);
         let response = session.call(Target::Any, request).await?;
         check("list the ACLs", response.error_code, &response.error_message)?;
         for resource in response.resources {
@@ -218,7 +205,7 @@ async fn delete(filter: &Filter, pattern_type: PatternType) -> Result<(), CliErr
         [] if pattern_type == PatternType::Literal => NameMatch::Equal,
         _ => NameMatch::EqualAs(pattern_type),
     };
-    let request = DeleteAclsRequest { filters: filter.on_wire(name_match) };
+    let request = admin::acls::delete(filter.on_wire(name_match));
     let results = filter.client.session().call(Target::Any, request).await?.filter_results;
     results.iter().try_for_each(|result| check("delete the ACLs", result.error_code, &result.error_message))?;
     let rules: Vec<_> = results.into_iter().flat_map(|result| result.matching_acls).collect();

@@ -5,9 +5,8 @@ use std::time::Duration;
 use clap::Subcommand;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_terminal::table::print_line;
-use highwater_wire::metadata::MetadataRequest;
 use highwater_wire::{DrainBrokerRequest, RevokeNodeRequest, UnregisterBrokerRequest};
 use serde::Serialize;
 
@@ -98,7 +97,7 @@ async fn drain(options: &ClientOptions, broker: i32, undo: bool, no_wait: bool) 
 }
 
 async fn count_remaining(session: &mut Session, broker: i32) -> Result<Remaining, CliError> {
-    let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
+    let request = admin::topics::describe_all();
     let metadata = session.call(Target::Any, request).await?;
     let mut remaining = Remaining { broker, replicas: 0, leaders: 0, stuck: 0 };
     let others = metadata.brokers.iter().filter(|other| other.node_id != broker).count();
@@ -143,10 +142,11 @@ async fn forget(options: &ClientOptions, broker: i32) -> Result<(), CliError> {
 /// Asks through another broker, since the revoked one loses its connection to the controller before it can respond.
 async fn revoke(options: &ClientOptions, node_id: i32) -> Result<(), CliError> {
     let mut session = options.session();
-    let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+    let request = admin::cluster::metadata();
     let brokers = session.call(Target::Any, request).await?.brokers;
     let other = brokers.iter().find(|other| other.node_id != node_id);
     let target = other.map_or(Target::Any, |other| Target::Broker(BrokerId(other.node_id)));
-    let (what, request) = (format!("revoke node {node_id}"), RevokeNodeRequest { node_id });
+    let what = format!("revoke node {node_id}");
+    let request = RevokeNodeRequest { node_id };
     quorum::decide(&mut session, target, &what, request, |response| (response.error_code, response.error_message)).await
 }

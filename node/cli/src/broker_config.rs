@@ -2,12 +2,13 @@
 
 use clap::Subcommand;
 use highwater_client_machine::Target;
+use highwater_client_machine::admin::configs::Resource;
 use highwater_terminal::table::{Table, print_line};
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 use serde::Serialize;
 
 use crate::admin::{Admin, Broker};
-use crate::configs::{self, ChangedRow, Changes, Resource};
+use crate::configs::{self, ChangedRow, Changes};
 use crate::error::CliError;
 use crate::json;
 use crate::options::{ClientOptions, usage};

@@ -1,38 +1,19 @@
 //! Reads and changes the configuration overrides of topics, groups and brokers.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use clap::Args;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_client_machine::Target;
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::{Target, admin};
 use highwater_terminal::table::print_line;
 use highwater_wire::ErrorCode;
-use highwater_wire::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-};
-use highwater_wire::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
+use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 use serde::Serialize;
 
 use super::error::{CliError, error_of};
 use super::options::parse_pair;
-
-const SET: i8 = 0;
-const DELETE: i8 = 1;
-
-/// What has a configuration of its own.
-#[derive(Clone, Copy, Debug)]
-pub enum Resource<'a> {
-    /// A topic, by its name.
-    Topic(&'a str),
-    /// A group, by its id.
-    Group(&'a str),
-    /// A broker, or with `None` the dynamic default of all brokers.
-    Broker(Option<i32>),
-}
 
 /// Configuration overrides; a sensitive value is `None`.
 pub type Configured = BTreeMap<String, Option<String>>;
@@ -55,64 +36,6 @@ pub struct ChangedRow<'a> {
     config_deleted: &'a [String],
 }
 
-impl Resource<'_> {
-    /// The part of a request that sets keys, and deletes those without a value.
-    pub fn alteration<'k>(self, changes: impl IntoIterator<Item = (&'k str, Option<String>)>) -> AlterConfigsResource {
-        let config = |(name, value): (&str, Option<String>)| AlterableConfig {
-            name: name.to_owned(),
-            config_operation: if value.is_some() { SET } else { DELETE },
-            value,
-        };
-        let configs = changes.into_iter().map(config).collect();
-        AlterConfigsResource { resource_type: self.code(), resource_name: self.name(), configs }
-    }
-
-    /// Its code in requests.
-    pub fn code(self) -> i8 {
-        match self {
-            Self::Topic(_) => 2,
-            Self::Group(_) => 32,
-            Self::Broker(_) => 4,
-        }
-    }
-
-    /// The config source that marks a value as an override on this resource.
-    fn source(self) -> i8 {
-        match self {
-            Self::Topic(_) => 1,
-            Self::Group(_) => 8,
-            Self::Broker(Some(_)) => 2,
-            Self::Broker(None) => 3,
-        }
-    }
-
-    fn name(self) -> String {
-        match self {
-            Self::Topic(name) | Self::Group(name) => name.to_owned(),
-            Self::Broker(id) => id.map(|id| id.to_string()).unwrap_or_default(),
-        }
-    }
-
-    /// The broker that must get the requests about it, if it matters.
-    fn owner(self) -> Option<Target> {
-        match self {
-            Self::Broker(id) => id.map(|id| Target::Broker(BrokerId(id))),
-            Self::Topic(_) | Self::Group(_) => None,
-        }
-    }
-}
-
-impl fmt::Display for Resource<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Topic(name) => write!(f, "topic {name}"),
-            Self::Group(id) => write!(f, "group {id}"),
-            Self::Broker(Some(id)) => write!(f, "broker {id}"),
-            Self::Broker(None) => write!(f, "the default of all brokers"),
-        }
-    }
-}
-
 impl Changes {
     /// Whether there is nothing to change.
     pub fn is_empty(&self) -> bool {
@@ -121,7 +44,7 @@ impl Changes {
 
     /// Changes the configuration of a resource.
     pub async fn apply(&self, session: &mut Session, resource: Resource<'_>) -> Result<(), CliError> {
-        self.apply_through(session, resource.owner().unwrap_or(Target::Controller), resource).await
+        self.apply_through(session, owner(resource).unwrap_or(Target::Controller), resource).await
     }
 
     /// As [`apply`](Self::apply), with a request to `target`.
@@ -133,7 +56,7 @@ impl Changes {
     ) -> Result<(), CliError> {
         let set = self.config.iter().map(|(name, value)| (name.as_str(), Some(value.clone())));
         let altered = resource.alteration(set.chain(self.delete_config.iter().map(|name| (name.as_str(), None))));
-        let request = IncrementalAlterConfigsRequest { resources: vec![altered], validate_only: false };
+        let request = admin::configs::alter(vec![altered]);
         let response = session.call(target, request).await?;
         for result in &response.responses {
             if let Some(code) = error_of(result.error_code) {
@@ -164,13 +87,8 @@ pub async fn describe(
     session: &mut Session,
     resource: Resource<'_>,
 ) -> Result<Vec<DescribeConfigsResourceResult>, CliError> {
-    let described = DescribeConfigsResource {
-        resource_type: resource.code(),
-        resource_name: resource.name(),
-        configuration_keys: None,
-    };
-    let request = DescribeConfigsRequest { resources: vec![described], ..Default::default() };
-    let response = session.call(resource.owner().unwrap_or(Target::Any), request).await?;
+    let request = admin::configs::describe([resource], None);
+    let response = session.call(owner(resource).unwrap_or(Target::Any), request).await?;
     let mut rows = Vec::new();
     for result in response.results {
         match (error_of(result.error_code), resource) {
@@ -193,4 +111,10 @@ pub fn print(config: &Configured) -> Result<(), CliError> {
         print_line(&format!("  {key}={}", value.as_deref().unwrap_or("(hidden)")))?;
     }
     Ok(())
+}
+
+/// The broker that must get the requests about a resource, if it matters.
+fn owner(resource: Resource<'_>) -> Option<Target> {
+    let Resource::Broker(Some(id)) = resource else { return None };
+    Some(Target::Broker(BrokerId(id)))
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, RequestMessage};
 
 use super::error::{CliError, error_of};
@@ -15,7 +15,7 @@ pub const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// The broker that coordinates a group or a transactional id, once there is one.
 pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, key: &str) -> Result<Target, CliError> {
-    let request = FindCoordinatorRequest { key_type, coordinator_keys: vec![key.to_owned()], ..Default::default() };
+    let request = admin::coordinators::find(key_type, key);
     let response = call_with_retries(session, options, Target::Any, request, |response| {
         response.coordinators.first().map(|row| row.error_code)
     })

@@ -5,16 +5,16 @@ use std::path::PathBuf;
 
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::Session;
-use highwater_client_machine::{Isolation, Position, Target, TopicPartition};
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
+use highwater_client_machine::{Isolation, Position, Target, TopicPartition, admin};
 use highwater_terminal::table::Table;
-use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::{by_topic, topics_of};
+use crate::admin::topics_of;
 use crate::consume::parse_position;
 use crate::error::{CliError, check};
-use crate::offsets::{EARLIEST, LATEST, required_offsets};
+use crate::offsets::required_offsets;
 use crate::options::{ClientOptions, usage};
 use crate::topic::{metadata, select_partitions};
 use crate::{json, partition_file};
@@ -166,10 +166,10 @@ async fn delete(
     deletions: Vec<Deletion>,
     done: &mut Vec<Deletion>,
 ) -> Result<(), CliError> {
-    let row = |it: &Deletion| DeleteRecordsPartition { partition_index: it.partition.index.0, offset: it.start_after };
-    let topics = by_topic(deletions.iter().map(|it| (&it.partition, row(it))));
-    let topics = topics.map(|(name, partitions)| DeleteRecordsTopic { name, partitions }).collect();
-    let response = session.call(Target::Broker(BrokerId(leader)), DeleteRecordsRequest { topics, timeout_ms }).await?;
+    let log_starts = deletions.iter().map(|deletion| (&deletion.partition, deletion.start_after));
+    let request = admin::partitions::delete_records(log_starts, timeout_ms);
+    let response = session.call(Target::Broker(BrokerId(leader)), request).await?;
+
     let mut pending: BTreeMap<_, _> = deletions.into_iter().map(|it| (it.partition.clone(), it)).collect();
     let mut outcome = Ok(());
     for topic in &response.topics {

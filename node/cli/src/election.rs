@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use highwater_base::ids::PartitionIndex;
-use highwater_client_machine::{Target, TopicPartition};
+use highwater_client_machine::{Target, TopicPartition, admin};
 use highwater_terminal::table::{counted, print_line};
 use highwater_wire::ErrorCode;
 use highwater_wire::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use serde::Serialize;
 
-use crate::admin::{Admin, by_topic};
+use crate::admin::Admin;
 use crate::error::{CliError, check, error_of, explain};
 use crate::json;
 use crate::options::ClientOptions;
@@ -92,7 +92,7 @@ pub async fn elect(
     partitions: Option<&BTreeSet<TopicPartition>>,
 ) -> Result<Vec<(TopicPartition, Option<ErrorCode>)>, CliError> {
     let topic_partitions = partitions.map(|partitions| {
-        let topics = by_topic(partitions.iter().map(|partition| (partition, partition.index.0)));
+        let topics = admin::by_topic(partitions.iter().map(|partition| (partition, partition.index.0))).into_iter();
         topics.map(|(topic, partitions)| TopicPartitions { topic, partitions }).collect()
     });
     let request =

@@ -3,6 +3,7 @@
 use std::io;
 
 use highwater_client::{HUNG_UP, SessionError};
+pub use highwater_client_machine::admin::error_of;
 use highwater_client_machine::{CallError, ConsumeError, MemberError, ProduceError, ProduceErrorReason};
 use highwater_program::exit::Exit;
 use highwater_wire::ErrorCode;
@@ -124,11 +125,6 @@ impl From<SessionError> for CliError {
             error => Self::Failed(error.to_string()),
         }
     }
-}
-
-/// The error that a wire code stands for; `None` for success.
-pub fn error_of(code: i16) -> Option<ErrorCode> {
-    (code != 0).then(|| ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError))
 }
 
 /// Fails if the broker rejected `what`.

@@ -4,17 +4,11 @@ use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_client_machine::{Isolation, Target};
+use highwater_client_machine::{Isolation, Target, admin};
 use highwater_metadata::lag::RECORDS_END;
-use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use highwater_wire::metadata::MetadataResponsePartition;
 
 use crate::error::CliError;
-
-/// The timestamp that stands for the first offset that can be read.
-pub const EARLIEST: i64 = -2;
-/// The timestamp that stands for the offset after the last record that can be read.
-pub const LATEST: i64 = -1;
 
 /// Resolves a timestamp to an offset in each partition whose leader responds without an error.
 pub async fn offsets(
@@ -50,19 +44,15 @@ async fn isolated_offsets(
     timestamp: i64,
     isolation: Isolation,
 ) -> Result<BTreeMap<i32, i64>, CliError> {
-    let isolation_level = i8::from(isolation == Isolation::ReadCommitted);
-    let mut leaders: BTreeMap<i32, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for partition in partitions.iter().filter(|partition| partition.leader_id >= 0) {
-        let asked =
-            ListOffsetsPartition { partition_index: partition.partition_index, timestamp, ..Default::default() };
-        leaders.entry(partition.leader_id).or_default().push(asked);
-    }
+    let led = partitions.iter().filter(|partition| partition.leader_id >= 0);
+    let queries = led.map(|partition| {
+        (BrokerId(partition.leader_id), topic, admin::offsets::at(partition.partition_index, timestamp))
+    });
+
     let mut found = BTreeMap::new();
-    for (leader, partitions) in leaders {
-        let topics = vec![ListOffsetsTopic { name: topic.to_owned(), partitions }];
-        let request = ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
-        let response = session.call(Target::Broker(BrokerId(leader)), request).await?;
-        let rows = response.topics.iter().flat_map(|topic| &topic.partitions);
+    for (leader, request) in admin::offsets::list_by_leader(queries, isolation) {
+        let response = session.call(Target::Broker(leader), request).await?;
+        let rows = admin::offsets::rows(&response).map(|(_, row)| row);
         let rows = rows.filter(|row| timestamp != RECORDS_END || row.timestamp == RECORDS_END);
         found.extend(rows.filter(|row| row.error_code == 0).map(|row| (row.partition_index, row.offset)));
     }

@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use highwater_client::{Session, SessionError};
+use highwater_client_machine::admin::cluster::describe_quorum;
 use highwater_client_machine::{CallError, Target};
-use highwater_metadata::METADATA_TOPIC;
 use highwater_terminal::table::Table;
 use highwater_wire::add_raft_voter::{self, AddRaftVoterRequest};
-use highwater_wire::describe_quorum::{
-    DescribeQuorumRequest, DescribeQuorumResponse, PartitionRequest, ReplicaState, TopicRequest,
-};
+use highwater_wire::describe_quorum::{DescribeQuorumResponse, ReplicaState};
 use highwater_wire::{AnyRequest, ErrorCode, RemoveRaftVoterRequest, RequestMessage, Uuid};
 use serde::Serialize;
 
@@ -174,7 +172,7 @@ pub(crate) async fn voter_count(session: &mut Session) -> Result<usize, CliError
 
 /// Whether the active controller responds promptly. Without one, no broker is fenced and the dead ones look alive.
 pub(crate) async fn controller_responds(session: &mut Session) -> bool {
-    match tokio::time::timeout(PROBE_TIMEOUT, session.call(Target::Any, describe_request())).await {
+    match tokio::time::timeout(PROBE_TIMEOUT, session.call(Target::Any, describe_quorum())).await {
         Ok(Ok(response)) => {
             !matches!(error_of(response.error_code), Some(ErrorCode::NotController | ErrorCode::RequestTimedOut))
         }
@@ -184,17 +182,8 @@ pub(crate) async fn controller_responds(session: &mut Session) -> bool {
     }
 }
 
-/// The request that describes the metadata quorum.
-pub(crate) fn describe_request() -> DescribeQuorumRequest {
-    let topic = TopicRequest {
-        topic_name: METADATA_TOPIC.to_owned(),
-        partitions: vec![PartitionRequest { partition_index: 0 }],
-    };
-    DescribeQuorumRequest { topics: vec![topic] }
-}
-
 async fn describe(session: &mut Session) -> Result<DescribeQuorumResponse, CliError> {
-    let described = session.call(Target::Any, describe_request()).await?;
+    let described = session.call(Target::Any, describe_quorum()).await?;
     check("describe the quorum", described.error_code, described.error_message.as_deref())?;
     Ok(described)
 }

@@ -1,12 +1,10 @@
 //! `quota set|list|delete`.
 
 use clap::Subcommand;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_metadata::quota::{Entity, QuotaKind};
 use highwater_terminal::table::Table;
-use highwater_wire::alter_client_quotas::{OpData, QuotaChange};
-use highwater_wire::describe_client_quotas::EntityData;
-use highwater_wire::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+use highwater_wire::alter_client_quotas::OpData;
 use serde_json::json;
 
 use super::error::{CliError, check};
@@ -88,16 +86,16 @@ pub async fn run(command: Command) -> Result<(), CliError> {
 async fn alter(options: &ClientOptions, target: QuotaEntity, ops: Vec<OpData>) -> Result<(), CliError> {
     let parts = [(Entity::USER, target.user), (Entity::CLIENT_ID, target.client_id), (Entity::ADDRESS, target.ip)];
     let entity = parts.into_iter().filter_map(|(kind, name)| {
-        Some(EntityData { entity_type: kind.to_owned(), entity_name: Some(name?).filter(|name| name != DEFAULT) })
+        let name = name?;
+        Some((kind.to_owned(), (name != DEFAULT).then_some(name)))
     });
-    let request =
-        AlterClientQuotasRequest { entries: vec![QuotaChange { entity: entity.collect(), ops }], validate_only: false };
+    let request = admin::quotas::alter(entity, ops);
     let response = options.session().call(Target::Any, request).await?;
     response.entries.iter().try_for_each(|entry| check("change the quotas", entry.error_code, &entry.error_message))
 }
 
 async fn list(options: &ClientOptions) -> Result<(), CliError> {
-    let response = options.session().call(Target::Any, DescribeClientQuotasRequest::default()).await?;
+    let response = options.session().call(Target::Any, admin::quotas::list()).await?;
     check("list the quotas", response.error_code, &response.error_message)?;
     let mut table = Table::new(&["USER", "CLIENT-ID", "IP", "QUOTA", "RATE"]);
     for entry in response.entries.iter().flatten() {

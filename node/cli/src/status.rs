@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use highwater_client::keys::parse_address;
 use highwater_client::{Session, SessionError};
-use highwater_client_machine::{Address, CallError, ClientConfig, Target};
+use highwater_client_machine::{Address, CallError, ClientConfig, Target, admin};
 use highwater_client_options::PropertiesOption;
 use highwater_program::exit::Exit;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_cluster::DescribeClusterBroker;
-use highwater_wire::metadata::{MetadataRequest, MetadataResponse};
+use highwater_wire::metadata::MetadataResponse;
 use serde_json::{Value, json};
 
 use crate::admin::describe_cluster;
@@ -120,7 +120,7 @@ fn as_json(bootstrap: &str, Ready { metadata: response, down, controller_respond
 async fn ask(args: &StatusArgs, config: &ClientConfig) -> Result<Ready, NotReady> {
     let bootstrap = shown(config);
     let mut session = Session::with_connector(config, args.properties.connector());
-    let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+    let request = admin::cluster::metadata();
     let response = session.call(Target::Any, request).await.map_err(|error| match error {
         SessionError::NoBroker(reason) | SessionError::Refused(reason) => NotReady::Unreachable(reason),
         SessionError::Call(CallError::NotSent(reason) | CallError::Unanswered(reason)) => {

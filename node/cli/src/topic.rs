@@ -5,20 +5,18 @@ use std::collections::BTreeSet;
 use clap::Subcommand;
 use highwater_base::ids::PartitionIndex;
 use highwater_client::Session;
-use highwater_client_machine::{Target, TopicPartition};
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
+use highwater_client_machine::{Target, TopicPartition, admin};
 use highwater_terminal::table::{Table, counted, list, print_line};
-use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
-use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use highwater_wire::metadata::{
-    MetadataRequest, MetadataRequestTopic, MetadataResponsePartition, MetadataResponseTopic,
-};
+use highwater_wire::create_topics::CreatableTopic;
+use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
-use super::configs::{self, ChangedRow, Changes, Configured, Resource, configured};
+use super::configs::{self, ChangedRow, Changes, Configured, configured};
 use super::error::{CliError, error_of};
-use super::offsets::{EARLIEST, LATEST, offsets};
+use super::offsets::offsets;
 use super::options::{ClientOptions, parse_pair, usage};
 use super::transaction::{OpenTransaction, open_transactions};
 use super::{delete_records, election, json};
@@ -99,18 +97,13 @@ pub enum Command {
 pub async fn run(command: Command) -> Result<(), CliError> {
     match command {
         Command::Create { topics, partitions, replication_factor, config, if_not_exists, dry_run, client } => {
-            let creatable = CreatableTopic {
-                num_partitions: partitions.unwrap_or(-1),
-                replication_factor: replication_factor.unwrap_or(-1),
-                configs: config
-                    .into_iter()
-                    .map(|(name, value)| CreatableTopicConfig { name, value: Some(value) })
-                    .collect(),
-                ..Default::default()
-            };
+            let partitions = partitions.unwrap_or(-1);
+            let replication_factor = replication_factor.unwrap_or(-1);
+
             let mut session = client.session();
             for name in topics {
-                let topic = CreatableTopic { name, ..creatable.clone() };
+                let configs = config.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+                let topic = admin::topics::new_topic(&name, partitions, replication_factor, configs);
                 create(&mut session, &client, topic, if_not_exists, dry_run).await?;
             }
             Ok(())
@@ -129,12 +122,7 @@ pub async fn metadata(
     session: &mut Session,
     names: Option<Vec<String>>,
 ) -> Result<Vec<MetadataResponseTopic>, CliError> {
-    let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
-    let request = MetadataRequest {
-        topics: names.map(|names| names.into_iter().map(topic).collect()),
-        allow_auto_topic_creation: false,
-        ..Default::default()
-    };
+    let request = names.map_or_else(admin::topics::describe_all, admin::topics::describe);
     let mut topics = session.call(Target::Any, request).await?.topics;
     for topic in &mut topics {
         topic.partitions.sort_by_key(|partition| partition.partition_index);
@@ -188,7 +176,8 @@ async fn create(
     dry_run: bool,
 ) -> Result<(), CliError> {
     let name = topic.name.clone();
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: options.timeout_ms(), validate_only: dry_run };
+    let mut request = admin::topics::create(vec![topic], options.timeout_ms());
+    request.validate_only = dry_run;
     let response = session.call(Target::Controller, request).await?;
     let result =
         response.topics.first().ok_or_else(|| CliError::Failed(format!("the broker's response omits topic {name}")))?;
@@ -377,8 +366,7 @@ async fn add_partitions(
     topic: &str,
     count: i32,
 ) -> Result<(), CliError> {
-    let topics = vec![CreatePartitionsTopic { name: topic.to_owned(), count, assignments: None }];
-    let request = CreatePartitionsRequest { topics, timeout_ms: options.timeout_ms(), validate_only: false };
+    let request = admin::topics::grow([(topic, count)], options.timeout_ms());
     let response = session.call(Target::Controller, request).await?;
     for result in &response.results {
         if let Some(code) = error_of(result.error_code) {
@@ -399,11 +387,7 @@ struct DeletedRow<'a> {
 }
 
 async fn delete(options: &ClientOptions, names: &[String], if_exists: bool) -> Result<(), CliError> {
-    let request = DeleteTopicsRequest {
-        topics: names.iter().map(|name| DeleteTopicState { name: Some(name.clone()), topic_id: Uuid::ZERO }).collect(),
-        topic_names: names.to_vec(),
-        timeout_ms: options.timeout_ms(),
-    };
+    let request = admin::topics::delete(names, options.timeout_ms());
     let response = options.session().call(Target::Controller, request).await?;
     let mut first_error = None;
     for result in &response.responses {

@@ -3,14 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_security::Secret;
-use highwater_security::sasl::{Credential, Hash, Mechanism, Nonces};
+use highwater_security::sasl::{Hash, Mechanism, Nonces};
 use highwater_terminal::table::{Table, print_line};
 use highwater_text::text_file;
-use highwater_wire::alter_user_scram_credentials::{ScramCredentialDeletion, ScramCredentialUpsertion};
-use highwater_wire::describe_user_scram_credentials::{DescribeUserScramCredentialsResult, UserName};
-use highwater_wire::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest, ErrorCode};
+use highwater_wire::describe_user_scram_credentials::DescribeUserScramCredentialsResult;
+use highwater_wire::{AlterUserScramCredentialsRequest, ErrorCode};
 use serde_json::json;
 
 use super::error::{CliError, check};
@@ -70,17 +69,8 @@ async fn create(options: &ClientOptions, name: &str, file: Option<&Path>, may_re
     if !may_replace && !users(options, Some(name)).await?.is_empty() {
         return Err(CliError::Failed(format!("user {name:?} already exists; use --replace to change the password")));
     }
-    let upsertions = Hash::ALL.map(|hash| {
-        let (salt, iterations) = (nonces.draw(), *Credential::ITERATIONS.start());
-        ScramCredentialUpsertion {
-            name: name.to_owned(),
-            mechanism: hash.code(),
-            iterations: iterations.cast_signed(),
-            salted_password: hash.salted(password.expose().as_bytes(), salt.as_bytes(), iterations).into(),
-            salt: salt.into(),
-        }
-    });
-    let request = AlterUserScramCredentialsRequest { upsertions: upsertions.into(), ..Default::default() };
+
+    let request = admin::users::set_password(name, &password, || nonces.draw().into_bytes());
     alter(options, &format!("create the user {name:?}"), request).await?;
     let drawn = file.is_none().then(|| password.expose());
     match (options.json, drawn) {
@@ -120,9 +110,7 @@ async fn list(options: &ClientOptions) -> Result<(), CliError> {
 async fn delete(options: &ClientOptions, name: &str) -> Result<(), CliError> {
     let missing = || CliError::NotFound(format!("there is no user {name:?}; see `highwater user list`"));
     let credentials = users(options, Some(name)).await?.pop().ok_or_else(missing)?.credential_infos;
-    let deletions =
-        credentials.iter().map(|it| ScramCredentialDeletion { name: name.to_owned(), mechanism: it.mechanism });
-    let request = AlterUserScramCredentialsRequest { deletions: deletions.collect(), ..Default::default() };
+    let request = admin::users::delete(name, credentials.iter().map(|credential| credential.mechanism));
     alter(options, &format!("delete the user {name:?}"), request).await
 }
 
@@ -131,8 +119,7 @@ async fn users(
     options: &ClientOptions,
     name: Option<&str>,
 ) -> Result<Vec<DescribeUserScramCredentialsResult>, CliError> {
-    let users = name.map(|name| vec![UserName { name: name.to_owned() }]);
-    let mut response = options.session().call(Target::Any, DescribeUserScramCredentialsRequest { users }).await?;
+    let mut response = options.session().call(Target::Any, admin::users::describe(name)).await?;
     check("describe the users", response.error_code, &response.error_message)?;
     response.results.retain(|user| user.error_code != ErrorCode::ResourceNotFound.code());
     Ok(response.results)

@@ -12,9 +12,7 @@ use highwater_client_machine::{CallError, Command, Completion, Target};
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 use tokio::time::{Instant, sleep};
 
-pub use self::state::{
-    Broker, Partition, Reassignment, Storage, by_topic, describe_cluster, partition_sizes, topics_of,
-};
+pub use self::state::{Broker, Partition, Reassignment, Storage, describe_cluster, partition_sizes, topics_of};
 use crate::error::{CliError, error_of};
 use crate::options::ClientOptions;
 

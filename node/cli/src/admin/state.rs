@@ -4,18 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::{Session, SessionError};
-use highwater_client_machine::{CallError, Target, TopicPartition};
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::{CallError, Target, TopicPartition, admin};
 use highwater_wire::ErrorCode;
-use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
-use highwater_wire::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-};
-use highwater_wire::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse};
-use highwater_wire::list_partition_reassignments::ListPartitionReassignmentsRequest;
-use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
+use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
+use highwater_wire::describe_configs::DescribeConfigsResourceResult;
+use highwater_wire::describe_log_dirs::DescribeLogDirsResponse;
 
 use super::Admin;
-use crate::configs::Resource;
 use crate::error::{CliError, check, error_of};
 
 /// Topics in one DescribeConfigs request.
@@ -82,7 +78,7 @@ impl Reassignment {
 impl Admin {
     /// The cluster's id and its registered brokers, by id.
     pub async fn cluster(&mut self) -> Result<(String, Vec<Broker>), CliError> {
-        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+        let request = admin::cluster::describe_with_fenced();
         let response = match self.call(Target::Any, request, |response| response.error_code).await {
             Err(SessionError::Call(CallError::Encode(_))) => describe_cluster(&mut self.session).await?,
             outcome => outcome?,
@@ -110,12 +106,7 @@ impl Admin {
         &mut self,
         topics: Option<Vec<String>>,
     ) -> Result<BTreeMap<TopicPartition, Partition>, CliError> {
-        let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
-        let request = MetadataRequest {
-            topics: topics.map(|names| names.into_iter().map(topic).collect()),
-            allow_auto_topic_creation: false,
-            ..Default::default()
-        };
+        let request = topics.map_or_else(admin::topics::describe_all, admin::topics::describe);
         let mut partitions = BTreeMap::new();
         for topic in self.call(Target::Any, request, |response| response.error_code).await?.topics {
             let name = topic.name.unwrap_or_default();
@@ -133,7 +124,7 @@ impl Admin {
 
     /// The reassignments in progress, by partition.
     pub async fn reassignments(&mut self) -> Result<Vec<Reassignment>, CliError> {
-        let request = ListPartitionReassignmentsRequest { timeout_ms: self.timeout_ms(), topics: None };
+        let request = admin::partitions::list_reassignments(None, self.timeout_ms());
         let response = self.call(Target::Any, request, |response| response.error_code).await?;
         check("list the reassignments", response.error_code, &response.error_message)?;
         let mut reassignments = Vec::new();
@@ -158,11 +149,9 @@ impl Admin {
         brokers: &[Broker],
         partitions: Option<&[&TopicPartition]>,
     ) -> Result<BTreeMap<i32, Result<Storage, String>>, CliError> {
-        let topics = partitions.map(|partitions| {
-            let topics = by_topic(partitions.iter().map(|partition| (*partition, partition.index.0)));
-            topics.map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions }).collect()
-        });
-        let request = DescribeLogDirsRequest { topics };
+        let topics = partitions
+            .map(|partitions| admin::by_topic(partitions.iter().map(|partition| (*partition, partition.index.0))));
+        let request = admin::cluster::describe_log_dirs(topics);
         let running = brokers.iter().filter(|broker| !broker.is_down);
         let requests: Vec<_> = running.map(|broker| (broker, request.clone())).collect();
         let mut storage = BTreeMap::new();
@@ -181,15 +170,10 @@ impl Admin {
         topics: &[String],
         keys: &[&str],
     ) -> Result<BTreeMap<String, Vec<DescribeConfigsResourceResult>>, CliError> {
-        let resource = |name: &String| DescribeConfigsResource {
-            resource_type: Resource::Topic(name).code(),
-            resource_name: name.clone(),
-            configuration_keys: Some(keys.iter().map(|key| (*key).to_owned()).collect()),
-        };
         let mut configs = BTreeMap::new();
         for topics in topics.chunks(DESCRIBED_TOPICS_MAX) {
-            let resources = topics.iter().map(resource).collect();
-            let request = DescribeConfigsRequest { resources, ..Default::default() };
+            let resources = topics.iter().map(|name| Resource::Topic(name));
+            let request = admin::configs::describe(resources, Some(keys));
             for result in self.call(Target::Any, request, |_| 0).await?.results {
                 if error_of(result.error_code) != Some(ErrorCode::UnknownTopicOrPartition) {
                     let what = format!("describe the configuration of topic {}", result.resource_name);
@@ -226,11 +210,9 @@ impl Storage {
 
 /// Describes the cluster with its fenced brokers, or without them if the broker predates KIP-1073.
 pub async fn describe_cluster(session: &mut Session) -> Result<DescribeClusterResponse, SessionError> {
-    let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+    let request = admin::cluster::describe_with_fenced();
     match session.call(Target::Any, request).await {
-        Err(SessionError::Call(CallError::Encode(_))) => {
-            session.call(Target::Any, DescribeClusterRequest::default()).await
-        }
+        Err(SessionError::Call(CallError::Encode(_))) => session.call(Target::Any, admin::cluster::describe()).await,
         outcome => outcome,
     }
 }
@@ -243,17 +225,6 @@ pub fn partition_sizes(storage: &BTreeMap<i32, Result<Storage, String>>) -> BTre
         *size = (*bytes).max(*size);
     }
     sizes
-}
-
-/// Rows about partitions, grouped by topic as requests carry them.
-pub fn by_topic<'a, T>(
-    rows: impl IntoIterator<Item = (&'a TopicPartition, T)>,
-) -> impl Iterator<Item = (String, Vec<T>)> {
-    let mut topics: BTreeMap<String, Vec<T>> = BTreeMap::new();
-    for (partition, row) in rows {
-        topics.entry(partition.topic.clone()).or_default().push(row);
-    }
-    topics.into_iter()
 }
 
 /// The distinct topics of some partitions.

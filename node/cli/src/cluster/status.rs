@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use highwater_client::Session;
-use highwater_client_machine::{ClientConfig, Target};
+use highwater_client_machine::{ClientConfig, Target, admin};
 use highwater_terminal::table::{Table, print_line};
-use highwater_wire::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use highwater_wire::describe_cluster::DescribeClusterResponse;
 use rustix::process::Pid;
 use serde::Serialize;
 
@@ -97,7 +97,7 @@ pub async fn voters(cluster: &LocalCluster, broker: usize) -> Option<usize> {
 }
 
 async fn ask(cluster: &LocalCluster, broker: usize) -> Option<DescribeClusterResponse> {
-    let response = session(cluster, broker).call(Target::Any, DescribeClusterRequest::default()).await.ok()?;
+    let response = session(cluster, broker).call(Target::Any, admin::cluster::describe()).await.ok()?;
     (response.error_code == 0).then_some(response)
 }
 

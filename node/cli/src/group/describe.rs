@@ -3,19 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::{Session, SessionError};
-use highwater_client_machine::{CallError, Target};
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::admin::offsets::LATEST;
+use highwater_client_machine::{CallError, Target, admin};
 use highwater_metadata::lag::{self, RECORDS_END};
 use highwater_terminal::table::{Table, counted, print_line};
-use highwater_wire::consumer_group_describe::{ConsumerGroupDescribeRequest, Member};
-use highwater_wire::describe_groups::{DescribeGroupsRequest, DescribedGroupMember, LastRebalance};
+use highwater_wire::consumer_group_describe::Member;
+use highwater_wire::describe_groups::{DescribedGroupMember, LastRebalance};
 use highwater_wire::{ConsumerProtocolAssignment, ErrorCode};
 use serde::Serialize;
 
 use super::{committed, find_coordinator, partitions_of, rejected};
-use crate::configs::{self, Configured, Resource, configured};
+use crate::configs::{self, Configured, configured};
 use crate::error::{CliError, error_of};
 use crate::json;
-use crate::offsets::{LATEST, offsets};
+use crate::offsets::offsets;
 use crate::options::ClientOptions;
 use crate::timestamp::format_timestamp;
 
@@ -93,7 +95,7 @@ struct PartitionRow {
 
 /// Tries the new protocol (KIP-848) first, and falls back to the classic one if the broker or the group requires it.
 async fn describe(session: &mut Session, coordinator: &Target, group: &str) -> Result<Described, CliError> {
-    let request = ConsumerGroupDescribeRequest { group_ids: vec![group.to_owned()], ..Default::default() };
+    let request = admin::groups::describe([group]);
     let described = match session.call(coordinator.clone(), request).await {
         Err(SessionError::Call(CallError::Unsupported(_))) => None,
         response => response?.groups.into_iter().next(),
@@ -119,7 +121,7 @@ async fn describe(session: &mut Session, coordinator: &Target, group: &str) -> R
 }
 
 async fn describe_classic(session: &mut Session, coordinator: &Target, group: &str) -> Result<Described, CliError> {
-    let request = DescribeGroupsRequest { groups: vec![group.to_owned()], ..Default::default() };
+    let request = admin::groups::describe_classic([group]);
     let row = session.call(coordinator.clone(), request).await?.groups.into_iter().next();
     let row = row.ok_or_else(|| CliError::Failed(format!("the broker's response omits group {group}")))?;
     let code = error_of(row.error_code);

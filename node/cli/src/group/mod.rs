@@ -9,18 +9,16 @@ use std::time::Duration;
 use clap::Subcommand;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_client_machine::Target;
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::{Target, admin};
 use highwater_terminal::table::{Table, print_line};
-use highwater_wire::delete_groups::DeleteGroupsRequest;
-use highwater_wire::describe_cluster::DescribeClusterRequest;
 use highwater_wire::find_coordinator::FindCoordinatorRequest;
-use highwater_wire::list_groups::ListGroupsRequest;
 use highwater_wire::metadata::MetadataResponsePartition;
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponsePartitions};
+use highwater_wire::offset_fetch::OffsetFetchResponsePartitions;
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
-use super::configs::{ChangedRow, Changes, Resource};
+use super::configs::{ChangedRow, Changes};
 use super::coordinator::{self, RETRY_AFTER};
 use super::error::{CliError, error_of};
 use super::json;
@@ -112,9 +110,10 @@ struct ListRow {
 async fn list(options: &ClientOptions, states: Vec<String>) -> Result<(), CliError> {
     let mut session = options.session();
     let mut rows = Vec::new();
-    let cluster = session.call(Target::Any, DescribeClusterRequest::default()).await?;
+    let cluster = session.call(Target::Any, admin::cluster::describe()).await?;
     for broker in cluster.brokers {
-        let request = ListGroupsRequest { states_filter: states.clone(), types_filter: Vec::new() };
+        let mut request = admin::groups::list();
+        request.states_filter = states.clone();
         let response = session.call(Target::Broker(BrokerId(broker.broker_id)), request).await?;
         if let Some(code) = error_of(response.error_code) {
             return Err(CliError::rejected("list groups", code, None));
@@ -169,7 +168,7 @@ async fn delete(options: &ClientOptions, groups: &[String], if_exists: bool) -> 
     let mut first_error = None;
     for group in groups {
         let coordinator = find_coordinator(&mut session, options, group).await?;
-        let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
+        let request = admin::groups::delete(group);
         let response = session.call(coordinator, request).await?;
         let deleted = match response.results.first().and_then(|result| error_of(result.error_code)) {
             None => true,
@@ -213,8 +212,7 @@ pub async fn commits(
 ) -> Result<BTreeMap<(String, i32), OffsetFetchResponsePartitions>, CliError> {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(options.timeout);
     let group_row = loop {
-        let asked = OffsetFetchRequestGroup { group_id: group.to_owned(), topics: None, ..Default::default() };
-        let request = OffsetFetchRequest { groups: vec![asked], ..OffsetFetchRequest::default() };
+        let request = admin::group_offsets::fetch_all(group);
         let response = session.call(coordinator.clone(), request).await?;
         let row = response.groups.into_iter().next();
         let row = row.ok_or_else(|| CliError::Failed(format!("the broker's response omits group {group}")))?;
@@ -226,22 +224,12 @@ pub async fn commits(
             Some(code) => return Err(rejected(&format!("read the offsets of group {group}"), code)),
         }
     };
-    let by_id = group_row.topics.iter().any(|topic| topic.name.is_empty());
-    let names = if by_id { topic_names(session).await? } else { BTreeMap::new() };
-    let mut offsets = BTreeMap::new();
-    for topic in group_row.topics {
-        let name = if topic.name.is_empty() { names.get(&topic.topic_id).cloned() } else { Some(topic.name) };
-        // A topic that is gone by now has no lag.
-        let Some(name) = name else { continue };
-        let known = topic.partitions.iter().filter(|row| row.error_code == 0 && row.committed_offset >= 0);
-        offsets.extend(known.map(|row| ((name.clone(), row.partition_index), row.clone())));
-    }
-    Ok(offsets)
-}
 
-async fn topic_names(session: &mut Session) -> Result<BTreeMap<Uuid, String>, CliError> {
-    let topics = metadata(session, None).await?;
-    Ok(topics.into_iter().filter_map(|topic| Some((topic.topic_id, topic.name?))).collect())
+    let by_id = group_row.topics.iter().any(|topic| topic.name.is_empty());
+    let names = if by_id { admin::topics::names_by_id(&metadata(session, None).await?) } else { BTreeMap::new() };
+    let rows = admin::group_offsets::rows(&group_row.topics, &names);
+    let committed = rows.filter(|(_, row)| row.error_code == 0 && row.committed_offset >= 0);
+    Ok(committed.map(|(topic, row)| ((topic.to_owned(), row.partition_index), row.clone())).collect())
 }
 
 /// The ids and partitions of those of the topics that exist, by name.

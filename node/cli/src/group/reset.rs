@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::Session;
-use highwater_client_machine::{Position, Target};
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
+use highwater_client_machine::{Position, Target, admin};
 use highwater_terminal::table::{Table, print_line};
-use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
 use super::{committed, find_coordinator, partitions_of, rejected};
 use crate::consume::parse_position;
-use crate::error::{CliError, error_of};
+use crate::error::CliError;
 use crate::json;
-use crate::offsets::{EARLIEST, LATEST, offsets};
+use crate::offsets::offsets;
 use crate::options::ClientOptions;
 
 /// A topic, or some of its partitions.
@@ -160,32 +160,21 @@ pub async fn commit(
     ids: &BTreeMap<String, Uuid>,
     targets: &Targets,
 ) -> Result<(), CliError> {
-    let topics = commit_topics(targets, ids);
-    let request = OffsetCommitRequest { group_id: group.to_owned(), topics, ..OffsetCommitRequest::default() };
+    let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for ((topic, index), offset) in targets {
+        topics.entry(topic).or_default().push(admin::group_offsets::offset(*index, *offset, None));
+    }
+    let topics = topics.into_iter().map(|(name, offsets)| {
+        let id = ids.get(name).copied().unwrap_or(Uuid::ZERO);
+        (name.to_owned(), id, offsets)
+    });
+
+    let request = admin::group_offsets::commit(group, topics);
     let response = session.call(coordinator.clone(), request).await?;
-    let mut rows = response.topics.iter().flat_map(|topic| &topic.partitions);
-    match rows.find_map(|row| error_of(row.error_code)) {
+    match admin::group_offsets::commit_errors(&response).next() {
         Some(code) => Err(rejected(&format!("reset the offsets of group {group}"), code)),
         None => Ok(()),
     }
-}
-
-/// The topics of an OffsetCommit request, with both name and id.
-fn commit_topics(targets: &Targets, ids: &BTreeMap<String, Uuid>) -> Vec<OffsetCommitRequestTopic> {
-    let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for ((topic, index), offset) in targets {
-        topics.entry(topic).or_default().push(OffsetCommitRequestPartition {
-            partition_index: *index,
-            committed_offset: *offset,
-            ..Default::default()
-        });
-    }
-    let topic = |(name, partitions): (&str, _)| OffsetCommitRequestTopic {
-        name: name.to_owned(),
-        topic_id: ids.get(name).copied().unwrap_or(Uuid::ZERO),
-        partitions,
-    };
-    topics.into_iter().map(topic).collect()
 }
 
 fn print(options: &ClientOptions, group: &str, rows: &[ResetRow], dry_run: bool) -> Result<(), CliError> {

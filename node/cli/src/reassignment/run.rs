@@ -5,18 +5,15 @@ use std::fmt::Display;
 use std::pin::Pin;
 use std::time::Duration;
 
-use highwater_client_machine::{Target, TopicPartition};
+use highwater_client_machine::{Target, TopicPartition, admin};
 use highwater_program::signals::Signals;
 use highwater_terminal::table::{counted, list, print_line};
 use highwater_wire::ErrorCode;
-use highwater_wire::alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
-};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::throttle::{self, Rate};
-use crate::admin::{Admin, Reassignment, by_topic, partition_sizes, topics_of};
+use crate::admin::{Admin, Reassignment, partition_sizes, topics_of};
 use crate::error::{CliError, check, error_of};
 use crate::json;
 use crate::size::format_size;
@@ -207,9 +204,7 @@ pub async fn alter<'a>(
     admin: &mut Admin,
     targets: impl Iterator<Item = (&'a TopicPartition, Option<Vec<i32>>)>,
 ) -> Result<(), CliError> {
-    let rows = targets.map(|(it, replicas)| (it, ReassignablePartition { partition_index: it.index.0, replicas }));
-    let topics = by_topic(rows).map(|(name, partitions)| ReassignableTopic { name, partitions }).collect();
-    let request = AlterPartitionReassignmentsRequest { timeout_ms: admin.timeout_ms(), topics, ..Default::default() };
+    let request = admin::partitions::reassign(targets, admin.timeout_ms());
     let response = admin.call(Target::Any, request, |response| response.error_code).await?;
     check("reassign partitions", response.error_code, &response.error_message)?;
     for topic in &response.responses {

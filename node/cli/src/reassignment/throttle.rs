@@ -9,12 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::PartitionIndex;
-use highwater_client_machine::{Target, TopicPartition};
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::{Target, TopicPartition, admin};
 use highwater_wire::ErrorCode;
-use highwater_wire::incremental_alter_configs::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
+use highwater_wire::incremental_alter_configs::IncrementalAlterConfigsResponse;
 
 use crate::admin::{Admin, Reassignment, topics_of};
-use crate::configs::{Resource, configured};
+use crate::configs::configured;
 use crate::error::{CliError, check, error_of};
 use crate::size::parse_size;
 
@@ -144,7 +145,7 @@ impl Entries {
             let listed = REPLICA_KEYS.into_iter().zip(sides).filter(|(_, side)| !side.is_wildcard);
             Resource::Topic(topic).alteration(listed.map(|(key, side)| (key, side.value())))
         });
-        let request = IncrementalAlterConfigsRequest { resources: resources.collect(), validate_only: false };
+        let request = admin::configs::alter(resources.collect());
         if request.resources.is_empty() {
             return Ok(());
         }
@@ -182,7 +183,7 @@ async fn set_rates(admin: &mut Admin, ids: &BTreeSet<i32>, rate: Rate) -> Result
     for broker in admin.brokers().await?.iter().filter(|broker| ids.contains(&broker.id)) {
         let rates = RATE_KEYS.map(|key| (key, rate.0.map(|rate| rate.to_string())));
         let resources = vec![Resource::Broker(Some(broker.id)).alteration(rates)];
-        let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+        let request = admin::configs::alter(resources);
         for result in admin.call(broker.config_target(), request, first_error).await?.responses {
             check(&format!("change the throttle of broker {}", broker.id), result.error_code, &result.error_message)?;
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client::Session;
+use highwater_client_machine::admin::offsets::LATEST;
 use highwater_client_machine::{Command, Completion, Isolation, Position, TopicPartition};
 use highwater_wire::Uuid;
 use serde::Deserialize;
@@ -14,7 +15,7 @@ use serde::de::IgnoredAny;
 
 use crate::error::CliError;
 use crate::group::reset::Targets;
-use crate::offsets::{LATEST, required_offsets};
+use crate::offsets::required_offsets;
 use crate::options::ClientOptions;
 use crate::topic::metadata;
 

@@ -11,11 +11,8 @@ use std::collections::BTreeMap;
 
 use clap::Subcommand;
 use highwater_client::Session;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_terminal::table::print_line;
-use highwater_wire::delete_groups::DeleteGroupsRequest;
-use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use highwater_wire::describe_groups::DescribeGroupsRequest;
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
@@ -89,7 +86,7 @@ impl Reset {
     /// Fails if the application is unknown or, unless this is a dry run, running. Returns whether its group exists.
     async fn require_stopped(&mut self) -> Result<bool, CliError> {
         let ResetArgs { application, client, dry_run, .. } = &self.args;
-        let request = DescribeGroupsRequest { groups: vec![application.clone()], ..Default::default() };
+        let request = admin::groups::describe_classic([application]);
         let response = call_with_retries(&mut self.session, client, self.coordinator.clone(), request, |response| {
             response.groups.first().map(|group| group.error_code)
         })
@@ -166,11 +163,7 @@ impl Reset {
             return Ok(());
         }
         if !self.args.dry_run {
-            let request = DeleteTopicsRequest {
-                topics: vec![DeleteTopicState { name: Some(topic.to_owned()), topic_id: Uuid::ZERO }],
-                topic_names: vec![topic.to_owned()],
-                timeout_ms: self.args.client.timeout_ms(),
-            };
+            let request = admin::topics::delete([topic], self.args.client.timeout_ms());
             for result in self.session.call(Target::Controller, request).await?.responses {
                 crate::error::check(&format!("delete topic {topic}"), result.error_code, &result.error_message)?;
             }
@@ -181,7 +174,7 @@ impl Reset {
     async fn delete_group(&mut self) -> Result<(), CliError> {
         let group = &self.args.application;
         if !self.args.dry_run {
-            let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
+            let request = admin::groups::delete(group);
             let response = self.session.call(self.coordinator.clone(), request).await?;
             let error = response.results.first().and_then(|result| error_of(result.error_code));
             if let Some(code) = error.filter(|code| *code != ErrorCode::GroupIdNotFound) {

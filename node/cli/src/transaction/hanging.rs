@@ -7,13 +7,12 @@ use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
 use highwater_client::{Session, SessionError};
-use highwater_client_machine::{CallError, Target};
+use highwater_client_machine::{CallError, Target, admin};
 use highwater_metadata::TRANSACTIONS_TOPIC;
 use highwater_terminal::table::{Table, counted, print_line};
-use highwater_wire::describe_producers::TopicRequest;
+use highwater_wire::WriteTxnMarkersRequest;
 use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
-use highwater_wire::{DescribeProducersRequest, ListTransactionsRequest, WriteTxnMarkersRequest};
 use serde::Serialize;
 
 use super::{described, listed, require};
@@ -81,8 +80,7 @@ pub async fn open_transactions(
     }
     let mut open = Vec::new();
     for (leader, partition_indexes) in leaders {
-        let request =
-            DescribeProducersRequest { topics: vec![TopicRequest { name: topic.to_owned(), partition_indexes }] };
+        let request = admin::transactions::describe_producers(topic, partition_indexes);
         let response = match session.call(Target::Broker(leader), request).await {
             // An older broker has no transactions.
             Err(SessionError::Call(CallError::Unsupported(_))) => continue,
@@ -148,7 +146,7 @@ async fn is_coordinated(
     options: &ClientOptions,
     open: &OpenTransaction,
 ) -> Result<bool, CliError> {
-    let request = ListTransactionsRequest { producer_id_filters: vec![open.producer_id], ..Default::default() };
+    let request = admin::transactions::list(Vec::new(), vec![open.producer_id]);
     let Some(row) = listed(session, options, request).await?.pop() else { return Ok(false) };
     let (_, state) = described(session, options, &row.transactional_id).await?;
     Ok(state.topics.iter().any(|topic| topic.topic == open.topic && topic.partitions.contains(&open.partition)))

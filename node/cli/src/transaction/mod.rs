@@ -7,13 +7,10 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_terminal::table::{self, Table, print_line};
 use highwater_wire::describe_transactions::TransactionState;
-use highwater_wire::{
-    DescribeClusterRequest, DescribeTransactionsRequest, ErrorCode, FindCoordinatorRequest, InitProducerIdRequest,
-    ListTransactionsRequest,
-};
+use highwater_wire::{ErrorCode, FindCoordinatorRequest, ListTransactionsRequest};
 use serde::Serialize;
 
 use super::coordinator::{self, call_with_retries};
@@ -85,8 +82,7 @@ struct ListRow {
 }
 
 async fn list(options: &ClientOptions, state_filters: Vec<String>) -> Result<(), CliError> {
-    let rows = listed(&mut options.session(), options, ListTransactionsRequest { state_filters, ..Default::default() })
-        .await?;
+    let rows = listed(&mut options.session(), options, admin::transactions::list(state_filters, Vec::new())).await?;
     if options.json {
         return Ok(rows.iter().try_for_each(json::print)?);
     }
@@ -109,7 +105,7 @@ async fn listed(
     request: ListTransactionsRequest,
 ) -> Result<Vec<ListRow>, CliError> {
     let mut rows = Vec::new();
-    for broker in session.call(Target::Any, DescribeClusterRequest::default()).await?.brokers {
+    for broker in session.call(Target::Any, admin::cluster::describe()).await?.brokers {
         let target = Target::Broker(BrokerId(broker.broker_id));
         let response =
             call_with_retries(session, options, target, request.clone(), |response| Some(response.error_code)).await?;
@@ -172,7 +168,7 @@ async fn described(
     id: &str,
 ) -> Result<(Target, TransactionState), CliError> {
     let coordinator = coordinator::find(session, options, FindCoordinatorRequest::TRANSACTIONS, id).await?;
-    let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
+    let request = admin::transactions::describe([id]);
     let mut response = call_with_retries(session, options, coordinator.clone(), request, |response| {
         response.transaction_states.first().map(|row| row.error_code)
     })
@@ -199,11 +195,7 @@ async fn abort(options: &ClientOptions, id: &str) -> Result<(), CliError> {
     let (coordinator, state) = described(&mut session, options, id).await?;
     let fenced = state.transaction_state == ONGOING;
     if fenced {
-        let request = InitProducerIdRequest {
-            transactional_id: Some(id.to_owned()),
-            transaction_timeout_ms: state.transaction_timeout_ms,
-            ..Default::default()
-        };
+        let request = admin::transactions::init_producer(Some(id.to_owned()), state.transaction_timeout_ms);
         let response =
             call_with_retries(&mut session, options, coordinator, request, |response| Some(response.error_code))
                 .await?;

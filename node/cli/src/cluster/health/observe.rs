@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::SessionError;
+use highwater_client_machine::admin::cluster::describe_quorum;
 use highwater_client_machine::{CallError, Target, TopicPartition};
 use highwater_metadata::config::SCHEMAS_TOPIC;
 use highwater_wire::ErrorCode;
@@ -10,7 +11,6 @@ use highwater_wire::describe_quorum::{PartitionData, ReplicaState};
 
 use crate::admin::{Admin, Broker, Partition, Reassignment, Storage, topics_of};
 use crate::error::{CliError, check, error_of};
-use crate::quorum::describe_request;
 
 /// A voter that the active controller has not seen caught up for this long is out of sync.
 const VOTER_LAG_MAX_MS: i64 = 5000;
@@ -121,7 +121,7 @@ async fn list_reassignments(admin: &mut Admin, quorum: &mut Option<Quorum>) -> B
 
 impl Quorum {
     async fn read(admin: &mut Admin) -> Result<Option<Self>, CliError> {
-        let response = match admin.call(Target::Any, describe_request(), |response| response.error_code).await {
+        let response = match admin.call(Target::Any, describe_quorum(), |response| response.error_code).await {
             Err(SessionError::Call(CallError::NotSent(_) | CallError::Unanswered(_))) => return Ok(None),
             outcome => outcome?,
         };
