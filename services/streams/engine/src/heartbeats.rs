@@ -10,7 +10,7 @@ use std::time::Duration;
 use highwater_base::ids::{BrokerId, CommandId};
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{
-    Answer, Client, ClientConfig, Command, Completion, Input as ClientInput, Outbox as ClientOutbox, Target,
+    Answer, Client, ClientConfig, Command, Completion, Input as ClientInput, Outbox as ClientOutbox, Target, admin,
 };
 use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, HeartbeatRequest};
 
@@ -101,7 +101,7 @@ impl Session {
         }
 
         let Some(coordinator) = self.coordinator else {
-            let request = FindCoordinatorRequest { coordinator_keys: vec![group], ..Default::default() };
+            let request = admin::coordinators::of_group(&group);
             return Some((Target::Any, request.into()));
         };
         let request = HeartbeatRequest {

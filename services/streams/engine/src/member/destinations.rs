@@ -10,12 +10,11 @@ use std::time::Duration;
 
 use highwater_base::ids::CommandId;
 use highwater_base::time::{Instant, Now};
-use highwater_client_machine::{Answer, Target};
+use highwater_client_machine::{Answer, Target, admin};
 use highwater_wire::ErrorCode;
-use highwater_wire::create_topics::{CreatableTopic, CreateTopicsRequest};
+use highwater_wire::create_topics::CreateTopicsRequest;
 use highwater_wire::metadata::MetadataRequest;
 
-use super::topics::metadata_request;
 use super::{Level, Member, Outbox};
 
 /// How long records wait before the first request, and the time between requests.
@@ -65,7 +64,7 @@ impl Member {
 
         let declared = &self.layout.as_ref().expect("it has sent records").names;
         let in_use = transaction.destinations.iter().filter(|topic| !declared.contains(topic));
-        let mut request = metadata_request(in_use.chain(missing.keys()).map(Arc::as_ref));
+        let mut request = admin::topics::describe(in_use.chain(missing.keys()));
         request.allow_auto_topic_creation = own.may_auto_create;
         own.describing = Some(self.requests.call(Target::Any, request));
     }
@@ -108,10 +107,8 @@ impl Member {
             return Some("the topic does not exist".to_owned());
         }
         if self.destinations.creating.is_none() {
-            let name = topic.to_owned();
-            let topics =
-                vec![CreatableTopic { name, num_partitions: -1, replication_factor: -1, ..Default::default() }];
-            let request = CreateTopicsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, validate_only: false };
+            let topics = vec![admin::topics::new_topic(topic, -1, -1, [])];
+            let request = admin::topics::create(topics, CREATE_TIMEOUT_MS);
             self.destinations.creating = Some(self.requests.call(Target::Controller, request));
         }
         self.destinations.creation_error.map(|code| format!("the topic does not exist, and cannot be created: {code}"))

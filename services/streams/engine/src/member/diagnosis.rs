@@ -14,9 +14,10 @@ use std::time::Duration;
 
 use highwater_base::ids::CommandId;
 use highwater_base::time::{Instant, Now};
-use highwater_client_machine::{Answer, OutgoingRecord, ProduceError, Target};
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::{Answer, OutgoingRecord, ProduceError, Target, admin};
 use highwater_wire::ErrorCode;
-use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use highwater_wire::describe_configs::DescribeConfigsRequest;
 use highwater_wire::records::Compression;
 
 use super::search::Search;
@@ -34,8 +35,6 @@ const STEPS_MIN: usize = 64;
 const CULPRITS_MAX: usize = 256;
 /// How long findings hold, besides the time for which a topology delays results.
 const FINDINGS_LIFETIME: Duration = Duration::from_secs(10);
-/// The resource type in DescribeConfigs.
-const TOPIC_RESOURCE: i8 = 2;
 
 #[derive(Default)]
 pub(super) struct Diagnosis {
@@ -226,7 +225,8 @@ impl Member {
         // A topic's limit is for compressed bytes.
         let has_rule = !is_about_size(code) || self.writer.config.compression == Compression::None;
         if has_rule && investigation.described.insert((Arc::clone(&culprit.topic), code.code())) {
-            let id = self.requests.call(Target::Any, describe_request(&culprit.topic));
+            let request = admin::configs::describe([Resource::Topic(&culprit.topic)], None);
+            let id = self.requests.call(Target::Any, request);
             investigation.describing = Some((id, culprit));
         }
         Ok(())
@@ -274,15 +274,6 @@ fn is_about_size(code: ErrorCode) -> bool {
 
 fn is_about_topic(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::TopicAuthorizationFailed | ErrorCode::InvalidTopicException)
-}
-
-fn describe_request(topic: &str) -> DescribeConfigsRequest {
-    let resource = DescribeConfigsResource {
-        resource_type: TOPIC_RESOURCE,
-        resource_name: topic.to_owned(),
-        configuration_keys: None,
-    };
-    DescribeConfigsRequest { resources: vec![resource], ..Default::default() }
 }
 
 /// How long a task that starts over may need to emit a result again: by a tick, a punctuation or a call.

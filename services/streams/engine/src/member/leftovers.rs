@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use highwater_base::ids::{BrokerId, CommandId, Offset, PartitionIndex};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Answer, Command, Completion, ConsumeError, Position, Target, TopicPartition};
+use highwater_client_machine::{Answer, Command, Completion, ConsumeError, Position, Target, TopicPartition, admin};
 use highwater_wire::metadata::{MetadataRequest, MetadataResponseTopic};
 use highwater_wire::offset_fetch::{OffsetFetchResponseGroup, OffsetFetchResponseTopics};
 
 use super::checkpoint_log::check_retriable;
-use super::offsets::{all_offsets_request, checkpoints};
+use super::offsets::checkpoints;
 use super::{Member, RETRY_PAUSE, Requests};
 use crate::{Error, Fault, Remedy, Result};
 
@@ -57,7 +57,7 @@ impl Leftovers {
 impl Member {
     pub(super) fn maybe_search_leftovers(&mut self, now: Instant, coordinator: BrokerId) {
         if matches!(self.leftovers, Leftovers::Due(at) if at <= now) {
-            let request = all_offsets_request(&self.settings.application);
+            let request = admin::group_offsets::fetch_all(&self.settings.application);
             self.leftovers = Leftovers::FetchingOffsets(self.requests.call(Target::Broker(coordinator), request));
         }
     }
@@ -109,7 +109,7 @@ impl Member {
             return Leftovers::Reading(BTreeSet::new());
         }
 
-        let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
+        let request = admin::topics::describe_all();
         Leftovers::ListingTopics(self.requests.call(Target::Any, request), group)
     }
 

@@ -5,12 +5,9 @@ use std::time::Duration;
 
 use highwater_base::ids::CommandId;
 use highwater_base::time::Now;
-use highwater_client_machine::{Answer, Target};
+use highwater_client_machine::{Answer, Target, admin};
 use highwater_wire::Uuid;
-use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use highwater_wire::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponseGroup,
-};
+use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchResponseGroup};
 
 use super::checkpoint_log::LogState;
 use super::replica::{Replica, Role};
@@ -114,17 +111,12 @@ impl Member {
             }
         }
 
-        let topics = partitions.into_iter().map(|(topic, partition_indexes)| OffsetFetchRequestTopics {
-            name: layout.names[topic].to_string(),
-            topic_id: Uuid(layout.ids[topic]),
-            partition_indexes,
-        });
-        let group_id = self.settings.application.clone();
-        OffsetFetchRequest {
-            groups: vec![OffsetFetchRequestGroup { group_id, topics: Some(topics.collect()), ..Default::default() }],
-            require_stable: !self.settings.has(Bug::UnstableOffsets),
-            ..Default::default()
-        }
+        let topics = partitions
+            .into_iter()
+            .map(|(topic, indexes)| (layout.names[topic].to_string(), Uuid(layout.ids[topic]), indexes));
+        let mut request = admin::group_offsets::fetch(&self.settings.application, topics);
+        request.require_stable = !self.settings.has(Bug::UnstableOffsets);
+        request
     }
 
     /// A task's offsets in a response. `None` if one of them is not stable yet.
@@ -202,19 +194,12 @@ impl Member {
                     continue;
                 }
                 let partition = layout.partition(*topic, task.partition);
-                let rows = vec![DeleteRecordsPartition { partition_index: task.partition, offset: *offset }];
-                let topics = vec![DeleteRecordsTopic { name: partition.topic.clone(), partitions: rows }];
                 // It would hold up the requests behind it while it waits for the followers.
-                self.requests.call(Target::Leader(partition), DeleteRecordsRequest { topics, timeout_ms: 0 });
+                let request = admin::partitions::delete_records([(&partition, *offset)], 0);
+                self.requests.call(Target::Leader(partition), request);
             }
         }
     }
-}
-
-/// The request for all offsets of a group, without those of open transactions.
-pub(super) fn all_offsets_request(group: &str) -> OffsetFetchRequest {
-    let group = OffsetFetchRequestGroup { group_id: group.to_owned(), topics: None, ..Default::default() };
-    OffsetFetchRequest { groups: vec![group], ..Default::default() }
 }
 
 /// The checkpoints among a group's offsets.

@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, CommandId};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Answer, Isolation, Target};
-use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
-use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use highwater_client_machine::admin::offsets::LATEST;
+use highwater_client_machine::{Answer, Isolation, Target, admin};
+use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse};
+use highwater_wire::metadata::{MetadataRequest, MetadataResponse};
 
 use super::Requests;
 use crate::progress::LogEnds;
 
-/// ListOffsets' timestamp for the end of a log.
-const LATEST: i64 = -1;
 /// A probe ends without the brokers that have not responded by then.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -28,12 +27,7 @@ pub(super) struct Probe {
 
 impl Probe {
     pub fn start(topics: BTreeSet<String>, now: Instant, requests: &mut Requests) -> Self {
-        let named = |name: &String| MetadataRequestTopic { name: Some(name.clone()), ..Default::default() };
-        let request = MetadataRequest {
-            topics: Some(topics.iter().map(named).collect()),
-            allow_auto_topic_creation: false,
-            ..Default::default()
-        };
+        let request = admin::topics::describe(&topics);
         Self {
             metadata: Some(requests.call(Target::Any, request)),
             listings: BTreeSet::new(),
@@ -80,14 +74,8 @@ impl Probe {
         }
 
         for (leader, topics) in by_leader {
-            let topic = |(name, partitions): (&str, _)| ListOffsetsTopic { name: name.to_owned(), partitions };
-            let request = ListOffsetsRequest {
-                replica_id: -1,
-                // A partition with an open transaction is not idle.
-                isolation_level: Isolation::ReadUncommitted.code(),
-                topics: topics.into_iter().map(topic).collect(),
-                ..Default::default()
-            };
+            // A partition with an open transaction is not idle.
+            let request = admin::offsets::list(topics, Isolation::ReadUncommitted);
             self.listings.insert(requests.call(Target::Broker(BrokerId(leader)), request));
         }
     }

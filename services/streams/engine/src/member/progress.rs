@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use highwater_base::ids::CommandId;
 use highwater_base::time::{Instant, Now};
-use highwater_client_machine::{Answer, Target};
+use highwater_client_machine::{Answer, Target, admin};
 use highwater_wire::Uuid;
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use highwater_wire::offset_fetch::OffsetFetchRequest;
 
 use super::Member;
 use super::probe::Probe;
@@ -121,17 +121,11 @@ impl Member {
             return;
         }
 
-        let topic = |input: TopicId| OffsetFetchRequestTopics {
-            name: layout.names[input].to_string(),
-            topic_id: Uuid(layout.ids[input]),
-            partition_indexes: (0..layout.partitions[input]).collect(),
+        let topic = |input: TopicId| {
+            let partitions = (0..layout.partitions[input]).collect();
+            (layout.names[input].to_string(), Uuid(layout.ids[input]), partitions)
         };
-        let group = OffsetFetchRequestGroup {
-            group_id: self.settings.application.clone(),
-            topics: Some(inputs.into_iter().map(topic).collect()),
-            ..Default::default()
-        };
-        let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
+        let request = admin::group_offsets::fetch(&self.settings.application, inputs.into_iter().map(topic));
         self.inquiries.paces = Some(self.requests.call(Target::Broker(coordinator), request));
     }
 

@@ -15,17 +15,17 @@ use highwater_base::ids::{BrokerId, CommandId};
 use highwater_base::time::Instant;
 use highwater_client_machine::{
     Acks, Answer, Client, Operation, OutgoingRecord, ProduceError, ProduceErrorReason, ProducerConfig, ProducerHandle,
-    Target,
+    Target, admin,
 };
 use highwater_wire::create_partitions::CreatePartitionsRequest;
 use highwater_wire::create_topics::CreateTopicsRequest;
 use highwater_wire::describe_configs::DescribeConfigsRequest;
-use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponseTopic};
+use highwater_wire::metadata::{MetadataRequest, MetadataResponseTopic};
 use highwater_wire::offset_fetch::OffsetFetchRequest;
 use highwater_wire::{ErrorCode, FindCoordinatorRequest};
 
 use self::configs::Configs;
-use super::offsets::{all_offsets_request, checkpoints};
+use super::offsets::checkpoints;
 use super::{Outbox, Requests, permanent};
 use crate::checkpoint::topic_records;
 use crate::description::check_store;
@@ -115,14 +115,13 @@ impl Topics {
         }
 
         self.asked = Some(match &self.step {
-            Step::FindCoordinator => {
-                let coordinator_keys = vec![self.group.clone()];
-                requests.call(Target::Any, FindCoordinatorRequest { coordinator_keys, ..Default::default() })
+            Step::FindCoordinator => requests.call(Target::Any, admin::coordinators::of_group(&self.group)),
+            Step::ReadCheckpoints(broker) => {
+                requests.call(Target::Broker(*broker), admin::group_offsets::fetch_all(&self.group))
             }
-            Step::ReadCheckpoints(broker) => requests.call(Target::Broker(*broker), all_offsets_request(&self.group)),
             Step::Describe => {
                 let names = self.names.iter().map(Arc::as_ref).chain(self.orphans.keys().map(String::as_str));
-                requests.call(Target::Any, metadata_request(names))
+                requests.call(Target::Any, admin::topics::describe(names))
             }
             Step::Create(request) => requests.call(Target::Controller, request.clone()),
             Step::Grow(request) => requests.call(Target::Controller, request.clone()),
@@ -339,11 +338,6 @@ fn replaced(topic: &str, graph: &Graph, settings: &Settings) -> Error {
     };
     let problem = format!("topic {topic} was deleted while it was in use{caveat}");
     Error::diagnosed(Fault::TopicReplaced, Remedy::Restart, problem)
-}
-
-pub(super) fn metadata_request<'a>(names: impl Iterator<Item = &'a str>) -> MetadataRequest {
-    let topics = names.map(|name| MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() });
-    MetadataRequest { topics: Some(topics.collect()), allow_auto_topic_creation: false, ..Default::default() }
 }
 
 /// Writes outside any transaction, so that even an application that never commits can be reset.

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_client_machine::Answer;
-use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::{Answer, admin};
+use highwater_wire::describe_configs::DescribeConfigsRequest;
 
 use crate::layout::Layout;
 use crate::member::{Level, Outbox, permanent};
 use crate::topology::{Graph, TopicId, TopicRole};
 use crate::{Bug, Error, Fault, Remedy, Result, Settings};
 
-const TOPIC_RESOURCE: i8 = 2;
 const POLICY: &str = "cleanup.policy";
 const TOMBSTONE_RETENTION: &str = "delete.retention.ms";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
@@ -155,15 +155,11 @@ pub(super) fn request(graph: &Graph, layout: &Layout, settings: &Settings) -> Op
         graph.is_repartition(*topic) || is_linked_input(graph, *topic) || has_no_keys(graph.topics[*topic].role)
     };
     let others = (0..graph.topics.len()).filter(is_checked);
-    let keys = [POLICY, TOMBSTONE_RETENTION, TIMESTAMP_TYPE].into_iter().chain(RETENTION_LIMITS);
+    let keys: Vec<_> = [POLICY, TOMBSTONE_RETENTION, TIMESTAMP_TYPE].into_iter().chain(RETENTION_LIMITS).collect();
 
-    let resource = |topic: TopicId| DescribeConfigsResource {
-        resource_type: TOPIC_RESOURCE,
-        resource_name: layout.names[topic].to_string(),
-        configuration_keys: Some(keys.clone().map(str::to_owned).collect()),
-    };
+    let resource = |topic: TopicId| Resource::Topic(&layout.names[topic]);
     let resources: Vec<_> = stores.chain(others).chain(graph.checkpoint_log).map(resource).collect();
-    (!resources.is_empty()).then(|| DescribeConfigsRequest { resources, ..Default::default() })
+    (!resources.is_empty()).then(|| admin::configs::describe(resources, Some(&keys)))
 }
 
 #[cfg(test)]

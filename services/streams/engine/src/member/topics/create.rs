@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_client_machine::Answer;
+use highwater_client_machine::{Answer, admin};
 use highwater_wire::ErrorCode;
-use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+use highwater_wire::create_partitions::CreatePartitionsRequest;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 
 use super::RETRY_PAUSE;
@@ -34,7 +34,7 @@ pub(super) fn creation(
 ) -> Option<CreateTopicsRequest> {
     let missing = (0..counts.len()).filter(|topic| counts[*topic].is_none());
     let topics: Vec<_> = missing.map(|topic| creatable(graph, layout, topic, settings)).collect();
-    (!topics.is_empty()).then_some(CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false })
+    (!topics.is_empty()).then_some(admin::topics::create(topics, TIMEOUT_MS))
 }
 
 /// Returns the pause before the topics are described again.
@@ -59,14 +59,10 @@ pub(super) fn handle_creation(answer: &Answer, out: &mut Outbox) -> Result<Durat
 
 /// The request for the partitions that progress topics and buffers lack.
 pub(super) fn growth(layout: &Layout, counts: &[Option<i32>]) -> Option<CreatePartitionsRequest> {
-    let grown = |topic: TopicId| CreatePartitionsTopic {
-        name: layout.names[topic].to_string(),
-        count: layout.partitions[topic],
-        assignments: None,
-    };
+    let grown = |topic: TopicId| (&*layout.names[topic], layout.partitions[topic]);
     let narrow = (0..counts.len()).filter(|topic| counts[*topic] < Some(layout.partitions[*topic]));
     let topics: Vec<_> = narrow.map(grown).collect();
-    (!topics.is_empty()).then_some(CreatePartitionsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false })
+    (!topics.is_empty()).then_some(admin::topics::grow(topics, TIMEOUT_MS))
 }
 
 pub(super) fn handle_growth(answer: &Answer) -> Result<()> {
