@@ -5,20 +5,18 @@ use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::{Session, SessionError};
-use highwater_client_machine::{CallError, ClientConfig, Target};
+use highwater_client_machine::admin::offsets::EARLIEST;
+use highwater_client_machine::{CallError, ClientConfig, Isolation, Target, admin};
 use highwater_connect_api::{Access, Context, Error, ErrorKind, Properties, Result, TopicPartition, Warnings};
-use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use highwater_wire::{AnyRequest, ErrorCode, MetadataRequest, RequestMessage, Uuid};
+use highwater_wire::{AnyRequest, ErrorCode, RequestMessage, Uuid};
 use tokio::time::{Instant, sleep};
 
 use crate::client_keys::{self, Role};
 use crate::naming::Naming;
 
 /// How long a request may take, and how long transient errors are retried.
-const PATIENCE: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// The timestamp by which ListOffsets asks for the log start offset.
-const EARLIEST: i64 = -2;
 
 /// A connection for administering a cluster.
 pub(crate) struct Cluster {
@@ -27,6 +25,7 @@ pub(crate) struct Cluster {
     side: Side,
 }
 
+/// One of the two clusters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Source,
@@ -46,7 +45,7 @@ pub(crate) struct Listing {
 pub(crate) struct Topic {
     /// Zero before Kafka 2.8.
     pub id: Uuid,
-    /// By partition.
+    /// The leader of each partition; negative if it has none.
     pub leaders: Vec<BrokerId>,
 }
 
@@ -66,6 +65,7 @@ impl Side {
         error.about(if self == Self::Source { "source cluster" } else { "target cluster" })
     }
 
+    /// Turns a client's error into one whose remedy names this cluster's keys.
     pub fn session_error(self, error: SessionError) -> Error {
         let keys = if self == Self::Source {
             "the keys source.cluster.*"
@@ -96,7 +96,8 @@ impl Cluster {
 
         let mut own = Self::new(context, Side::Target, session(&Access::OPERATOR, &context.cluster, |_| ())?);
         let remedy = "Remove the keys target.cluster.*, or run the connector on workers of that cluster.";
-        if target.id().await.map_err(|error| error.with_remedy(remedy))? != own.id().await? {
+        let target_id = target.id().await.map_err(|error| error.with_remedy(remedy))?;
+        if target_id != own.id().await? {
             return Err(
                 Error::config("target.cluster.bootstrap.servers is not the workers' cluster").with_remedy(remedy)
             );
@@ -121,7 +122,7 @@ impl Cluster {
 
     /// Repeats `attempt` while its error is transient, for a limited time.
     pub async fn retry<T>(&mut self, attempt: impl AsyncFn(&mut Self) -> Result<T>) -> Result<T> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
             match attempt(self).await {
                 Err(error) if error.kind == ErrorKind::Unavailable && Instant::now() < deadline => {}
@@ -131,20 +132,28 @@ impl Cluster {
         }
     }
 
+    /// Lists the cluster's brokers and topics, with retries.
     pub async fn list(&mut self) -> Result<Listing> {
         self.retry(async |cluster| cluster.list_once().await).await
     }
 
     pub async fn list_once(&mut self) -> Result<Listing> {
-        let response = self.call(Target::Any, MetadataRequest { topics: None, ..Default::default() }).await?;
-        let topics = response.topics.into_iter().filter(|topic| !topic.is_internal && !topic.partitions.is_empty());
-        let topics = topics.filter_map(|mut topic| {
+        let response = self.call(Target::Any, admin::topics::list()).await?;
+
+        let mut topics = BTreeMap::new();
+        for mut topic in response.topics {
+            if topic.is_internal || topic.partitions.is_empty() {
+                continue;
+            }
+            let Some(name) = topic.name else { continue };
+
             topic.partitions.sort_by_key(|partition| partition.partition_index);
             let leaders = topic.partitions.iter().map(|partition| BrokerId(partition.leader_id)).collect();
-            Some((topic.name?, Topic { id: topic.topic_id, leaders }))
-        });
+            topics.insert(name, Topic { id: topic.topic_id, leaders });
+        }
+
         let brokers = response.brokers.iter().map(|broker| BrokerId(broker.node_id)).collect();
-        Ok(Listing { cluster_id: response.cluster_id, brokers, topics: topics.collect() })
+        Ok(Listing { cluster_id: response.cluster_id, brokers, topics })
     }
 
     /// The log start offsets of those of these partitions whose leaders report them.
@@ -153,30 +162,24 @@ impl Cluster {
         listing: &Listing,
         partitions: impl Iterator<Item = &TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
-        let mut asked: BTreeMap<BrokerId, BTreeMap<&str, Vec<ListOffsetsPartition>>> = BTreeMap::new();
-        for partition in partitions {
-            let Some(leader) = listing.leader(partition) else { continue };
-            let row =
-                ListOffsetsPartition { partition_index: partition.index.0, timestamp: EARLIEST, ..Default::default() };
-            asked.entry(leader).or_default().entry(&partition.topic).or_default().push(row);
-        }
+        let queries = partitions.filter_map(|partition| {
+            let leader = listing.leader(partition)?;
+            Some((leader, partition.topic.as_str(), admin::offsets::at(partition.index.0, EARLIEST)))
+        });
+
         let mut starts = BTreeMap::new();
-        for (leader, topics) in asked {
-            let topics =
-                topics.into_iter().map(|(name, partitions)| ListOffsetsTopic { name: name.into(), partitions });
-            let request = ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() };
-            let response = self.retry(async |it| it.call(Target::Broker(leader), request.clone()).await).await?;
-            for topic in response.topics {
-                let rows = topic.partitions.iter().filter(|row| row.error_code == 0);
-                let partition = |index| TopicPartition::new(&topic.name, PartitionIndex(index));
-                starts.extend(rows.map(|row| (partition(row.partition_index), row.offset)));
+        for (leader, request) in admin::offsets::list_by_leader(queries, Isolation::ReadUncommitted) {
+            let response =
+                self.retry(async |cluster| cluster.call(Target::Broker(leader), request.clone()).await).await?;
+            for (topic, row) in admin::offsets::rows(&response).filter(|(_, row)| row.error_code == 0) {
+                starts.insert(TopicPartition::new(topic, PartitionIndex(row.partition_index)), row.offset);
             }
         }
         Ok(starts)
     }
 
     async fn id(&mut self) -> Result<Option<String>> {
-        let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+        let request = admin::cluster::metadata();
         Ok(self.retry(async |cluster| cluster.call(Target::Any, request.clone()).await).await?.cluster_id)
     }
 }
@@ -188,10 +191,15 @@ impl Listing {
         leaders.get(usize::try_from(partition.index.0).ok()?).copied().filter(|leader| leader.0 >= 0)
     }
 
+    /// The name of the topic with this id.
+    pub fn name_of(&self, id: Uuid) -> Option<&str> {
+        self.topics.iter().find(|(_, topic)| topic.id == id).map(|(name, _)| name.as_str())
+    }
+
     /// Whether this is also the `target`, whose copies must not be copied again.
     ///
     /// # Errors
-    /// It is, and each topic would be copied into itself.
+    /// The clusters are the same, and each topic would be copied into itself.
     pub fn is_also(&self, target: &Self, naming: &Naming) -> Result<bool> {
         let is_same = self.cluster_id.is_some() && self.cluster_id == target.cluster_id;
         if is_same && (naming.is_identity || !naming.has_passed(&naming.remote("topic"), &naming.source)) {
@@ -204,23 +212,26 @@ impl Listing {
 
 /// Turns a broker's error code into an error with a remedy.
 pub(crate) fn check(code: i16, message: Option<&str>) -> Result<()> {
-    let code = ErrorCode::try_from(code).unwrap_or(ErrorCode::UnknownServerError);
-    let cause = || format!("{} ({})", message.filter(|it| !it.is_empty()).unwrap_or(code.description()), code.name());
+    let Some(code) = admin::error_of(code) else { return Ok(()) };
+    let message = message.filter(|message| !message.is_empty()).unwrap_or(code.description());
+    let cause = format!("{message} ({})", code.name());
+
     Err(match code {
-        ErrorCode::None => return Ok(()),
         ErrorCode::InvalidReplicationFactor => {
-            Error::config(cause()).with_remedy("Lower the keys that end in replication.factor, or remove them.")
+            Error::config(cause).with_remedy("Lower the keys that end in replication.factor, or remove them.")
         }
-        _ if code.retriable() => Error::unavailable(cause()),
-        _ if code.name().ends_with("_AUTHORIZATION_FAILED") => Error::config(cause())
-            .with_remedy("Grant the ACL to the user with which the connector reaches that cluster."),
-        _ => Error::failed(cause()),
+        _ if code.retriable() => Error::unavailable(cause),
+        _ if code.name().ends_with("_AUTHORIZATION_FAILED") => {
+            Error::config(cause).with_remedy("Grant the ACL to the user with which the connector reaches that cluster.")
+        }
+        _ => Error::failed(cause),
     })
 }
 
 fn session(access: &Access, keys: &Properties, adjust: impl FnOnce(&mut ClientConfig)) -> Result<Session> {
     let (mut config, connector) = highwater_connect_net::kafka::client(access, keys)?;
-    (config.call_timeout, config.create_topics) = (PATIENCE, false);
+    config.call_timeout = REQUEST_TIMEOUT;
+    config.create_topics = false;
     adjust(&mut config);
     Ok(Session::with_connector(&config, connector))
 }

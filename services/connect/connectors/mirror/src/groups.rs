@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::SessionError;
-use highwater_client_machine::{CallError, Target};
+use highwater_client_machine::{CallError, Target, admin};
 use highwater_connect_api::{Result, TopicPartition};
-use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse};
-use highwater_wire::{ErrorCode, FindCoordinatorRequest, ListGroupsRequest};
+use highwater_wire::ErrorCode;
+use highwater_wire::offset_fetch::OffsetFetchResponse;
 
 use crate::cluster::{Cluster, Listing, check};
 use crate::topics::no_result;
@@ -22,7 +21,7 @@ impl Cluster {
         let attempt = async |cluster: &mut Self| {
             let mut groups = BTreeMap::new();
             for broker in cluster.list_once().await?.brokers {
-                let response = cluster.call(Target::Broker(broker), ListGroupsRequest::default()).await?;
+                let response = cluster.call(Target::Broker(broker), admin::groups::list()).await?;
                 check(response.error_code, None)?;
                 groups.extend(response.groups.into_iter().map(|group| (group.group_id, broker)));
             }
@@ -38,6 +37,7 @@ impl Cluster {
         {
             return Ok(offsets);
         }
+
         let attempt = async |cluster: &mut Self| {
             let coordinator = cluster.coordinator(group).await?;
             cluster.offsets_at(coordinator, group, listing).await
@@ -48,42 +48,33 @@ impl Cluster {
     /// Commits offsets for a group that has no members. Returns false if it has some: the coordinator decides that
     /// together with the commit, so a running consumer's offsets are never overwritten.
     pub async fn commit(&mut self, group: &str, offsets: &GroupOffsets, listing: &Listing) -> Result<bool> {
-        let mut topics: BTreeMap<&String, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-        for (partition, (offset, metadata)) in offsets {
-            topics.entry(&partition.topic).or_default().push(OffsetCommitRequestPartition {
-                partition_index: partition.index.0,
-                committed_offset: *offset,
-                committed_metadata: Some(metadata.clone()),
-                ..Default::default()
-            });
-        }
-        let topics = topics.into_iter().filter_map(|(name, partitions)| {
-            Some(OffsetCommitRequestTopic { name: name.clone(), topic_id: listing.topics.get(name)?.id, partitions })
+        let rows = offsets.iter().map(|(partition, (offset, metadata))| {
+            (partition, admin::group_offsets::offset(partition.index.0, *offset, Some(metadata.clone())))
         });
-        let request =
-            OffsetCommitRequest { group_id: group.to_owned(), topics: topics.collect(), ..Default::default() };
+        let topics = admin::by_topic(rows).into_iter().filter_map(|(name, rows)| {
+            let id = listing.topics.get(&name)?.id;
+            Some((name, id, rows))
+        });
+        let request = admin::group_offsets::commit(group, topics);
+
         let attempt = async |cluster: &mut Self| {
             let coordinator = Target::Broker(cluster.coordinator(group).await?);
             let response = cluster.call(coordinator, request.clone()).await?;
-            let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|row| row.error_code);
-            let code = codes.find(|code| *code != 0).unwrap_or(0);
-            match ErrorCode::try_from(code) {
-                Ok(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::RebalanceInProgress) => {
-                    Ok(false)
-                }
-                _ => check(code, None).map(|()| true),
+            let Some(code) = admin::group_offsets::commit_errors(&response).next() else { return Ok(true) };
+            match code {
+                ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::RebalanceInProgress => Ok(false),
+                _ => check(code.code(), None).map(|()| true),
             }
         };
         self.retry(attempt).await
     }
 
     async fn offsets_at(&mut self, broker: BrokerId, group: &str, listing: &Listing) -> Result<GroupOffsets> {
-        let wanted = OffsetFetchRequestGroup { group_id: group.to_owned(), topics: None, ..Default::default() };
-        let request = OffsetFetchRequest { groups: vec![wanted], ..Default::default() };
+        let request = admin::group_offsets::fetch_all(group);
         let response = match self.session.call(Target::Broker(broker), request).await {
             // Before Kafka 3.0, a request names a single group.
             Err(SessionError::Call(CallError::Encode(_))) => {
-                let request = OffsetFetchRequest { group_id: group.to_owned(), topics: None, ..Default::default() };
+                let request = admin::group_offsets::fetch_all_unbatched(group);
                 self.call(Target::Broker(broker), request).await?
             }
             outcome => outcome.map_err(|error| self.side().session_error(error))?,
@@ -92,10 +83,11 @@ impl Cluster {
     }
 
     async fn coordinator(&mut self, group: &str) -> Result<BrokerId> {
-        let request = FindCoordinatorRequest { coordinator_keys: vec![group.to_owned()], ..Default::default() };
+        let request = admin::coordinators::of_group(group);
         let (code, broker) = match self.session.call(Target::Any, request).await {
+            // Before Kafka 3.0, a request names a single key.
             Err(SessionError::Call(CallError::Encode(_))) => {
-                let request = FindCoordinatorRequest { key: group.to_owned(), ..Default::default() };
+                let request = admin::coordinators::of_group_unbatched(group);
                 self.call(Target::Any, request).await.map(|found| (found.error_code, found.node_id))?
             }
             outcome => {
@@ -103,7 +95,9 @@ impl Cluster {
                 found.map(|found| (found.error_code, found.node_id)).ok_or_else(no_result)?
             }
         };
-        check(code, None).map(|()| BrokerId(broker))
+
+        check(code, None)?;
+        Ok(BrokerId(broker))
     }
 }
 
@@ -115,19 +109,23 @@ pub(crate) fn offsets_in(response: OffsetFetchResponse, listing: &Listing) -> Re
             offsets.insert(TopicPartition::new(topic, PartitionIndex(index)), (offset, metadata.unwrap_or_default()));
         }
     };
+
+    // Versions before 8 have one group, at the top level.
     check(response.error_code, None)?;
     for topic in response.topics {
-        topic
-            .partitions
-            .into_iter()
-            .for_each(|it| add(&topic.name, it.partition_index, it.committed_offset, it.metadata));
+        for row in topic.partitions {
+            add(&topic.name, row.partition_index, row.committed_offset, row.metadata);
+        }
     }
+
     for group in response.groups.into_iter().filter(|group| group.error_code != ErrorCode::GroupIdNotFound.code()) {
         check(group.error_code, None)?;
         for topic in group.topics {
-            let by_id = || listing.topics.iter().find(|(_, known)| known.id == topic.topic_id).map(|(name, _)| name);
-            let Some(name) = Some(&topic.name).filter(|name| !name.is_empty()).or_else(by_id) else { continue };
-            topic.partitions.into_iter().for_each(|it| add(name, it.partition_index, it.committed_offset, it.metadata));
+            let name = if topic.name.is_empty() { listing.name_of(topic.topic_id) } else { Some(topic.name.as_str()) };
+            let Some(name) = name else { continue };
+            for row in topic.partitions {
+                add(name, row.partition_index, row.committed_offset, row.metadata);
+            }
         }
     }
     Ok(offsets)

@@ -5,33 +5,28 @@
 
 use std::collections::BTreeMap;
 
-use highwater_client_machine::Target;
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::{Target, admin};
 use highwater_connect_api::{Config, Error, Pattern, Result, WarningKind};
 use highwater_wire::ErrorCode;
-use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
-use highwater_wire::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-};
-use highwater_wire::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
+use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 
 use crate::cluster::{Cluster, check};
 use crate::naming::Filter;
 
-const TOPIC_RESOURCE: i8 = 2;
 /// The source of a key that is set on the topic itself.
 const SET_ON_TOPIC: i8 = 1;
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 const CREATE_TIMEOUT_MS: i32 = 10_000;
 
 /// The value of each key; `None` for the target's default.
 pub(crate) type Settings = BTreeMap<String, Option<String>>;
 
-/// An error code and its message.
-type Verdict = (i16, Option<String>);
+/// A broker's result for one topic. The default is success.
+#[derive(Default)]
+struct Verdict {
+    code: i16,
+    message: Option<String>,
+}
 
 /// Decides which of a topic's keys are copied.
 #[derive(Debug)]
@@ -48,11 +43,17 @@ impl ConfigRules {
 
     /// What the copy of a topic with this configuration should have.
     pub fn settings(&self, source: Vec<DescribeConfigsResourceResult>) -> Settings {
-        let is_excluded = |name| self.exclude.as_ref().is_some_and(|pattern| pattern.matches(name));
-        let copied = source.iter().filter(|row| !row.read_only && !row.is_sensitive && !is_excluded(&row.name));
-        let is_explicit =
-            |row: &DescribeConfigsResourceResult| self.copies_defaults || row.config_source == SET_ON_TOPIC;
-        copied.map(|row| (row.name.clone(), row.value.clone().filter(|_| is_explicit(row)))).collect()
+        let mut settings = Settings::new();
+        for row in source {
+            let is_excluded = self.exclude.as_ref().is_some_and(|pattern| pattern.matches(&row.name));
+            if row.read_only || row.is_sensitive || is_excluded {
+                continue;
+            }
+
+            let is_explicit = self.copies_defaults || row.config_source == SET_ON_TOPIC;
+            settings.insert(row.name, if is_explicit { row.value } else { None });
+        }
+        settings
     }
 }
 
@@ -66,11 +67,9 @@ pub(crate) fn changes(mut wanted: Settings, current: &[DescribeConfigsResourceRe
 }
 
 impl Cluster {
+    /// A topic's configuration, with the defaults.
     pub async fn describe(&mut self, topic: &str) -> Result<Vec<DescribeConfigsResourceResult>> {
-        let resource_name = topic.to_owned();
-        let resource =
-            DescribeConfigsResource { resource_type: TOPIC_RESOURCE, resource_name, configuration_keys: None };
-        let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+        let request = admin::configs::describe([Resource::Topic(topic)], None);
         let attempt = async |cluster: &mut Self| {
             let result = cluster.call(Target::Any, request.clone()).await?.results.pop().ok_or_else(no_result)?;
             check(result.error_code, result.error_message.as_deref()).map_err(|error| about(topic, error))?;
@@ -87,19 +86,20 @@ impl Cluster {
         replicas: i16,
         mut settings: Settings,
     ) -> Result<()> {
+        let partitions = i32::try_from(partitions).unwrap_or(i32::MAX);
         settings.retain(|_, value| value.is_some());
+
         let send = async |cluster: &mut Self, settings: Settings, validate_only| {
-            let creatable = CreatableTopic {
-                name: topic.to_owned(),
-                num_partitions: i32::try_from(partitions).unwrap_or(i32::MAX),
-                replication_factor: replicas,
-                assignments: Vec::new(),
-                configs: settings.into_iter().map(|(name, value)| CreatableTopicConfig { name, value }).collect(),
-            };
-            let request = CreateTopicsRequest { topics: vec![creatable], timeout_ms: CREATE_TIMEOUT_MS, validate_only };
+            let configs = settings.iter().filter_map(|(key, value)| Some((key.as_str(), value.as_deref()?)));
+            let creatable = admin::topics::new_topic(topic, partitions, replicas, configs);
+            let mut request = admin::topics::create(vec![creatable], CREATE_TIMEOUT_MS);
+            request.validate_only = validate_only;
+
             let result = cluster.call(Target::Controller, request).await?.topics.pop().ok_or_else(no_result)?;
-            let exists = result.error_code == ErrorCode::TopicAlreadyExists.code();
-            Ok(if exists { (0, None) } else { (result.error_code, result.error_message) })
+            if result.error_code == ErrorCode::TopicAlreadyExists.code() {
+                return Ok(Verdict::default());
+            }
+            Ok(Verdict { code: result.error_code, message: result.error_message })
         };
         self.retry(async |cluster| cluster.apply_accepted(topic, settings.clone(), &send).await).await
     }
@@ -109,6 +109,7 @@ impl Cluster {
         if self.list().await?.topics.contains_key(topic) {
             return Ok(());
         }
+
         // The active segment is never compacted, and a reader has to get through it.
         let settings = [("cleanup.policy", "compact"), ("segment.bytes", "16777216")];
         self.create(topic, 1, replicas, settings.map(|(key, value)| (key.into(), Some(value.into()))).into()).await
@@ -117,8 +118,7 @@ impl Cluster {
     /// Gives a topic at least this many partitions.
     pub async fn grow(&mut self, topic: &str, partitions: usize) -> Result<()> {
         let count = i32::try_from(partitions).unwrap_or(i32::MAX);
-        let topics = vec![CreatePartitionsTopic { name: topic.to_owned(), count, assignments: None }];
-        let request = CreatePartitionsRequest { topics, timeout_ms: CREATE_TIMEOUT_MS, validate_only: false };
+        let request = admin::topics::grow([(topic, count)], CREATE_TIMEOUT_MS);
         let attempt = async |cluster: &mut Self| {
             let result =
                 cluster.call(Target::Controller, request.clone()).await?.results.pop().ok_or_else(no_result)?;
@@ -135,22 +135,21 @@ impl Cluster {
         if changes.is_empty() {
             return Ok(());
         }
+
         let send = async |cluster: &mut Self, settings: Settings, validate_only| {
-            let change = |(name, value): (String, Option<String>)| AlterableConfig {
-                name,
-                config_operation: if value.is_some() { SET } else { DELETE },
-                value,
-            };
-            let (resource_name, configs) = (topic.to_owned(), settings.into_iter().map(change).collect());
-            let resources = vec![AlterConfigsResource { resource_type: TOPIC_RESOURCE, resource_name, configs }];
-            let request = IncrementalAlterConfigsRequest { resources, validate_only };
+            let changes = settings.iter().map(|(key, value)| (key.as_str(), value.clone()));
+            let mut request = admin::configs::alter(vec![Resource::Topic(topic).alteration(changes)]);
+            request.validate_only = validate_only;
+
             let result = cluster.call(Target::Any, request).await?.responses.pop().ok_or_else(no_result)?;
-            Ok((result.error_code, result.error_message))
+            Ok(Verdict { code: result.error_code, message: result.error_message })
         };
         self.retry(async |cluster| cluster.apply_accepted(topic, changes.clone(), &send).await).await
     }
 
     /// Sends settings, and if they are rejected, those of them that are valid on their own.
+    ///
+    /// The last argument of `send` is `validate_only`.
     async fn apply_accepted(
         &mut self,
         topic: &str,
@@ -159,9 +158,10 @@ impl Cluster {
     ) -> Result<()> {
         let subject = |key: &str| format!("{key} of topic {topic}");
         let mut verdict = send(self, settings.clone(), false).await?;
-        if verdict.0 == ErrorCode::InvalidConfig.code() {
+
+        if verdict.code == ErrorCode::InvalidConfig.code() {
             for (key, value) in settings.clone() {
-                let (code, message) = send(self, Settings::from([(key.clone(), value)]), true).await?;
+                let Verdict { code, message } = send(self, Settings::from([(key.clone(), value)]), true).await?;
                 if code == ErrorCode::InvalidConfig.code() {
                     let message = format!("{key} of topic {topic} is not copied: {}", message.unwrap_or_default());
                     self.warnings.raise(WarningKind::Other, &subject(&key), message);
@@ -170,7 +170,7 @@ impl Cluster {
             }
             verdict = send(self, settings.clone(), false).await?;
         }
-        check(verdict.0, verdict.1.as_deref()).map_err(|error| about(topic, error))?;
+        check(verdict.code, verdict.message.as_deref()).map_err(|error| about(topic, error))?;
 
         for key in settings.keys() {
             self.warnings.clear(WarningKind::Other, &subject(key));
