@@ -17,11 +17,12 @@ use highwater_base::ids::{CommandId, Offset, PartitionIndex, TopicId};
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{
     self as client, Acks, Client, ClientConfig, Completion, NewRecord, OutOfRange, Position, Target, TopicPartition,
+    admin,
 };
 use highwater_sql_engine::{Catalog, Change, LogEntry};
 use highwater_streams_engine::{Input, Level, Outbox, RawRecord};
 use highwater_wire::ErrorCode;
-use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse};
+use highwater_wire::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use serde::{Deserialize, Serialize};
 
 use self::log_queue::LogQueue;
@@ -215,24 +216,12 @@ impl CommandLog {
         // A command topic that is gone is not created again: a new one would not have the catalog.
         let mut topics = Vec::new();
         if let Some(partition) = self.partition.as_ref().filter(|_| self.position == Offset(0)) {
-            topics.push(self.new_topic(&partition.topic, &COMMAND_TOPIC_CONFIG));
+            topics.push(admin::topics::new_topic(&partition.topic, 1, self.replication_factor, COMMAND_TOPIC_CONFIG));
         }
-        topics.push(self.new_topic(&self.log_topic, &[]));
+        topics.push(admin::topics::new_topic(&self.log_topic, 1, self.replication_factor, []));
 
-        let request = Box::new(CreateTopicsRequest { topics, timeout_ms: 5_000, validate_only: false }.into());
+        let request = Box::new(admin::topics::create(topics, 5_000).into());
         commands.push(client::Command::Call { id: CommandId(0), target: Target::Controller, request });
-    }
-
-    fn new_topic(&self, name: &str, configs: &[(&str, &str)]) -> CreatableTopic {
-        let config =
-            |&(name, value): &(&str, &str)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) };
-        CreatableTopic {
-            name: name.to_owned(),
-            num_partitions: 1,
-            replication_factor: self.replication_factor,
-            configs: configs.iter().map(config).collect(),
-            ..Default::default()
-        }
     }
 
     /// Sends the commands that are due, and gives up on those that have taken too long.

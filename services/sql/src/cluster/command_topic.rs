@@ -7,12 +7,11 @@
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use highwater_client_machine::{Position, Target};
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::{Position, Target, admin};
 use highwater_sql_engine::{Platform as _, Result};
 use highwater_sql_syntax::fail;
 use highwater_terminal::sanitize::one_line;
-use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 use highwater_wire::{ErrorCode, Uuid};
 use slog::{Logger, info, warn};
 use tokio::sync::watch;
@@ -23,7 +22,6 @@ use crate::brokers::{Brokers, Context};
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The interval until the topic has been created.
 const START_INTERVAL: Duration = Duration::from_millis(250);
-const TOPIC_RESOURCE: i8 = 2;
 const START_OVER: &str = "Save the statements that DESCRIBE and SHOW QUERIES give on a server that still runs, stop \
                           all servers, delete the topic, start them, and run the statements again";
 
@@ -135,10 +133,9 @@ impl CommandTopic {
         Ok(Health::Faulty(format!("is configured to discard records. Run `{command}`")))
     }
 
-    /// `None` if the topic does not exist.
+    /// The topic's id; `None` if it does not exist.
     fn current_id(&self, brokers: &Brokers) -> Result<Option<Uuid>> {
-        let topics = Some(vec![MetadataRequestTopic { name: Some(self.name.clone()), ..Default::default() }]);
-        let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
+        let request = admin::topics::describe([&self.name]);
         match brokers.call(Target::Any, request)?.topics.pop() {
             Some(topic) if topic.error_code == 0 => Ok(Some(topic.topic_id)),
             Some(topic) if topic.error_code == ErrorCode::UnknownTopicOrPartition.code() => Ok(None),
@@ -148,12 +145,7 @@ impl CommandTopic {
 
     /// Each `KEY=VALUE` that must be set for the topic to keep its records.
     fn config_repairs(&self, brokers: &Brokers) -> Result<Vec<&'static str>> {
-        let resource = DescribeConfigsResource {
-            resource_type: TOPIC_RESOURCE,
-            resource_name: self.name.clone(),
-            configuration_keys: None,
-        };
-        let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+        let request = admin::configs::describe([Resource::Topic(&self.name)], None);
         let Some(result) = brokers.call(Target::Any, request)?.results.pop().filter(|result| result.error_code == 0)
         else {
             fail!("the brokers do not give its configuration; the server needs the permission DescribeConfigs")

@@ -1,0 +1,61 @@
+//! The clients and credentials that a process creates once, from its configuration.
+
+use std::time::Duration;
+
+use highwater_base::config::TlsConfig;
+use highwater_http_client::Endpoint;
+use highwater_program::failure::{Failure, invalid};
+use highwater_sql_engine::Services;
+use tokio::runtime::Handle;
+
+use super::Identity;
+use crate::config::Config;
+use crate::services;
+
+/// How long a request to Kafka Connect may take.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What all statements of a process share.
+pub(crate) struct Context {
+    /// With the service's own credentials, for persistent queries.
+    pub services: Services,
+    /// The registry, if it gets the credentials of callers.
+    callers_registry: Option<highwater_registry_serdes::Registry>,
+    /// The service's own credentials.
+    pub own: Identity,
+    pub tls: Option<TlsConfig>,
+    /// The REST API of Kafka Connect.
+    pub(super) connect: Endpoint,
+    /// The runtime that serves the sockets of blocking calls.
+    pub(super) runtime: Handle,
+}
+
+impl Context {
+    pub fn new(config: &Config, runtime: Handle) -> Result<Self, Failure> {
+        let keys: highwater_client::Config = config.client_keys().into_iter().collect();
+        let tls = config.tls()?;
+        let (client, _) = keys.resolve().map_err(invalid)?;
+        let own = Identity::of_service(keys);
+
+        let connect = Endpoint::new(config.text("ksql.connect.url"), tls.as_ref(), CONNECT_TIMEOUT);
+        let connect = connect.map_err(|error| invalid(format_args!("ksql.connect.url: {error}")))?;
+
+        let registry = services::registry(config)?;
+        let kafka_user = client.login.as_ref().map(|login| login.user.as_str());
+        let callers_registry = config.calls_registry_as_caller(kafka_user)?.then(|| registry.clone());
+        Ok(Self { services: services::of(registry), callers_registry, own, tls, connect, runtime })
+    }
+
+    /// Whether callers' statements reach the registry with the server's permissions.
+    pub fn lends_registry_user(&self) -> bool {
+        self.callers_registry.is_none()
+    }
+
+    /// The services for one caller's statements, which reach the registry as that caller if it is so configured.
+    pub(super) fn services_of(&self, identity: &Identity) -> Services {
+        match (&self.callers_registry, &identity.authorization) {
+            (Some(registry), Some(header)) => services::of(registry.with_authorization(header)),
+            _ => self.services.clone(),
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The credentials with which a statement reaches the brokers and other services.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use highwater_client::Connector;
+use highwater_client_machine::ClientConfig;
+use highwater_http_access::Callers;
+use highwater_http_client::Endpoint;
+use highwater_security::sasl::{Login, Mechanism};
+use highwater_sql_engine::{Error, Result};
+use highwater_sql_syntax::fail;
+
+use super::Context;
+
+/// Whose credentials a statement runs with.
+#[derive(Clone)]
+pub(crate) struct Identity {
+    client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync>,
+    /// The `Authorization` header with a user's Kafka credentials, for other services.
+    pub(super) authorization: Option<String>,
+    /// For a server's caller: the topics that lookups have lately been permitted to read.
+    pub(super) lookup_permissions: Option<Permissions>,
+}
+
+type Permissions = Arc<Mutex<BTreeMap<String, bool>>>;
+
+impl Identity {
+    /// A caller whom the server has authenticated.
+    pub fn of(callers: &Callers, caller: &highwater_http_access::Caller) -> Self {
+        Self {
+            client: Arc::new(callers.client(&caller.login)),
+            authorization: Some(authorization(&caller.login)),
+            lookup_permissions: Some(Arc::clone(&caller.verdicts)),
+        }
+    }
+
+    /// The user of a shell, whose Kafka credentials also go to the registry and to Connect.
+    pub fn of_shell(context: &Context) -> Result<Self> {
+        let (client, _) = context.own.client()?;
+        Ok(Self { authorization: client.login.as_ref().map(authorization), ..context.own.clone() })
+    }
+
+    /// The process itself, with the credentials in its client keys.
+    pub(super) fn of_service(keys: highwater_client::Config) -> Self {
+        Self {
+            client: Arc::new(move || keys.resolve().map_err(|error| error.to_string())),
+            authorization: None,
+            lookup_permissions: None,
+        }
+    }
+
+    /// Whether this is a server's caller, and not the process itself or the user of a shell.
+    pub(super) fn is_remote(&self) -> bool {
+        self.lookup_permissions.is_some()
+    }
+
+    /// The configuration of a Kafka client with these credentials.
+    pub fn client(&self) -> Result<(ClientConfig, Connector)> {
+        (self.client)().map_err(Error::new)
+    }
+
+    /// Sends JSON to another service, as this caller.
+    pub fn send(&self, to: &Endpoint, method: &str, path: &str, body: Option<Vec<u8>>) -> Result<(u16, Vec<u8>)> {
+        if self.is_remote() && !to.is_private() {
+            fail!("{} would get the caller's credentials without TLS", to.url());
+        }
+
+        let mut headers = vec![("Content-Type", "application/json")];
+        if to.is_private()
+            && let Some(header) = &self.authorization
+        {
+            headers.push(("Authorization", header));
+        }
+        to.send(method, path, &headers, body.as_deref())
+            .map_err(|error| Error::new(format_args!("cannot reach {}: {error}", to.url())))
+    }
+}
+
+/// The `Authorization` header with Kafka credentials.
+pub(crate) fn authorization(login: &Login) -> String {
+    let secret = login.secret.expose();
+    if login.mechanism == Mechanism::OAuthBearer {
+        return format!("Bearer {secret}");
+    }
+    format!("Basic {}", BASE64.encode(format!("{}:{secret}", login.user)))
+}

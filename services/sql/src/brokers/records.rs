@@ -1,0 +1,63 @@
+//! Writes records to partitions, and looks up offsets in them.
+
+use highwater_base::ids::PartitionIndex;
+use highwater_base::time::WallMs;
+use highwater_client::Session;
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
+use highwater_client_machine::{Command, Completion, Isolation, NewRecord, Position, Target, TopicPartition, admin};
+use highwater_sql_engine::{Error, Result};
+use highwater_streams_engine::RawRecord;
+use highwater_wire::ErrorCode;
+
+use super::Brokers;
+use super::session::{Attempt, retry};
+
+/// Writes each record to its partition, and returns when all are acknowledged or one has failed.
+pub(super) async fn produce(session: &mut Session, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()> {
+    let mut commands = Vec::with_capacity(records.len());
+    for (partition, RawRecord { timestamp, key, value, headers, .. }) in records {
+        let partition = Some(PartitionIndex(partition));
+        let timestamp = Some(WallMs(timestamp));
+        let record = NewRecord { topic: topic.to_owned(), partition, timestamp, key, value, headers };
+        commands.push(Command::Produce { id: session.next_id(), record });
+    }
+
+    let mut waiting = commands.len();
+    session.commands(commands);
+    while waiting > 0 {
+        if let Completion::Produced { outcome, .. } = session.next().await.map_err(Error::new)? {
+            outcome.map_err(|error| Error::new(format_args!("cannot write to {topic}: {error}")))?;
+            waiting -= 1;
+        }
+    }
+    Ok(())
+}
+
+/// The offset of a position among a partition's committed records; `i64::MAX` for a time after the last of them.
+pub(super) fn offset(brokers: &Brokers, topic: &str, partition: i32, at: Position) -> Result<i64> {
+    match at {
+        Position::Offset(offset) => Ok(offset.0),
+        Position::Earliest => list_offset(brokers, topic, partition, EARLIEST),
+        Position::Latest => list_offset(brokers, topic, partition, LATEST),
+        Position::Timestamp(time) => {
+            let offset = list_offset(brokers, topic, partition, time.0)?;
+            Ok(if offset < 0 { i64::MAX } else { offset })
+        }
+    }
+}
+
+fn list_offset(brokers: &Brokers, topic: &str, partition: i32, timestamp: i64) -> Result<i64> {
+    retry(&format!("cannot read {topic}-{partition}"), || {
+        let leader = Target::Leader(TopicPartition::new(topic, PartitionIndex(partition)));
+        let queries = vec![admin::offsets::at(partition, timestamp)];
+        let response = brokers.call(leader, admin::offsets::list([(topic, queries)], Isolation::ReadCommitted))?;
+
+        let Some((_, row)) = admin::offsets::rows(&response).next() else {
+            return Ok(Attempt::Rejected(ErrorCode::UnknownServerError, None));
+        };
+        Ok(match admin::error_of(row.error_code) {
+            None => Attempt::Done(row.offset),
+            Some(code) => Attempt::Rejected(code, None),
+        })
+    })
+}

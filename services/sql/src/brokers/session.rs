@@ -1,0 +1,89 @@
+//! Blocking requests to the brokers, on a session that is kept between statements, and their retries.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use highwater_client::Session;
+use highwater_client_machine::{Acks, Isolation, OutOfRange, Target};
+use highwater_sql_engine::{Error, Result};
+use highwater_sql_syntax::fail;
+use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
+
+use super::Brokers;
+
+/// How long a retriable error is retried.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A caller's session while it is not in use.
+#[derive(Default)]
+pub(super) struct SessionCache {
+    idle: RefCell<Option<Session>>,
+    /// The number of partitions that each topic had when it was last described.
+    partition_counts: RefCell<BTreeMap<String, i32>>,
+}
+
+/// A broker's response to one attempt at a request.
+pub(super) enum Attempt<T> {
+    Done(T),
+    /// The error code, and the broker's message if it has sent one.
+    Rejected(ErrorCode, Option<String>),
+}
+
+impl SessionCache {
+    /// Drops the session if a topic's partition count has changed, since it rejects partitions that its metadata lacks.
+    pub fn update_partition_count(&self, topic: &str, count: i32) {
+        let before = self.partition_counts.borrow_mut().insert(topic.to_owned(), count);
+        if before.is_some_and(|before| before != count) {
+            self.idle.take();
+        }
+    }
+}
+
+impl Brokers {
+    /// Sends a request, and waits for its response.
+    pub fn call<R: RequestMessage + Into<AnyRequest>>(&self, target: Target, request: R) -> Result<R::Response> {
+        self.with_session(async |session| session.call(target, request).await.map_err(Error::new))
+    }
+
+    /// Runs `work` to its end on the cached session, or on a new one.
+    pub(super) fn with_session<T>(&self, work: impl AsyncFnOnce(&mut Session) -> Result<T>) -> Result<T> {
+        let mut session = match self.session.idle.take() {
+            Some(session) => session,
+            None => self.connect()?,
+        };
+
+        // After an error the session may have requests under way, so it is dropped.
+        let result = self.context.runtime.block_on(work(&mut session))?;
+        self.session.idle.replace(Some(session));
+        Ok(result)
+    }
+
+    /// Creates a session with the caller's credentials.
+    pub(super) fn connect(&self) -> Result<Session> {
+        let (mut config, connector) = self.identity.client()?;
+        config.create_topics = false;
+        config.producer.acks = Acks::All;
+        config.producer.delivery_timeout = 2 * RETRY_TIMEOUT;
+        config.consumer.isolation = Isolation::ReadCommitted;
+        config.consumer.out_of_range = OutOfRange::Fail;
+
+        let _runtime = self.context.runtime.enter();
+        Ok(Session::with_connector(&config, connector))
+    }
+}
+
+/// Repeats an attempt while it is rejected with a retriable error. `about` starts the message of the final rejection.
+pub(super) fn retry<T>(about: &str, mut attempt: impl FnMut() -> Result<Attempt<T>>) -> Result<T> {
+    let deadline = Instant::now() + RETRY_TIMEOUT;
+    loop {
+        match attempt()? {
+            Attempt::Done(result) => return Ok(result),
+            Attempt::Rejected(code, _) if code.retriable() && Instant::now() < deadline => {
+                std::thread::sleep(RETRY_PAUSE)
+            }
+            Attempt::Rejected(code, message) => fail!("{about}: {}", message.unwrap_or_else(|| code.to_string())),
+        }
+    }
+}
