@@ -14,18 +14,17 @@ use std::time::Duration;
 
 use highwater_base::config::SecurityProtocol;
 use highwater_client::{Config, Connector, Session, SessionError};
-use highwater_client_machine::{ClientConfig, Target};
+use highwater_client_machine::{ClientConfig, Target, admin};
 use highwater_http_server::{Authorization, Rejection};
 use highwater_security::Principal;
 use highwater_security::sasl::{Login, Mechanism};
-use highwater_wire::metadata::MetadataRequest;
+use highwater_terminal::sanitize::one_line;
 use ring::hmac;
 use slog::{Logger, warn};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::{Properties, with_prefix};
-use highwater_terminal::sanitize::one_line;
 
 /// How long the brokers' verdict on credentials and on permissions is reused.
 const VALIDITY: Duration = Duration::from_secs(10);
@@ -57,7 +56,7 @@ pub struct Callers {
 
 /// Credentials that the brokers have accepted.
 pub struct Caller {
-    /// They themselves.
+    /// The mechanism, with the user and password or the token.
     pub login: Login,
     /// The permissions that have been checked since, by the service's names for them.
     pub verdicts: Arc<Mutex<BTreeMap<String, bool>>>,
@@ -69,23 +68,26 @@ impl Callers {
     pub(crate) fn new(all_keys: &Properties, mut keys: Properties, log: &Logger) -> Result<Option<Self>, String> {
         keys.extend(with_prefix(all_keys, "rest.authentication."));
         let protocol = keys.get("security.protocol").and_then(|name| SecurityProtocol::named(name.trim()));
-        let Some(has_tls) = protocol.filter(|it| it.has_sasl()).map(|it| it.is_encrypted()) else { return Ok(None) };
+        let Some(protocol) = protocol.filter(|protocol| protocol.has_sasl()) else { return Ok(None) };
+        let has_tls = protocol.is_encrypted();
+
         let named = keys.get("sasl.mechanism").or(keys.get("sasl.mechanisms"));
         let mechanism = named
             .and_then(|name| Mechanism::named(name.trim()))
             .ok_or_else(|| format!("sasl.mechanism: must be one of {}", Mechanism::NAMES.join(", ")))?;
+
+        // A caller's connection must not inherit the service's own SASL credentials.
         keys.retain(|key, _| !key.starts_with("sasl."));
         keys.insert("security.protocol".to_owned(), if has_tls { "SSL" } else { "PLAINTEXT" }.to_owned());
         let keys: Config = keys.into_iter().collect();
         keys.resolve().map_err(|error| error.to_string())?;
+
+        let secret = highwater_entropy::seed::<32>().map_err(|error| error.to_string())?;
         Ok(Some(Self {
             keys,
             has_tls,
-            mechanism: Some(mechanism).filter(|it| *it != Mechanism::OAuthBearer),
-            key: hmac::Key::new(
-                hmac::HMAC_SHA256,
-                &highwater_entropy::seed::<32>().map_err(|error| error.to_string())?,
-            ),
+            mechanism: (mechanism != Mechanism::OAuthBearer).then_some(mechanism),
+            key: hmac::Key::new(hmac::HMAC_SHA256, &secret),
             known: RefCell::default(),
             waiting: Semaphore::new(WAITING_MAX),
             checking: Semaphore::new(CHECKS_MAX),
@@ -104,15 +106,19 @@ impl Callers {
     /// The credentials are wrong, or cannot be checked.
     pub async fn authenticate(&self, authorization: Authorization, peer: IpAddr) -> Result<Principal, Rejection> {
         let login = self.login(authorization)?;
+        // The length keeps the boundary between user and secret unambiguous.
         let credentials = format!("{} {} {}{}", login.mechanism, login.user.len(), login.user, login.secret.expose());
         let principal = Principal::user(&format!("{:?}", hmac::sign(&self.key, credentials.as_bytes()).as_ref()));
+
         let is_valid = || self.find(&principal).is_some_and(|caller| caller.checked_at.elapsed() < VALIDITY);
         if is_valid() {
             return Ok(principal);
         }
+
         let busy = |_| Rejection::Throttled("Too many authentications are in progress".to_owned());
         let _waiting = self.waiting.try_acquire().map_err(busy)?;
         let _checking = self.checking.acquire().await;
+
         // A client's first requests often arrive together.
         if !is_valid() {
             self.check(&login, peer).await?;
@@ -126,18 +132,19 @@ impl Callers {
         self.known.borrow().get(principal).cloned()
     }
 
-    /// What makes a client with a caller's credentials. It blocks while it reads the files of the keys.
+    /// A function that configures a client with a caller's credentials. It blocks while it reads TLS files.
     pub fn client(
         &self,
         login: &Login,
     ) -> impl Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync + use<> {
-        let (keys, login) = (self.keys.clone(), login.clone());
+        let keys = self.keys.clone();
+        let login = login.clone();
         move || {
-            let (config, connector) = keys.resolve().map_err(|error| error.to_string())?;
-            Ok((
-                ClientConfig { login: Some(login.clone()), call_timeout: CALL_TIMEOUT, create_topics: false, ..config },
-                connector,
-            ))
+            let (mut config, connector) = keys.resolve().map_err(|error| error.to_string())?;
+            config.login = Some(login.clone());
+            config.call_timeout = CALL_TIMEOUT;
+            config.create_topics = false;
+            Ok((config, connector))
         }
     }
 
@@ -175,8 +182,9 @@ impl Callers {
         Ok(Login { mechanism, user, secret, is_token: false })
     }
 
+    /// Authenticates to the brokers, with a request that needs no permission. A failure is logged.
     async fn check(&self, login: &Login, peer: IpAddr) -> Result<(), Rejection> {
-        let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+        let request = admin::cluster::metadata();
         let unavailable = || Rejection::Unavailable("The brokers cannot check the credentials at present".to_owned());
         let (rejection, reason) = match self.session(login).await {
             Err(error) => (unavailable(), error),
@@ -188,6 +196,7 @@ impl Callers {
                 Err(error) => (unavailable(), error.to_string()),
             },
         };
+
         warn!(self.log, "HTTP authentication failed"; "peer" => %peer, "reason" => one_line(&reason));
         Err(rejection)
     }
@@ -195,6 +204,7 @@ impl Callers {
     fn remember(&self, principal: Principal, login: Login) {
         let mut known = self.known.borrow_mut();
         known.insert(principal, Rc::new(Caller { login, verdicts: Arc::default(), checked_at: Instant::now() }));
+
         if known.len() > CALLERS_MAX {
             let oldest = known.iter().min_by_key(|(_, caller)| caller.checked_at).map(|(key, _)| key.clone());
             known.remove(&oldest.expect("the cache is not empty"));

@@ -10,9 +10,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use highwater_client::{Session, SessionError};
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_program::failure::{Failure, invalid};
-use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic};
 use slog::Logger;
 
 pub use self::callers::{Caller, Callers};
@@ -22,18 +21,18 @@ pub use self::listener::{Certificate, Listener};
 pub const UNAUTHENTICATED: &str = "unsafe.allow.unauthenticated.rest";
 /// The bit of `Read` in a topic's authorized operations (KIP-430).
 pub const READ: i32 = 1 << 3;
-/// That of `Write`.
+/// The bit of `Write`.
 pub const WRITE: i32 = 1 << 4;
-/// That of `Delete`.
+/// The bit of `Delete`.
 pub const DELETE: i32 = 1 << 6;
 
 type Properties = BTreeMap<String, String>;
 
 /// The bound listeners of a service.
 pub struct Listeners {
-    /// For each URL, those of its addresses.
+    /// For each URL, a listener on each of its addresses.
     pub bound: Vec<Vec<Listener>>,
-    /// Set if one has TLS.
+    /// Set if a listener has TLS.
     pub certificate: Option<Rc<Certificate>>,
     /// Set if callers need Kafka credentials.
     pub callers: Option<Rc<Callers>>,
@@ -56,7 +55,7 @@ impl Listeners {
         Self::secure(bound, keys, client_keys, allows_anybody, log)
     }
 
-    /// The same for listeners that are bound already.
+    /// Like [`bind`](Self::bind), for listeners that are bound already.
     ///
     /// # Errors
     /// As for [`bind`](Self::bind).
@@ -67,12 +66,14 @@ impl Listeners {
         allows_anybody: bool,
         log: &Logger,
     ) -> Result<Self, Failure> {
-        let certificate = bound.iter().flatten().any(|it| it.is_https).then(|| Certificate::new(keys, log)).transpose();
+        let has_https = bound.iter().flatten().any(|listener| listener.is_https);
+        let certificate = has_https.then(|| Certificate::new(keys, log)).transpose();
         let certificate = certificate.map_err(|why| invalid(format!("the HTTPS listener: {why}")))?.map(Rc::new);
         let callers = Callers::new(keys, client_keys, log).map_err(invalid)?.map(Rc::new);
+
         for listener in bound.iter().flatten() {
             let has_client_certificates =
-                listener.is_https && certificate.as_ref().is_some_and(|it| it.authenticates());
+                listener.is_https && certificate.as_ref().is_some_and(|certificate| certificate.authenticates());
             if let Some(why) = exposure(listener, keys, callers.as_deref(), has_client_certificates, allows_anybody) {
                 return Err(invalid(format!("the listener {} {why}", listener.url())));
             }
@@ -88,13 +89,9 @@ impl Listeners {
 /// The brokers do not respond.
 pub async fn may_use(session: &mut Session, names: Vec<String>, operation: i32) -> Result<bool, SessionError> {
     let count = names.len();
-    let topics = names.into_iter().map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() });
-    let request = MetadataRequest {
-        topics: Some(topics.collect()),
-        allow_auto_topic_creation: false,
-        include_topic_authorized_operations: true,
-        ..Default::default()
-    };
+    let mut request = admin::topics::describe(names);
+    request.include_topic_authorized_operations = true;
+
     let topics = session.call(Target::Any, request).await?.topics;
     Ok(topics.len() == count && topics.iter().all(|topic| topic.topic_authorized_operations & operation != 0))
 }
@@ -116,6 +113,7 @@ fn exposure(
     let is_secured = keys
         .iter()
         .any(|(key, value)| key.ends_with("security.protocol") && !value.trim().eq_ignore_ascii_case("PLAINTEXT"));
+
     match callers {
         Some(callers) if callers.has_tls() && !is_private => {
             Some("would expose passwords that the brokers take only over TLS; use https".to_owned())
