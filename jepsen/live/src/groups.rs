@@ -4,12 +4,9 @@ use std::thread;
 use std::time::Duration;
 
 use highwater_base::ids::BrokerId;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_jepsen::history::{Action, Offsets};
 use highwater_jepsen::random::Random;
-use highwater_wire::find_coordinator::FindCoordinatorRequest;
-use highwater_wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use highwater_wire::{ErrorCode, Uuid};
 
 use crate::client::Client;
@@ -77,10 +74,8 @@ pub fn commit(context: &RunContext, number: u64, topic: Uuid) {
 
 /// Returns the coordinator of a group, if it has one.
 pub fn find_coordinator(client: &mut Client, group: &str) -> Option<BrokerId> {
-    let request = FindCoordinatorRequest { coordinator_keys: vec![group.to_owned()], ..Default::default() };
-    let response = client.call(Target::Any, request).ok()?;
-    let found = response.coordinators.into_iter().find(|found| found.error_code == 0)?;
-    Some(BrokerId(found.node_id))
+    let response = client.call(Target::Any, admin::coordinators::of_group(group)).ok()?;
+    admin::coordinators::found(response).ok()
 }
 
 /// Commits an offset of a partition.
@@ -91,15 +86,11 @@ pub fn store(
     topic: Uuid,
     (partition, offset): (i32, i64),
 ) -> Stored {
-    let row =
-        OffsetCommitRequestPartition { partition_index: partition, committed_offset: offset, ..Default::default() };
-    let request = OffsetCommitRequest {
-        group_id: committer.group.to_owned(),
-        member_id: committer.member.to_owned(),
-        generation_id_or_member_epoch: committer.epoch,
-        topics: vec![OffsetCommitRequestTopic { name: QUEUE.to_owned(), topic_id: topic, partitions: vec![row] }],
-        ..Default::default()
-    };
+    let row = admin::group_offsets::offset(partition, offset, None);
+    let mut request = admin::group_offsets::commit(committer.group, [(QUEUE.to_owned(), topic, vec![row])]);
+    request.member_id = committer.member.to_owned();
+    request.generation_id_or_member_epoch = committer.epoch;
+
     let Ok(response) = client.call(Target::Broker(coordinator), request) else { return Stored::Unclear };
     let row = response.topics.first().and_then(|topic| topic.partitions.first());
     match row.and_then(|row| ErrorCode::try_from(row.error_code).ok()) {
@@ -117,8 +108,8 @@ pub fn store(
 
 /// Fetches the committed offsets; `None` on any error. A partition without one has a negative offset.
 fn load(client: &mut Client, coordinator: BrokerId, topic: Uuid) -> Option<Vec<(i32, i64)>> {
-    let group = OffsetFetchRequestGroup { group_id: GROUP.to_owned(), topics: None, ..Default::default() };
-    let request = OffsetFetchRequest { groups: vec![group], require_stable: true, ..Default::default() };
+    let mut request = admin::group_offsets::fetch_all(GROUP);
+    request.require_stable = true;
     let response = client.call(Target::Broker(coordinator), request).ok()?;
     let group = response.groups.into_iter().next().filter(|group| group.error_code == 0)?;
     let is_meant = |name: &str, id: Uuid| name == QUEUE || id == topic;

@@ -6,14 +6,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
-use highwater_client_machine::Target;
+use highwater_base::ids::PartitionIndex;
+use highwater_client_machine::{Target, TopicPartition, admin};
 use highwater_jepsen::random::Random;
 use highwater_wire::ErrorCode;
-use highwater_wire::alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
-};
-use highwater_wire::describe_quorum::{DescribeQuorumRequest, PartitionRequest, TopicRequest};
-use highwater_wire::metadata::MetadataRequest;
 use rustix::process::Signal;
 
 use crate::client::Client;
@@ -238,12 +234,11 @@ impl<'a> Nemesis<'a> {
     }
 
     fn is_fully_replicated(&mut self) -> bool {
-        let request = MetadataRequest { topics: None, ..Default::default() };
+        let request = admin::topics::list();
         let Ok(metadata) = self.admin.call(Target::Any, request) else { return false };
         let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-        let requested = vec![PartitionRequest { partition_index: 0 }];
-        let topic = TopicRequest { topic_name: "__cluster_metadata".to_owned(), partitions: requested };
-        let Ok(quorum) = self.admin.call(Target::Any, DescribeQuorumRequest { topics: vec![topic] }) else {
+
+        let Ok(quorum) = self.admin.call(Target::Any, admin::cluster::describe_quorum()) else {
             return false;
         };
         let voters =
@@ -257,14 +252,15 @@ impl<'a> Nemesis<'a> {
     fn reassign(&mut self, is_wanted: impl Fn(usize) -> bool) -> io::Result<()> {
         let brokers: Vec<i32> =
             (0..self.cluster.len()).filter(|broker| is_wanted(*broker)).map(|at| at as i32 + 1).collect();
-        let partition = |partition_index: i32| {
+        let partitions: Vec<_> =
+            (0..PARTITIONS).map(|index| TopicPartition::new(QUEUE, PartitionIndex(index))).collect();
+        let targets = partitions.iter().map(|partition| {
             let mut replicas = brokers.clone();
-            replicas.rotate_left(partition_index as usize % brokers.len());
-            ReassignablePartition { partition_index, replicas: Some(replicas) }
-        };
-        let topic = ReassignableTopic { name: QUEUE.to_owned(), partitions: (0..PARTITIONS).map(partition).collect() };
-        let request =
-            AlterPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics: vec![topic], ..Default::default() };
+            replicas.rotate_left(partition.index.0 as usize % brokers.len());
+            (partition, Some(replicas))
+        });
+
+        let request = admin::partitions::reassign(targets, TIMEOUT_MS);
         let response = self.admin.call(Target::Controller, request).map_err(io::Error::other)?;
         let codes = response.responses.iter().flat_map(|topic| &topic.partitions).map(|row| row.error_code);
         match codes.chain([response.error_code]).find(|code| *code != 0) {

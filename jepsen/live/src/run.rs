@@ -12,11 +12,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use highwater_base::planted::Bug;
-use highwater_client_machine::{Address, Target};
+use highwater_client_machine::{Address, Target, admin};
 use highwater_jepsen::{Options, check, format};
 use highwater_wire::Uuid;
-use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
-use highwater_wire::metadata::MetadataRequest;
 
 use crate::cluster::{Cluster, Program};
 use crate::context::{PARTITIONS, QUEUE, RunContext};
@@ -218,9 +216,10 @@ impl Run {
 
 /// Creates the workload's topic once `brokers` brokers have joined, and returns its id.
 fn create_topic(context: &RunContext, brokers: usize) -> io::Result<Uuid> {
-    let (mut client, begin) = (context.client(0), Instant::now());
+    let mut client = context.client(0);
+    let begin = Instant::now();
     let replicas = loop {
-        let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+        let request = admin::cluster::metadata();
         let known = client.call(Target::Any, request).map_err(io::Error::other)?.brokers.len();
         if known >= brokers {
             break known.min(REPLICAS_MAX);
@@ -230,15 +229,11 @@ fn create_topic(context: &RunContext, brokers: usize) -> io::Result<Uuid> {
         }
         thread::sleep(Duration::from_millis(50));
     };
+
     let insync = replicas.min(INSYNC_MIN).to_string();
-    let topic = CreatableTopic {
-        name: QUEUE.to_owned(),
-        num_partitions: PARTITIONS,
-        replication_factor: replicas as i16,
-        configs: vec![CreatableTopicConfig { name: "min.insync.replicas".to_owned(), value: Some(insync) }],
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: false };
+    let topic =
+        admin::topics::new_topic(QUEUE, PARTITIONS, replicas as i16, [("min.insync.replicas", insync.as_str())]);
+    let request = admin::topics::create(vec![topic], 30_000);
     let response = client.call(Target::Controller, request).map_err(io::Error::other)?;
     let created = response
         .topics

@@ -3,12 +3,10 @@
 use std::thread;
 use std::time::Duration;
 
-use highwater_client_machine::Target;
+use highwater_client_machine::{Target, admin};
 use highwater_jepsen::history::{Action, Topic, Verb};
 use highwater_jepsen::random::Random;
 use highwater_wire::ErrorCode;
-use highwater_wire::create_topics::{CreatableTopic, CreateTopicsRequest};
-use highwater_wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
 use crate::client::Client;
 use crate::context::RunContext;
@@ -54,15 +52,14 @@ pub fn change(context: &RunContext, number: u64) {
 }
 
 fn create(client: &mut Client, name: String) -> Outcome {
-    let topic = CreatableTopic { name, num_partitions: 1, replication_factor: -1, ..Default::default() };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only: false };
+    let topic = admin::topics::new_topic(&name, 1, -1, []);
+    let request = admin::topics::create(vec![topic], TIMEOUT_MS);
     let response = client.call(Target::Controller, request);
     outcome_of(response.ok().and_then(|response| Some(response.topics.first()?.error_code)))
 }
 
 fn delete(client: &mut Client, name: String) -> Outcome {
-    let topics = vec![DeleteTopicState { name: Some(name.clone()), ..Default::default() }];
-    let request = DeleteTopicsRequest { topics, topic_names: vec![name], timeout_ms: TIMEOUT_MS };
+    let request = admin::topics::delete([name], TIMEOUT_MS);
     let response = client.call(Target::Controller, request);
     outcome_of(response.ok().and_then(|response| Some(response.responses.first()?.error_code)))
 }

@@ -12,13 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::{Connector, Session};
-use highwater_core::client::{Address, ClientConfig, Target};
+use highwater_core::client::admin::offsets::{self, LATEST};
+use highwater_core::client::{Address, ClientConfig, Isolation, Target};
 use highwater_core::config::BrokerConfig;
 use highwater_core::ids::{BrokerId, Offset, PartitionId, TopicId};
 use highwater_core::measure::Measures;
 use highwater_core::metadata::Image;
 use highwater_core::metadata::lag::{self, RECORDS_END};
-use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
+use highwater_wire::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use highwater_wire::{decode_response, encode_request};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -30,9 +31,6 @@ const LEADER_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Maximum samples per partition. Beyond it, every second sample of the older half is dropped.
 const SAMPLES_MAX: usize = 64;
-
-/// The timestamp by which ListOffsets asks for the high watermark.
-const LATEST: i64 = -1;
 
 /// The version of ListOffsets that a broker sends to itself.
 const OWN_VERSION: i16 = 6;
@@ -229,12 +227,12 @@ fn partitions_read(measures: &Measures) -> BTreeSet<PartitionId> {
 
 /// The partitions must be sorted.
 fn request(image: &Image, partitions: &[PartitionId], timestamp: i64) -> ListOffsetsRequest {
-    let row = |id: &PartitionId| ListOffsetsPartition { partition_index: id.index.0, timestamp, ..Default::default() };
+    let row = |id: &PartitionId| offsets::at(id.index.0, timestamp);
     let topics = partitions.chunk_by(|a, b| a.topic == b.topic).filter_map(|ids| {
         let name = image.topic_by_id(ids[0].topic)?.name.to_string();
-        Some(ListOffsetsTopic { name, partitions: ids.iter().map(row).collect() })
+        Some((name, ids.iter().map(row).collect()))
     });
-    ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() }
+    offsets::list(topics, Isolation::ReadUncommitted)
 }
 
 /// A single broker may have no inter-broker listener.

@@ -5,20 +5,14 @@
 use std::rc::Rc;
 
 use highwater_client::Session;
-use highwater_client_machine::Target;
+use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::{Target, admin};
 use highwater_connect_api::{Access, Error, Pending, Properties, Result};
 use highwater_connect_net::kafka;
 use highwater_connect_rest::{Permission, Permissions};
 use highwater_http_access::{Caller, Callers, READ, WRITE};
 use highwater_wire::ErrorCode;
-use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use highwater_wire::heartbeat::HeartbeatRequest;
-use highwater_wire::incremental_alter_configs::{AlterConfigsResource, IncrementalAlterConfigsRequest};
-use highwater_wire::metadata::MetadataRequest;
 use tokio::sync::Mutex;
-
-/// The resource type of brokers. With an empty name it is their common configuration.
-const BROKER: i8 = 4;
 
 /// The permissions of one request's caller.
 pub(super) struct BrokerPermissions<'a> {
@@ -54,7 +48,7 @@ impl<'a> BrokerPermissions<'a> {
 
     /// The topics that the worker can list, and one that only a wildcard matches.
     async fn all_topics(&self) -> Result<Vec<String>> {
-        let request = MetadataRequest { topics: None, ..Default::default() };
+        let request = admin::topics::list();
         let keys = self.client_keys.clone();
         let client = tokio::task::spawn_blocking(move || kafka::client(&Access::OPERATOR, &keys));
         let (config, connector) = client.await.map_err(Error::failed)??;
@@ -82,14 +76,15 @@ impl Permissions for BrokerPermissions<'_> {
 }
 
 async fn may_describe(session: &mut Session) -> Result<bool> {
-    let resources = vec![DescribeConfigsResource { resource_type: BROKER, ..Default::default() }];
-    let response = session.call(Target::Any, DescribeConfigsRequest { resources, ..Default::default() }).await;
+    let request = admin::configs::describe([Resource::Broker(None)], None);
+    let response = session.call(Target::Any, request).await;
     cluster_verdict(response.map_err(Error::unavailable)?.results.first().map(|it| it.error_code))
 }
 
 async fn may_alter(session: &mut Session) -> Result<bool> {
-    let resources = vec![AlterConfigsResource { resource_type: BROKER, ..Default::default() }];
-    let response = session.call(Target::Any, IncrementalAlterConfigsRequest { resources, validate_only: true }).await;
+    let mut request = admin::configs::alter(vec![Resource::Broker(None).alteration([])]);
+    request.validate_only = true;
+    let response = session.call(Target::Any, request).await;
     cluster_verdict(response.map_err(Error::unavailable)?.responses.first().map(|it| it.error_code))
 }
 
@@ -108,7 +103,7 @@ async fn may_use(session: &mut Session, names: Vec<String>, operation: i32) -> R
 /// Any broker authorizes a heartbeat before it looks for the group's coordinator or the member.
 async fn may_join(session: &mut Session, group: &str) -> Result<bool> {
     use ErrorCode::{CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator, UnknownMemberId};
-    let request = HeartbeatRequest { group_id: group.to_owned(), member_id: random_name()?, ..Default::default() };
+    let request = admin::groups::heartbeat(group, &random_name()?, 0);
     let code = session.call(Target::Any, request).await.map_err(Error::unavailable)?.error_code;
     match ErrorCode::try_from(code) {
         Ok(UnknownMemberId | NotCoordinator | CoordinatorNotAvailable | CoordinatorLoadInProgress) => Ok(true),

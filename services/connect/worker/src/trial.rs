@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
-use highwater_client_machine::{Command, Completion, Event, Operation, Position, Target, TopicPartition, Topics};
+use highwater_client_machine::{
+    Command, Completion, Event, Operation, Position, Target, TopicPartition, Topics, admin,
+};
 use highwater_connect_api::{
     Direction, Error, Origin, Plugins, Properties, Record, Result, SourceOffsets, Task, Warnings,
 };
-use highwater_wire::metadata::MetadataRequest;
 
 use crate::pipeline::{Fault, Pipeline};
 use crate::recipe::{Order, Recipe, Role};
@@ -103,7 +104,7 @@ impl Trial<'_> {
 
     async fn sample_topics(&mut self, recipe: &Recipe) -> Result<()> {
         let session = recipe.session(self.host, Role::Consumer, &[("allow.auto.create.topics", "false")])?;
-        let request = MetadataRequest { topics: None, ..Default::default() };
+        let request = admin::topics::list();
         let partitions = subscribed(&recipe.topics()?, session.call(Target::Any, request).await?.topics);
         let mut unfinished: std::collections::BTreeSet<_> = partitions.iter().cloned().collect();
         if partitions.is_empty() {

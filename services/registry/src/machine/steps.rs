@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, LeaderEpoch, Offset};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Answer, Decoded, decode_fetched};
+use highwater_client_machine::admin::offsets::EARLIEST;
+use highwater_client_machine::{Answer, Decoded, admin, decode_fetched};
 use highwater_metadata::Image;
 use highwater_metadata::config::{SCHEMAS_TOPIC, SCHEMAS_TOPIC_CONFIGS};
-use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use highwater_wire::create_topics::CreateTopicsRequest;
 use highwater_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use highwater_wire::list_groups::ListGroupsRequest;
-use highwater_wire::list_offsets::{CONFIRMED_LATEST, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use highwater_wire::list_offsets::{CONFIRMED_LATEST, ListOffsetsPartition, ListOffsetsRequest};
 use highwater_wire::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
@@ -27,8 +28,6 @@ const COMMIT_WAIT_MS: i32 = 3000;
 const RECORDS_WAIT_MS: i32 = 100;
 /// The size of a fetch. Requests are served between two of them.
 const FETCH_BYTES_MAX: i32 = 1 << 20;
-/// The timestamp by which ListOffsets asks for the log start offset.
-const EARLIEST: i64 = -2;
 /// The protocol type of the group in which Confluent's registry and Karapace elect their writer.
 const REGISTRY_PROTOCOL: &str = "sr";
 
@@ -79,7 +78,7 @@ impl Registry {
         let (to, request) = match (step, self.link.leader()) {
             (Step::ConfirmAbsence { .. }, _) => (own, create(&self.image, true)),
             (Step::Create, _) => (own, create(&self.image, false)),
-            (Step::ListGroups(broker), _) => (broker, ListGroupsRequest::default().into()),
+            (Step::ListGroups(broker), _) => (broker, admin::groups::list().into()),
             (_, None) => return self.link.fail(now, "it has no leader".to_owned()),
             (Step::ConfirmEnd { .. }, Some((leader, epoch))) => (leader, list_offset(CONFIRMED_LATEST, epoch)),
             (Step::FindStart, Some((leader, epoch))) => (leader, list_offset(EARLIEST, epoch)),
@@ -207,7 +206,9 @@ impl Registry {
             // The batch may have been lost on its way, so it is sent again if anybody still waits for it.
             let waiting = self.head().map(|head| self.calls[head].id);
             self.append = self.append.take().filter(|append| Some(append.request) == waiting);
-            self.append.iter_mut().for_each(|append| append.is_in_doubt = false);
+            if let Some(append) = &mut self.append {
+                append.is_in_doubt = false;
+            }
             return match self.replica.goal {
                 Some(_) => Err(Failure::Other("its leader returns no records".to_owned())),
                 None => Ok(()),
@@ -276,22 +277,17 @@ impl Registry {
 fn create(image: &Image, validate_only: bool) -> AnyRequest {
     let brokers = image.brokers().filter(|broker| image.is_active(broker.id) && !broker.is_drained).count();
     let wanted = usize::from(image.broker_config().http.schemas_replication_factor);
-    let config = |(name, value): (&str, &str)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) };
-    let topic = CreatableTopic {
-        name: SCHEMAS_TOPIC.into(),
-        num_partitions: 1,
-        replication_factor: i16::try_from(brokers.clamp(1, wanted)).expect("the key is a short"),
-        configs: SCHEMAS_TOPIC_CONFIGS.map(config).into(),
-        ..Default::default()
-    };
-    CreateTopicsRequest { topics: vec![topic], timeout_ms: COMMIT_WAIT_MS, validate_only }.into()
+    let replication_factor = i16::try_from(brokers.clamp(1, wanted)).expect("the key is a short");
+
+    let topic = admin::topics::new_topic(SCHEMAS_TOPIC, 1, replication_factor, SCHEMAS_TOPIC_CONFIGS);
+    let mut request = admin::topics::create(vec![topic], COMMIT_WAIT_MS);
+    request.validate_only = validate_only;
+    request.into()
 }
 
 fn list_offset(timestamp: i64, epoch: LeaderEpoch) -> AnyRequest {
     let partitions = vec![ListOffsetsPartition { partition_index: 0, current_leader_epoch: epoch.0, timestamp }];
-    let topics = vec![ListOffsetsTopic { name: SCHEMAS_TOPIC.into(), partitions }];
-    let isolation_level = Isolation::ReadCommitted.code();
-    ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() }.into()
+    admin::offsets::list([(SCHEMAS_TOPIC, partitions)], Isolation::ReadCommitted).into()
 }
 
 fn epoch_end(earlier: LeaderEpoch, current: LeaderEpoch) -> AnyRequest {
