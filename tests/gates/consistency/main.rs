@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod admin_requests;
 mod differences;
 mod disk;
 mod docs;
