@@ -3,9 +3,10 @@
 use std::io::{self, Write as _};
 
 use highwater_cli::error::CliError;
+use highwater_metrics::Kind;
 use serde_json::{Value, json};
 
-use crate::metrics::table::{Kind, METRICS, Metric};
+use crate::metrics::table::{METRICS, Metric};
 
 /// Panels of the dashboard in one row, and the size of each in Grafana's units.
 const COLUMNS: usize = 3;

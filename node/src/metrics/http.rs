@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use highwater_http::{Method, Request, Response};
 use highwater_http_server::{Config, Credentials, Rejection, Service};
+use highwater_metrics::MEDIA_TYPE;
 use highwater_security::Principal;
 use slog::Logger;
 
@@ -14,8 +15,6 @@ use super::Observed;
 const CONNECTIONS_MAX: usize = 16;
 /// How long a request may take to arrive.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(2);
-/// Prometheus' text format.
-const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The paths of the listener.
 pub(super) struct Endpoints(pub(super) Observed);

@@ -9,6 +9,7 @@ use highwater_core::disk::space::{SpaceLevel, SpaceReport};
 use highwater_core::ids::{PartitionId, TopicId};
 use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, Traffic};
 use highwater_core::metadata::Image;
+use highwater_metrics::{Family, Kind};
 
 use super::lag::Lag;
 use super::series::Series;
@@ -26,17 +27,6 @@ pub struct Metric {
     /// The alerting rule, if any.
     pub alert: Option<Alert>,
     samples: fn(&Scrape<'_>, &mut Series<'_>),
-}
-
-/// How a metric's samples behave.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// A current value.
-    Gauge,
-    /// A total since the broker started.
-    Counter,
-    /// A distribution of durations.
-    Histogram,
 }
 
 /// A Prometheus alerting rule.
@@ -385,9 +375,8 @@ const GROUP_AND_PARTITION: &[&str] = &["group", "topic", "partition"];
 pub(super) fn render(scrape: &Scrape<'_>) -> String {
     let mut text = String::new();
     for metric in METRICS.iter().filter(|metric| scrape.with_partitions || !metric.is_by_partition()) {
-        let Metric { name, labels, help, .. } = *metric;
-        text.extend(["# HELP ", name, " ", help, "\n# TYPE ", name, " ", metric.kind.name(), "\n"]);
-        (metric.samples)(scrape, &mut Series { name, labels, text: &mut text });
+        let family = Family::begin(&mut text, metric.name, metric.kind, metric.help);
+        (metric.samples)(scrape, &mut Series { family, labels: metric.labels });
     }
     text
 }
@@ -406,17 +395,6 @@ impl Metric {
         summary: &'static str,
     ) -> Self {
         Self { alert: Some(Alert { name, condition, lasting, summary }), ..self }
-    }
-}
-
-impl Kind {
-    /// What Prometheus calls it.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Gauge => "gauge",
-            Self::Counter => "counter",
-            Self::Histogram => "histogram",
-        }
     }
 }
 

@@ -117,7 +117,7 @@ impl Routes {
                 Err(why) => Response::new(503, "text/plain", why + "\n"),
             },
             (Method::Get, "/metrics") => match permissions.allows(&Permission::DescribeClusterConfigs).await {
-                Ok(true) => Response::new(200, metrics::MEDIA_TYPE, metrics::render(&self.worker)),
+                Ok(true) => Response::new(200, highwater_metrics::MEDIA_TYPE, metrics::render(&self.worker)),
                 Ok(false) => error(403, &format!("Metrics need the permission {}", Permission::DescribeClusterConfigs)),
                 Err(why) => error(503, &format!("The permissions could not be checked: {why}")),
             },

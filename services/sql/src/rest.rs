@@ -1,6 +1,7 @@
 //! ksqlDB's REST API, `/ready` and `/metrics`.
 
 mod inserts;
+mod metrics;
 mod queries;
 mod statements;
 mod status;
@@ -25,9 +26,9 @@ use serde_json::{Value, json};
 use slog::info;
 use tokio::task::JoinHandle;
 
-pub(crate) use self::queries::PROGRESS_HEADER;
 #[cfg(test)]
-pub(crate) use self::status::METRICS;
+pub(crate) use self::metrics::METRICS;
+pub(crate) use self::queries::PROGRESS_HEADER;
 use crate::brokers::Brokers;
 use crate::cluster::LOOKUP_PATH;
 use crate::server::{Admission, Server};
@@ -207,7 +208,7 @@ impl Service for Rest {
             Ok(Route::Status) => Ok(status::command(&self.server, &request.path)),
             Ok(Route::ClusterStatus) => self.run(&request, |server, _| status::cluster(server)).await,
             Ok(Route::Ready) => Ok(status::ready(&self.server, self.admission.is_open())),
-            Ok(Route::Metrics) => self.run(&request, |server, _| status::metrics(server)).await,
+            Ok(Route::Metrics) => self.run(&request, |server, _| metrics::scrape(server)).await,
             Ok(Route::Lookup) => match parse(&request.body) {
                 Ok(lookup) => {
                     self.run(&request, |server, caller| {

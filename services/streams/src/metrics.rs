@@ -1,7 +1,6 @@
 //! An instance's metrics, in Prometheus's text format.
 
-use std::fmt::Write as _;
-
+use highwater_metrics::{Family, Kind};
 use highwater_streams_engine::Stats;
 
 /// A name after `highwater_streams_`, its meaning, and its value for one thread.
@@ -33,27 +32,24 @@ const DROPPED: (&str, &str) = ("dropped_records_total", "Dropped and skipped rec
 pub(crate) fn print(threads: &[Stats]) -> String {
     let mut text = String::new();
     for (name, help, value) in METRICS {
-        print_head(&mut text, name, help);
+        let name = format!("highwater_streams_{name}");
+        let mut family = Family::begin(&mut text, &name, Kind::by_suffix(&name), help);
         for (thread, stats) in threads.iter().enumerate() {
-            _ = writeln!(text, "highwater_streams_{name}{{thread=\"{thread}\"}} {}", value(stats));
+            family.sample(&[("thread", &thread.to_string())], value(stats));
         }
     }
 
     let (name, help) = DROPPED;
-    print_head(&mut text, name, help);
+    let name = format!("highwater_streams_{name}");
+    let mut family = Family::begin(&mut text, &name, Kind::Counter, help);
     for (thread, stats) in threads.iter().enumerate() {
         for ((operator, reason), count) in &stats.dropped {
-            let operator = operator.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
-            let labels = format!("thread=\"{thread}\",operator=\"{operator}\",reason={}", serde_json::json!(reason));
-            _ = writeln!(text, "highwater_streams_{name}{{{labels}}} {count}");
+            let reason = serde_json::json!(reason);
+            let reason = reason.as_str().expect("a reason is serialized as its name");
+            family.sample(&[("thread", &thread.to_string()), ("operator", operator), ("reason", reason)], count);
         }
     }
     text
-}
-
-fn print_head(text: &mut String, name: &str, help: &str) {
-    let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-    _ = writeln!(text, "# HELP highwater_streams_{name} {help}\n# TYPE highwater_streams_{name} {kind}");
 }
 
 fn stalls(stats: &Stats, is_external: bool) -> u64 {

@@ -4,6 +4,7 @@ use std::net::{IpAddr, TcpListener, ToSocketAddrs as _};
 
 use highwater_http::{Method, Request, Response};
 use highwater_http_server::{Authorization, Credentials, Rejection, Service};
+use highwater_metrics::MEDIA_TYPE;
 use highwater_security::Principal;
 use highwater_streams_engine::Settings;
 use ring::digest::{SHA256, digest};
@@ -12,8 +13,6 @@ use tokio::sync::watch;
 use crate::instance::unavailable;
 use crate::queries::QUERY_PATH;
 use crate::{Error, ErrorKind, Queries, Result};
-
-const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 struct Server(Queries);
 
@@ -55,7 +54,7 @@ impl Server {
         };
 
         let details: String = stalls.iter().map(|stall| format!("{stall}\n")).collect();
-        Response::new(status, TEXT, format!("{verdict}\n{details}"))
+        Response::new(status, MEDIA_TYPE, format!("{verdict}\n{details}"))
     }
 }
 
@@ -79,7 +78,7 @@ impl Service for Server {
 
     async fn respond(&self, request: Request) -> Response {
         match (request.method, request.path.as_str()) {
-            (Method::Get, "/metrics") => Response::new(200, TEXT, self.0.metrics().await),
+            (Method::Get, "/metrics") => Response::new(200, MEDIA_TYPE, self.0.metrics().await),
             (Method::Get, "/ready") => self.readiness().await,
             (Method::Post, QUERY_PATH) => match serde_json::from_slice(&request.body) {
                 Ok(forwarded) => Response::json(200, "application/json", &self.0.0.answer(forwarded).await),
@@ -90,6 +89,6 @@ impl Service for Server {
     }
 
     fn error(&self, status: u16, message: &str) -> Response {
-        Response::new(status, TEXT, format!("{message}\n"))
+        Response::new(status, MEDIA_TYPE, format!("{message}\n"))
     }
 }

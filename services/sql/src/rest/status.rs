@@ -1,9 +1,7 @@
 //! The routes that describe the server.
 
-use std::fmt::Write as _;
-
 use highwater_http::{Response, percent};
-use highwater_sql_engine::{QueryState, QueryStatus};
+use highwater_sql_engine::QueryStatus;
 use serde_json::{Map, json};
 
 use super::{JSON, error};
@@ -13,42 +11,6 @@ use crate::server::Server;
 
 /// The version of ksqlDB whose API it has. Clients choose their routes by it.
 const API_VERSION: &str = "0.29.0";
-
-/// A name after `highwater_sql_query_`, its meaning, and its value.
-type Metric = (&'static str, &'static str, Samples);
-
-/// The values of a metric for one query.
-#[derive(Clone, Copy)]
-pub(crate) enum Samples {
-    One(fn(&QueryStatus) -> u64),
-    ByDropReason,
-}
-
-pub(crate) const METRICS: [Metric; 7] = [
-    (
-        "failed",
-        "1 if the query has failed on this server, and has not recovered.",
-        Samples::One(|status| matches!(status.state, QueryState::Failed(_)).into()),
-    ),
-    (
-        "stalled",
-        "1 if a task on this server makes no progress.",
-        Samples::One(|status| status.stalled.is_some().into()),
-    ),
-    ("tasks", "The tasks that this server runs.", Samples::One(|status| status.tasks.len() as u64)),
-    ("lag_records", "The offsets that these have yet to process.", Samples::One(|status| status.lag)),
-    (
-        "written_records_total",
-        "The records that they have written, also in aborted transactions.",
-        Samples::One(|status| status.counts.written()),
-    ),
-    ("dropped_records_total", "The records that they have dropped, by the label `reason`.", Samples::ByDropReason),
-    (
-        "errors_total",
-        "Unreadable records, expressions that have failed, and misplaced keys.",
-        Samples::One(|status| status.counts.errors()),
-    ),
-];
 
 /// The route needs no credentials, so it names a query only on a server that `is_open` to everybody.
 pub(super) fn ready(server: &Server, is_open: bool) -> Response {
@@ -114,37 +76,11 @@ pub(super) fn cluster(server: &Server) -> Response {
     Response::json(200, JSON, &json!({"clusterStatus": {host: status}}))
 }
 
-pub(super) fn metrics(server: &Server) -> Response {
-    let statuses = statuses(server);
-    let mut text = String::new();
-    for (name, help, samples) in METRICS {
-        let name = format!("highwater_sql_query_{name}");
-        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-        _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-
-        for (id, status) in &statuses {
-            let query = json!(id);
-            match samples {
-                Samples::One(value) => _ = writeln!(text, "{name}{{query={query}}} {}", value(status)),
-                Samples::ByDropReason => {
-                    for (reason, count) in status.counts.dropped_by_reason() {
-                        _ = writeln!(text, "{name}{{query={query},reason=\"{reason}\"}} {count}");
-                    }
-                }
-            }
-        }
-    }
-
-    let name = "highwater_sql_degraded";
-    _ = writeln!(text, "# HELP {name} 1 if the command topic does not keep the catalog.\n# TYPE {name} gauge");
-    _ = writeln!(text, "{name} {}", u8::from(server.workers.is_degraded()));
-    Response::new(200, "text/plain; version=0.0.4", text)
-}
-
 fn is_healthy(server: &Server) -> bool {
     server.is_ready() && !server.workers.is_degraded()
 }
 
-fn statuses(server: &Server) -> Vec<(String, QueryStatus)> {
+/// The status of each persistent query on this server, with its id.
+pub(super) fn statuses(server: &Server) -> Vec<(String, QueryStatus)> {
     server.workers.catalog().queries.keys().map(|id| (id.clone(), server.workers.status(id))).collect()
 }

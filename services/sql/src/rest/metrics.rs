@@ -1,0 +1,70 @@
+//! `/metrics`: this server's persistent queries in Prometheus's text format.
+
+use highwater_http::Response;
+use highwater_metrics::{Family, Kind};
+use highwater_sql_engine::{QueryState, QueryStatus};
+
+use super::status::statuses;
+use crate::server::Server;
+
+/// A name after `highwater_sql_query_`, its meaning, and its value.
+type Metric = (&'static str, &'static str, Samples);
+
+/// The values of a metric for one query.
+#[derive(Clone, Copy)]
+pub(crate) enum Samples {
+    One(fn(&QueryStatus) -> u64),
+    ByDropReason,
+}
+
+pub(crate) const METRICS: [Metric; 7] = [
+    (
+        "failed",
+        "1 if the query has failed on this server, and has not recovered.",
+        Samples::One(|status| matches!(status.state, QueryState::Failed(_)).into()),
+    ),
+    (
+        "stalled",
+        "1 if a task on this server makes no progress.",
+        Samples::One(|status| status.stalled.is_some().into()),
+    ),
+    ("tasks", "The tasks that this server runs.", Samples::One(|status| status.tasks.len() as u64)),
+    ("lag_records", "The offsets that these have yet to process.", Samples::One(|status| status.lag)),
+    (
+        "written_records_total",
+        "The records that they have written, also in aborted transactions.",
+        Samples::One(|status| status.counts.written()),
+    ),
+    ("dropped_records_total", "The records that they have dropped, by the label `reason`.", Samples::ByDropReason),
+    (
+        "errors_total",
+        "Unreadable records, expressions that have failed, and misplaced keys.",
+        Samples::One(|status| status.counts.errors()),
+    ),
+];
+
+pub(super) fn scrape(server: &Server) -> Response {
+    let statuses = statuses(server);
+    let mut text = String::new();
+    for (name, help, samples) in METRICS {
+        let name = format!("highwater_sql_query_{name}");
+        let mut family = Family::begin(&mut text, &name, Kind::by_suffix(&name), help);
+
+        for (id, status) in &statuses {
+            match samples {
+                Samples::One(value) => family.sample(&[("query", id)], value(status)),
+                Samples::ByDropReason => {
+                    for (reason, count) in status.counts.dropped_by_reason() {
+                        family.sample(&[("query", id), ("reason", &reason)], count);
+                    }
+                }
+            }
+        }
+    }
+
+    let help = "1 if the command topic does not keep the catalog.";
+    let mut degraded = Family::begin(&mut text, "highwater_sql_degraded", Kind::Gauge, help);
+    degraded.sample(&[], u8::from(server.workers.is_degraded()));
+
+    Response::new(200, "text/plain; version=0.0.4", text)
+}
