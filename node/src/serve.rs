@@ -41,7 +41,7 @@ pub fn run(args: &ServeArgs) -> Exit {
         Ok(loaded) => loaded,
         Err(refused) => return fail_without_log(refused, Exit::Usage),
     };
-    let (log, _flushed_when_dropped) = match logger(loaded.config.log_format, loaded.config.log_level) {
+    let (log, _flushed_when_dropped) = match highwater_logging::start(log_settings(&loaded.config)) {
         Ok(logger) => logger,
         Err(error) => return fail_without_log(format!("{error}; {}", host::EXHAUSTION_REMEDY), Exit::Failed),
     };
@@ -69,15 +69,15 @@ fn print_checked(loaded: &Loaded) -> Exit {
     }
 }
 
-fn logger(format: LogFormat, level: LogLevel) -> std::io::Result<(Logger, highwater_logging::FlushGuard)> {
-    let level = match level {
+fn log_settings(config: &BrokerConfig) -> highwater_logging::Settings {
+    let level = match config.log_level {
         LogLevel::Error => slog::Level::Error,
         LogLevel::Warn => slog::Level::Warning,
         LogLevel::Info => slog::Level::Info,
         LogLevel::Debug => slog::Level::Debug,
         LogLevel::Trace => slog::Level::Trace,
     };
-    highwater_logging::logger(format == LogFormat::Json, level)
+    highwater_logging::Settings { is_json: config.log_format == LogFormat::Json, level, ..Default::default() }
 }
 
 /// Unlike `eprintln!`, this does not panic if standard error cannot be written.

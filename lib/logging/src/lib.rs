@@ -2,8 +2,12 @@
 //!
 //! The log never stops or blocks the process. A dedicated thread writes it; lines that the thread cannot keep up with, or
 //! cannot write, are dropped, and their number is logged when writing works again.
+//!
+//! The programs log through `slog`. What libraries emit through `log` and `tracing` is written to the same log.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod libraries;
 
 use std::cell::Cell;
 use std::io;
@@ -20,6 +24,24 @@ const LINES_MAX: usize = 4096;
 /// How long an ending process waits for its last lines to be written. The reader of a pipe may have stalled.
 const FLUSH_TIME_MAX: Duration = Duration::from_secs(5);
 
+/// What a program logs, and in which format.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// Whether each line is a JSON object instead of text.
+    pub is_json: bool,
+    /// The least severe level that is written.
+    pub level: Level,
+    /// A further limit for the lines of libraries. Their debug output is never written.
+    pub library_level: Level,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        // An unauthenticated peer can make `h2` warn once for each frame that it sends.
+        Self { is_json: false, level: Level::Info, library_level: Level::Error }
+    }
+}
+
 /// Writes out the queued lines when it is dropped.
 pub struct FlushGuard {
     begin: mpsc::Sender<()>,
@@ -29,7 +51,8 @@ pub struct FlushGuard {
 impl FlushGuard {
     /// The thread that waits is created now, because the process may be ending for lack of threads.
     fn new(guard: AsyncGuard) -> io::Result<Self> {
-        let ((begin, begun), (done, flushed)) = (mpsc::channel(), mpsc::channel());
+        let (begin, begun) = mpsc::channel();
+        let (done, flushed) = mpsc::channel();
         thread::Builder::new().name("log-flush".to_owned()).spawn(move || {
             let _ = begun.recv();
             drop(guard);
@@ -46,18 +69,21 @@ impl Drop for FlushGuard {
     }
 }
 
-/// A logger that writes text, or one JSON object per line, and its guard.
+/// Starts the process's log. A program calls this once, and keeps the guard until it ends.
 ///
 /// # Errors
 /// A thread cannot be spawned.
-pub fn logger(is_json: bool, level: Level) -> io::Result<(Logger, FlushGuard)> {
-    let (drain, guard) = if is_json {
+pub fn start(settings: Settings) -> io::Result<(Logger, FlushGuard)> {
+    let (drain, guard) = if settings.is_json {
         asynchronous(slog_json::Json::default(io::stderr()))
     } else {
         let terminal = slog_term::TermDecorator::new().stderr().build();
         asynchronous(slog_term::FullFormat::new(terminal).use_utc_timestamp().use_original_order().build())
     };
-    Ok((Logger::root(LevelFilter::new(drain, level).ignore_res(), slog::o!()), FlushGuard::new(guard)?))
+    let log = Logger::root(LevelFilter::new(drain, settings.level).ignore_res(), slog::o!());
+
+    libraries::forward(&log, settings.library_level);
+    Ok((log, FlushGuard::new(guard)?))
 }
 
 fn asynchronous(drain: impl Drain + Send + 'static) -> (Async, AsyncGuard) {
@@ -79,7 +105,8 @@ impl<D: Drain> Drain for Lossy<D> {
         if self.drain.log(record, values).is_err() {
             self.lost.set(self.lost.get() + 1);
         } else if self.lost.get() > 0 {
-            let (lost, none) = (self.lost.get(), OwnedKVList::from(slog::o!()));
+            let lost = self.lost.get();
+            let none = OwnedKVList::from(slog::o!());
             let message = format_args!("{lost} lines of this log could not be written");
             if self.drain.log(&slog::record!(Level::Warning, "", &message, slog::b!()), &none).is_ok() {
                 self.lost.set(0);

@@ -13,7 +13,6 @@
 
 mod commands;
 mod config;
-mod events;
 mod files;
 mod host;
 #[cfg(test)]

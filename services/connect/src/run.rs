@@ -5,29 +5,40 @@ use std::rc::Rc;
 use highwater_client::Clock;
 use highwater_connect_api::{Error, Plugins};
 use highwater_connect_worker::{Host, Level, Mode, Worker};
+use highwater_program::failure::Failure;
 use highwater_program::signals::Signals;
+use highwater_terminal::sanitize::one_line;
 use slog::{Logger, info, warn};
 
 use crate::config::{Environment, Sources, WorkerConfig, invalid};
-use crate::events;
 use crate::host::Process;
 use crate::plugins::with_programs;
 use crate::server::Server;
-use highwater_program::failure::Failure;
-use highwater_terminal::sanitize::one_line;
 
 /// Runs a worker until it gets SIGTERM or SIGINT.
 pub(crate) fn run(sources: &Sources, plugins: Plugins) -> Result<(), Failure> {
     let config = WorkerConfig::load(sources, &Environment::read())?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
-    let is_json = config.keys.string("log.format") == "json";
-    // The worker filters its own lines, by levels that can change while it runs.
-    let (log, _flushed_when_dropped) = highwater_logging::logger(is_json, slog::Level::Debug).map_err(cannot_start)?;
-    config.warnings().iter().for_each(|warning| warn!(log, "{}", one_line(warning)));
-    events::forward(&log, config.keys.string("log.level"));
+
+    let logging = highwater_logging::Settings {
+        is_json: config.keys.string("log.format") == "json",
+        // The worker filters its own lines, by levels that can change while it runs.
+        level: slog::Level::Debug,
+        library_level: library_level(&config),
+    };
+    let (log, _flushed_when_dropped) = highwater_logging::start(logging).map_err(cannot_start)?;
+    for warning in config.warnings() {
+        warn!(log, "{}", one_line(&warning));
+    }
+
     let process = Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone() };
     let outcome = process.block_on(|host| Box::pin(serve(host, config, plugins, log))).map_err(cannot_start)?;
     outcome.expect("a panic on this thread aborts")
+}
+
+/// The value of `log.level`, which also limits the lines of libraries.
+pub(crate) fn library_level(config: &WorkerConfig) -> slog::Level {
+    config.keys.string("log.level").parse().expect("the choices are also slog's levels")
 }
 
 async fn serve(host: Rc<dyn Host>, config: WorkerConfig, plugins: Plugins, log: Logger) -> Result<(), Failure> {
@@ -35,16 +46,20 @@ async fn serve(host: Rc<dyn Host>, config: WorkerConfig, plugins: Plugins, log: 
     let server = Server::bind(&config, &log)?;
     let settings = config.settings_to_run(&server.worker_id(&config.keys))?;
     let plugins = with_programs(plugins, &config.keys, &log).await;
+
     // Nothing of the worker runs before the first await, so an invalid connector leaves no trace.
     let worker = Worker::start(host, settings, plugins).map_err(invalid)?;
     check_connectors(&worker, &config, &log)?;
+
     let level = serde_json::from_value::<Level>(config.keys.string("log.level").to_uppercase().into());
     let level = level.expect("the choices are Log4j's levels");
     if config.keys.is_set("log.level") {
         worker.set_log_level("root", level, false).await.map_err(Failure::failed)?;
     }
+
     announce(&worker, &log);
     server.serve(&worker, &config.keys);
+
     signals.next().await;
     info!(log, "shutting down");
     tokio::select! {

@@ -7,16 +7,16 @@ use highwater_client::Clock;
 use highwater_connect_api::{Data, ErrorKind, Plugins, Record};
 use highwater_connect_converters::json::{DecimalFormat, Options, Writer};
 use highwater_connect_worker::{Mode, Sample, try_connector};
+use highwater_program::failure::Failure;
+use highwater_terminal::sanitize::one_line;
 use highwater_terminal::table::print_line;
 use serde_json::json;
 use slog::warn;
 
 use crate::config::{Environment, Sources, WorkerConfig};
-use crate::events;
 use crate::host::Process;
 use crate::plugins::with_programs;
-use highwater_program::failure::Failure;
-use highwater_terminal::sanitize::one_line;
+use crate::run::library_level;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -36,7 +36,10 @@ pub(crate) struct Args {
 /// Fails if there is no record, or if one fails.
 pub(crate) fn run(args: &Args, plugins: Plugins) -> Result<(), Failure> {
     let samples = sample(args, plugins)?;
-    samples.iter().try_for_each(|sample| print(sample, args.json))?;
+    for sample in &samples {
+        print(sample, args.json)?;
+    }
+
     match samples.iter().filter(|sample| sample.after.is_err()).count() {
         _ if samples.is_empty() => Err(Failure::failed(format_args!(
             "no record within {} s; check that the input exists and is not empty",
@@ -53,20 +56,31 @@ fn sample(args: &Args, plugins: Plugins) -> Result<Vec<Sample>, Failure> {
     let Some((_, (path, connector))) = config.connectors.pop_first().filter(|_| config.connectors.is_empty()) else {
         return Err(Failure::usage("expected the file of exactly one connector"));
     };
+
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
-    let (log, _flushed_when_dropped) = highwater_logging::logger(false, slog::Level::Warning).map_err(cannot_start)?;
-    events::forward(&log, config.keys.string("log.level"));
+    let logging = highwater_logging::Settings {
+        is_json: false,
+        level: slog::Level::Warning,
+        library_level: library_level(&config),
+    };
+    let (log, _flushed_when_dropped) = highwater_logging::start(logging).map_err(cannot_start)?;
+
     let process = Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone() };
-    let (count, patience) = (args.count.into(), Duration::from_secs(args.timeout));
+    let count = args.count.into();
+    let patience = Duration::from_secs(args.timeout);
     let outcome = process.block_on(|host| {
         Box::pin(async move {
             let plugins = with_programs(plugins, &config.keys, &log).await;
-            let own = highwater_connect_rest::warnings(&plugins, &connector).into_iter().map(|it| it.to_string());
-            let warnings = config.warnings().into_iter().chain(own);
-            warnings.for_each(|warning| warn!(log, "{}", one_line(&warning)));
+            for warning in config.warnings() {
+                warn!(log, "{}", one_line(&warning));
+            }
+            for warning in highwater_connect_rest::warnings(&plugins, &connector) {
+                warn!(log, "{}", one_line(&warning.to_string()));
+            }
             try_connector(host, settings, plugins, connector, count, patience).await
         })
     });
+
     outcome.map_err(cannot_start)?.expect("a panic on this thread aborts").map_err(|error| match error.kind {
         ErrorKind::Config => Failure::usage(error.about(path.display())),
         ErrorKind::Data | ErrorKind::Unavailable | ErrorKind::Failed => Failure::failed(error),
@@ -84,6 +98,7 @@ fn print(sample: &Sample, is_json: bool) -> std::io::Result<()> {
         Err(error) if is_json => ("error", json!(error.to_string()).to_string()),
         Err(error) => ("error", error.to_string()),
     };
+
     if is_json {
         return print_line(&format!(r#"{{"before":{before},"{label}":{after}}}"#));
     }
@@ -100,11 +115,12 @@ fn record_json(record: &Record) -> String {
             Err(error) => json!(format!("(not shown: {error})")).to_string(),
         }
     };
+
     let mut text =
         format!(r#"{{"topic":{},"key":{},"value":{}"#, json!(*record.topic), data(&record.key), data(&record.value));
     if !record.headers.is_empty() {
         let headers: Vec<_> =
-            record.headers.iter().map(|it| format!("[{},{}]", json!(it.key), data(&it.data))).collect();
+            record.headers.iter().map(|header| format!("[{},{}]", json!(header.key), data(&header.data))).collect();
         text += &format!(r#","headers":[{}]"#, headers.join(","));
     }
     text + "}"

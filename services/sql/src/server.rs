@@ -55,7 +55,7 @@ pub(crate) struct Admission {
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let config = Config::of_server(args.config.as_deref(), &args.sources)?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
-    let (log, _flushed_when_dropped) = highwater_logging::logger(false, slog::Level::Info).map_err(cannot_start)?;
+    let (log, _flushed_when_dropped) = highwater_logging::start(Default::default()).map_err(cannot_start)?;
     config.warnings().for_each(|warning| warn!(log, "{}", one_line(&warning)));
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
