@@ -1,13 +1,10 @@
 //! Turns a client's SASL settings into credentials, which for OAUTHBEARER means fetching a token.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use highwater_base::config::TlsConfig;
 use highwater_client::keys::{Sasl, TOKEN_URL, TokenSource};
-use highwater_http_client as http;
+use highwater_http_client::{self as http, Credentials, oauth};
 use highwater_security::Secret;
 use highwater_security::sasl::{Login, Mechanism};
-use serde_json::Value;
 
 /// The credentials. A bearer token is fetched now, which blocks.
 ///
@@ -29,15 +26,9 @@ fn bearer_token(TokenSource { url, options }: &TokenSource) -> Result<Secret, Bo
     if http::path_of(url).is_some() {
         return Ok(http::get(url, &tls)?.trim().into());
     }
+
     let option = |name: &str| options.get(name).map(Secret::expose);
     let (id, secret) =
         option("clientId").zip(option("clientSecret")).ok_or("the client id or client secret is missing")?;
-    let authorization = format!("Basic {}", BASE64.encode(format!("{id}:{secret}"))).into();
-    let form: Vec<_> = [("grant_type", "client_credentials")]
-        .into_iter()
-        .chain(option("scope").map(|scope| ("scope", scope)))
-        .collect();
-    let response: Value =
-        serde_json::from_str(&http::post(url, &tls, &authorization, &form)?).map_err(|_| "the response is not JSON")?;
-    Ok(response["access_token"].as_str().ok_or("the response has no access_token")?.into())
+    Ok(oauth::fetch_token(url, &tls, &Credentials::basic(id, secret), option("scope"))?)
 }

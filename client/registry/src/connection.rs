@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use highwater_base::config::TlsConfig;
 use highwater_client::{Config, Error};
 use highwater_formats::registry_client::{MEDIA_TYPE, Transport};
 use highwater_http::{Method, Response};
-use highwater_http_client::Endpoint;
+use highwater_http_client::{Credentials, Endpoint};
 
 use crate::mock::Mock;
 
@@ -23,14 +21,8 @@ pub struct Connection(Peer);
 
 #[derive(Clone)]
 enum Peer {
-    Http(Http),
+    Http(Arc<Endpoint>),
     Mock(Mock),
-}
-
-#[derive(Clone)]
-struct Http {
-    endpoint: Arc<Endpoint>,
-    authorization: Option<String>,
 }
 
 impl Connection {
@@ -40,14 +32,15 @@ impl Connection {
         };
         match url.strip_prefix("mock://") {
             Some(name) => Ok(Self(Peer::Mock(Mock::named(name)))),
-            None => Ok(Self(Peer::Http(Http::new(url, config)?))),
+            None => Ok(Self(Peer::Http(Arc::new(endpoint(url, config)?)))),
         }
     }
 
     pub(crate) fn with_authorization(&self, header: &str) -> Self {
         let mut connection = self.clone();
-        if let Peer::Http(http) = &mut connection.0 {
-            http.authorization = http.endpoint.is_private().then(|| header.to_owned());
+        if let Peer::Http(endpoint) = &mut connection.0 {
+            let credentials = endpoint.is_private().then(|| Credentials::verbatim(header));
+            *endpoint = Arc::new(Endpoint::clone(endpoint).with_credentials(credentials));
         }
         connection
     }
@@ -60,46 +53,35 @@ impl Connection {
 impl Transport for Connection {
     fn send(&self, method: Method, target: &str, body: Option<&[u8]>) -> Result<Response, String> {
         match &self.0 {
-            Peer::Http(http) => http.send(method, target, body),
+            Peer::Http(endpoint) => match endpoint.send(method.name(), target, &[("Content-Type", MEDIA_TYPE)], body) {
+                Ok((status, body)) => Ok(Response::new(status, MEDIA_TYPE, body)),
+                Err(error) => Err(format!("{}: {error}", endpoint.url())),
+            },
             Peer::Mock(mock) => mock.send(method, target, body),
         }
     }
 }
 
-impl Http {
-    fn new(url: &str, config: &Config) -> Result<Self, Error> {
-        let mut ssl = BTreeMap::new();
-        for (key, value) in config.keys() {
-            if let Some(key) = key.strip_prefix("schema.registry.") {
-                ssl.insert(key.to_owned(), value.clone());
-            }
-        }
-        ssl.insert("security.protocol".to_owned(), "SSL".to_owned());
-        let tls = TlsConfig::of_client(&ssl).map_err(|error| Error::Config(format!("schema.registry: {error}")))?;
-        let endpoint = Endpoint::new(url, tls.as_ref(), TIMEOUT)
-            .map_err(|error| Error::Config(format!("schema.registry.url: {error}")))?;
-
-        let basic = setting(config, "basic.auth.user.info").map(|info| format!("Basic {}", BASE64.encode(info)));
-        let bearer = setting(config, "bearer.auth.token").map(|token| format!("Bearer {token}"));
-        let authorization = basic.or(bearer);
-        if authorization.is_some() && !endpoint.is_private() {
-            return Err(Error::Config("credentials need a schema.registry.url with https".to_owned()));
-        }
-        Ok(Self { endpoint: Arc::new(endpoint), authorization })
-    }
-}
-
-impl Transport for Http {
-    fn send(&self, method: Method, target: &str, body: Option<&[u8]>) -> Result<Response, String> {
-        let mut headers = vec![("Content-Type", MEDIA_TYPE)];
-        if let Some(authorization) = &self.authorization {
-            headers.push(("Authorization", authorization));
-        }
-        match self.endpoint.send(&format!("{method:?}").to_uppercase(), target, &headers, body) {
-            Ok((status, body)) => Ok(Response::new(status, MEDIA_TYPE, body)),
-            Err(error) => Err(format!("{}: {error}", self.endpoint.url())),
+/// The registry at `url`, with the TLS settings and the credentials of `config`.
+fn endpoint(url: &str, config: &Config) -> Result<Endpoint, Error> {
+    let mut ssl = BTreeMap::new();
+    for (key, value) in config.keys() {
+        if let Some(key) = key.strip_prefix("schema.registry.") {
+            ssl.insert(key.to_owned(), value.clone());
         }
     }
+    ssl.insert("security.protocol".to_owned(), "SSL".to_owned());
+    let tls = TlsConfig::of_client(&ssl).map_err(|error| Error::Config(format!("schema.registry: {error}")))?;
+    let endpoint = Endpoint::new(url, tls.as_ref(), TIMEOUT)
+        .map_err(|error| Error::Config(format!("schema.registry.url: {error}")))?;
+
+    let basic = setting(config, "basic.auth.user.info").map(Credentials::user_info);
+    let bearer = setting(config, "bearer.auth.token").map(Credentials::bearer);
+    let credentials = basic.or(bearer);
+    if credentials.is_some() && !endpoint.is_private() {
+        return Err(Error::Config("credentials need a schema.registry.url with https".to_owned()));
+    }
+    Ok(endpoint.with_credentials(credentials))
 }
 
 fn setting<'a>(config: &'a Config, key: &str) -> Option<&'a str> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_client_options::PropertiesOption;
 use highwater_formats::registry_client::{MEDIA_TYPE, RegistryClient, RegistryError, Transport};
 use highwater_http::{Method, Response};
-use highwater_http_client::HttpClient;
+use highwater_http_client::Endpoint;
 use highwater_terminal::sanitize::printable;
 
 use super::error::CliError;
@@ -15,7 +15,7 @@ use super::options::usage;
 pub type Registry = RegistryClient<Connection>;
 
 /// The transport to that registry.
-pub struct Connection(HttpClient);
+pub struct Connection(Endpoint);
 
 /// The flag that names a registry.
 #[derive(Clone, Debug, clap::Args)]
@@ -36,7 +36,7 @@ impl RegistryOption {
     /// A client. It connects with its first request.
     pub fn client(&self, properties: &PropertiesOption, timeout_seconds: u64) -> Result<Registry, CliError> {
         let (login, tls) = properties.security();
-        let client = HttpClient::new(&self.registry, login, tls, Duration::from_secs(timeout_seconds));
+        let client = Endpoint::for_login(&self.registry, login, tls, Duration::from_secs(timeout_seconds));
         Ok(RegistryClient::new(client.map(Connection).map_err(|why| usage(format!("--registry: {why}")))?))
     }
 }
@@ -44,7 +44,7 @@ impl RegistryOption {
 impl Transport for Connection {
     fn send(&self, method: Method, target: &str, body: Option<&[u8]>) -> Result<Response, String> {
         let hint = "is a schema registry running there? (use --registry URL for another address)";
-        self.0.send(method, target, MEDIA_TYPE, body).map_err(|why| format!("{why}; {hint}"))
+        self.0.call(method, target, MEDIA_TYPE, body).map_err(|why| format!("{why}; {hint}"))
     }
 }
 

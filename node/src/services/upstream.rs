@@ -10,7 +10,7 @@ use bytes::Bytes;
 use highwater_console::{Body, Reply, Settings, Upstream};
 use highwater_core::config::{BrokerConfig, TlsConfig};
 use highwater_http::Request;
-use highwater_http_client::Endpoint;
+use highwater_http_client::{Endpoint, FetchError};
 use highwater_rest::Task;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -38,16 +38,18 @@ struct Chunks(mpsc::Receiver<Result<Bytes, String>>);
 pub(super) fn settings(broker: &Arc<BrokerConfig>) -> Result<Option<Settings>, String> {
     let Some(config) = &broker.http.console else { return Ok(None) };
     let options = config.truststore.iter().map(|path| ("ssl.truststore.location".to_owned(), path.as_str().into()));
-    let tls = TlsConfig::of_jaas_options(&options.collect::<BTreeMap<_, _>>()).map_err(|it| format!("{it:?}"))?;
+    let tls = TlsConfig::of_jaas_options(&options.collect::<BTreeMap<_, _>>()).map_err(|error| format!("{error:?}"))?;
     let protocol = broker.listeners[broker.http.security_listener].protocol;
+
     let program = |key: &str, url: &Option<String>, timeout| -> Result<Option<Box<dyn Upstream>>, String> {
         let Some(url) = url else { return Ok(None) };
         let endpoint = Endpoint::new(url, Some(&tls), timeout).map_err(|error| format!("{key}: {error}"))?;
         if protocol.has_sasl() && protocol.is_encrypted() && !endpoint.is_private() {
-            return Err(format!("{key}: credentials for SASL_SSL are not sent over plain HTTP; use an https: URL"));
+            return Err(format!("{key}: {}", FetchError::ExposedCredentials));
         }
         Ok(Some(Box::new(Program { endpoint: Arc::new(endpoint), permits: Arc::new(Semaphore::new(REQUESTS_MAX)) })))
     };
+
     Ok(Some(Settings {
         broker: Arc::clone(broker),
         is_read_only: config.is_read_only,
@@ -58,15 +60,19 @@ pub(super) fn settings(broker: &Arc<BrokerConfig>) -> Result<Option<Settings>, S
 
 impl Upstream for Program {
     fn send(&self, request: Request) -> Task<'static, Result<Reply, String>> {
-        let (endpoint, permits) = (Arc::clone(&self.endpoint), Arc::clone(&self.permits));
+        let endpoint = Arc::clone(&self.endpoint);
+        let permits = Arc::clone(&self.permits);
         Box::pin(async move {
             let permit = permits.try_acquire_owned().map_err(|_| format!("{REQUESTS_MAX} requests are in progress"))?;
-            let ((head, status), (chunks, body)) = (oneshot::channel(), mpsc::channel(4));
-            let work = move || (exchange(&endpoint, &request, head, &chunks), permit);
-            std::thread::Builder::new()
-                .name("console".to_owned())
-                .spawn(move || drop(work()))
-                .map_err(|it| it.to_string())?;
+
+            let (head, status) = oneshot::channel();
+            let (chunks, body) = mpsc::channel(4);
+            let work = move || {
+                exchange(&endpoint, &request, head, &chunks);
+                drop(permit);
+            };
+            std::thread::Builder::new().name("console".to_owned()).spawn(work).map_err(|error| error.to_string())?;
+
             let status = tokio::time::timeout(HEAD_TIMEOUT, status).await.ok().and_then(Result::ok);
             Ok((status.ok_or("the request has timed out")??, Box::new(Chunks(body)) as _))
         })
@@ -88,13 +94,15 @@ fn exchange(
 ) {
     let target =
         if request.query.is_empty() { request.path.clone() } else { format!("{}?{}", request.path, request.query) };
-    let (headers, body): (Vec<_>, _) =
-        (request.headers.iter().collect(), Some(&request.body[..]).filter(|it| !it.is_empty()));
+    let headers: Vec<_> = request.headers.iter().collect();
+    let body = Some(&request.body[..]).filter(|body| !body.is_empty());
+
     let (status, mut reader) = match endpoint.stream(request.method.name(), &target, &headers, body) {
         Ok(response) => response,
         Err(error) => return drop(head.send(Err(error.to_string()))),
     };
     _ = head.send(Ok(status));
+
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         match reader.read(&mut buffer) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_client_options::PropertiesOption;
 use highwater_http::Method::{self, Delete, Get, Patch, Post, Put};
 use highwater_http::percent::encode;
-use highwater_http_client::HttpClient;
+use highwater_http_client::Endpoint;
 use highwater_program::exit::Exit;
 use highwater_terminal::json;
 use highwater_terminal::table::{Table, print_line};
@@ -125,12 +125,14 @@ impl Options {
     /// The body of a successful response; null if it has none.
     fn call(&self, method: Method, target: &str, body: Option<&Value>) -> Result<Value, Failure> {
         let (login, tls) = self.properties.security();
-        let client = HttpClient::new(&self.url, login, tls, Duration::from_secs(self.timeout));
+        let client = Endpoint::for_login(&self.url, login, tls, Duration::from_secs(self.timeout));
         let client = client.map_err(|why| Failure::usage(format_args!("--url: {why}")))?;
+
         let body = body.map(|body| body.to_string().into_bytes());
-        let response = client.send(method, target, "application/json", body.as_deref()).map_err(|why| {
+        let response = client.call(method, target, "application/json", body.as_deref()).map_err(|why| {
             Failure::failed(format_args!("{why}; is a worker running there? (use --url URL for another address)"))
         })?;
+
         let body = if response.body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&response.body) };
         let foreign =
             || Failure::failed(format_args!("the response ({}) is not a worker's; check --url", response.status));
@@ -138,6 +140,7 @@ impl Options {
         if response.is_success() {
             return Ok(body);
         }
+
         let message = body["message"].as_str().ok_or_else(foreign)?;
         Err(match response.status {
             400 => Failure::usage(message),

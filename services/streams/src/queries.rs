@@ -1,14 +1,11 @@
 //! Interactive queries: finds the owner of each partition, and asks it.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_http_client::{Credentials, Pool};
 use highwater_streams_engine::{Endpoint, Query, Routes, Rows, Stats};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
@@ -25,7 +22,6 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A partition's result has 4 MiB at most, and JSON takes up to four times that.
 const RESPONSE_BYTES_MAX: usize = 20 << 20;
-const IDLE_CONNECTIONS_MAX: usize = 8;
 
 /// Reads the committed state of an application's stores, on whichever instance has it. It needs a Tokio runtime.
 ///
@@ -41,8 +37,8 @@ pub(crate) struct Inner {
     threads: Vec<MemberHandle>,
     routes: watch::Receiver<Arc<Routes>>,
     pub secret: String,
-    /// By address.
-    idle: Mutex<BTreeMap<String, Vec<SendRequest<Full<Bytes>>>>>,
+    /// The connections to other instances, by address.
+    pool: Pool<String>,
 }
 
 /// What one instance sends to another.
@@ -108,14 +104,7 @@ impl Inner {
         routes: watch::Receiver<Arc<Routes>>,
         secret: &str,
     ) -> Self {
-        Self {
-            topology: topology.clone(),
-            instance,
-            threads,
-            routes,
-            secret: secret.to_owned(),
-            idle: Mutex::default(),
-        }
+        Self { topology: topology.clone(), instance, threads, routes, secret: secret.to_owned(), pool: Pool::default() }
     }
 
     /// Answers for one of this instance's threads.
@@ -163,11 +152,11 @@ impl Inner {
                     self.forward(&request).await
                 }
             };
-            rows.merge(
-                timeout(ATTEMPT_TIMEOUT, found)
-                    .await
-                    .unwrap_or_else(|_| Err(unavailable("the store's owner does not respond")))?,
-            );
+
+            let Ok(found) = timeout(ATTEMPT_TIMEOUT, found).await else {
+                return Err(unavailable("the store's owner does not respond"));
+            };
+            rows.merge(found?);
         }
         Ok(rows)
     }
@@ -181,40 +170,30 @@ impl Inner {
             ));
         }
         let failed = |error: &dyn std::fmt::Display| unavailable(format_args!("cannot query {address}: {error}"));
-        let body = Full::from(serde_json::to_vec(request).expect("it has no map"));
-        let post = hyper::Request::post(QUERY_PATH).header("host", address).header("content-type", "application/json");
-        let post =
-            if self.secret.is_empty() { post } else { post.header("authorization", format!("Bearer {}", self.secret)) };
 
-        let mut connection = self.connect(address).await.map_err(|error| failed(&error))?;
-        let response = connection
-            .send_request(post.body(body).map_err(|error| failed(&error))?)
-            .await
-            .map_err(|error| failed(&error))?;
+        let post = self.http_request(request).map_err(|error| failed(&error))?;
+        let response = self.pool.send(address, connect(address), post, RESPONSE_BYTES_MAX).await;
+        let response = response.map_err(|error| failed(&error))?;
+
         if response.status() == 401 {
             return Err(Error::new(ErrorKind::Config, format_args!("{address} has another application.server.secret")));
         }
-        let body =
-            Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await.map_err(|error| failed(&error))?;
-
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        idle.retain(|_, connections| connections.iter().any(|connection| !connection.is_closed()));
-        let connections = idle.entry(address.clone()).or_default();
-        connections.extend((connections.len() < IDLE_CONNECTIONS_MAX).then_some(connection));
-        serde_json::from_slice(&body.to_bytes()).map_err(|error| failed(&error))?
+        serde_json::from_slice(response.body()).map_err(|error| failed(&error))?
     }
 
-    async fn connect(&self, address: &str) -> std::io::Result<SendRequest<Full<Bytes>>> {
-        let take = || self.idle.lock().unwrap_or_else(PoisonError::into_inner).get_mut(address)?.pop();
-        while let Some(mut connection) = take() {
-            if connection.ready().await.is_ok() {
-                return Ok(connection);
-            }
+    fn http_request(&self, request: &Forwarded) -> http::Result<http::Request<Bytes>> {
+        let mut post = http::Request::post(QUERY_PATH)
+            .header("host", &request.endpoint.server)
+            .header("content-type", "application/json");
+        if !self.secret.is_empty() {
+            post = post.header("authorization", Credentials::bearer(&self.secret).expose());
         }
-        let socket = TcpStream::connect(address).await?;
-        socket.set_nodelay(true)?;
-        let (connection, driver) = http1::handshake(TokioIo::new(socket)).await.map_err(std::io::Error::other)?;
-        tokio::spawn(driver);
-        Ok(connection)
+        post.body(serde_json::to_vec(request).expect("it has no map").into())
     }
+}
+
+async fn connect(address: &str) -> std::io::Result<TcpStream> {
+    let socket = TcpStream::connect(address).await?;
+    socket.set_nodelay(true)?;
+    Ok(socket)
 }

@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use highwater_http::Method;
-use highwater_http_client::HttpClient;
+use highwater_http_client::Endpoint;
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -55,9 +55,10 @@ impl Program {
     }
 
     pub async fn wait_until_ready(&mut self) -> Result<(), CliError> {
-        let client = HttpClient::new(&url(self.port), None, None, PROBE_TIMEOUT).map_err(CliError::Failed)?;
+        let client =
+            Endpoint::new(&url(self.port), None, PROBE_TIMEOUT).map_err(|error| CliError::Failed(error.to_string()))?;
         let deadline = Instant::now() + START_TIMEOUT;
-        while !client.send(Method::Get, "/ready", "*/*", None).is_ok_and(|response| response.is_success()) {
+        while !client.call(Method::Get, "/ready", "*/*", None).is_ok_and(|response| response.is_success()) {
             self.check()?;
             if Instant::now() > deadline {
                 return Err(self.failure("is not ready in time"));

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use highwater_http::Method;
-use highwater_http_client::HttpClient;
+use highwater_http_client::Endpoint;
 use highwater_security::sasl::Nonces;
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ const COMMANDS: [&str; 5] = [
 ];
 
 /// A client of one program's REST API.
-struct Service(HttpClient);
+struct Service(Endpoint);
 
 /// Sets the shop up and starts its traffic. Returns the password of [`GUEST`].
 pub(super) async fn open(platform: &Platform) -> Result<String, CliError> {
@@ -48,8 +48,14 @@ pub(super) async fn open(platform: &Platform) -> Result<String, CliError> {
 }
 
 fn set_up(platform: &Platform) -> Result<traffic::Traffic, String> {
-    let service = |port| HttpClient::new(&url(port), platform.login.as_ref(), None, TIMEOUT).map(Service);
-    let (broker, files) = (service(platform.ports.http)?, platform.dir.join("files"));
+    let service = |port| {
+        Endpoint::for_login(&url(port), platform.login.as_ref(), None, TIMEOUT)
+            .map(Service)
+            .map_err(|error| error.to_string())
+    };
+    let broker = service(platform.ports.http)?;
+    let files = platform.dir.join("files");
+
     let cluster = broker.send(Method::Get, "/v3/clusters", &Value::Null)?["data"][0]["cluster_id"].clone();
     let topics = format!("/v3/clusters/{}/topics", cluster.as_str().unwrap_or_default());
     for (name, policy) in TOPICS {
@@ -132,7 +138,9 @@ impl Service {
     /// A null is sent as no body.
     fn send(&self, method: Method, target: &str, body: &Value) -> Result<Value, String> {
         let body = (!body.is_null()).then(|| body.to_string());
-        let response = self.0.send(method, target, JSON, body.as_ref().map(String::as_bytes))?;
+        let response = self.0.call(method, target, JSON, body.as_ref().map(String::as_bytes));
+        let response = response.map_err(|error| error.to_string())?;
+
         let value: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         if response.is_success() { Ok(value) } else { Err(format!("{method} {target}: {}", value["message"])) }
     }

@@ -1,20 +1,17 @@
-//! An HTTP/1.1 client. It follows no redirect and uses no proxy, so a request reaches only the host that was checked.
+//! HTTP to the hosts that the operator allows. There are no redirects and no proxy, so a request reaches only the host
+//! that was checked.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::fmt;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 pub use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 use bytes::Bytes;
 use highwater_connect_api::{Access, Error, Properties, Result};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
+pub use highwater_http_client::is_transient;
+use highwater_http_client::{Pool, SendError};
 
 use crate::{Stream, Tls, connect};
-
-/// The most idle connections to one server.
-const IDLE_MAX: usize = 8;
 
 /// A client with a pool of connections. Clones share the pool.
 #[derive(Clone, Debug)]
@@ -33,10 +30,8 @@ pub struct Limits {
 struct Shared {
     access: Arc<Access>,
     tls: OnceLock<Result<Tls>>,
-    idle: Mutex<BTreeMap<Server, Vec<Connection>>>,
+    pool: Pool<Server>,
 }
-
-type Connection = SendRequest<Full<Bytes>>;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Server {
@@ -50,69 +45,37 @@ impl Client {
     pub fn new(access: Arc<Access>, ssl_keys: &Properties) -> Result<Self> {
         // Loading the system's CAs is slow, and fails on a machine that has none, so it waits for an HTTPS request.
         let tls = if ssl_keys.is_empty() { OnceLock::new() } else { Ok(Tls::new(&access, ssl_keys)?).into() };
-        Ok(Self(Arc::new(Shared { access, tls, idle: Mutex::default() })))
+        Ok(Self(Arc::new(Shared { access, tls, pool: Pool::default() })))
     }
 
     /// Sends a request with an absolute URI. Any status is a success. It is not retried once it may have been sent.
     pub async fn send(&self, request: Request<Bytes>, limits: Limits) -> Result<Response<Bytes>> {
         let server = Server::of(request.uri())?;
-        let name = format!("{}:{}", server.host, server.port);
-        let exchange = tokio::time::timeout(limits.timeout, self.exchange(server, request, limits)).await;
-        exchange.map_err(|_| Error::unavailable(format_args!("{name} did not respond within {:?}", limits.timeout)))?
+        let request = in_origin_form(request)?;
+
+        let exchange = self.0.pool.send(&server, self.open(&server), request, limits.response_bytes_max);
+        let Ok(outcome) = tokio::time::timeout(limits.timeout, exchange).await else {
+            return Err(Error::unavailable(format_args!("{server} did not respond within {:?}", limits.timeout)));
+        };
+
+        outcome.map_err(|error| match error {
+            SendError::Connect(error) => error,
+            SendError::Handshake(error) => Error::unavailable(error),
+            SendError::Request(_) | SendError::Body(_) => {
+                Error::unavailable(format_args!("the request to {server} failed: {error}"))
+            }
+        })
     }
 
-    async fn exchange(&self, server: Server, request: Request<Bytes>, limits: Limits) -> Result<Response<Bytes>> {
-        let broken = |error: &dyn std::fmt::Display| {
-            Error::unavailable(format_args!("the request to {}:{} failed: {error}", server.host, server.port))
-        };
-        let mut request = in_origin_form(request)?;
-        let (connection, response) = loop {
-            let idle = self.idle().get_mut(&server).and_then(Vec::pop);
-            let is_reused = idle.is_some();
-            let mut connection = match idle {
-                Some(connection) => connection,
-                None => self.open(&server).await?,
-            };
-            if connection.ready().await.is_err() && is_reused {
-                continue;
-            }
-            match connection.try_send_request(request).await {
-                Ok(response) => break (connection, response),
-                Err(mut error) => match error.take_message() {
-                    Some(unsent) if is_reused => request = unsent,
-                    _ => return Err(broken(error.error())),
-                },
-            }
-        };
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, limits.response_bytes_max).collect().await.map_err(|error| broken(&error))?;
-        let mut idle = self.idle();
-        let idle = idle.entry(server).or_default();
-        idle.extend((idle.len() < IDLE_MAX).then_some(connection));
-        Ok(Response::from_parts(head, body.to_bytes()))
-    }
-
-    async fn open(&self, server: &Server) -> Result<Connection> {
+    async fn open(&self, server: &Server) -> Result<Box<dyn Stream>> {
         let socket = connect(&self.0.access, &server.host, server.port).await?;
-        let stream: Box<dyn Stream> = if server.is_https {
-            let tls = self.0.tls.get_or_init(|| Tls::new(&self.0.access, &Properties::new())).clone()?;
-            tls.handshake(&server.host, socket).await?
-        } else {
-            Box::new(socket)
-        };
-        let (connection, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(Error::unavailable)?;
-        tokio::spawn(driver);
-        Ok(connection)
-    }
+        if !server.is_https {
+            return Ok(Box::new(socket));
+        }
 
-    fn idle(&self) -> std::sync::MutexGuard<'_, BTreeMap<Server, Vec<Connection>>> {
-        self.0.idle.lock().expect("nothing panics while it holds the pool")
+        let tls = self.0.tls.get_or_init(|| Tls::new(&self.0.access, &Properties::new())).clone()?;
+        tls.handshake(&server.host, socket).await
     }
-}
-
-/// Whether a status says that the same request may succeed later.
-pub fn is_transient(status: StatusCode) -> bool {
-    status.is_server_error() || matches!(status.as_u16(), 408 | 425 | 429)
 }
 
 /// Parses an `http` or `https` URL from a configuration, and checks its host's name. Errors do not repeat the URL, which
@@ -133,13 +96,21 @@ impl Server {
     }
 }
 
+impl fmt::Display for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.host, self.port)
+    }
+}
+
 /// Moves the URI's host to the `Host` header, and drops its user information.
-fn in_origin_form(request: Request<Bytes>) -> Result<Request<Full<Bytes>>> {
+fn in_origin_form(request: Request<Bytes>) -> Result<Request<Bytes>> {
     let (mut head, body) = request.into_parts();
-    let authority = head.uri.authority().and_then(|it| it.as_str().rsplit('@').next()).unwrap_or_default();
+    let authority =
+        head.uri.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default();
     let host = HeaderValue::from_str(authority).map_err(Error::config)?;
     head.headers.entry(header::HOST).or_insert(host);
+
     let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
     head.uri = format!("{}{query}", head.uri.path()).parse().map_err(Error::config)?;
-    Ok(Request::from_parts(head, Full::new(body)))
+    Ok(Request::from_parts(head, body))
 }

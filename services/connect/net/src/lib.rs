@@ -13,7 +13,9 @@ mod socket;
 mod stall;
 mod tls;
 
-pub use self::authorization::{Authorization, Grant};
+pub use highwater_http_client::oauth::Grant;
+
+pub use self::authorization::Authorization;
 pub use self::path::allowed_path;
 pub use self::socket::{Stream, connect, resolve};
 pub use self::stall::warn_while_stalled;

@@ -3,11 +3,9 @@
 use std::io::{BufRead as _, BufReader, Read};
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use highwater_client::keys::Security;
 use highwater_client_options::login;
-use highwater_http_client::Endpoint;
+use highwater_http_client::{Credentials, Endpoint};
 use highwater_program::failure::{Failure, invalid};
 use highwater_sql_engine::{Columns, Entity, Error, Outcome, Output, Piece, Result, Sandbox, Session, Type};
 use highwater_sql_expr::json;
@@ -17,7 +15,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use crate::brokers::{self, Brokers};
+use crate::brokers::Brokers;
 use crate::config::Config;
 use crate::rest::PROGRESS_HEADER;
 
@@ -29,7 +27,6 @@ const LINE_BYTES_MAX: u64 = 256 << 20;
 
 pub(super) struct Remote {
     endpoint: Endpoint,
-    authorization: Option<String>,
     /// Of the last statement that has changed the catalog, so that any server has that change.
     sequence: u64,
 }
@@ -52,30 +49,29 @@ impl Remote {
     pub fn new(url: &str, user: Option<&str>, config: &Config) -> Result<Self, Failure> {
         let endpoint = Endpoint::new(url, config.tls()?.as_ref(), TIMEOUT)
             .map_err(|error| Failure::usage(format_args!("--server: {error}")))?;
-        let authorization = match user {
-            Some(user) => Some(authorization_of_user(user, &endpoint)?),
-            None => authorization_of_config(config, &endpoint)?,
+        let credentials = match user {
+            Some(user) => Some(credentials_of_user(user, &endpoint)?),
+            None => credentials_of_config(config, &endpoint)?,
         };
-        Ok(Self { endpoint, authorization, sequence: 0 })
+        Ok(Self { endpoint: endpoint.with_credentials(credentials), sequence: 0 })
     }
 
     pub fn url(&self) -> &str {
         self.endpoint.url()
     }
 
+    /// Whether a SQL server listens at the URL, healthy or not. No credentials are sent.
     pub fn responds(&self) -> bool {
-        let health =
-            Endpoint::new(self.url(), None, PROBE_TIMEOUT).and_then(|it| it.send("GET", "/healthcheck", &[], None));
-        health
-            .is_ok_and(|(_, body)| serde_json::from_slice::<Value>(&body).is_ok_and(|it| it["isHealthy"].is_boolean()))
+        let Ok(server) = Endpoint::new(self.url(), None, PROBE_TIMEOUT) else { return false };
+        let Ok((_, body)) = server.send("GET", "/healthcheck", &[], None) else { return false };
+        serde_json::from_slice::<Value>(&body).is_ok_and(|health| health["isHealthy"].is_boolean())
     }
 
     /// Whether the server accepts the user, and uses the same Kafka cluster as `brokers`.
     pub fn shares_cluster_with(&self, brokers: &Brokers) -> bool {
-        let headers = self.authorization.as_deref().map(|header| ("Authorization", header));
-        let response = Endpoint::new(self.url(), None, INFO_TIMEOUT)
-            .and_then(|server| server.send("GET", "/info", headers.as_slice(), None));
-        let Ok((200, body)) = response else { return false };
+        let Ok(server) = Endpoint::new(self.url(), None, INFO_TIMEOUT) else { return false };
+        let server = server.with_credentials(self.endpoint.credentials().cloned());
+        let Ok((200, body)) = server.send("GET", "/info", &[], None) else { return false };
 
         let info: Value = serde_json::from_slice(&body).unwrap_or_default();
         matches!(brokers.cluster_id(), Ok(Some(id)) if info["KsqlServerInfo"]["kafkaClusterId"] == id)
@@ -89,89 +85,104 @@ impl Remote {
             }
             statement => matches!(statement, Statement::Query(_) | Statement::Print { .. }),
         };
-        // The server's messages then have the script's line numbers.
-        let (text, [properties, variables]) = ("\n".repeat(piece.line - 1) + piece.text, session.state());
-        let body = json!({"ksql": text, "streamsProperties": properties, "sessionVariables": variables, "commandSequenceNumber": self.sequence});
-        let headers = [("Content-Type", "application/json"), (PROGRESS_HEADER, "true")].into_iter();
-        let headers: Vec<_> = headers.chain(self.authorization.as_deref().map(|it| ("Authorization", it))).collect();
-        let sent = self.endpoint.stream(
-            "POST",
-            if is_query { "/query-stream" } else { "/ksql" },
-            &headers,
-            Some(body.to_string().as_bytes()),
-        );
-        let (status, response) =
-            sent.map_err(|error| Error::new(format_args!("cannot reach {}: {error}", self.url())))?;
+
+        let path = if is_query { "/query-stream" } else { "/ksql" };
+        let (status, response) = self.post(path, session, piece)?;
         if is_query && status == 200 {
-            return read_rows(response, output).map(|()| Outcome::Rows(false));
+            read_rows(response, output)?;
+            return Ok(Outcome::Rows(false));
         }
+
         let mut response: Value =
             serde_json::from_reader(BufReader::new(response.take(LINE_BYTES_MAX))).unwrap_or_default();
         if status != 200 {
-            fail!(
-                "{}",
-                response["message"]
-                    .as_str()
-                    .map_or_else(|| format!("the server has responded with status {status}"), str::to_owned)
-            );
+            match response["message"].as_str() {
+                Some(message) => fail!("{message}"),
+                None => fail!("the server has responded with status {status}"),
+            }
         }
+
         let entity = response.get_mut(0).map(Value::take).unwrap_or_default();
         self.sequence = entity["commandSequenceNumber"].as_u64().unwrap_or(self.sequence);
         Ok(Outcome::Entity(Entity(entity)))
     }
+
+    /// Sends a statement with the session's state, and returns the status and the body as it arrives.
+    fn post(&self, path: &str, session: &Session, piece: Piece<'_>) -> Result<(u16, impl Read + use<>)> {
+        // The empty lines give the server's messages the script's line numbers.
+        let text = "\n".repeat(piece.line - 1) + piece.text;
+        let [properties, variables] = session.state();
+        let body = json!({
+            "ksql": text,
+            "streamsProperties": properties,
+            "sessionVariables": variables,
+            "commandSequenceNumber": self.sequence,
+        });
+
+        let headers = [("Content-Type", "application/json"), (PROGRESS_HEADER, "true")];
+        let sent = self.endpoint.stream("POST", path, &headers, Some(body.to_string().as_bytes()));
+        sent.map_err(|error| Error::new(format_args!("cannot reach {}: {error}", self.url())))
+    }
 }
 
-fn authorization_of_user(user: &str, server: &Endpoint) -> Result<String, Failure> {
+fn credentials_of_user(user: &str, server: &Endpoint) -> Result<Credentials, Failure> {
     let password = std::env::var("HIGHWATER_PASSWORD")
         .map_err(|_| Failure::usage("--user needs the variable HIGHWATER_PASSWORD"))?;
     if !server.is_private() {
         return Err(Failure::usage("a password needs a --server with https"));
     }
-    Ok(format!("Basic {}", BASE64.encode(format!("{user}:{password}"))))
+    Ok(Credentials::basic(user, &password))
 }
 
 /// Credentials travel without TLS only to loopback, or if the user has chosen `SASL_PLAINTEXT`.
-fn authorization_of_config(config: &Config, server: &Endpoint) -> Result<Option<String>, Failure> {
+fn credentials_of_config(config: &Config, server: &Endpoint) -> Result<Option<Credentials>, Failure> {
     let Security { tls, sasl } = Security::of(&config.client_keys()).map_err(invalid)?;
     let Some(sasl) = sasl else { return Ok(None) };
     if tls.is_some() && !server.is_private() {
         return Err(Failure::usage("credentials for SASL_SSL need a --server with https"));
     }
-    Ok(Some(brokers::authorization(&login::of(&sasl).map_err(invalid)?)))
+    Ok(Some(Credentials::of(&login::of(&sasl).map_err(invalid)?)))
 }
 
+/// Passes the lines of a `/query-stream` response to `output`, until the response ends.
 fn read_rows(response: impl Read, output: &mut dyn Output) -> Result<()> {
-    let (mut response, mut line, mut columns) = (BufReader::new(response), String::new(), Columns::new());
-    let broken =
-        |error: &dyn std::fmt::Display| Error::new(format_args!("the server's response has broken off: {error}"));
-    let row = |columns: &Columns, values: Vec<&RawValue>| {
-        values
-            .iter()
-            .zip(columns)
-            .map(|(value, (_, ty))| json::read(value.get().as_bytes(), ty))
-            .collect::<Result<Vec<_>>>()
-    };
+    let mut response = BufReader::new(response);
+    let mut line = String::new();
+    let mut columns = Columns::new();
+
     loop {
+        // The next read may block, so the output gets a chance to show what it has.
         if response.buffer().is_empty() {
             output.progress(0, 0)?;
         }
         line.clear();
-        if response.by_ref().take(LINE_BYTES_MAX).read_line(&mut line).map_err(|it| broken(&it))? == 0 {
+        if response.by_ref().take(LINE_BYTES_MAX).read_line(&mut line).map_err(broken_off)? == 0 {
             return Ok(());
         }
+
         if line.starts_with('[') {
-            output.row(&row(&columns, serde_json::from_str(&line).map_err(|it| broken(&it))?)?, false)?;
+            let values = serde_json::from_str(&line).map_err(broken_off)?;
+            output.row(&parse_row(&columns, values)?, false)?;
             continue;
         }
-        match serde_json::from_str(&line).map_err(|it| broken(&it))? {
+        match serde_json::from_str(&line).map_err(broken_off)? {
             Control { message: Some(message), .. } => fail!("{message}"),
             Control { column_names: Some(names), column_types, .. } => {
                 columns = names.into_iter().zip(column_types).collect();
                 output.begin(&columns, true)?;
             }
             Control { progress: Some([done, total]), .. } => output.progress(done, total)?,
-            Control { deleted: Some(values), .. } => output.row(&row(&columns, values)?, true)?,
-            Control { warning, .. } => warning.iter().for_each(|it| output.warn(it)),
+            Control { deleted: Some(values), .. } => output.row(&parse_row(&columns, values)?, true)?,
+            Control { warning: Some(warning), .. } => output.warn(&warning),
+            Control { .. } => {}
         }
     }
+}
+
+fn parse_row(columns: &Columns, values: Vec<&RawValue>) -> Result<Vec<highwater_sql_engine::Value>> {
+    values.iter().zip(columns).map(|(value, (_, ty))| json::read(value.get().as_bytes(), ty)).collect()
+}
+
+fn broken_off(error: impl std::fmt::Display) -> Error {
+    Error::new(format_args!("the server's response has broken off: {error}"))
 }

@@ -28,6 +28,7 @@ impl Registry {
         let urls = config.list("schema.registry.url").into_iter().map(|url| http::parse_url(access, url));
         let urls = urls.collect::<Result<Vec<_>>>().map_err(|error| error.about("schema.registry.url"))?;
         let first = urls.first().ok_or_else(|| Error::config("schema.registry.url: is required"))?;
+
         let mut ssl_keys = with_prefix(config.properties(), "schema.registry.");
         ssl_keys.retain(|key, _| key.starts_with("ssl."));
         let timeout = Duration::from_millis(config.integer("http.read.timeout.ms"));
@@ -50,11 +51,13 @@ impl Registry {
             self.urls.rotate_left(1);
             response = self.exchange(call).await;
         }
-        if response.as_ref().is_ok_and(|it| it.status() == StatusCode::UNAUTHORIZED)
+
+        if response.as_ref().is_ok_and(|response| response.status() == StatusCode::UNAUTHORIZED)
             && self.authorization.discard_token()
         {
             response = self.exchange(call).await;
         }
+
         let (head, body) = response.map_err(|error| error.about("the schema registry"))?.into_parts();
         let response = highwater_http::Response::new(head.status.as_u16(), MEDIA_TYPE, body);
         call.read(&response).map_err(|error| classify(head.status, &error))
@@ -111,7 +114,7 @@ fn classify(status: StatusCode, error: &RegistryError) -> Error {
 }
 
 fn base(url: &Uri) -> String {
-    let server = url.authority().and_then(|it| it.as_str().rsplit('@').next()).unwrap_or_default();
+    let server = url.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default();
     format!("{}://{server}{}", url.scheme_str().unwrap_or_default(), url.path().trim_end_matches('/'))
 }
 
@@ -133,6 +136,7 @@ fn authorization(config: &Config, access: &Access, url: &Uri) -> Result<Authoriz
     let given = |key| config.optional(key).filter(|value| !value.is_empty());
     let required =
         |key| given(key).ok_or_else(|| Error::config(format_args!("{key}: is required for these credentials")));
+
     if config.string("bearer.auth.credentials.source") == "OAUTHBEARER" {
         let scope = given("bearer.auth.scope").map(|scope| ("scope", scope));
         let form = [("grant_type", "client_credentials")].into_iter().chain(scope);
@@ -144,11 +148,13 @@ fn authorization(config: &Config, access: &Access, url: &Uri) -> Result<Authoriz
         }));
     }
     if let Some(token) = given("bearer.auth.token") {
-        return Authorization::fixed(&format!("Bearer {token}"));
+        return Authorization::bearer(token);
     }
+
     if config.string("basic.auth.credentials.source") == "USER_INFO" {
         return required("basic.auth.user.info").map(Authorization::basic);
     }
+
     let Some((user_info, _)) = url.authority().and_then(|authority| authority.as_str().rsplit_once('@')) else {
         return Ok(Authorization::default());
     };
