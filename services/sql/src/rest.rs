@@ -3,6 +3,8 @@
 mod inserts;
 mod metrics;
 mod queries;
+mod relay;
+mod routes;
 mod statements;
 mod status;
 
@@ -15,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use highwater_http::{Method, Request, Response, Stream};
+use highwater_http::{Request, Response, Stream};
 use highwater_http_access::Listener;
 use highwater_http_server::{Config, Credentials, Rejection, Service};
 use highwater_security::Principal;
@@ -29,58 +31,34 @@ use tokio::task::JoinHandle;
 #[cfg(test)]
 pub(crate) use self::metrics::METRICS;
 pub(crate) use self::queries::PROGRESS_HEADER;
+use self::routes::Route;
 use crate::brokers::Brokers;
-use crate::cluster::LOOKUP_PATH;
 use crate::server::{Admission, Server};
 
 const JSON: &str = "application/json";
 const DELIMITED: &str = "application/vnd.ksqlapi.delimited.v1";
-/// How long a request waits for the catalog that it names, or for the first.
+/// How long a request waits for the catalog that it names, or for the server's first catalog.
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(5);
+/// How much of a failed statement its error response repeats.
+const ECHO_BYTES_MAX: usize = 4096;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Route {
-    Statements,
-    Query,
-    QueryStream,
-    Inserts,
-    CloseQuery,
-    Info,
-    Health,
-    Status,
-    ClusterStatus,
-    Ready,
-    Metrics,
-    Lookup,
-}
-
-/// Clients send any media type, or none, so only method and path count. A path that ends in `/` takes any rest.
-const ROUTES: [(Method, &str, Route); 12] = [
-    (Method::Post, "/ksql", Route::Statements),
-    (Method::Post, "/query", Route::Query),
-    (Method::Post, "/query-stream", Route::QueryStream),
-    (Method::Post, "/inserts-stream", Route::Inserts),
-    (Method::Post, "/close-query", Route::CloseQuery),
-    (Method::Get, "/info", Route::Info),
-    (Method::Get, "/healthcheck", Route::Health),
-    (Method::Get, "/status/", Route::Status),
-    (Method::Get, "/clusterStatus", Route::ClusterStatus),
-    (Method::Get, "/ready", Route::Ready),
-    (Method::Get, "/metrics", Route::Metrics),
-    (Method::Post, LOOKUP_PATH, Route::Lookup),
-];
-
+/// The API on one listener. Its handlers return an error response as `Err`, so that they can use `?`.
 struct Rest {
     server: Arc<Server>,
     admission: Rc<Admission>,
     is_https: bool,
     body_bytes_max: usize,
-    /// By their ids.
-    queries: Rc<RefCell<BTreeMap<String, Running>>>,
+    /// The running queries of all listeners, by id.
+    queries: Rc<RefCell<BTreeMap<String, RunningQuery>>>,
 }
 
-/// Who has started a query, and what ends it.
-type Running = (Principal, Arc<AtomicBool>);
+/// A query whose response is being streamed.
+struct RunningQuery {
+    /// The caller who has started the query, and who alone may close it.
+    owner: Principal,
+    /// Set to end the query.
+    is_closed: Arc<AtomicBool>,
+}
 
 /// The body of a request with statements.
 #[derive(Deserialize)]
@@ -94,18 +72,20 @@ struct Submitted {
     command_sequence_number: Option<i64>,
 }
 
+/// Serves the API on each listener, in a task on this thread.
 pub(crate) fn serve(config: Config, listeners: Vec<Listener>, server: &Arc<Server>, admission: &Rc<Admission>) {
     let queries = Rc::default();
     for listener in listeners {
         info!(server.log, "REST API on {}", listener.url());
-        let (is_https, body_bytes_max, log) = (listener.is_https, config.body_bytes_max as usize, server.log.clone());
         let rest = Rest {
             server: Arc::clone(server),
             admission: Rc::clone(admission),
-            is_https,
-            body_bytes_max,
+            is_https: listener.is_https,
+            body_bytes_max: config.body_bytes_max as usize,
             queries: Rc::clone(&queries),
         };
+
+        let log = server.log.clone();
         let serving = highwater_http_server::serve(listener.socket, config.clone(), rest);
         tokio::task::spawn_local(async move {
             let Err(error) = serving.await;
@@ -115,23 +95,43 @@ pub(crate) fn serve(config: Config, listeners: Vec<Listener>, server: &Arc<Serve
 }
 
 impl Rest {
+    /// Handles a request whose response is not streamed.
+    async fn dispatch(&self, request: &Request) -> Result<Response, Response> {
+        match Route::of(request)? {
+            Route::Statements => self.statements(request).await,
+            Route::CloseQuery => self.close_query(request),
+            Route::Info => self.run(request, status::info).await,
+            Route::Health => Ok(status::health(&self.server)),
+            Route::Status => Ok(status::command(&self.server, &request.path)),
+            Route::ClusterStatus => self.run(request, |server, _| status::cluster(server)).await,
+            Route::Ready => Ok(status::ready(&self.server, self.admission.is_open())),
+            Route::Metrics => self.run(request, |server, _| metrics::scrape(server)).await,
+            Route::Lookup => self.lookup(request).await,
+            Route::Query | Route::QueryStream | Route::Inserts => unreachable!("it is streamed"),
+        }
+    }
+
     /// Runs work on a thread of its own, with the caller's credentials.
     fn spawn<T: Send + 'static>(
         &self,
         request: &Request,
         work: impl FnOnce(&Server, &Brokers) -> T + Send + 'static,
     ) -> Result<JoinHandle<T>, Response> {
-        let identity = self
-            .admission
-            .identity(&request.caller.principal)
-            .ok_or_else(|| error(503, "The authentication has expired; try again"))?;
-        let permit = Arc::clone(&self.server.permits)
-            .try_acquire_owned()
-            .map_err(|_| error(429, "Too many statements are running"))?;
+        let Some(identity) = self.admission.identity(&request.caller.principal) else {
+            return Err(error(503, "The authentication has expired; try again"));
+        };
+        let Ok(permit) = Arc::clone(&self.server.permits).try_acquire_owned() else {
+            return Err(error(429, "Too many statements are running"));
+        };
+
         let server = Arc::clone(&self.server);
-        Ok(tokio::task::spawn_blocking(move || (work(&server, &server.platform(identity)), permit).0))
+        Ok(tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            work(&server, &server.platform(identity))
+        }))
     }
 
+    /// Runs work as [`spawn`](Self::spawn) does, and waits for its response.
     async fn run(
         &self,
         request: &Request,
@@ -140,43 +140,52 @@ impl Rest {
         self.spawn(request, work)?.await.map_err(|_| error(500, "The statement has met a bug; see the server's log"))
     }
 
+    /// Waits until this server's catalog has the command with the number `sequence`.
     async fn wait_for_catalog(&self, sequence: i64) -> Result<(), Response> {
-        let mut catalog = self.server.workers.catalog.clone();
-        let reached = catalog.wait_for(|it| it.as_ref().is_some_and(|it| it.sequence.cast_signed() >= sequence));
-        let is_reached = matches!(tokio::time::timeout(CATALOG_TIMEOUT, reached).await, Ok(Ok(_)));
-        if is_reached { Ok(()) } else { Err(error(503, "The server has not read the command topic far enough yet")) }
+        let mut catalogs = self.server.workers.catalog.clone();
+        let reached = catalogs
+            .wait_for(|latest| latest.as_ref().is_some_and(|catalog| catalog.sequence.cast_signed() >= sequence));
+
+        match tokio::time::timeout(CATALOG_TIMEOUT, reached).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) | Err(_) => Err(error(503, "The server has not read the command topic far enough yet")),
+        }
     }
 
-    /// The statements of a request, and its session.
+    /// The statements of a request, and a session with the request's properties and variables.
     async fn session(&self, body: &[u8]) -> Result<(String, Session), Response> {
-        let (submitted, mut session): (Submitted, _) = (parse(body)?, Session::new(self.server.settings.clone()));
-        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let invalid = |error: Error| self::error(400, &error.message);
-        for (key, value) in submitted.streams_properties.iter().flatten().filter(|(_, value)| !value.is_null()) {
-            session.set(key, Some(&text(value))).map_err(invalid)?;
-        }
-        submitted
-            .session_variables
-            .iter()
-            .flatten()
-            .try_for_each(|(name, value)| session.define(name, Some(text(value))))
-            .map_err(invalid)?;
-        self.wait_for_catalog(submitted.command_sequence_number.unwrap_or(0)).await.map(|()| (submitted.ksql, session))
+        let submitted: Submitted = parse(body)?;
+        let mut session = Session::new(self.server.settings.clone());
+        submitted.configure(&mut session).map_err(|why| error(400, &why.message))?;
+
+        self.wait_for_catalog(submitted.command_sequence_number.unwrap_or(0)).await?;
+        Ok((submitted.ksql, session))
     }
 
     fn close_query(&self, request: &Request) -> Result<Response, Response> {
-        let (body, queries): (Value, _) = (parse(&request.body)?, self.queries.borrow());
-        let found = body["queryId"]
-            .as_str()
-            .and_then(|id| queries.get(id))
-            .filter(|(owner, _)| *owner == request.caller.principal);
-        found.ok_or_else(|| error(400, "There is no such query"))?.1.store(true, Ordering::Relaxed);
+        let body: Value = parse(&request.body)?;
+        let queries = self.queries.borrow();
+
+        // Another caller's query looks like one that does not exist.
+        let query = body["queryId"].as_str().and_then(|id| queries.get(id));
+        let Some(query) = query.filter(|query| query.owner == request.caller.principal) else {
+            return Err(error(400, "There is no such query"));
+        };
+
+        query.is_closed.store(true, Ordering::Relaxed);
         Ok(Response::empty(200))
     }
 
+    /// Reads this server's state for a query that runs on another server.
+    async fn lookup(&self, request: &Request) -> Result<Response, Response> {
+        let lookup = parse(&request.body)?;
+        self.run(request, |server, caller| Response::json(200, JSON, &server.workers.answer(caller, lookup))).await
+    }
+
+    /// The whole body of a request whose response is streamed.
     async fn read_body(&self, stream: &mut dyn Stream) -> Result<Vec<u8>, Response> {
         let mut body = Vec::new();
-        while let Some(chunk) = poll_fn(|context| stream.poll_read(context)).await.map_err(|it| error(400, &it.0))? {
+        while let Some(chunk) = poll_fn(|context| stream.poll_read(context)).await.map_err(|why| error(400, &why.0))? {
             body.extend(chunk);
             if body.len() > self.body_bytes_max {
                 return Err(error(413, "The request is too large"));
@@ -188,7 +197,7 @@ impl Rest {
 
 impl Service for Rest {
     fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
-        self.admission.listeners.certificate.as_ref().filter(|_| self.is_https).map(|it| it.current())
+        self.admission.listeners.certificate.as_ref().filter(|_| self.is_https).map(|certificate| certificate.current())
     }
 
     async fn authenticate(&self, credentials: Credentials, address: IpAddr) -> Result<Principal, Rejection> {
@@ -200,40 +209,21 @@ impl Service for Rest {
     }
 
     async fn respond(&self, request: Request) -> Response {
-        let response = match route(&request) {
-            Ok(Route::Statements) => self.statements(&request).await,
-            Ok(Route::CloseQuery) => self.close_query(&request),
-            Ok(Route::Info) => self.run(&request, status::info).await,
-            Ok(Route::Health) => Ok(status::health(&self.server)),
-            Ok(Route::Status) => Ok(status::command(&self.server, &request.path)),
-            Ok(Route::ClusterStatus) => self.run(&request, |server, _| status::cluster(server)).await,
-            Ok(Route::Ready) => Ok(status::ready(&self.server, self.admission.is_open())),
-            Ok(Route::Metrics) => self.run(&request, |server, _| metrics::scrape(server)).await,
-            Ok(Route::Lookup) => match parse(&request.body) {
-                Ok(lookup) => {
-                    self.run(&request, |server, caller| {
-                        Response::json(200, JSON, &server.workers.answer(caller, lookup))
-                    })
-                    .await
-                }
-                Err(response) => Err(response),
-            },
-            Ok(Route::Query | Route::QueryStream | Route::Inserts) => unreachable!("it is streamed"),
-            Err(response) => Err(response),
-        };
-        response.unwrap_or_else(|response| response)
+        self.dispatch(&request).await.unwrap_or_else(|rejection| rejection)
     }
 
     fn is_streamed(&self, request: &Request) -> bool {
-        matches!(route(request), Ok(Route::Query | Route::QueryStream | Route::Inserts))
+        matches!(Route::of(request), Ok(Route::Query | Route::QueryStream | Route::Inserts))
     }
 
     async fn stream(&self, request: Request, mut stream: Box<dyn Stream>) {
-        let outcome = match route(&request) {
+        let outcome = match Route::of(&request) {
             Ok(Route::Inserts) => self.inserts(&request, &mut *stream).await,
             route => self.query(&request, route == Ok(Route::Query), &mut *stream).await,
         };
-        outcome.unwrap_or_else(|response| stream.begin(response));
+        if let Err(rejection) = outcome {
+            stream.begin(rejection);
+        }
     }
 
     fn error(&self, status: u16, message: &str) -> Response {
@@ -241,14 +231,20 @@ impl Service for Rest {
     }
 }
 
-fn route(request: &Request) -> Result<Route, Response> {
-    let matches = |path: &str| {
-        if path.ends_with('/') { request.path.starts_with(path) } else { request.path.trim_end_matches('/') == path }
-    };
-    match ROUTES.iter().find(|(_, path, _)| matches(path)) {
-        Some((method, _, route)) if *method == request.method => Ok(*route),
-        Some((method, ..)) => Err(error(405, "HTTP 405 Method Not Allowed").with_header("allow", method.name())),
-        None => Err(error(404, "HTTP 404 Not Found")),
+impl Submitted {
+    /// Sets the request's properties and variables in `session`.
+    fn configure(&self, session: &mut Session) -> Result<(), Error> {
+        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+
+        for (key, value) in self.streams_properties.iter().flatten() {
+            if !value.is_null() {
+                session.set(key, Some(&text(value)))?;
+            }
+        }
+        for (name, value) in self.session_variables.iter().flatten() {
+            session.define(name, Some(text(value)))?;
+        }
+        Ok(())
     }
 }
 
@@ -259,7 +255,8 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Response> {
 
 /// Whether the elements of a streamed response are in one array, and not each in a line.
 fn wants_array(request: &Request) -> bool {
-    request.headers.get("accept").is_some_and(|it| it.contains(JSON) && !it.contains(DELIMITED) && !it.contains("*/*"))
+    let Some(accept) = request.headers.get("accept") else { return false };
+    accept.contains(JSON) && !accept.contains(DELIMITED) && !accept.contains("*/*")
 }
 
 fn error(status: u16, message: &str) -> Response {
@@ -270,9 +267,15 @@ fn error_body(status: u16, message: &str) -> Value {
     json!({"@type": "generic_error", "error_code": u32::from(status) * 100, "message": message})
 }
 
-/// `entities` are the results of the statements before it.
+/// The response for a statement that has failed. `entities` are the results of the statements before it.
 fn statement_error(error: &Error, statement: &str, entities: &[Value]) -> Response {
-    let statement = &statement[..statement.floor_char_boundary(4096)];
-    let body = json!({"@type": "statement_error", "error_code": 40001, "message": error.message, "statementText": statement, "entities": entities});
+    let statement = &statement[..statement.floor_char_boundary(ECHO_BYTES_MAX)];
+    let body = json!({
+        "@type": "statement_error",
+        "error_code": 40001,
+        "message": error.message,
+        "statementText": statement,
+        "entities": entities,
+    });
     Response::json(400, JSON, &body)
 }

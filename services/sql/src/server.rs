@@ -11,6 +11,7 @@ use highwater_program::signals::Signals;
 use highwater_security::Principal;
 use highwater_sql_engine::{Catalog, Discard, Session, Settings, Venue};
 use highwater_sql_syntax::ast::Statement;
+use highwater_sql_syntax::{fail, split};
 use highwater_streams::internal::STACK_BYTES;
 use highwater_terminal::sanitize::{one_line, printable};
 use slog::{Logger, info, warn};
@@ -46,23 +47,29 @@ pub(crate) struct Server {
     pub log: Logger,
 }
 
-/// Who may call. It stays on the main thread.
+/// Authenticates the callers of all listeners. It stays on the main thread.
 pub(crate) struct Admission {
     pub listeners: Listeners,
+    /// The server's own identity, which statements use if callers need no credentials.
     own: Identity,
 }
 
+/// Runs a server until it gets SIGTERM or SIGINT.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let config = Config::of_server(args.config.as_deref(), &args.sources)?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
     let (log, _flushed_when_dropped) = highwater_logging::start(Default::default()).map_err(cannot_start)?;
-    config.warnings().for_each(|warning| warn!(log, "{}", one_line(&warning)));
+    for warning in config.warnings() {
+        warn!(log, "{}", one_line(&warning));
+    }
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .thread_stack_size(STACK_BYTES)
         .build()
         .map_err(cannot_start)?;
     let outcome = tokio::task::LocalSet::new().block_on(&runtime, serve(args, &config, &log));
+
     // Push queries would run for ever.
     runtime.shutdown_background();
     outcome
@@ -74,47 +81,44 @@ async fn serve(args: &Args, config: &Config, log: &Logger) -> Result<(), Failure
     if context.lends_registry_user() {
         warn!(log, "every caller can read the schemas that this server can; see {}", crate::config::REGISTRY_AS_CALLER);
     }
+
     let (mut listeners, postgres) = bind(config, log)?;
-    let http: Vec<_> = std::mem::take(&mut listeners.bound).into_iter().flatten().collect();
-    let file = args
-        .queries_file
-        .clone()
-        .or(Some(config.text("ksql.queries.file")).filter(|it| !it.is_empty()).map(PathBuf::from));
-    let fixed = match &file {
+    let http: Vec<_> = listeners.bound.drain(..).flatten().collect();
+
+    let fixed = match queries_file(args, config) {
         Some(path) => Some(run_file(path, config, &context).await?),
         None => None,
     };
-    let (url, stop) = (advertised(config, &http)?, watch::Sender::new(false));
+    let url = advertised_url(config, &http)?;
     let settings = config.settings(if fixed.is_some() { Venue::Headless } else { Venue::Interactive })?;
-    let (workers, mut threads, _locked) =
-        Launch { config, context: &context, url: url.clone(), fixed, stop: stop.subscribe(), log }.start()?;
+
+    let stop = watch::Sender::new(false);
+    let launch = Launch { config, context: &context, url: url.clone(), fixed, stop: stop.subscribe(), log };
+    let (workers, mut threads, _locked) = launch.start()?;
+
     let permits = Arc::new(Semaphore::new(config.parsed::<u8>("highwater.statements.max")?.into()));
     let admission = Rc::new(Admission { listeners, own: context.own.clone() });
-    let server = Arc::new(Server {
-        context,
-        workers,
-        settings,
-        service_id: config.service_id().to_owned(),
-        url,
-        permits,
-        log: log.clone(),
-    });
-    info!(log, "Highwater SQL {} starts", env!("CARGO_PKG_VERSION"); "service_id" => &server.service_id, "brokers" => config.text("bootstrap.servers"));
-    admission
-        .listeners
-        .callers
-        .iter()
-        .for_each(|callers| _ = tokio::task::spawn_local(Rc::clone(callers).keep_forgetting()));
-    let hosts =
-        config.list("http.allowed.hosts").into_iter().map(str::to_owned).chain(http.iter().map(|it| it.host.clone()));
-    rest::serve(http_policy(hosts.collect()), http, &server, &admission);
-    postgres.into_iter().for_each(|listener| {
-        _ = tokio::task::spawn_local(postgres::serve(listener, Arc::clone(&server), Rc::clone(&admission)))
-    });
+    let service_id = config.service_id().to_owned();
+    let server = Arc::new(Server { context, workers, settings, service_id, url, permits, log: log.clone() });
+    info!(
+        log, "Highwater SQL {} starts", env!("CARGO_PKG_VERSION");
+        "service_id" => &server.service_id,
+        "brokers" => config.text("bootstrap.servers"),
+    );
+
+    if let Some(callers) = &admission.listeners.callers {
+        tokio::task::spawn_local(Rc::clone(callers).keep_forgetting());
+    }
+    rest::serve(http_config(config, &http), http, &server, &admission);
+    for listener in postgres {
+        tokio::task::spawn_local(postgres::serve(listener, Arc::clone(&server), Rc::clone(&admission)));
+    }
+
     let outcome = tokio::select! {
         () = signals.next() => Ok(()),
         _ = threads.join_next() => Err(Failure::failed("a thread of the persistent queries has ended")),
     };
+
     info!(log, "shutting down");
     stop.send_replace(true);
     tokio::select! {
@@ -123,17 +127,22 @@ async fn serve(args: &Args, config: &Config, log: &Logger) -> Result<(), Failure
     }
 }
 
-fn http_policy(hosts: Vec<String>) -> highwater_http_server::Config {
+/// Browsers may reach the server under the names of `http.allowed.hosts` and of its listeners.
+fn http_config(config: &Config, http: &[Listener]) -> highwater_http_server::Config {
+    let allowed = config.list("http.allowed.hosts").into_iter().map(str::to_owned);
+    let hosts = allowed.chain(http.iter().map(|listener| listener.host.clone())).collect();
     highwater_http_server::Config {
         browsers: Some(BrowserPolicy { hosts, cors_origins: Vec::new() }),
         ..Default::default()
     }
 }
 
+/// Binds the listeners of the REST API, and those of PostgreSQL's protocol, which are returned second.
+///
 /// PostgreSQL's listener is held to the same rules as one of the REST API, and has TLS if one of those has it.
 fn bind(config: &Config, log: &Logger) -> Result<(Listeners, Vec<Listener>), Failure> {
     let urls = config.list("listeners");
-    let scheme = if urls.iter().any(|it| it.to_lowercase().starts_with("https")) { "https" } else { "http" };
+    let scheme = if urls.iter().any(|url| url.to_lowercase().starts_with("https")) { "https" } else { "http" };
     let mut bound = urls.iter().map(|url| Listener::bind(url)).collect::<Result<Vec<_>, _>>()?;
 
     let address = config.text("postgres.listener");
@@ -147,53 +156,79 @@ fn bind(config: &Config, log: &Logger) -> Result<(Listeners, Vec<Listener>), Fai
     Ok((listeners, postgres))
 }
 
-fn advertised(config: &Config, http: &[Listener]) -> Result<String, Failure> {
-    match (config.text("ksql.advertised.listener"), http.first()) {
-        ("", None) => Err(invalid("listeners is empty")),
-        ("", Some(first)) => {
-            let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-            let host = if first.address.ip().is_unspecified() { &name } else { &first.host };
-            let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
-            Ok(format!("{}://{host}:{}", if first.is_https { "https" } else { "http" }, first.address.port()))
-        }
-        (url, _) => Ok(url.to_owned()),
+/// The URL at which other servers reach this one. By default it is that of the first listener.
+fn advertised_url(config: &Config, http: &[Listener]) -> Result<String, Failure> {
+    let configured = config.text("ksql.advertised.listener");
+    if !configured.is_empty() {
+        return Ok(configured.to_owned());
     }
+
+    let first = http.first().ok_or_else(|| invalid("listeners is empty"))?;
+    let host = if first.address.ip().is_unspecified() {
+        rustix::system::uname().nodename().to_string_lossy().into_owned()
+    } else {
+        first.host.clone()
+    };
+    let host = if host.contains(':') { format!("[{host}]") } else { host };
+
+    let scheme = if first.is_https { "https" } else { "http" };
+    Ok(format!("{scheme}://{host}:{}", first.address.port()))
 }
 
-/// The catalog of a headless server. The file runs at every start, so it may only declare.
+/// The file that makes the server headless. The flag takes precedence over the key.
+fn queries_file<'a>(args: &'a Args, config: &'a Config) -> Option<&'a Path> {
+    let configured = Some(config.text("ksql.queries.file")).filter(|path| !path.is_empty());
+    args.queries_file.as_deref().or(configured.map(Path::new))
+}
+
+/// Builds the catalog of a headless server from its queries file.
 async fn run_file(path: &Path, config: &Config, context: &Arc<Context>) -> Result<Catalog, Failure> {
-    let (script, mut session) = (config::read(path)?, Session::new(config.settings(Venue::QueriesFile)?));
-    let local =
-        Arc::new(Local(Mutex::new(Arc::new(Catalog::new(&highwater_sql_cluster::log_topic(config.service_id()))))));
-    let (context, cluster) = (Arc::clone(context), Arc::clone(&local));
-    let run = move || {
-        let brokers = Brokers::new(&context, cluster, context.own.clone());
-        highwater_sql_syntax::split(&script)?.into_iter().try_for_each(|piece| match session.parse(piece)?.1 {
-            Statement::Create(_)
-            | Statement::InsertSelect { .. }
-            | Statement::CreateType { .. }
-            | Statement::Set(..)
-            | Statement::Define(..)
-            | Statement::Assert(_) => session.execute(&brokers, piece, &[], &mut Discard(None)).map(drop),
-            _ => highwater_sql_syntax::fail!(
-                "line {}: a queries file has only CREATE, INSERT ... SELECT, SET, DEFINE and ASSERT",
-                piece.line
-            ),
-        })
-    };
-    let outcome = tokio::task::spawn_blocking(run).await.map_err(Failure::failed)?;
-    outcome.map(|()| Catalog::clone(&local.catalog())).map_err(|error| {
+    let script = config::read(path)?;
+    let session = Session::new(config.settings(Venue::QueriesFile)?);
+    let empty = Catalog::new(&highwater_sql_cluster::log_topic(config.service_id()));
+    let local = Arc::new(Local(Mutex::new(Arc::new(empty))));
+
+    let context = Arc::clone(context);
+    let cluster = Arc::clone(&local);
+    let run = move || declare(&script, session, &Brokers::new(&context, cluster, context.own.clone()));
+    if let Err(error) = tokio::task::spawn_blocking(run).await.map_err(Failure::failed)? {
+        // The message may have several lines, and a failure is printed as one.
         eprintln!("{}", printable(&error.message));
-        Failure::failed(format_args!("{} has a statement that fails", path.display()))
-    })
+        return Err(Failure::failed(format_args!("{} has a statement that fails", path.display())));
+    }
+
+    Ok(Catalog::clone(&local.catalog()))
+}
+
+/// Executes a queries file. The file runs at every start, so it may only declare.
+fn declare(script: &str, mut session: Session, brokers: &Brokers) -> highwater_sql_engine::Result<()> {
+    for piece in split(script)? {
+        let (_, statement) = session.parse(piece)?;
+        let is_declaration = matches!(
+            statement,
+            Statement::Create(_)
+                | Statement::InsertSelect { .. }
+                | Statement::CreateType { .. }
+                | Statement::Set(..)
+                | Statement::Define(..)
+                | Statement::Assert(_)
+        );
+        if !is_declaration {
+            fail!("line {}: a queries file has only CREATE, INSERT ... SELECT, SET, DEFINE and ASSERT", piece.line);
+        }
+
+        session.execute(brokers, piece, &[], &mut Discard(None))?;
+    }
+    Ok(())
 }
 
 impl Server {
+    /// The access to the brokers for statements that run as `identity`.
     pub fn platform(&self, identity: Identity) -> Brokers {
         Brokers::new(&self.context, self.workers.clone(), identity)
     }
 
-    /// Whether its catalog is up to date. It takes no statement before.
+    /// Whether the server has read its catalog. It takes no statement before.
     pub fn is_ready(&self) -> bool {
         self.workers.catalog.borrow().is_some()
     }
@@ -216,7 +251,7 @@ impl Admission {
         }
     }
 
-    /// `None` if the authentication has expired.
+    /// The identity for a caller's statements, or `None` if the authentication has expired.
     pub fn identity(&self, principal: &Principal) -> Option<Identity> {
         match &self.listeners.callers {
             Some(callers) => callers.find(principal).map(|caller| Identity::of(callers, &caller)),

@@ -6,10 +6,8 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use highwater_http::{Request, Response, Stream};
 use highwater_sql_engine::{Columns, Error, Outcome, Output, Platform, Result, Session, Type, Value};
 use highwater_sql_expr::json::write_array;
@@ -18,7 +16,8 @@ use highwater_sql_syntax::{Quoted, fail, split};
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use super::{DELIMITED, JSON, Rest, error_body, statement_error, wants_array};
+use super::relay::{Chunk, Relay};
+use super::{DELIMITED, JSON, Rest, RunningQuery, error_body, statement_error, wants_array};
 
 /// Asks `/query-stream` for objects between the rows: `progress`, `warning`, and `deleted` for the deletion of a
 /// table's row.
@@ -26,33 +25,35 @@ pub(crate) const PROGRESS_HEADER: &str = "highwater-progress";
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// After this long without a row, `/query` gets an empty line, which shows whether its client is still there.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
-const CHUNKS_MAX: usize = 32;
 
+/// How a response delimits its elements.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Framing {
-    /// That of `/query`: an array with an element in each line.
+    /// For `/query`: a JSON array with an element in each line.
     Classic,
+    /// A JSON array without line breaks.
     Array,
+    /// A JSON value in each line.
     Lines,
+    /// Lines, also with the objects of [`PROGRESS_HEADER`].
     LinesWithProgress,
 }
 
-pub(super) enum Chunk {
-    Head(Response),
-    Body(Bytes),
-}
-
+/// Turns a query's output into the chunks of a response, on the query's thread.
 struct Sender {
     chunks: mpsc::Sender<Chunk>,
+    /// Set by `/close-query`.
     is_closed: Arc<AtomicBool>,
     id: String,
     framing: Framing,
     columns: Columns,
+    /// Whether the head has been sent, which fixes the status.
     has_begun: bool,
     sent_at: Instant,
 }
 
 impl Rest {
+    /// Runs one query, and streams its rows. `is_classic` is true for `/query`, and false for `/query-stream`.
     pub(super) async fn query(
         &self,
         request: &Request,
@@ -60,112 +61,130 @@ impl Rest {
         stream: &mut dyn Stream,
     ) -> Result<(), Response> {
         let (text, session) = self.session(&self.read_body(stream).await?).await?;
-        let framing = match (is_classic, wants_array(request), request.headers.get(PROGRESS_HEADER)) {
-            (true, ..) => Framing::Classic,
-            (false, true, _) => Framing::Array,
-            (false, false, None) => Framing::Lines,
-            (false, false, Some(_)) => Framing::LinesWithProgress,
-        };
-        let ((chunks, received), id) =
-            (mpsc::channel(CHUNKS_MAX), format!("transient_{}", self.server.context.services.environment.random()));
+
+        let id = format!("transient_{}", self.server.context.services.environment.random());
         let is_closed = Arc::<AtomicBool>::default();
+        let (chunks, mut relay) = Relay::channel();
         let sender = Sender {
             chunks,
             is_closed: Arc::clone(&is_closed),
             id: id.clone(),
-            framing,
+            framing: if is_classic { Framing::Classic } else { Framing::requested_by(request) },
             columns: Vec::new(),
             has_begun: false,
             sent_at: Instant::now(),
         };
         self.spawn(request, move |_, brokers| sender.run(&text, session, brokers))?;
-        self.queries.borrow_mut().insert(id.clone(), (request.caller.principal.clone(), is_closed));
-        relay(received, stream).await;
+
+        let running = RunningQuery { owner: request.caller.principal.clone(), is_closed };
+        self.queries.borrow_mut().insert(id.clone(), running);
+        poll_fn(|context| relay.poll(stream, context)).await;
         self.queries.borrow_mut().remove(&id);
         Ok(())
     }
 }
 
-/// Returns when the sender has ended, or the client has gone.
-async fn relay(mut chunks: mpsc::Receiver<Chunk>, stream: &mut dyn Stream) {
-    let Some(Chunk::Head(response)) = chunks.recv().await else { return };
-    stream.begin(response);
-    poll_fn(|context| poll_relay(&mut chunks, stream, context)).await;
-}
-
-pub(super) fn poll_relay(
-    chunks: &mut mpsc::Receiver<Chunk>,
-    stream: &mut dyn Stream,
-    context: &mut std::task::Context<'_>,
-) -> Poll<()> {
-    while std::task::ready!(stream.poll_writable(context)).is_ok()
-        && let Some(Chunk::Body(chunk)) = std::task::ready!(chunks.poll_recv(context))
-    {
-        stream.write(chunk);
+impl Framing {
+    /// The framing that a request to `/query-stream` asks for.
+    fn requested_by(request: &Request) -> Self {
+        if wants_array(request) {
+            Self::Array
+        } else if request.headers.get(PROGRESS_HEADER).is_some() {
+            Self::LinesWithProgress
+        } else {
+            Self::Lines
+        }
     }
-    Poll::Ready(())
+
+    /// The last chunk of a query without an error. Only `/query` shows the `message`.
+    fn end(self, message: &str) -> String {
+        match self {
+            Self::Classic => format!("{}]\n", json!({"finalMessage": message})),
+            Self::Array => "]".to_owned(),
+            Self::Lines | Self::LinesWithProgress => String::new(),
+        }
+    }
+
+    /// The last chunk of a query that has failed after its head was sent.
+    fn end_with_error(self, error: &Error) -> String {
+        let body = error_body(500, &error.message);
+        match self {
+            Self::Classic => format!("{}]\n", json!({"errorMessage": body})),
+            Self::Array => format!(",{body}]"),
+            Self::Lines | Self::LinesWithProgress => format!("{body}\n"),
+        }
+    }
 }
 
 impl Sender {
     fn run(mut self, text: &str, mut session: Session, platform: &dyn Platform) {
-        let outcome = split(text).and_then(|pieces| match pieces[..] {
-            [piece] if matches!(session.parse(piece)?.1, Statement::Query(_) | Statement::Print { .. }) => {
-                session.execute(platform, piece, &[], &mut self)
+        let last = match self.execute(text, &mut session, platform) {
+            Ok(Outcome::Rows(true)) => self.framing.end("Limit Reached"),
+            Ok(Outcome::Rows(false) | Outcome::Entity(_)) => self.framing.end("Query Completed"),
+            Err(_) if self.is_closed.load(Ordering::Relaxed) => self.framing.end("Query Closed"),
+            Err(error) if self.has_begun => self.framing.end_with_error(&error),
+            Err(error) => {
+                _ = self.enqueue(Chunk::Head(statement_error(&error, text, &[])));
+                return;
+            }
+        };
+        _ = self.send(last.into_bytes());
+    }
+
+    fn execute(&mut self, text: &str, session: &mut Session, platform: &dyn Platform) -> Result<Outcome> {
+        match split(text)?[..] {
+            [piece] if matches!(session.parse(piece)?, (_, Statement::Query(_) | Statement::Print { .. })) => {
+                session.execute(platform, piece, &[], self)
             }
             _ => fail!("this route takes one SELECT or PRINT; other statements go to /ksql"),
-        });
-        let last = match (outcome, self.framing) {
-            (Err(_), _) if self.is_closed.load(Ordering::Relaxed) => None,
-            (Err(error), _) if !self.has_begun => {
-                return drop(self.chunks.blocking_send(Chunk::Head(statement_error(&error, text, &[]))));
-            }
-            (Err(error), Framing::Classic) => Some(json!({"errorMessage": error_body(500, &error.message)})),
-            (Err(error), _) => Some(error_body(500, &error.message)),
-            (Ok(Outcome::Rows(true)), Framing::Classic) => Some(json!({"finalMessage": "Limit Reached"})),
-            (Ok(_), Framing::Classic) => Some(json!({"finalMessage": "Query Completed"})),
-            (Ok(_), _) => None,
-        };
-        let last = last.map(|it| it.to_string());
-        _ = match self.framing {
-            Framing::Classic => self.send(
-                (last.unwrap_or_else(|| json!({"finalMessage": "Query Closed"}).to_string()) + "]\n").into_bytes(),
-            ),
-            Framing::Array => self.send((last.map_or_else(String::new, |it| format!(",{it}")) + "]").into_bytes()),
-            Framing::Lines | Framing::LinesWithProgress => {
-                self.send(last.map_or_else(Vec::new, |it| (it + "\n").into_bytes()))
-            }
-        };
-    }
-
-    /// The header goes first.
-    fn send(&mut self, chunk: Vec<u8>) -> Result<()> {
-        self.sent_at = Instant::now();
-        let head = (!std::mem::replace(&mut self.has_begun, true)).then(|| Chunk::Head(self.head()));
-        let mut chunks = head.into_iter().chain((!chunk.is_empty()).then(|| Chunk::Body(chunk.into())));
-        chunks.try_for_each(|chunk| self.chunks.blocking_send(chunk).map_err(|_| Error::new("the client has gone")))
-    }
-
-    fn head(&self) -> Response {
-        let (names, types): (Vec<_>, Vec<_>) = self.columns.iter().map(|(name, ty)| (name, ty.to_string())).unzip();
-        let header = json!({"queryId": self.id, "columnNames": names, "columnTypes": types});
-        match self.framing {
-            Framing::Classic => {
-                let schema: Vec<_> = self.columns.iter().map(|(name, ty)| format!("{} {ty}", Quoted(name))).collect();
-                Response::new(
-                    200,
-                    JSON,
-                    format!("[{},\n", json!({"header": {"queryId": self.id, "schema": schema.join(", ")}})),
-                )
-            }
-            Framing::Array => Response::new(200, JSON, format!("[{header}")),
-            Framing::Lines | Framing::LinesWithProgress => Response::new(200, DELIMITED, format!("{header}\n")),
         }
+    }
+
+    /// Sends the head if that has not been sent, and then `body` unless it is empty.
+    fn send(&mut self, body: Vec<u8>) -> Result<()> {
+        self.sent_at = Instant::now();
+
+        if !self.has_begun {
+            self.has_begun = true;
+            self.enqueue(Chunk::Head(self.head()))?;
+        }
+        if !body.is_empty() {
+            self.enqueue(Chunk::Body(body.into()))?;
+        }
+        Ok(())
+    }
+
+    fn enqueue(&self, chunk: Chunk) -> Result<()> {
+        self.chunks.blocking_send(chunk).map_err(|_| Error::new("the client has gone"))
+    }
+
+    /// The status, and the first element, which has the query's id and columns.
+    fn head(&self) -> Response {
+        match self.framing {
+            Framing::Classic => Response::new(200, JSON, format!("[{},\n", self.classic_header())),
+            Framing::Array => Response::new(200, JSON, format!("[{}", self.header())),
+            Framing::Lines | Framing::LinesWithProgress => {
+                Response::new(200, DELIMITED, format!("{}\n", self.header()))
+            }
+        }
+    }
+
+    fn header(&self) -> serde_json::Value {
+        let names: Vec<_> = self.columns.iter().map(|(name, _)| name).collect();
+        let types: Vec<_> = self.columns.iter().map(|(_, ty)| ty.to_string()).collect();
+        json!({"queryId": self.id, "columnNames": names, "columnTypes": types})
+    }
+
+    fn classic_header(&self) -> serde_json::Value {
+        let schema: Vec<_> = self.columns.iter().map(|(name, ty)| format!("{} {ty}", Quoted(name))).collect();
+        json!({"header": {"queryId": self.id, "schema": schema.join(", ")}})
     }
 }
 
 impl Output for Sender {
     fn begin(&mut self, columns: &[(String, Type)], is_endless: bool) -> Result<()> {
         self.columns = columns.to_vec();
+        // A push query may never have a row, so its head does not wait for one.
         if is_endless { self.send(Vec::new()) } else { Ok(()) }
     }
 
@@ -177,6 +196,7 @@ impl Output for Sender {
             (Framing::LinesWithProgress, true) => (r#"{"deleted":"#, "}\n"),
             (Framing::Lines | Framing::LinesWithProgress, _) => ("", "\n"),
         };
+
         let mut chunk = before.as_bytes().to_vec();
         write_array(&self.columns, row, &mut chunk);
         chunk.extend(after.bytes());
@@ -184,8 +204,11 @@ impl Output for Sender {
     }
 
     fn progress(&mut self, done: u64, total: u64) -> Result<()> {
+        if self.is_closed.load(Ordering::Relaxed) || self.chunks.is_closed() {
+            fail!("the query was closed");
+        }
+
         match self.framing {
-            _ if self.is_closed.load(Ordering::Relaxed) || self.chunks.is_closed() => fail!("the query was closed"),
             Framing::LinesWithProgress if self.sent_at.elapsed() >= PROGRESS_INTERVAL => {
                 self.send(format!("{}\n", json!({"progress": [done, total]})).into_bytes())
             }

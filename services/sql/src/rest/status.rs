@@ -9,10 +9,10 @@ use crate::brokers::Brokers;
 use crate::cluster::Cluster as _;
 use crate::server::Server;
 
-/// The version of ksqlDB whose API it has. Clients choose their routes by it.
+/// The version of ksqlDB whose API the server has. Clients choose their routes by it.
 const API_VERSION: &str = "0.29.0";
 
-/// The route needs no credentials, so it names a query only on a server that `is_open` to everybody.
+/// `/ready` needs no credentials, so it names a query only on a server that `is_open` to everybody.
 pub(super) fn ready(server: &Server, is_open: bool) -> Response {
     let problem = match server.workers.stalled() {
         _ if !server.is_ready() => "it has not read the command topic yet".to_owned(),
@@ -25,8 +25,11 @@ pub(super) fn ready(server: &Server, is_open: bool) -> Response {
 
 pub(super) fn info(server: &Server, brokers: &Brokers) -> Response {
     let info = json!({
-        "version": API_VERSION, "highwaterVersion": env!("CARGO_PKG_VERSION"), "kafkaClusterId": brokers.cluster_id().ok(),
-        "ksqlServiceId": server.service_id, "serverStatus": if is_healthy(server) { "RUNNING" } else { "DEGRADED" },
+        "version": API_VERSION,
+        "highwaterVersion": env!("CARGO_PKG_VERSION"),
+        "kafkaClusterId": brokers.cluster_id().ok(),
+        "ksqlServiceId": server.service_id,
+        "serverStatus": if is_healthy(server) { "RUNNING" } else { "DEGRADED" },
     });
     Response::json(200, JSON, &json!({"KsqlServerInfo": info}))
 }
@@ -45,34 +48,43 @@ pub(super) fn health(server: &Server) -> Response {
 /// A statement has its effect when it returns, so the status of ``stream/`NAME`/create`` is whether the catalog has
 /// that effect.
 pub(super) fn command(server: &Server, path: &str) -> Response {
-    let (id, catalog) =
-        (percent::decode(path.trim_start_matches("/status/")).unwrap_or_default(), server.workers.catalog());
-    let parts = id.split_once('/').and_then(|(kind, rest)| Some((kind, rest.rsplit_once('/')?)));
-    let Some((kind, (name, action))) = parts else { return error(404, "Command not found") };
+    let not_found = || error(404, "Command not found");
+    let id = percent::decode(path.trim_start_matches("/status/")).unwrap_or_default();
+    let Some((kind, rest)) = id.split_once('/') else { return not_found() };
+    let Some((name, action)) = rest.rsplit_once('/') else { return not_found() };
     let name = name.trim_matches('`');
+
+    let catalog = server.workers.catalog();
     let exists = match kind {
         "stream" | "table" => catalog.sources.contains_key(name),
         "type" => catalog.types.contains_key(name),
         _ => catalog.queries.contains_key(name) || name == "ALL" && kind != "terminate",
     };
-    if exists == (action == "drop" || kind == "terminate") {
-        return error(404, "Command not found");
+    let is_removal = action == "drop" || kind == "terminate";
+    let has_taken_effect = if is_removal { !exists } else { exists };
+    if !has_taken_effect {
+        return not_found();
     }
-    let query = catalog.queries.values().find(|it| it.owns_sink && it.sink == name).map(|it| &it.id);
-    Response::json(
-        200,
-        JSON,
-        &json!({"status": "SUCCESS", "message": "The command has taken effect", "queryId": query}),
-    )
+
+    let query_id = catalog.queries.values().find(|query| query.owns_sink && query.sink == name).map(|query| &query.id);
+    let status = json!({"status": "SUCCESS", "message": "The command has taken effect", "queryId": query_id});
+    Response::json(200, JSON, &status)
 }
 
-/// It has only this server. Each knows its own lag.
+/// `/clusterStatus` lists only this server, since a server knows only its own lag.
 pub(super) fn cluster(server: &Server) -> Response {
-    let queries: Map<_, _> =
-        statuses(server).into_iter().map(|(id, it)| (id, json!({"activeTasks": it.tasks, "lag": it.lag}))).collect();
-    let (host, now) =
-        (server.url.split_once("://").map_or("", |it| it.1), server.context.services.environment.now_ms());
-    let status = json!({"hostAlive": true, "lastStatusUpdateMs": now, "activeStandbyPerQuery": queries, "hostStoreLags": {"stateStoreLags": {}}});
+    let mut queries = Map::new();
+    for (id, status) in statuses(server) {
+        queries.insert(id, json!({"activeTasks": status.tasks, "lag": status.lag}));
+    }
+
+    let host = server.url.split_once("://").map_or("", |(_, host)| host);
+    let status = json!({
+        "hostAlive": true,
+        "lastStatusUpdateMs": server.context.services.environment.now_ms(),
+        "activeStandbyPerQuery": queries,
+        "hostStoreLags": {"stateStoreLags": {}},
+    });
     Response::json(200, JSON, &json!({"clusterStatus": {host: status}}))
 }
 
