@@ -1,18 +1,19 @@
 //! The sockets of a service, and their certificate.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io;
-use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use highwater_base::config::{ClientAuth, TlsConfig};
+use highwater_base::config::{ClientAuth, Refusal, TlsConfig};
 use highwater_client::tls;
+use highwater_program::failure::{self, Failure};
 use rustls::ServerConfig;
 use slog::{Logger, info, warn};
 
 use crate::{Properties, with_prefix};
-use highwater_program::failure::{self, Failure};
 
 /// The least time between two looks at the stores' files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
@@ -21,12 +22,20 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 pub struct Listener {
     /// The socket.
     pub socket: TcpListener,
-    /// With the port that it has got.
+    /// The socket's address, with the actual port if 0 was configured.
     pub address: SocketAddr,
-    /// As it is configured.
+    /// The host as it is configured.
     pub host: String,
     /// Whether it has TLS.
     pub is_https: bool,
+}
+
+/// An entry of `listeners`.
+struct Url<'a> {
+    is_https: bool,
+    /// Without brackets. Empty for all addresses of this machine.
+    host: &'a str,
+    port: u16,
 }
 
 /// The TLS configuration of the HTTPS listeners. It follows changes of its files.
@@ -38,6 +47,18 @@ pub struct Certificate {
     log: Logger,
 }
 
+/// Why the HTTPS listeners have no certificate.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CertificateError {
+    #[error(transparent)]
+    Config(#[from] Refusal),
+    #[error("set listeners.https.ssl.keystore.location")]
+    NoKeystore,
+    #[error(transparent)]
+    Store(#[from] tls::TlsError),
+}
+
+/// The last valid configuration, and the state of its files when they were last checked.
 struct Loaded {
     server: Arc<ServerConfig>,
     versions: Vec<Option<SystemTime>>,
@@ -53,28 +74,17 @@ impl Listener {
         Self::bind_for(url, "listeners", url)
     }
 
-    /// The same for a URL that was made from the `value` of another `key`, which an error names.
+    /// Binds a URL that was made from the `value` of another `key`, which an error names.
     ///
     /// # Errors
     /// As for [`bind`](Self::bind).
     pub fn bind_for(url: &str, key: &str, value: &str) -> Result<Vec<Self>, Failure> {
-        let expected = || failure::invalid("listeners: expected http://HOST:PORT or https://HOST:PORT");
-        let (is_https, host, port) = parse(url).ok_or_else(expected)?;
-        let failed =
-            |error| Failure::failed(format_args!("cannot listen on {value}: {error}; set {key} to another address"));
-        let bind = |address| {
-            let socket = TcpListener::bind(address)?;
-            Ok(Self { address: socket.local_addr()?, socket, host: host.to_owned(), is_https })
+        let Some(url) = Url::parse(url) else {
+            return Err(failure::invalid("listeners: expected http://HOST:PORT or https://HOST:PORT"));
         };
-        if host.is_empty() {
-            let any = |ip: std::net::IpAddr| bind(SocketAddr::new(ip, port));
-            return Ok(vec![any([0u16; 8].into()).or_else(|_: io::Error| any([0u8; 4].into())).map_err(failed)?]);
-        }
-        let addresses: std::collections::BTreeSet<_> = (host, port).to_socket_addrs().map_err(failed)?.collect();
-        let is_missing =
-            |it: &io::Result<Self>| it.as_ref().is_err_and(|it| it.kind() == io::ErrorKind::AddrNotAvailable);
-        let (missing, present): (Vec<_>, Vec<_>) = addresses.into_iter().map(bind).partition(is_missing);
-        (if present.is_empty() { missing } else { present }).into_iter().collect::<Result<_, _>>().map_err(failed)
+        url.bind_all().map_err(|error| {
+            Failure::failed(format_args!("cannot listen on {value}: {error}; set {key} to another address"))
+        })
     }
 
     /// Whether only this machine can reach it.
@@ -82,30 +92,64 @@ impl Listener {
         self.address.ip().to_canonical().is_loopback()
     }
 
-    /// Its scheme and address.
+    /// The listener's scheme and address.
     pub fn url(&self) -> String {
         format!("{}://{}", if self.is_https { "https" } else { "http" }, self.address)
     }
 }
 
-fn parse(url: &str) -> Option<(bool, &str, u16)> {
-    let (scheme, rest) = url.split_once("://")?;
-    let (host, port) = rest.trim_end_matches('/').rsplit_once(':')?;
-    let is_https = scheme.eq_ignore_ascii_case("https");
-    (is_https || scheme.eq_ignore_ascii_case("http")).then_some((
-        is_https,
-        host.trim_matches(['[', ']']),
-        port.parse().ok()?,
-    ))
+impl<'a> Url<'a> {
+    fn parse(url: &'a str) -> Option<Self> {
+        let (scheme, rest) = url.split_once("://")?;
+        let is_https = scheme.eq_ignore_ascii_case("https");
+        if !is_https && !scheme.eq_ignore_ascii_case("http") {
+            return None;
+        }
+
+        let (host, port) = rest.trim_end_matches('/').rsplit_once(':')?;
+        Some(Self { is_https, host: host.trim_matches(['[', ']']), port: port.parse().ok()? })
+    }
+
+    /// Binds each address of the host that this machine has.
+    fn bind_all(&self) -> io::Result<Vec<Listener>> {
+        if self.host.is_empty() {
+            // The machine may have no IPv6.
+            let ipv6 = SocketAddr::from((Ipv6Addr::UNSPECIFIED, self.port));
+            let ipv4 = SocketAddr::from((Ipv4Addr::UNSPECIFIED, self.port));
+            return Ok(vec![self.bind(ipv6).or_else(|_| self.bind(ipv4))?]);
+        }
+
+        let addresses: BTreeSet<_> = (self.host, self.port).to_socket_addrs()?.collect();
+        let mut listeners = Vec::new();
+        let mut unavailable = None;
+        for address in addresses {
+            match self.bind(address) {
+                Ok(listener) => listeners.push(listener),
+                Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => unavailable = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+
+        match unavailable {
+            Some(error) if listeners.is_empty() => Err(error),
+            _ => Ok(listeners),
+        }
+    }
+
+    fn bind(&self, address: SocketAddr) -> io::Result<Listener> {
+        let socket = TcpListener::bind(address)?;
+        Ok(Listener { address: socket.local_addr()?, socket, host: self.host.to_owned(), is_https: self.is_https })
+    }
 }
 
 impl Certificate {
-    pub(crate) fn new(keys: &Properties, log: &Logger) -> Result<Self, String> {
+    pub(crate) fn new(keys: &Properties, log: &Logger) -> Result<Self, CertificateError> {
         let own = with_prefix(keys, "listeners.https.");
         let is_own = !own.is_empty();
         let mut ssl_keys: Properties = if is_own { own } else { keys.clone() };
         ssl_keys.insert("security.protocol".to_owned(), "SSL".to_owned());
-        let config = TlsConfig::of_client(&ssl_keys).map_err(|error| error.to_string())?.expect("the protocol has TLS");
+        let config = TlsConfig::of_client(&ssl_keys)?.expect("the protocol has TLS");
+
         let loaded = Loaded { versions: versions(&config), server: load(&config)?, checked_at: Instant::now() };
         Ok(Self { config, is_own, loaded: RefCell::new(loaded), log: log.clone() })
     }
@@ -121,24 +165,37 @@ impl Certificate {
         let mut loaded = self.loaded.borrow_mut();
         if loaded.checked_at.elapsed() >= RELOAD_INTERVAL {
             loaded.checked_at = Instant::now();
-            if std::mem::replace(&mut loaded.versions, versions(&self.config)) != loaded.versions {
-                match load(&self.config).map(|server| loaded.server = server) {
-                    Ok(()) => info!(self.log, "the REST API's certificate was reloaded"),
-                    Err(why) => warn!(self.log, "the REST API keeps its previous certificate: {}", why),
-                }
-            }
+            self.maybe_reload(&mut loaded);
         }
         Arc::clone(&loaded.server)
     }
+
+    /// Loads the stores if their files have changed. Invalid files are not tried again until they change once more.
+    fn maybe_reload(&self, loaded: &mut Loaded) {
+        let versions = versions(&self.config);
+        if versions == loaded.versions {
+            return;
+        }
+        loaded.versions = versions;
+
+        match load(&self.config) {
+            Ok(server) => {
+                loaded.server = server;
+                info!(self.log, "the REST API's certificate was reloaded");
+            }
+            Err(why) => warn!(self.log, "the REST API keeps its previous certificate: {}", why),
+        }
+    }
 }
 
+/// The modification time of each of the stores' files.
 fn versions(config: &TlsConfig) -> Vec<Option<SystemTime>> {
     config.files().map(|file| std::fs::metadata(file).and_then(|metadata| metadata.modified()).ok()).collect()
 }
 
-fn load(config: &TlsConfig) -> Result<Arc<ServerConfig>, String> {
-    let keystore = config.keystore.as_ref().ok_or("set listeners.https.ssl.keystore.location")?;
-    let server =
-        tls::certified_key(keystore).and_then(|own| tls::server_config(config, own, tls::client_verifier(config)?));
-    server.map(Arc::new).map_err(|error| error.to_string())
+fn load(config: &TlsConfig) -> Result<Arc<ServerConfig>, CertificateError> {
+    let keystore = config.keystore.as_ref().ok_or(CertificateError::NoKeystore)?;
+    let own = tls::certified_key(keystore)?;
+    let verifier = tls::client_verifier(config)?;
+    Ok(Arc::new(tls::server_config(config, own, verifier)?))
 }
