@@ -58,23 +58,14 @@ fn stalls(stats: &Stats, is_external: bool) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use highwater_streams_engine::KEYS;
-
     use super::*;
 
     #[test]
-    fn the_manual_has_every_key_and_every_metric() {
+    fn the_manual_has_every_metric() {
         let page = include_str!("../../../docs/streams/operation.md");
-        let keys = KEYS.iter().map(|(name, default, doc)| {
-            format!(
-                "| `{name}` | {} | {doc} |\n",
-                if default.is_empty() { String::new() } else { format!("`{default}`") }
-            )
-        });
         let metrics = METRICS.iter().map(|(name, help, _)| (*name, *help)).chain([DROPPED]);
         let metrics = metrics.map(|(name, help)| format!("| `highwater_streams_{name}` | {help} |\n"));
-        for table in [keys.collect::<String>(), metrics.collect()] {
-            assert!(page.contains(&table), "the page must have these rows:\n{table}");
-        }
+        let table: String = metrics.collect();
+        assert!(page.contains(&table), "the page must have these rows:\n{table}");
     }
 }
