@@ -11,9 +11,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::config::error::nearest;
-use highwater_base::config::secrets::shown_name;
-use highwater_connect_api::{Access, Config, Error, Key, Presence, Problem, Properties, with_prefix};
+use highwater_connect_api::{Access, Config, Error, Problem, Properties, with_prefix};
 use highwater_connect_worker::{Mode, Settings, StorageTopic, unknown_protections};
 
 pub(crate) use self::cluster::Environment;
@@ -113,15 +111,7 @@ impl WorkerConfig {
 
     /// The keys that are unknown or have no effect, each with the nearest known key or the reason.
     pub fn warnings(&self) -> Vec<String> {
-        let warning = |name: &String| match Key::find(WORKER_KEYS, name) {
-            Some(key) => (key.presence == Presence::Ignored).then(|| format!("{name} has no effect. {}", key.doc)),
-            None => {
-                let known = WORKER_KEYS.iter().flat_map(Key::names).filter(|name| !name.ends_with('*'));
-                let hint = nearest(name, known).map(|known| format!("; did you mean {known}?"));
-                Some(format!("unknown key {} is ignored{}", shown_name(name), hint.unwrap_or_default()))
-            }
-        };
-        self.keys.properties().keys().filter_map(warning).collect()
+        highwater_keys::warnings(self.keys.properties(), WORKER_KEYS, highwater_keys::did_you_mean)
     }
 
     /// The keys of all of the worker's clients.

@@ -3,6 +3,7 @@
 use std::fmt::{self, Display};
 
 use highwater_formats::model::CodecError;
+use highwater_keys::Problem;
 
 /// The result of a plug-in's operation.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -81,5 +82,28 @@ impl Display for Error {
 impl From<CodecError> for Error {
     fn from(error: CodecError) -> Self {
         Self::data(error)
+    }
+}
+
+impl From<Problem> for Error {
+    fn from(problem: Problem) -> Self {
+        Self::config(problem)
+    }
+}
+
+impl From<Vec<Problem>> for Error {
+    fn from(problems: Vec<Problem>) -> Self {
+        Self::config(problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("; "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_problems_become_one_error_that_names_every_key() {
+        let problems = vec![Problem::new("user", "is required"), Problem::new("host", "is required")];
+        assert_eq!(Error::from(problems), Error::config("user: is required; host: is required"));
     }
 }

@@ -9,13 +9,10 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod access;
-mod config;
 mod connector;
 mod error;
-mod key;
 mod pattern;
 mod plugin;
-mod protective;
 mod record;
 mod sink;
 mod source;
@@ -25,17 +22,17 @@ use std::pin::Pin;
 
 pub use highwater_client_machine::TopicPartition;
 pub use highwater_formats::model;
+pub use highwater_keys::{
+    Config, Importance, Key, KeyType, Presence, Problem, Properties, asks_for_protection, is_protective, with_prefix,
+};
 
 pub use self::access::{Access, Hosts};
-pub use self::config::{Config, Problem, Properties, with_prefix};
 pub use self::connector::{Connector, Context, Delivery, Direction, OffsetChange, Task};
 pub use self::error::{Error, ErrorKind, Result};
-pub use self::key::{Importance, Key, KeyType, Presence};
 pub use self::pattern::Pattern;
 pub use self::plugin::{
     Converter, Description, HeaderConverter, Plugin, Plugins, Predicate, Setup, Side, Transform, find_plugin,
 };
-pub use self::protective::{asks_for_protection, is_protective};
 pub use self::record::{Data, Header, Origin, Record};
 pub use self::sink::{Backlog, Flush, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds};
 pub use self::source::{Committed, Lag, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition};

@@ -2,14 +2,11 @@
 
 use highwater_connect_api::{Plugins, Presence, Problem, Properties};
 use highwater_connect_worker::Outline;
+use highwater_keys::nearest_in_sections;
 use serde_json::{Value, json};
 
 /// The most warnings about one configuration.
 const WARNINGS_MAX: usize = 100;
-/// No suggestion is searched for a longer key, since the search is quadratic.
-const KEY_BYTES_MAX: usize = 128;
-/// The most edits between a mistyped key and the one that is suggested.
-const EDITS_MAX: usize = 3;
 const CONVERTERS: [&str; 3] = ["key.converter", "value.converter", "header.converter"];
 
 /// The keys of a connector's configuration that are unknown or have no effect, each with the reason or with the known
@@ -20,6 +17,7 @@ pub fn warnings(plugins: &Plugins, config: &Properties) -> Vec<Problem> {
     if outline.connector.is_none() {
         return Vec::new();
     }
+
     let warning = |key: &String| Some(Problem::new(key, reason(&outline, config, key)?));
     config.keys().filter_map(warning).take(WARNINGS_MAX).collect()
 }
@@ -28,50 +26,34 @@ pub fn warnings(plugins: &Plugins, config: &Properties) -> Vec<Problem> {
 pub(crate) fn add_to(body: &mut Value, plugins: &Plugins, config: &Properties) {
     let warnings = warnings(plugins, config);
     if !warnings.is_empty() {
-        body["warnings"] = warnings.iter().map(|it| json!({ "key": it.key, "message": it.message })).collect();
+        body["warnings"] =
+            warnings.iter().map(|warning| json!({ "key": warning.key, "message": warning.message })).collect();
     }
 }
 
+/// Why the key `name` has no effect; `None` if it has one.
 fn reason(outline: &Outline, config: &Properties, name: &str) -> Option<String> {
     if let Some(key) = outline.key(name) {
         return (key.presence == Presence::Ignored).then(|| format!("has no effect. {}", key.doc));
     }
+
     let is_below = |parent: &str| name.strip_prefix(parent).is_some_and(|rest| rest.starts_with('.'));
     let is_unset = |key: &str| config.get(key).is_none_or(|value| value.trim().is_empty());
     if let Some(converter) = CONVERTERS.into_iter().find(|converter| is_below(converter) && is_unset(converter)) {
         return Some(format!("has no effect, because the connector does not set {converter}"));
     }
-    let has_section = outline.sections.iter().any(|it| !it.prefix.is_empty() && name.starts_with(&it.prefix));
+
+    let has_section =
+        outline.sections.iter().any(|section| !section.prefix.is_empty() && name.starts_with(&section.prefix));
     if let Some(list) = ["transforms", "predicates"].into_iter().find(|list| is_below(list) && !has_section) {
         return Some(format!("has no effect, because {list} does not list this name"));
     }
-    Some(nearest(outline, name).map_or("is unknown".to_owned(), |known| format!("is unknown; did you mean {known}?")))
-}
 
-fn nearest(outline: &Outline, name: &str) -> Option<String> {
-    if name.len() > KEY_BYTES_MAX {
-        return None;
-    }
-    let typed = name.trim().to_ascii_lowercase().replace(['_', '-'], ".");
-    let mut candidates = Vec::new();
-    for section in &outline.sections {
-        for known in section.keys.iter().filter(|key| key.has_effect()).flat_map(|key| key.names()) {
-            let edits_max = (known.len() / 3).clamp(1, EDITS_MAX);
-            let known = completed(&format!("{}{known}", section.prefix), &typed);
-            if known.len().abs_diff(typed.len()) <= edits_max {
-                let edits = strsim::osa_distance(&typed, &known.to_ascii_lowercase().replace(['_', '-'], "."));
-                candidates.extend((edits <= edits_max).then_some((edits, known)));
-            }
-        }
-    }
-    candidates.into_iter().min().map(|(_, known)| known)
-}
-
-/// A key's name, in which a final `*` is replaced by the corresponding parts of `typed`.
-fn completed(known: &str, typed: &str) -> String {
-    let Some(prefix) = known.strip_suffix('*') else { return known.to_owned() };
-    let parts = prefix.matches('.').count();
-    format!("{prefix}{}", typed.splitn(parts + 1, '.').nth(parts).unwrap_or("*"))
+    let sections = outline.sections.iter().map(|section| (section.prefix.as_str(), section.keys));
+    Some(match nearest_in_sections(name, sections) {
+        Some(known) => format!("is unknown; did you mean {known}?"),
+        None => "is unknown".to_owned(),
+    })
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! The rows of a table of configuration keys.
 
+use crate::Properties;
+
 /// A configuration key. Tables of keys are constants, built with these methods.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
@@ -62,10 +64,27 @@ pub enum Importance {
     Low,
 }
 
+/// Why a value does not fit a [`KeyType`].
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TypeMismatch {
+    #[error("must be true or false")]
+    Boolean,
+    #[error("must be one of: {}", .0.join(", "))]
+    Choice(&'static [&'static str]),
+    #[error("must be an integer from {min} to {max}")]
+    Integer { min: i64, max: i64 },
+}
+
 impl Key {
     /// An optional key.
     pub const fn new(name: &'static str, ty: KeyType, doc: &'static str) -> Self {
         Self { name, aliases: &[], ty, presence: Presence::Optional, importance: Importance::Medium, doc }
+    }
+
+    /// A key that gets its type from the caller of a [`Reader`](crate::Reader). An empty `default` stands for none.
+    pub const fn text(name: &'static str, default: &'static str, doc: &'static str) -> Self {
+        let key = Self::new(name, KeyType::String, doc);
+        if default.is_empty() { key } else { key.default(default) }
     }
 
     /// A key that is accepted and has no effect, for the reason `why`.
@@ -115,13 +134,18 @@ impl Key {
 
     /// Whether a key of a configuration is this one.
     pub fn covers(&self, name: &str) -> bool {
-        self.names().any(|own| own.strip_suffix('*').map_or(own == name, |prefix| name.starts_with(prefix)))
+        self.names().any(|own| match own.strip_suffix('*') {
+            Some(prefix) => name.starts_with(prefix),
+            None => own == name,
+        })
     }
 
     /// The row of a table that describes a key of a configuration: the one with its name, or with its longest prefix.
     pub fn find<'a>(keys: &'a [Self], name: &str) -> Option<&'a Self> {
-        let covering = keys.iter().rev().filter(|key| key.covers(name));
-        covering.max_by_key(|key| if key.names().any(|own| own == name) { usize::MAX } else { key.name.len() })
+        let specificity = |key: &&Self| if key.names().any(|own| own == name) { usize::MAX } else { key.name.len() };
+
+        // In reverse, because the first of equal rows must win and `max_by_key` returns the last.
+        keys.iter().rev().filter(|key| key.covers(name)).max_by_key(specificity)
     }
 
     /// Whether the key is neither ignored nor unsupported.
@@ -129,17 +153,59 @@ impl Key {
         !matches!(self.presence, Presence::Ignored | Presence::Unsupported(_))
     }
 
-    /// Checks a value that is not empty. The message leaves it out, since a provider may have supplied it.
-    pub(crate) fn check(&self, value: &str) -> Result<(), String> {
-        let is_among = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(value));
+    /// Whether one of the key's names stands for all keys with a prefix.
+    pub fn has_wildcard(&self) -> bool {
+        self.names().any(|name| name.ends_with('*'))
+    }
+
+    /// The value that the key has if it is not set.
+    pub fn default_value(&self) -> Option<&'static str> {
+        match self.presence {
+            Presence::Default(value) => Some(value),
+            Presence::Optional | Presence::Required | Presence::Ignored | Presence::Unsupported(_) => None,
+        }
+    }
+
+    /// The row with a name that the program itself has written, so a missing row is a bug.
+    pub(crate) fn named<'a>(keys: &'a [Self], name: &str) -> &'a Self {
+        keys.iter().find(|key| key.name == name).unwrap_or_else(|| panic!("{name} must be in the table of keys"))
+    }
+
+    /// The first of the key's names that is set, and its value, which is trimmed unless it is a password.
+    pub(crate) fn entry_in<'a>(&self, properties: &'a Properties) -> Option<(&'static str, &'a str)> {
+        let name = self.names().find(|name| properties.contains_key(*name))?;
+        let value = &properties[name];
+        Some((name, if self.ty == KeyType::Password { value } else { value.trim() }))
+    }
+
+    /// Checks a value that is not empty.
+    pub(crate) fn check(&self, value: &str) -> Result<(), TypeMismatch> {
         match self.ty {
-            KeyType::Boolean if !is_among(&["true", "false"]) => Err("must be true or false".to_owned()),
-            KeyType::Choice(words) if !is_among(words) => Err(format!("must be one of: {}", words.join(", "))),
+            KeyType::Boolean if find_word(&["true", "false"], value).is_none() => Err(TypeMismatch::Boolean),
+            KeyType::Choice(words) if find_word(words, value).is_none() => Err(TypeMismatch::Choice(words)),
             KeyType::Integer(min, max) if !value.parse().is_ok_and(|number| (min..=max).contains(&number)) => {
-                Err(format!("must be an integer from {min} to {max}"))
+                Err(TypeMismatch::Integer { min, max })
             }
             KeyType::String | KeyType::Password | KeyType::List | KeyType::Class => Ok(()),
             KeyType::Boolean | KeyType::Choice(_) | KeyType::Integer(..) => Ok(()),
+        }
+    }
+}
+
+/// The one of `words` that `value` equals, ignoring case.
+pub(crate) fn find_word(words: &[&'static str], value: &str) -> Option<&'static str> {
+    words.iter().copied().find(|word| word.eq_ignore_ascii_case(value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exact_name_takes_precedence_and_then_the_longest_prefix() {
+        let keys = [Key::text("a.*", "", ""), Key::text("a.b.*", "", ""), Key::text("c", "", "").aliases(&["a.b.c"])];
+        for (name, expected) in [("a.x", Some("a.*")), ("a.b.x", Some("a.b.*")), ("a.b.c", Some("c")), ("a", None)] {
+            assert_eq!(Key::find(&keys, name).map(|key| key.name), expected, "{name}");
         }
     }
 }

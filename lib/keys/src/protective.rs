@@ -39,15 +39,18 @@ pub fn is_protective(name: &str) -> bool {
 
 /// Whether ignoring a key with this value could reveal data or weaken security.
 pub fn asks_for_protection(name: &str, value: &str) -> bool {
+    if !is_protective(name) {
+        return false;
+    }
+
     let has_word = |wanted: &[&str]| words(name).iter().any(|word| wanted.contains(&word.as_str()));
-    is_protective(name)
-        && match value.trim().to_ascii_lowercase().as_str() {
-            "" | "none" | "plaintext" => false,
-            // A switch such as `include.query` is about an addition to the records, which an unknown key never makes.
-            "true" => !has_word(&["include"]),
-            "false" => has_word(&["disable", "disabled"]),
-            _ => true,
-        }
+    match value.trim().to_ascii_lowercase().as_str() {
+        "" | "none" | "plaintext" => false,
+        // A switch such as `include.query` is about an addition to the records, which an unknown key never makes.
+        "true" => !has_word(&["include"]),
+        "false" => has_word(&["disable", "disabled"]),
+        _ => true,
+    }
 }
 
 /// The words of a name in lower case. Punctuation and camel case divide them.
@@ -61,6 +64,7 @@ fn words(name: &str) -> Vec<String> {
         divided.push(character.to_ascii_lowercase());
         follows_lower_case = character.is_ascii_lowercase();
     }
+
     divided.split(|character: char| !character.is_ascii_alphabetic()).map(str::to_owned).collect()
 }
 

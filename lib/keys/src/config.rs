@@ -1,18 +1,9 @@
 //! A configuration that was checked against a table of keys.
 
-use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
-use crate::{Error, Key, KeyType, Presence, is_protective};
-
-/// Keys and values as the user wrote them.
-pub type Properties = BTreeMap<String, String>;
-
-/// The properties whose keys start with `prefix`, without it.
-pub fn with_prefix(properties: &Properties, prefix: &str) -> Properties {
-    let from_prefix = properties.range(prefix.to_owned()..);
-    from_prefix.map_while(|(key, value)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone()))).collect()
-}
+use crate::key::find_word;
+use crate::{Key, KeyType, Presence, Properties, is_protective, list_items};
 
 /// Properties whose values fit their keys, so reading one cannot fail.
 ///
@@ -36,13 +27,12 @@ impl Config {
     /// Checks the properties that `keys` describes, and keeps the others as they are.
     pub fn new(properties: Properties, keys: &'static [Key]) -> Result<Self, Vec<Problem>> {
         let config = Self { properties, keys };
-        let problem_of = |key: &Key| match config.given(key) {
-            Some((name, value)) if !value.is_empty() => key.check(value).err().map(|why| Problem::new(name, why)),
-            _ if key.presence == Presence::Required => Some(Problem::new(key.name, "is required")),
-            _ => None,
-        };
-        let mut problems: Vec<_> = keys.iter().filter_map(problem_of).collect();
-        problems.extend(config.properties.iter().filter_map(|(name, value)| config.disobeyed(name, value.trim())));
+
+        let mut problems: Vec<_> = keys.iter().filter_map(|key| config.missing_or_invalid(key)).collect();
+        for (name, value) in &config.properties {
+            problems.extend(config.ineffective_protection(name, value.trim()));
+        }
+
         if problems.is_empty() { Ok(config) } else { Err(problems) }
     }
 
@@ -53,20 +43,21 @@ impl Config {
 
     /// Whether the user has set the key.
     pub fn is_set(&self, name: &str) -> bool {
-        self.given(self.key(name)).is_some()
+        Key::named(self.keys, name).entry_in(&self.properties).is_some()
     }
 
     /// The value or the default. It is trimmed unless it is a password, and a choice is spelled as in the table. An empty
     /// value counts as not set, except in a string, a password or a list.
     pub fn optional(&self, name: &str) -> Option<&str> {
-        let key = self.key(name);
-        let given = self.given(key).map(|(_, value)| value);
-        let given = match key.ty {
-            KeyType::String | KeyType::Password | KeyType::List => given,
-            KeyType::Boolean | KeyType::Integer(..) | KeyType::Class => given.filter(|value| !value.is_empty()),
-            KeyType::Choice(words) => given.and_then(|it| words.iter().copied().find(|w| w.eq_ignore_ascii_case(it))),
-        };
-        given.or(if let Presence::Default(value) = key.presence { Some(value) } else { None })
+        let key = Key::named(self.keys, name);
+        let Some((_, value)) = key.entry_in(&self.properties) else { return key.default_value() };
+
+        match key.ty {
+            KeyType::String | KeyType::Password | KeyType::List => Some(value),
+            KeyType::Boolean | KeyType::Integer(..) | KeyType::Class if value.is_empty() => key.default_value(),
+            KeyType::Boolean | KeyType::Integer(..) | KeyType::Class => Some(value),
+            KeyType::Choice(words) => find_word(words, value).or(key.default_value()),
+        }
     }
 
     /// The value of a key that is required or has a default.
@@ -92,36 +83,38 @@ impl Config {
 
     /// The items of a list, trimmed, without empty ones.
     pub fn list(&self, name: &str) -> Vec<&str> {
-        self.optional(name).unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
+        list_items(self.optional(name).unwrap_or_default()).collect()
+    }
+
+    fn missing_or_invalid(&self, key: &Key) -> Option<Problem> {
+        match key.entry_in(&self.properties) {
+            Some((name, value)) if !value.is_empty() => key.check(value).err().map(|why| Problem::new(name, why)),
+            _ if key.presence == Presence::Required => Some(Problem::new(key.name, "is required")),
+            _ => None,
+        }
     }
 
     /// The problem with a property that restricts, masks or secures, and would have no effect.
-    fn disobeyed(&self, name: &str, value: &str) -> Option<Problem> {
-        let key = Key::find(self.keys, name).filter(|_| !value.is_empty())?;
+    fn ineffective_protection(&self, name: &str, value: &str) -> Option<Problem> {
+        if value.is_empty() {
+            return None;
+        }
+
+        let key = Key::find(self.keys, name)?;
         if let Presence::Unsupported(harmless) = key.presence {
-            let is_harmless = harmless.iter().any(|word| word.eq_ignore_ascii_case(value));
+            let is_harmless = find_word(harmless, value).is_some();
             return (!is_harmless).then(|| Problem::new(name, format_args!("is not supported. {}", key.doc)));
         }
 
         // A row with a wildcard lists different keys, and not the names of one.
-        let is_one_key = key.has_effect() && key.names().all(|own| !own.ends_with('*'));
-        let (preferred, effective) = self.given(key)?;
+        let is_one_key = key.has_effect() && !key.has_wildcard();
+        let (preferred, effective) = key.entry_in(&self.properties)?;
         let is_shadowed = is_one_key && effective.trim() != value && is_protective(name);
         is_shadowed.then(|| Problem::new(name, format_args!("is another name of {preferred}; set only one of them")))
     }
-
-    fn key(&self, name: &str) -> &'static Key {
-        self.keys.iter().find(|key| key.name == name).unwrap_or_else(|| panic!("{name} must be in the table of keys"))
-    }
-
-    /// The name under which the key is set, and its value.
-    fn given(&self, key: &Key) -> Option<(&'static str, &str)> {
-        let (name, value) = key.names().find_map(|name| Some((name, self.properties.get(name)?)))?;
-        Some((name, if key.ty == KeyType::Password { value } else { value.trim() }))
-    }
 }
 
-/// Without the values, which may be secrets.
+/// Shows only the keys, since the values may be secrets.
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.properties.keys()).finish()
@@ -141,21 +134,10 @@ impl Display for Problem {
     }
 }
 
-impl From<Problem> for Error {
-    fn from(problem: Problem) -> Self {
-        Self::config(problem)
-    }
-}
-
-impl From<Vec<Problem>> for Error {
-    fn from(problems: Vec<Problem>) -> Self {
-        Self::config(problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("; "))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::properties::tests::properties;
 
     const KEYS: &[Key] = &[
         Key::new("user", KeyType::String, "").required().aliases(&["username"]),
@@ -169,7 +151,11 @@ mod tests {
     ];
 
     fn config(pairs: &[(&str, &str)]) -> Result<Config, Vec<Problem>> {
-        Config::new(pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect(), KEYS)
+        Config::new(properties(pairs), KEYS)
+    }
+
+    fn joined(problems: Vec<Problem>) -> String {
+        problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("; ")
     }
 
     #[test]
@@ -182,7 +168,7 @@ mod tests {
 
     #[test]
     fn a_key_that_restricts_is_obeyed_or_rejected() {
-        let cause = |pairs: &[_]| config(&[pairs, &[("user", "a")]].concat()).err().map(|all| Error::from(all).cause);
+        let cause = |pairs: &[_]| config(&[pairs, &[("user", "a")]].concat()).err().map(joined);
         assert_eq!(cause(&[("mask.a", "FALSE"), ("mask.b", ""), ("mask.character", "x"), ("blacklist", "a")]), None);
         assert_eq!(cause(&[("security", "a"), ("ssl.key", "b")]), None);
         assert_eq!(cause(&[("mask.a", "b")]).unwrap(), "mask.a: is not supported. Use a transform.");
@@ -194,9 +180,9 @@ mod tests {
 
     #[test]
     fn every_bad_key_is_named() {
-        let error = Error::from(config(&[("port", "0"), ("mode", "merge")]).unwrap_err());
+        let problems = config(&[("port", "0"), ("mode", "merge")]).unwrap_err();
         assert_eq!(
-            error.cause,
+            joined(problems),
             "user: is required; port: must be an integer from 1 to 65535; mode: must be one of: insert, upsert"
         );
     }
