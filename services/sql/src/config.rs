@@ -1,12 +1,11 @@
 //! The configuration of a server, and of a shell that runs statements by itself.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use highwater_base::config::TlsConfig;
-use highwater_base::config::secrets::shown_name;
-use highwater_http_access::{UNAUTHENTICATED, with_prefix};
+use highwater_http_access::UNAUTHENTICATED;
+use highwater_keys::{Key, Properties, Reader, list_items, with_prefix};
 use highwater_program::failure::{Failure, invalid};
 use highwater_sql_engine::{PROPERTIES, Settings, Venue};
 use highwater_sql_syntax::did_you_mean;
@@ -16,6 +15,8 @@ use highwater_text::text_file;
 /// The largest file of configuration or statements.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 const STREAMS_PREFIX: &str = "ksql.streams.";
+/// The prefixes of the keys that go to the server's own Kafka clients.
+const CLIENT_PREFIXES: [&str; 4] = ["bootstrap.", "security.", "ssl.", "sasl."];
 const BOOTSTRAP: &str = "bootstrap.servers";
 const BOOTSTRAP_VARIABLE: &str = "HIGHWATER_BOOTSTRAP";
 const CONFIG_VARIABLE: &str = "HIGHWATER_CLIENT_CONFIG";
@@ -23,47 +24,75 @@ const CONNECT_VARIABLE: &str = "HIGHWATER_CONNECT";
 pub(crate) const REGISTRY_AS_CALLER: &str = "highwater.registry.as.caller";
 
 /// Each key with its default and its meaning. One that ends in `*` stands for all that start so.
-pub(crate) const KEYS: &[(&str, &str, &str)] = &[
-    ("bootstrap.servers", "127.0.0.1:9092", "The brokers."),
-    ("listeners", "http://127.0.0.1:8088", "The URLs of the REST API, with `http` or `https`."),
-    (
+pub(crate) const KEYS: &[Key] = &[
+    Key::text("bootstrap.servers", "127.0.0.1:9092", "The brokers."),
+    Key::text("listeners", "http://127.0.0.1:8088", "The URLs of the REST API, with `http` or `https`."),
+    Key::text(
         "postgres.listener",
         "127.0.0.1:5433",
         "`HOST:PORT` for PostgreSQL's protocol, or empty. It needs TLS if the REST API has it.",
     ),
-    ("ksql.advertised.listener", "", "The URL at which other servers reach this one. By default the first listener."),
-    ("ksql.service.id", "default_", "Servers with the same one form a cluster. Up to 20 letters, digits, `_` and `-`."),
-    ("ksql.queries.file", "", "Makes the server headless: it runs these statements, and takes no change over REST."),
-    ("ksql.schema.registry.url", "http://127.0.0.1:8081", "The schema registry."),
-    ("ksql.schema.registry.*", "", "Its `basic.auth.user.info`, `bearer.auth.token` and `ssl.*`."),
-    (
+    Key::text(
+        "ksql.advertised.listener",
+        "",
+        "The URL at which other servers reach this one. By default the first listener.",
+    ),
+    Key::text(
+        "ksql.service.id",
+        "default_",
+        "Servers with the same one form a cluster. Up to 20 letters, digits, `_` and `-`.",
+    ),
+    Key::text(
+        "ksql.queries.file",
+        "",
+        "Makes the server headless: it runs these statements, and takes no change over REST.",
+    ),
+    Key::text("ksql.schema.registry.url", "http://127.0.0.1:8081", "The schema registry."),
+    Key::text("ksql.schema.registry.*", "", "Its `basic.auth.user.info`, `bearer.auth.token` and `ssl.*`."),
+    Key::text(
         REGISTRY_AS_CALLER,
         "auto",
         "Whether statements call the registry as their caller. `auto` is `false` if the server is another user there.",
     ),
-    ("ksql.connect.url", "http://127.0.0.1:8083", "Connect's REST API, for the statements about connectors."),
-    ("ksql.streams.state.dir", "sql-state", "The folder for local state. Each server needs its own."),
-    ("ksql.streams.state.memory.bytes", "268435456", "The memory of all persistent queries, which share it evenly."),
-    ("ksql.streams.num.stream.threads", "1", "The threads that all persistent queries share."),
-    ("ksql.streams.session.timeout.ms", "6000", "The time without a heartbeat after which a server loses its tasks."),
-    ("ksql.streams.*", "", "Other keys of Streams. `replication.factor` also applies to the command topic."),
-    ("highwater.query.memory.bytes", "268435456", "The memory of one plain SELECT or push query. With more it fails."),
-    (
+    Key::text("ksql.connect.url", "http://127.0.0.1:8083", "Connect's REST API, for the statements about connectors."),
+    Key::text("ksql.streams.state.dir", "sql-state", "The folder for local state. Each server needs its own."),
+    Key::text(
+        "ksql.streams.state.memory.bytes",
+        "268435456",
+        "The memory of all persistent queries, which share it evenly.",
+    ),
+    Key::text("ksql.streams.num.stream.threads", "1", "The threads that all persistent queries share."),
+    Key::text(
+        "ksql.streams.session.timeout.ms",
+        "6000",
+        "The time without a heartbeat after which a server loses its tasks.",
+    ),
+    Key::text("ksql.streams.*", "", "Other keys of Streams. `replication.factor` also applies to the command topic."),
+    Key::text(
+        "highwater.query.memory.bytes",
+        "268435456",
+        "The memory of one plain SELECT or push query. With more it fails.",
+    ),
+    Key::text(
         "highwater.statements.max",
         "100",
         "The statements and push queries that run at a time, and the PostgreSQL connections.",
     ),
-    ("security.protocol", "PLAINTEXT", "Of the server's own clients. With SASL, callers need Kafka credentials too."),
-    ("ssl.*", "", "TLS to the brokers, other servers and Connect."),
-    ("sasl.*", "", "The server's own credentials."),
-    ("listeners.https.*", "", "The `ssl.*` keys of the listeners, if they differ."),
-    ("rest.authentication.*", "", "The client keys of another listener of the brokers, which checks callers."),
-    (
+    Key::text(
+        "security.protocol",
+        "PLAINTEXT",
+        "Of the server's own clients. With SASL, callers need Kafka credentials too.",
+    ),
+    Key::text("ssl.*", "", "TLS to the brokers, other servers and Connect."),
+    Key::text("sasl.*", "", "The server's own credentials."),
+    Key::text("listeners.https.*", "", "The `ssl.*` keys of the listeners, if they differ."),
+    Key::text("rest.authentication.*", "", "The client keys of another listener of the brokers, which checks callers."),
+    Key::text(
         "http.allowed.hosts",
         "",
         "The host names that are accepted besides localhost. If empty, a listener beyond loopback accepts any.",
     ),
-    (UNAUTHENTICATED, "false", "Allows a listener beyond loopback without authentication."),
+    Key::text(UNAUTHENTICATED, "false", "Allows a listener beyond loopback without authentication."),
 ];
 
 /// Where the configuration comes from.
@@ -77,19 +106,19 @@ pub(crate) struct Sources {
     set: Vec<String>,
 }
 
-/// With the defaults.
-pub(crate) struct Config(pub BTreeMap<String, String>);
-
-type Keys = BTreeMap<String, String>;
+/// The keys that are set, and the defaults of all other [`KEYS`].
+pub(crate) struct Config(pub Properties);
 
 impl Sources {
-    fn keys(&self) -> Result<Keys, Failure> {
-        let mut keys = Keys::new();
+    fn keys(&self) -> Result<Properties, Failure> {
+        let mut keys = Properties::new();
         for pair in &self.set {
             let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
             keys.insert(key.trim().to_owned(), value.to_owned());
         }
-        keys.extend(self.bootstrap.clone().map(|servers| (BOOTSTRAP.to_owned(), servers)));
+        if let Some(servers) = self.bootstrap.clone() {
+            keys.insert(BOOTSTRAP.to_owned(), servers);
+        }
         Ok(keys)
     }
 }
@@ -114,8 +143,12 @@ impl Config {
     /// As in all commands, flags take precedence over the environment, and that over the file.
     pub fn of_shell(file: Option<&Path>, registry: Option<&str>, sources: &Sources) -> Result<Self, Failure> {
         let mut keys = keys_with_environment(file)?;
-        keys.extend(registry.map(|url| ("ksql.schema.registry.url".to_owned(), url.to_owned())));
-        keys.extend(variable(CONNECT_VARIABLE).map(|url| ("ksql.connect.url".to_owned(), url)));
+        if let Some(url) = registry {
+            keys.insert("ksql.schema.registry.url".to_owned(), url.to_owned());
+        }
+        if let Some(url) = variable(CONNECT_VARIABLE) {
+            keys.insert("ksql.connect.url".to_owned(), url);
+        }
         keys.extend(sources.keys()?);
 
         // The registry gets the brokers' TLS settings and credentials, unless it has its own.
@@ -131,12 +164,12 @@ impl Config {
         Self::with_defaults(keys)
     }
 
-    fn with_defaults(keys: Keys) -> Result<Self, Failure> {
-        let defaults = KEYS
-            .iter()
-            .filter(|(key, ..)| !key.ends_with('*'))
-            .map(|(key, default, _)| ((*key).to_owned(), (*default).to_owned()));
-        let config = Self(defaults.chain(keys).collect());
+    fn with_defaults(mut keys: Properties) -> Result<Self, Failure> {
+        for key in KEYS.iter().filter(|key| !key.has_wildcard()) {
+            let default = key.default_value().unwrap_or_default();
+            keys.entry(key.name.to_owned()).or_insert_with(|| default.to_owned());
+        }
+        let config = Self(keys);
 
         let is_valid = |letter: char| letter.is_ascii_alphanumeric() || letter == '_' || letter == '-';
         if !(1..=20).contains(&config.service_id().len()) || !config.service_id().chars().all(is_valid) {
@@ -146,15 +179,11 @@ impl Config {
     }
 
     pub fn text(&self, key: &str) -> &str {
-        self.0[key].trim()
+        Reader::new(&self.0, KEYS).text(key)
     }
 
     pub fn parsed<T: FromStr>(&self, key: &str) -> Result<T, Failure> {
-        self.text(key)
-            .trim_matches('"')
-            .to_lowercase()
-            .parse()
-            .map_err(|_| invalid(format_args!("{key} has an invalid value")))
+        Reader::new(&self.0, KEYS).parsed(key).map_err(invalid)
     }
 
     /// Whether statements call the registry with their caller's credentials, given the server's own Kafka user.
@@ -175,42 +204,48 @@ impl Config {
     }
 
     pub fn list(&self, key: &str) -> Vec<&str> {
-        self.text(key).split(',').map(str::trim).filter(|it| !it.is_empty()).collect()
+        list_items(self.text(key)).collect()
     }
 
     pub fn service_id(&self) -> &str {
         self.text("ksql.service.id")
     }
 
-    pub fn streams_keys(&self) -> BTreeMap<String, String> {
+    pub fn streams_keys(&self) -> Properties {
         with_prefix(&self.0, STREAMS_PREFIX)
     }
 
-    pub fn client_keys(&self) -> BTreeMap<String, String> {
-        let usual = highwater_streams::internal::CLIENT_KEYS.into_iter().chain([("client.id", "highwater-sql")]);
-        let own = self
-            .0
-            .iter()
-            .filter(|(key, _)| ["bootstrap.", "security.", "ssl.", "sasl."].iter().any(|it| key.starts_with(it)));
-        usual
-            .chain(own.map(|(key, value)| (&**key, &**value)))
-            .map(|(key, value)| (key.to_owned(), value.to_owned()))
-            .collect()
+    pub fn client_keys(&self) -> Properties {
+        let mut keys = Properties::new();
+        for (key, value) in highwater_streams::internal::CLIENT_KEYS {
+            keys.insert(key.to_owned(), value.to_owned());
+        }
+        keys.insert("client.id".to_owned(), "highwater-sql".to_owned());
+
+        for (key, value) in &self.0 {
+            if CLIENT_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) {
+                keys.insert(key.clone(), value.clone());
+            }
+        }
+        keys
     }
 
-    /// For HTTPS to other servers and to Connect.
+    /// The TLS settings for HTTPS to other servers and to Connect.
     pub fn tls(&self) -> Result<Option<TlsConfig>, Failure> {
-        let keys = self.client_keys().into_iter().chain([("security.protocol".to_owned(), "SSL".to_owned())]);
-        TlsConfig::of_client(&keys.collect()).map_err(invalid)
+        let mut keys = self.client_keys();
+        keys.insert("security.protocol".to_owned(), "SSL".to_owned());
+        TlsConfig::of_client(&keys).map_err(invalid)
     }
 
     pub fn settings(&self, venue: Venue) -> Result<Settings, Failure> {
+        // Users can list these properties, and a key that only a wildcard covers may hold a secret.
         let is_shown = |key: &str| {
-            KEYS.iter().any(|it| it.0 == key)
-                || key.strip_prefix(STREAMS_PREFIX).is_some_and(|it| PROPERTIES.contains(&it))
+            KEYS.iter().any(|known| known.name == key)
+                || key.strip_prefix(STREAMS_PREFIX).is_some_and(|name| PROPERTIES.contains(&name))
         };
         let properties =
             self.0.iter().filter(|(key, _)| is_shown(key)).map(|(key, value)| (key.clone(), value.trim().to_owned()));
+
         Ok(Settings {
             memory_bytes: self.parsed("highwater.query.memory.bytes")?,
             venue,
@@ -218,14 +253,10 @@ impl Config {
         })
     }
 
-    /// About the keys that are unknown.
+    /// A log line for each unknown key. Suggestions ignore case, like those for the names in statements.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let covers =
-            |known: &str, key: &str| known.strip_suffix('*').map_or(known == key, |prefix| key.starts_with(prefix));
-        let unknown = self.0.keys().filter(move |key| !KEYS.iter().any(|(known, ..)| covers(known, key)));
-        unknown.map(|key| {
-            format!("unknown key {} is ignored{}", shown_name(key), did_you_mean(key, KEYS.iter().map(|it| it.0)))
-        })
+        let suggest = |name: &str, keys: &[Key]| did_you_mean(name, keys.iter().map(|key| key.name));
+        highwater_keys::warnings(&self.0, KEYS, suggest).into_iter()
     }
 }
 
@@ -238,14 +269,16 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn keys_with_environment(file: Option<&Path>) -> Result<Keys, Failure> {
+fn keys_with_environment(file: Option<&Path>) -> Result<Properties, Failure> {
     let default_file = variable(CONFIG_VARIABLE).map(PathBuf::from);
     let mut keys = file_keys(file.or(default_file.as_deref()))?;
-    keys.extend(variable(BOOTSTRAP_VARIABLE).map(|servers| (BOOTSTRAP.to_owned(), servers)));
+    if let Some(servers) = variable(BOOTSTRAP_VARIABLE) {
+        keys.insert(BOOTSTRAP.to_owned(), servers);
+    }
     Ok(keys)
 }
 
-fn file_keys(file: Option<&Path>) -> Result<Keys, Failure> {
+fn file_keys(file: Option<&Path>) -> Result<Properties, Failure> {
     let text = file.map(read).transpose()?.unwrap_or_default();
     Ok(properties::parse(&text).into_iter().collect())
 }

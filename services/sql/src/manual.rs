@@ -11,9 +11,8 @@ use crate::rest::METRICS;
 
 #[test]
 fn the_tables_of_servers_are_what_can_be_configured_and_is_served() {
-    let code = |text: &str| if text.is_empty() { String::new() } else { format!("`{text}`") };
-    let keys = KEYS.iter().map(|(key, default, meaning)| format!("| `{key}` | {} | {meaning} |\n", code(default)));
-    check("sql/servers.md", "Keys", &keys.collect::<String>());
+    check("sql/servers.md", "Keys", &highwater_keys::manual::rows(KEYS));
+
     let metrics = METRICS.iter().map(|(name, help, _)| format!("| `highwater_sql_query_{name}` | {help} |\n"));
     check("sql/servers.md", "Metrics and probes", &metrics.collect::<String>());
 }

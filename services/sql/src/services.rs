@@ -7,7 +7,7 @@ use highwater_client::SerdeError;
 use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{Definition, RegistryError, Version};
-use highwater_http_access::with_prefix;
+use highwater_keys::with_prefix;
 use highwater_program::failure::{Failure, invalid};
 use highwater_sql_engine::{Environment, Registry, Services};
 
