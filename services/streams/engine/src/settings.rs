@@ -1,12 +1,13 @@
 //! An application's configuration keys.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_keys::{Key, ReadError, Reader, with_prefix};
+
 use crate::error::fail;
-use crate::{Bug, Driver, Neighbours, Result, Untimed};
+use crate::{Bug, Driver, Error, ErrorKind, Neighbours, Result, Untimed};
 
 const DAY_MS: i64 = 86_400_000;
 const INT_MAX: i64 = i32::MAX as i64;
@@ -43,6 +44,18 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     ("application.server", "", "`HOST:PORT` on which to serve metrics, and the queries of other instances."),
     ("application.server.secret", "", "What instances present to each other. Required for an address beyond loopback."),
 ];
+
+/// [`KEYS`], whose type is part of the released API, as the table that a [`Reader`] takes.
+const TABLE: &[Key] = &{
+    let mut table = [Key::text("", "", ""); KEYS.len()];
+    let mut row = 0;
+    while row < KEYS.len() {
+        let (name, default, meaning) = KEYS[row];
+        table[row] = Key::text(name, default, meaning);
+        row += 1;
+    }
+    table
+};
 
 /// The parsed [`KEYS`].
 #[derive(Clone)]
@@ -100,20 +113,21 @@ impl Settings {
     /// # Errors
     /// A key is missing or invalid.
     pub fn parse(keys: &BTreeMap<String, String>) -> Result<Self> {
-        let keys = Keys(keys);
-        let ms = |key, min| keys.integer(key, min..=INT_MAX).map(|ms| Duration::from_millis(ms.cast_unsigned()));
-        let application = keys.application()?;
-        let threads = keys.integer("num.stream.threads", 1..=1024)?;
-        let idle_ms = keys.integer("max.task.idle.ms", -1..=INT_MAX)?;
-        let partition_idle_ms = keys.integer("partition.idle.ms", -1..=INT_MAX)?;
-        let topic_key =
-            |(key, value): (&String, &String)| Some((key.strip_prefix("topic.")?.to_owned(), value.clone()));
+        let topic_configs = with_prefix(keys, "topic.");
+        let keys = Reader::new(keys, TABLE);
+        let integer = |key, range| keys.integer(key, range).map_err(invalid);
+        let ms = |key, min| integer(key, min..=INT_MAX).map(|ms| Duration::from_millis(ms.cast_unsigned()));
+
+        let application = application_id(keys)?;
+        let threads = integer("num.stream.threads", 1..=1024)?;
+        let idle_ms = integer("max.task.idle.ms", -1..=INT_MAX)?;
+        let partition_idle_ms = integer("partition.idle.ms", -1..=INT_MAX)?;
 
         Ok(Self {
             application: application.to_owned(),
             threads: threads as usize,
             state_dir: keys.text("state.dir").to_owned(),
-            memory_bytes: (keys.integer("state.memory.bytes", threads << 20..=1 << 46)? / threads) as usize,
+            memory_bytes: (integer("state.memory.bytes", threads << 20..=1 << 46)? / threads) as usize,
             flush_interval: ms("state.flush.interval.ms", 1)?,
             cleanup_delay: ms("state.cleanup.delay.ms", 0)?,
             commit_interval: ms("commit.interval.ms", 0)?,
@@ -122,19 +136,19 @@ impl Settings {
             heartbeat_interval: ms("heartbeat.interval.ms", 1)?,
             poll_interval_max: ms("max.poll.interval.ms", 1)?,
             stall_timeout: ms("task.stall.timeout.ms", 1)?,
-            standbys: keys.integer("num.standby.replicas", 0..=16)? as usize,
-            acceptable_lag: keys.integer("acceptable.recovery.lag", 0..=i64::MAX)?.cast_unsigned(),
+            standbys: integer("num.standby.replicas", 0..=16)? as usize,
+            acceptable_lag: integer("acceptable.recovery.lag", 0..=i64::MAX)?.cast_unsigned(),
             task_idle: u64::try_from(idle_ms).ok().map(Duration::from_millis),
             partition_idle: u64::try_from(partition_idle_ms).ok().map(Duration::from_millis),
             neighbours: Neighbours::default(),
             append_time_topics: BTreeSet::new(),
-            starts_at_end: keys.choice("auto.offset.reset", &["earliest", "latest"])? == "latest",
-            timestamp_after_max_ms: keys.integer("timestamp.after.max.ms", 0..=i64::MAX)?,
-            record_bytes_max: keys.integer("max.record.bytes", 1..=INT_MAX)? as usize,
-            on_unreadable: keys.policy("deserialization.exception.handler")?,
-            on_failure: keys.policy("processing.exception.handler")?,
-            replication_factor: keys.integer("replication.factor", -1..=i16::MAX.into())? as i16,
-            topic_configs: keys.0.iter().filter_map(topic_key).collect(),
+            starts_at_end: keys.choice("auto.offset.reset", &["earliest", "latest"]).map_err(invalid)? == "latest",
+            timestamp_after_max_ms: integer("timestamp.after.max.ms", 0..=i64::MAX)?,
+            record_bytes_max: integer("max.record.bytes", 1..=INT_MAX)? as usize,
+            on_unreadable: policy(keys, "deserialization.exception.handler")?,
+            on_failure: policy(keys, "processing.exception.handler")?,
+            replication_factor: integer("replication.factor", -1..=i16::MAX.into())? as i16,
+            topic_configs,
             server: keys.text("application.server").to_owned(),
             secret: keys.text("application.server.secret").to_owned(),
             slice: (1000, Duration::ZERO),
@@ -169,52 +183,42 @@ impl Settings {
     }
 }
 
-struct Keys<'a>(&'a BTreeMap<String, String>);
-
-impl<'a> Keys<'a> {
-    fn text(&self, key: &str) -> &'a str {
-        let (_, default, _) = KEYS.iter().find(|(name, ..)| *name == key).expect("every key is in the table");
-        self.0.get(key).map_or(default, |value| value.trim())
+fn application_id(keys: Reader<'_>) -> Result<&str> {
+    let id = keys.text("application.id");
+    if !is_topic_name(id) || id.starts_with('.') || id.len() > 100 {
+        fail!(Config, "application.id must have 1 to 100 letters, digits, '.', '_' and '-', and not start with '.'");
     }
+    Ok(id)
+}
 
-    fn application(&self) -> Result<&'a str> {
-        let id = self.text("application.id");
-        if !is_topic_name(id) || id.starts_with('.') || id.len() > 100 {
-            fail!(
-                Config,
-                "application.id must have 1 to 100 letters, digits, '.', '_' and '-', and not start with '.'"
-            );
-        }
-        Ok(id)
-    }
+fn policy(keys: Reader<'_>, key: &str) -> Result<Policy> {
+    const TOPIC: &str = "errors.dead.letter.queue.topic.name";
+    Ok(match keys.choice(key, &["fail", "skip", "dead-letter"]).map_err(invalid)? {
+        "fail" => Policy::Fail,
+        "skip" => Policy::Skip,
+        _ if keys.text(TOPIC).is_empty() => fail!(Config, "{key}=dead-letter needs {TOPIC}"),
+        _ if !is_topic_name(keys.text(TOPIC)) => fail!(Config, "{TOPIC} is no valid name for a topic"),
+        _ => Policy::DeadLetter(keys.text(TOPIC).into()),
+    })
+}
 
-    fn integer(&self, key: &str, range: RangeInclusive<i64>) -> Result<i64> {
-        match self.text(key).trim_matches('"').parse() {
-            Ok(number) if range.contains(&number) => Ok(number),
-            _ => fail!(Config, "{key} must be a number from {} to {}", range.start(), range.end()),
-        }
-    }
-
-    fn choice(&self, key: &str, words: &[&'static str]) -> Result<&'static str> {
-        match words.iter().find(|word| word.eq_ignore_ascii_case(self.text(key))) {
-            Some(word) => Ok(word),
-            None => fail!(Config, "{key} must be one of {}", words.join(", ")),
-        }
-    }
-
-    fn policy(&self, key: &str) -> Result<Policy> {
-        const TOPIC: &str = "errors.dead.letter.queue.topic.name";
-        Ok(match self.choice(key, &["fail", "skip", "dead-letter"])? {
-            "fail" => Policy::Fail,
-            "skip" => Policy::Skip,
-            _ if self.text(TOPIC).is_empty() => fail!(Config, "{key}=dead-letter needs {TOPIC}"),
-            _ if !is_topic_name(self.text(TOPIC)) => fail!(Config, "{TOPIC} is no valid name for a topic"),
-            _ => Policy::DeadLetter(self.text(TOPIC).into()),
-        })
-    }
+fn invalid(error: ReadError) -> Error {
+    Error::new(ErrorKind::Config, error)
 }
 
 pub(crate) fn is_topic_name(name: &str) -> bool {
     let is_valid = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
     (1..=249).contains(&name.len()) && name.chars().all(is_valid) && !matches!(name, "." | "..")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_has_every_key() {
+        let page = include_str!("../../../../docs/streams/operation.md");
+        let rows = highwater_keys::manual::rows(TABLE);
+        assert!(page.contains(&rows), "the page must have these rows:\n{rows}");
+    }
 }
