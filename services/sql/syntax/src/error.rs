@@ -65,13 +65,13 @@ impl Error {
 
     /// The message, and the line of `statement` with a mark under the place. The statement starts in line `first_line`.
     pub fn render(&self, statement: &str, first_line: usize) -> String {
-        let Some(((before, after), span)) = self.span.and_then(|it| Some((statement.split_at_checked(it.start)?, it)))
-        else {
-            return self.message.clone();
-        };
+        let Some(span) = self.span else { return self.message.clone() };
+        let Some((before, after)) = statement.split_at_checked(span.start) else { return self.message.clone() };
+
         let line = first_line + before.matches('\n').count();
         let before: Vec<_> = before.rsplit('\n').next().unwrap_or_default().chars().collect();
         let after = after.lines().next().unwrap_or_default();
+
         let marked = after.char_indices().take_while(|(at, _)| span.start + at < span.end).take(CONTEXT_CHARS).count();
         let shown = &before[before.len().saturating_sub(CONTEXT_CHARS)..];
         let text = shown.iter().copied().chain(after.chars().take(CONTEXT_CHARS));
@@ -79,7 +79,7 @@ impl Error {
             "line {line}:{}: {}\n  {}\n  {}{}",
             before.len() + 1,
             self.message,
-            text.map(|it| if it.is_control() { ' ' } else { it }).collect::<String>(),
+            text.map(|character| if character.is_control() { ' ' } else { character }).collect::<String>(),
             " ".repeat(shown.len()),
             "^".repeat(marked.max(1))
         )
@@ -95,15 +95,19 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 /// The end of a message about an unknown name: the nearest known one, if any is near.
+///
+/// Unlike the rule for the broker's keys, it ignores case and counts two swapped letters as one edit.
 pub fn did_you_mean<'a>(unknown: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let unknown = unknown.to_uppercase();
-    let limit = unknown.len().div_ceil(3).min(4);
-    let alike = known.into_iter().filter(|it| it.len().abs_diff(unknown.len()) <= limit && it.len() <= 256);
-    let distances = alike.map(|it| (strsim::osa_distance(&unknown, &it.to_uppercase()), it));
-    distances
-        .min()
-        .filter(|(distance, _)| *distance <= limit)
-        .map_or_else(String::new, |(_, it)| format!("; did you mean {it}?"))
+    let edits_max = unknown.len().div_ceil(3).min(4);
+
+    let candidates =
+        known.into_iter().filter(|name| name.len().abs_diff(unknown.len()) <= edits_max && name.len() <= 256);
+    let nearest = candidates.map(|name| (strsim::osa_distance(&unknown, &name.to_uppercase()), name)).min();
+    match nearest {
+        Some((edits, name)) if edits <= edits_max => format!("; did you mean {name}?"),
+        _ => String::new(),
+    }
 }
 
 /// Returns an error with a formatted message, and with `span =>` a place.
