@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use highwater_connect_api::Properties;
+use highwater_program::failure::Failure;
 use highwater_text::properties;
 use highwater_text::text_file;
 use serde_json::value::RawValue;
-
-use highwater_program::failure::Failure;
 
 /// The largest file.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -31,13 +30,36 @@ pub(crate) struct ConnectorFile {
     pub initial_state: Option<String>,
 }
 
+/// Why a file cannot be used. No message contains a value, which may be a secret.
+#[derive(Debug, thiserror::Error)]
+enum FileError {
+    #[error(transparent)]
+    Unreadable(#[from] text_file::TextError),
+    #[error("the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8")]
+    NotText,
+    #[error("the file has no keys")]
+    NoKeys,
+    #[error("invalid JSON: {}", without_value(.0))]
+    InvalidJson(serde_json::Error),
+    #[error("config: {}", without_value(.0))]
+    InvalidConfig(serde_json::Error),
+    #[error("{key} must be a string; the items of a list are separated by commas")]
+    NotScalar { key: String },
+    #[error("{key}: {source}")]
+    InvalidString { key: String, source: serde_json::Error },
+    #[error("the name in config differs from the connector's name")]
+    ConflictingNames,
+}
+
+/// The fields of a JSON object, with their values still as text.
 type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 /// Reads a file, whatever its extension.
 pub(crate) fn read(path: &Path) -> Result<Contents, Failure> {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-    let text = text_file::read(path, FILE_BYTES_MAX).map_err(|error| error.to_string());
-    text.and_then(|text| parse(&text, &stem)).map_err(|why| Failure::usage(format_args!("{}: {why}", path.display())))
+    let text = text_file::read(path, FILE_BYTES_MAX).map_err(FileError::from);
+    let contents = text.and_then(|text| parse(&text, &stem));
+    contents.map_err(|why| Failure::usage(format_args!("{}: {why}", path.display())))
 }
 
 /// Reads a file that must be a connector's.
@@ -48,55 +70,68 @@ pub(crate) fn read_connector(path: &Path) -> Result<ConnectorFile, Failure> {
     }
 }
 
-fn parse(text: &str, default_name: &str) -> Result<Contents, String> {
+fn parse(text: &str, default_name: &str) -> Result<Contents, FileError> {
     if text.contains('\0') {
-        return Err("the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8".to_owned());
+        return Err(FileError::NotText);
     }
+
     let mut file = if text.trim_start().starts_with(['{', '[']) {
         parse_json(text)?
     } else {
         let config: Properties = properties::parse(text).into_iter().collect();
         if !CONNECTOR_KEYS.iter().any(|key| config.contains_key(*key)) {
-            return if config.is_empty() { Err("the file has no keys".into()) } else { Ok(Contents::Worker(config)) };
+            return if config.is_empty() { Err(FileError::NoKeys) } else { Ok(Contents::Worker(config)) };
         }
         ConnectorFile { config, initial_state: None }
     };
+
     let name = file.config.get("name").map_or(default_name, |name| name.trim()).to_owned();
     file.config.insert("name".to_owned(), name);
     Ok(Contents::Connector(file))
 }
 
-fn parse_json(text: &str) -> Result<ConnectorFile, String> {
-    let mut outer = object(text).map_err(|why| format!("invalid JSON: {why}"))?;
+/// Parses a flat object of keys, or an object that has them in its field `config`.
+fn parse_json(text: &str) -> Result<ConnectorFile, FileError> {
+    let mut outer: Fields<'_> = serde_json::from_str(text).map_err(FileError::InvalidJson)?;
     let Some(inner) = outer.remove("config") else {
         return Ok(ConnectorFile { config: scalars(outer)?, initial_state: None });
     };
-    let mut config = scalars(object(inner.get()).map_err(|why| format!("config: {why}"))?)?;
+    let inner = serde_json::from_str(inner.get()).map_err(FileError::InvalidConfig)?;
+    let mut config = scalars(inner)?;
+
     // What GET returns has other fields too.
     outer.retain(|key, _| key == "name" || key == "initial_state");
     let mut outer = scalars(outer)?;
-    if let Some(name) = outer.remove("name")
-        && config.insert("name".to_owned(), name.clone()).is_some_and(|inner| inner.trim() != name.trim())
-    {
-        return Err("the name in config differs from the connector's name".to_owned());
+
+    if let Some(name) = outer.remove("name") {
+        if config.get("name").is_some_and(|inner_name| inner_name.trim() != name.trim()) {
+            return Err(FileError::ConflictingNames);
+        }
+        config.insert("name".to_owned(), name);
     }
     Ok(ConnectorFile { config, initial_state: outer.remove("initial_state") })
 }
 
-fn object(text: &str) -> Result<Fields<'_>, String> {
-    // An error about a type would quote the value.
-    serde_json::from_str(text)
-        .map_err(|error| if error.is_data() { "expected one object".into() } else { error.to_string() })
+/// The fields as properties. Numbers and booleans keep their spelling, and `null` leaves a key out.
+fn scalars(fields: Fields<'_>) -> Result<Properties, FileError> {
+    let mut properties = Properties::new();
+    for (key, value) in fields {
+        let text = match value.get() {
+            "null" => continue,
+            json if json.starts_with(['{', '[']) => return Err(FileError::NotScalar { key }),
+            json if json.starts_with('"') => {
+                serde_json::from_str(json).map_err(|source| FileError::InvalidString { key: key.clone(), source })?
+            }
+            json => json.to_owned(),
+        };
+        properties.insert(key, text);
+    }
+    Ok(properties)
 }
 
-/// Numbers and booleans keep their spelling, and `null` leaves a key out.
-fn scalars(fields: Fields<'_>) -> Result<Properties, String> {
-    let scalar = |(key, value): (String, &RawValue)| match value.get().as_bytes()[0] {
-        b'{' | b'[' => Err(format!("{key} must be a string; the items of a list are separated by commas")),
-        b'"' => serde_json::from_str(value.get()).map_err(|error| format!("{key}: {error}")).map(|text| (key, text)),
-        _ => Ok((key, value.get().to_owned())),
-    };
-    fields.into_iter().filter(|(_, value)| value.get() != "null").map(scalar).collect()
+/// Why a text is not a JSON object. Serde's own message about a wrong type would quote the value.
+fn without_value(error: &serde_json::Error) -> String {
+    if error.is_data() { "expected one object".to_owned() } else { error.to_string() }
 }
 
 #[cfg(test)]
@@ -119,7 +154,7 @@ mod tests {
 
     #[test]
     fn a_mistake_is_named_without_a_value() {
-        let check = |text, expected: &str| assert_eq!(parse(text, "c").unwrap_err(), expected);
+        let check = |text, expected: &str| assert_eq!(parse(text, "c").unwrap_err().to_string(), expected);
         check("# nothing", "the file has no keys");
         check("{\n\"a\": 1,\n}", "invalid JSON: trailing comma at line 3 column 1");
         check(r#"{"config": "hunter2"}"#, "config: expected one object");
