@@ -7,19 +7,25 @@ pub(crate) mod keys;
 mod standalone;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_connect_api::{Access, Config, Error, Problem, Properties, with_prefix};
 use highwater_connect_worker::{Mode, Settings, StorageTopic, unknown_protections};
+use highwater_program::failure::Failure;
 
 pub(crate) use self::cluster::Environment;
 use self::keys::{CLIENT_KEYS, WORKER_KEYS};
 pub(crate) use self::standalone::host_name;
 use crate::files::{self, Contents};
 use crate::providers::Providers;
-use highwater_program::failure::Failure;
+
+/// The keys below `STORE.storage.` that are not passed on to the topic's configuration.
+const RESERVED_STORAGE_KEYS: [&str; 4] = ["partitions", "replication.factor", "cleanup.policy", "file.filename"];
+
+/// The operator's connectors by name, each with its file.
+type Connectors = BTreeMap<String, (PathBuf, Properties)>;
 
 /// Where a worker's configuration comes from.
 #[derive(clap::Args)]
@@ -40,38 +46,18 @@ pub(crate) struct Sources {
 
 /// A worker's checked configuration.
 pub(crate) struct WorkerConfig {
-    /// By [`WORKER_KEYS`], with references to providers resolved.
+    /// The values of [`WORKER_KEYS`], with references to providers resolved.
     pub keys: Config,
-    /// By name, the operator's connectors and their files.
-    pub connectors: BTreeMap<String, (PathBuf, Properties)>,
+    pub connectors: Connectors,
     pub providers: Arc<Providers>,
     access: Access,
 }
 
 impl WorkerConfig {
+    /// Flags take precedence over the worker's file, and that over the environment.
     pub fn load(sources: &Sources, environment: &Environment) -> Result<Self, Failure> {
-        let (mut worker, mut connectors) = (None, BTreeMap::new());
-        for path in &sources.files {
-            let (what, earlier) = match files::read(path)? {
-                Contents::Worker(keys) => ("the worker".to_owned(), worker.replace((path.clone(), keys))),
-                Contents::Connector(file) if file.initial_state.as_ref().is_some_and(|state| state != "RUNNING") => {
-                    let why = "initial_state must be RUNNING here; for another, use `highwater connect create`";
-                    return Err(Failure::usage(format_args!("{}: {why}", path.display())));
-                }
-                Contents::Connector(file) => {
-                    let name = file.config["name"].clone();
-                    (format!("the connector {name}"), connectors.insert(name, (path.clone(), file.config)))
-                }
-            };
-            if let Some((earlier, _)) = earlier {
-                return Err(Failure::usage(format_args!(
-                    "{} and {} both configure {what}",
-                    earlier.display(),
-                    path.display()
-                )));
-            }
-        }
-        let mut keys = worker.map(|(_, keys)| keys).unwrap_or_default();
+        let (mut keys, connectors) = read_files(&sources.files)?;
+
         for pair in &sources.set {
             let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
             keys.insert(key.trim().to_owned(), value.to_owned());
@@ -79,31 +65,20 @@ impl WorkerConfig {
         for (key, value) in environment.defaults(&keys, sources.config.as_deref())? {
             keys.entry(key).or_insert(value);
         }
-        keys.extend(sources.bootstrap.clone().map(|servers| ("bootstrap.servers".to_owned(), servers)));
+        if let Some(servers) = &sources.bootstrap {
+            keys.insert("bootstrap.servers".to_owned(), servers.clone());
+        }
 
         let files: Vec<_> =
             sources.files.iter().chain(&sources.config).chain(&environment.client_file).cloned().collect();
         Self::new(&keys, connectors, &files).map_err(invalid)
     }
 
-    fn new(
-        written: &Properties,
-        connectors: BTreeMap<String, (PathBuf, Properties)>,
-        files: &[PathBuf],
-    ) -> Result<Self, Error> {
+    fn new(written: &Properties, connectors: Connectors, files: &[PathBuf]) -> Result<Self, Error> {
         let mut providers = Providers::new(written)?;
         let keys = Config::new(providers.resolve(written, true)?, WORKER_KEYS)?;
-        let ignored = unknown_protections(keys.properties(), WORKER_KEYS);
-        if !ignored.is_empty() {
-            return Err(ignored.into());
-        }
-        if keys.integer::<u64>("heartbeat.interval.ms") >= keys.integer("session.timeout.ms") {
-            return Err(Problem::new("heartbeat.interval.ms", "must be less than session.timeout.ms").into());
-        }
-        if !keys.list("rest.extension.classes").is_empty() {
-            let why = "is not supported; callers authenticate with their Kafka credentials instead";
-            return Err(Problem::new("rest.extension.classes", why).into());
-        }
+        check_keys(&keys)?;
+
         let operators: Vec<_> = connectors.values().map(|(_, config)| config).collect();
         let access = access::restrict(&keys, &mut providers, written, &operators, files)?;
         Ok(Self { keys, connectors, providers: Arc::new(providers), access })
@@ -124,6 +99,7 @@ impl WorkerConfig {
         if let Some(group) = self.keys.optional("group.id").filter(|group| !group.is_empty()) {
             return self.settings(Mode::Distributed, group, worker_id);
         }
+
         let group = format!("connect-standalone-{}", standalone::id(&self.keys).map_err(invalid)?);
         let inherited_offsets = standalone::inherited_offsets(&self.keys).map_err(invalid)?;
         Ok(Settings { inherited_offsets, ..self.settings(Mode::Standalone, &group, worker_id)? })
@@ -131,20 +107,17 @@ impl WorkerConfig {
 
     pub fn settings(&self, mode: Mode, group: &str, worker_id: &str) -> Result<Settings, Failure> {
         const CONVERTERS: [&str; 3] = ["key.converter", "value.converter", "header.converter"];
-        let (keys, defaults) = (&self.keys, Settings::new(mode, group, worker_id));
+        let keys = &self.keys;
+        let defaults = Settings::new(mode, group, worker_id);
         let duration = |key| Duration::from_millis(keys.integer(key));
+        let offset_partitions = keys.integer("offset.storage.partitions");
+        let status_partitions = keys.integer("status.storage.partitions");
+        let connectors = self.connectors.iter().map(|(name, (_, config))| (name.clone(), config.clone()));
+
         let settings = Settings {
             config_topic: self.storage_topic("config", &defaults.config_topic, 1),
-            offset_topic: self.storage_topic(
-                "offset",
-                &defaults.offset_topic,
-                keys.integer("offset.storage.partitions"),
-            ),
-            status_topic: self.storage_topic(
-                "status",
-                &defaults.status_topic,
-                keys.integer("status.storage.partitions"),
-            ),
+            offset_topic: self.storage_topic("offset", &defaults.offset_topic, offset_partitions),
+            status_topic: self.storage_topic("status", &defaults.status_topic, status_partitions),
             client: self.client_keys(),
             producer: with_prefix(keys.properties(), "producer."),
             consumer: with_prefix(keys.properties(), "consumer."),
@@ -158,10 +131,11 @@ impl WorkerConfig {
             offset_flush_interval: duration("offset.flush.interval.ms"),
             shutdown_timeout: duration("task.shutdown.graceful.timeout.ms"),
             access: Arc::new(self.access.clone()),
-            operator_connectors: self.connectors.iter().map(|(name, (_, it))| (name.clone(), it.clone())).collect(),
+            operator_connectors: connectors.collect(),
             ..defaults
         };
-        check(&settings).map_err(invalid)?;
+
+        check_settings(&settings).map_err(invalid)?;
         Ok(settings)
     }
 
@@ -169,27 +143,81 @@ impl WorkerConfig {
     fn select(&self, is_wanted: impl Fn(&str) -> bool, defaulted: &[&str]) -> Properties {
         let mut selected = self.keys.properties().clone();
         selected.retain(|key, _| is_wanted(key));
-        selected.extend(defaulted.iter().map(|key| ((*key).to_owned(), self.keys.string(key).to_owned())));
+        for &key in defaulted {
+            selected.insert(key.to_owned(), self.keys.string(key).to_owned());
+        }
         selected
     }
 
     fn storage_topic(&self, store: &str, default: &StorageTopic, partitions: i32) -> StorageTopic {
         let mut configs = with_prefix(self.keys.properties(), &format!("{store}.storage."));
         let name = configs.remove("topic").map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
-        configs.retain(|key, _| {
-            !["partitions", "replication.factor", "cleanup.policy", "file.filename"].contains(&key.as_str())
-        });
+        configs.retain(|key, _| !RESERVED_STORAGE_KEYS.contains(&key.as_str()));
+
         let replication_factor = self.keys.integer(&format!("{store}.storage.replication.factor"));
         StorageTopic { name: name.unwrap_or_else(|| default.name.clone()), partitions, replication_factor, configs }
     }
 }
 
-/// Finds now what would otherwise fail each task.
-fn check(settings: &Settings) -> Result<(), Error> {
+/// The keys of the worker's file, which are empty if there is none, and the connectors of the other files.
+fn read_files(paths: &[PathBuf]) -> Result<(Properties, Connectors), Failure> {
+    let mut worker_file = None;
+    let mut worker_keys = Properties::new();
+    let mut connectors = Connectors::new();
+
+    for path in paths {
+        match files::read(path)? {
+            Contents::Worker(keys) => {
+                if let Some(earlier) = worker_file.replace(path) {
+                    return Err(configured_twice("the worker", earlier, path));
+                }
+                worker_keys = keys;
+            }
+            Contents::Connector(file) if file.initial_state.as_ref().is_some_and(|state| state != "RUNNING") => {
+                let why = "initial_state must be RUNNING here; for another, use `highwater connect create`";
+                return Err(Failure::usage(format_args!("{}: {why}", path.display())));
+            }
+            Contents::Connector(file) => {
+                let name = file.config["name"].clone();
+                if let Some((earlier, _)) = connectors.get(&name) {
+                    return Err(configured_twice(&format!("the connector {name}"), earlier, path));
+                }
+                connectors.insert(name, (path.clone(), file.config));
+            }
+        }
+    }
+    Ok((worker_keys, connectors))
+}
+
+fn configured_twice(subject: &str, first: &Path, second: &Path) -> Failure {
+    Failure::usage(format_args!("{} and {} both configure {subject}", first.display(), second.display()))
+}
+
+/// Checks the rules that the table of keys cannot express.
+fn check_keys(keys: &Config) -> Result<(), Error> {
+    let ignored = unknown_protections(keys.properties(), WORKER_KEYS);
+    if !ignored.is_empty() {
+        return Err(ignored.into());
+    }
+
+    if keys.integer::<u64>("heartbeat.interval.ms") >= keys.integer("session.timeout.ms") {
+        return Err(Problem::new("heartbeat.interval.ms", "must be less than session.timeout.ms").into());
+    }
+
+    if !keys.list("rest.extension.classes").is_empty() {
+        let why = "is not supported; callers authenticate with their Kafka credentials instead";
+        return Err(Problem::new("rest.extension.classes", why).into());
+    }
+    Ok(())
+}
+
+/// Finds at the start what would otherwise fail each task.
+fn check_settings(settings: &Settings) -> Result<(), Error> {
     let [configs, offsets, statuses] = settings.storage_topics();
     if configs == offsets || offsets == statuses || statuses == configs {
         return Err(Error::config("the three storage topics must differ"));
     }
+
     highwater_client::keys::config(&settings.client).map_err(Error::config)?;
     for (role, own) in [("producer", &settings.producer), ("consumer", &settings.consumer), ("admin", &settings.admin)]
     {

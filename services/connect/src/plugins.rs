@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use highwater_connect_api::{Config, Plugins};
-use slog::{Logger, warn};
-
 use highwater_terminal::sanitize::one_line;
+use slog::{Logger, warn};
 
 /// The built-in connectors, transforms, predicates and converters.
 pub fn plugins() -> Plugins {
@@ -29,10 +28,13 @@ pub fn plugins() -> Plugins {
 pub(crate) async fn with_programs(mut plugins: Plugins, keys: &Config, log: &Logger) -> Plugins {
     let folders: Vec<_> = keys.list("plugin.path").into_iter().map(PathBuf::from).collect();
     let (programs, errors) = highwater_connect_program::discover(&folders).await;
-    errors.iter().for_each(|error| warn!(log, "plugin.path: {}", one_line(&error.to_string())));
+    for error in errors {
+        warn!(log, "plugin.path: {}", one_line(&error.to_string()));
+    }
+
     for program in programs {
         let class = program.description().class();
-        if plugins.connectors.iter().any(|it| it.description().classes.contains(&class)) {
+        if plugins.connectors.iter().any(|connector| connector.description().classes.contains(&class)) {
             warn!(log, "plugin.path: a program is skipped because its class {} is built in", class);
         } else {
             plugins.connectors.push(program);

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * Only the names in `config.providers` are providers. Any other `${...}` stays as it is.
 //! * What a provider returns is not searched for references.
-//! * Without the operator's word (KIP-993), a configuration from the REST API reads no variable, and no file that a
+//! * Unless the operator allows it (KIP-993), a configuration from the REST API reads no variable, and no file that a
 //!   connector could not read.
 //! * Whatever the operator allows, it reads neither the files nor the secret variables of the worker's own keys.
 
@@ -12,12 +12,13 @@ use std::path::{Path, PathBuf};
 
 use highwater_connect_api::{Access, Error, Pattern, Properties, Result, with_prefix};
 use highwater_connect_net::allowed_path;
+use highwater_keys::list_items;
 use highwater_text::properties;
 use highwater_text::text_file;
 
 /// The largest file of a provider, and the largest resolved value.
 const BYTES_MAX: usize = 1024 * 1024;
-/// How the worker's keys end whose variables connectors may share, since they hold no secret.
+/// The suffixes of the worker's keys that hold no secret, so that connectors may read their variables.
 const PUBLIC_ENDINGS: [&str; 6] =
     ["bootstrap.servers", "group.id", ".host.name", ".registry.url", ".replication.factor", ".storage.topic"];
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
@@ -57,13 +58,16 @@ struct Reference<'a> {
 }
 
 impl Providers {
-    /// From the worker's `config.providers` keys. They resolve only the operator's configurations so far.
+    /// The providers in the worker's `config.providers`. Until they are restricted, only the operator reads files.
     pub fn new(worker: &Properties) -> Result<Self> {
-        let names = worker.get("config.providers").map_or("", String::as_str).split(',').map(str::trim);
-        let declared = |name: &str| Ok((name.to_owned(), Provider::new(name, worker)?));
-        let by_name = names.filter(|name| !name.is_empty()).map(declared).collect::<Result<_>>()?;
-        let providers = Self { by_name, ..Self::default() };
-        Ok(Self { own_variables: providers.secret_variables_of(worker), ..providers })
+        let mut providers = Self::default();
+        let names = worker.get("config.providers").map_or("", String::as_str);
+        for name in list_items(names) {
+            providers.by_name.insert(name.to_owned(), Provider::new(name, worker)?);
+        }
+
+        providers.own_variables = providers.secret_variables_of(worker);
+        Ok(providers)
     }
 
     /// Lets configurations from the REST API read what `access` allows, or a provider's own folders except `own_files`.
@@ -105,26 +109,34 @@ impl Providers {
     }
 
     fn expand(&self, value: &str, is_operators: bool) -> Result<String> {
-        let (mut expanded, mut done) = (String::new(), 0);
+        let mut expanded = String::new();
+        let mut copied_end = 0;
+
         for reference in self.references(value) {
-            let found = self.read(&reference, is_operators).map_err(|it| it.about(&value[reference.span.clone()]))?;
-            expanded.extend([&value[done..reference.span.start], &found]);
-            done = reference.span.end;
+            let written = &value[reference.span.clone()];
+            let resolved = self.read(&reference, is_operators).map_err(|error| error.about(written))?;
+
+            expanded.push_str(&value[copied_end..reference.span.start]);
+            expanded.push_str(&resolved);
+            copied_end = reference.span.end;
             if expanded.len() > BYTES_MAX {
                 return Err(Error::config(format_args!("the resolved value is over {BYTES_MAX} bytes")));
             }
         }
-        Ok(expanded + &value[done..])
+        Ok(expanded + &value[copied_end..])
     }
 
+    /// The references to declared providers in a value, from left to right.
     fn references<'a>(&'a self, value: &'a str) -> impl Iterator<Item = Reference<'a>> {
         let mut end = 0;
         value.split_inclusive('}').filter_map(move |piece| {
             end += piece.len();
-            let inside = piece.strip_suffix('}')?.rsplit_once("${")?.1;
+            let (_, inside) = piece.strip_suffix('}')?.rsplit_once("${")?;
+            let start = end - inside.len() - "${}".len();
+
             let (name, rest) = inside.split_once(':')?;
             let (path, key) = rest.split_once(':').unwrap_or(("", rest));
-            Some(Reference { provider: self.by_name.get(name)?, path, key, span: end - inside.len() - 3..end })
+            Some(Reference { provider: self.by_name.get(name)?, path, key, span: start..end })
         })
     }
 
@@ -133,26 +145,37 @@ impl Providers {
             let file = reference.file().ok_or_else(|| Error::config("expected a path, a colon and a name"))?;
             read_file(&self.access(folders, is_operators), &file, Option::is_some(folders))
         };
+
         match reference.provider {
             Provider::Directory(folders) => text(folders),
             Provider::File(folders) => {
                 let found = properties::parse(&text(folders)?).into_iter().rfind(|(key, _)| key == reference.key);
                 found.map(|(_, value)| value).ok_or_else(|| Error::config("the file has no such key"))
             }
-            // The C library would take `NAME=start` for a name, and return what follows the next `=` in NAME's value.
-            Provider::Environment(_) if reference.key.contains('=') => Err(Error::config("the name is invalid")),
-            Provider::Environment(_) if !is_operators && self.own_variables.iter().any(|own| own == reference.key) => {
-                Err(Error::config("the worker's own configuration uses the variable")
-                    .with_remedy("Give the connector a variable of its own."))
-            }
-            Provider::Environment(allowed) if allowed.as_ref().map_or(is_operators, |it| it.matches(reference.key)) => {
-                std::env::var(reference.key).map_err(|_| Error::config("the variable is not set, or is not UTF-8"))
-            }
-            Provider::Environment(_) => Err(Error::config("this worker does not allow the variable")
-                .with_remedy("Add it to the provider's param.allowlist.pattern in the worker's file.")),
+            Provider::Environment(allowlist) => self.read_variable(reference.key, allowlist.as_ref(), is_operators),
         }
     }
 
+    fn read_variable(&self, name: &str, allowlist: Option<&Pattern>, is_operators: bool) -> Result<String> {
+        // The C library would take `NAME=start` for a name, and return what follows the next `=` in NAME's value.
+        if name.contains('=') {
+            return Err(Error::config("the name is invalid"));
+        }
+        if !is_operators && self.own_variables.iter().any(|own| own == name) {
+            return Err(Error::config("the worker's own configuration uses the variable")
+                .with_remedy("Give the connector a variable of its own."));
+        }
+
+        let is_allowed = allowlist.map_or(is_operators, |pattern| pattern.matches(name));
+        if !is_allowed {
+            return Err(Error::config("this worker does not allow the variable")
+                .with_remedy("Add it to the provider's param.allowlist.pattern in the worker's file."));
+        }
+
+        std::env::var(name).map_err(|_| Error::config("the variable is not set, or is not UTF-8"))
+    }
+
+    /// The files that a provider may read, given the `folders` of its `allowed.paths`.
     fn access(&self, folders: &Option<Vec<PathBuf>>, is_operators: bool) -> Access {
         let within = |folders, protected| Access { folders, protected, ..Access::OPERATOR };
         match &self.limits {
@@ -168,12 +191,14 @@ impl Provider {
     fn new(name: &str, worker: &Properties) -> Result<Self> {
         let prefix = format!("config.providers.{name}.");
         let problem = |key: &str, why: &dyn std::fmt::Display| Error::config(format_args!("{prefix}{key}: {why}"));
+
         let mut keys = with_prefix(worker, &prefix);
         let class = keys.remove("class").unwrap_or_else(|| name.to_owned());
         let mut folders = || {
             let listed = keys.remove("param.allowed.paths").filter(|list| !list.trim().is_empty());
             listed.map(|list| real_paths(&list)).transpose().map_err(|error| problem("param.allowed.paths", &error))
         };
+
         let provider = match class.trim().trim_start_matches(PACKAGE) {
             "FileConfigProvider" | "file" => Self::File(folders()?),
             "DirectoryConfigProvider" | "directory" | "dir" => Self::Directory(folders()?),
@@ -182,14 +207,16 @@ impl Provider {
                 Self::Environment(pattern.transpose().map_err(|error| problem("param.allowlist.pattern", &error))?)
             }
             _ => {
-                return Err(problem(
-                    "class",
-                    &"must be FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider",
-                ));
+                let why = "must be FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider";
+                return Err(problem("class", &why));
             }
         };
+
         // A mistyped limit would be no limit.
-        keys.keys().next().map_or(Ok(provider), |key| Err(problem(key, &"is not a key of this provider")))
+        if let Some(unknown) = keys.keys().next() {
+            return Err(problem(unknown, &"is not a key of this provider"));
+        }
+        Ok(provider)
     }
 }
 
@@ -206,13 +233,14 @@ impl Reference<'_> {
 
 /// The paths in a list, absolute and without symbolic links.
 pub(crate) fn real_paths(list: &str) -> Result<Vec<PathBuf>> {
-    let paths = list.split(',').map(str::trim).filter(|path| !path.is_empty());
-    paths.map(|path| allowed_path(&Access::OPERATOR, path)).collect()
+    list_items(list).map(|path| allowed_path(&Access::OPERATOR, path)).collect()
 }
 
 fn read_file(access: &Access, path: &Path, has_own_folders: bool) -> Result<String> {
     let remedy = "Choose a file below the provider's param.allowed.paths that the worker itself does not use.";
-    let path = allowed_path(access, path).map_err(|it| if has_own_folders { it.with_remedy(remedy) } else { it })?;
+    let path =
+        allowed_path(access, path).map_err(|error| if has_own_folders { error.with_remedy(remedy) } else { error })?;
+
     // Opening a pipe would block the worker.
     if !path.metadata().map_err(Error::config)?.is_file() {
         return Err(Error::config("it is not a regular file"));
@@ -232,7 +260,8 @@ mod tests {
     fn only_declared_providers_are_resolved_and_only_once() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("db"), "user = ${env:PATH}\r\n").unwrap();
-        let (providers, at) = (providers("").unwrap(), folder.path().display());
+        let providers = providers("").unwrap();
+        let at = folder.path().display();
         let value = format!("${{topic}}-${{vault:a:b}}-${{file:{at}/db:user}}-${{dir:{at}:db}}${{");
         let expected = "${topic}-${vault:a:b}-${env:PATH}-user = ${env:PATH}\n${";
         assert_eq!(providers.expand(&value, true).unwrap(), expected);
@@ -245,7 +274,10 @@ mod tests {
     fn the_rest_api_reads_only_what_the_operator_has_allowed() {
         let folder = tempfile::tempdir().unwrap();
         let at = folder.path().canonicalize().unwrap();
-        ["db", "own"].iter().for_each(|name| std::fs::write(at.join(name), "k=v").unwrap());
+        for name in ["db", "own"] {
+            std::fs::write(at.join(name), "k=v").unwrap();
+        }
+
         let reads = |lines: &str, reference: &str| {
             let mut providers = providers(lines).unwrap();
             providers.restrict(Access { folders: Some(Vec::new()), ..Access::OPERATOR }, vec![at.join("own")]);

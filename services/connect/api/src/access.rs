@@ -51,10 +51,12 @@ impl Access {
     /// Checks an absolute path without symbolic links or `..`.
     pub fn check_path(&self, path: &Path) -> Result<()> {
         let Some(folders) = &self.folders else { return Ok(()) };
+
         let is_below = |roots: &[PathBuf]| roots.iter().any(|root| path.starts_with(root));
         if is_below(folders) && !is_below(&self.protected) && !self.is_alias_of_protected(path) {
             return Ok(());
         }
+
         Err(Error::config(format_args!("{} is outside the folders that this worker allows", path.display()))
             .with_remedy("Choose a path below one of them, or add its folder to the worker's connect.allowed.paths."))
     }
@@ -62,10 +64,14 @@ impl Access {
     /// Checks a host's name before it is resolved.
     pub fn check_host(&self, host: &str) -> Result<()> {
         let Hosts::Only(allowed) = &self.hosts else { return Ok(()) };
+
         let name = host.to_ascii_lowercase();
         let covers = |entry: &String| {
             let entry = entry.to_ascii_lowercase();
-            entry.strip_prefix('*').map_or(entry == name, |suffix| name.ends_with(suffix))
+            match entry.strip_prefix('*') {
+                Some(suffix) => name.ends_with(suffix),
+                None => entry == name,
+            }
         };
         if allowed.iter().any(covers) { Ok(()) } else { Err(denied(format_args!("the host {host}"))) }
     }
@@ -82,12 +88,15 @@ impl Access {
             Hosts::NotLinkLocal => false,
             Hosts::Only(allowed) => allowed.iter().any(|entry| entry.parse() == Ok(address)),
         };
+
         if is_listed || !(is_link_local || METADATA_ADDRESSES.contains(&address)) {
             return self.check_host(host);
         }
         Err(denied(format_args!("the link-local address {address} of {host}")))
     }
 
+    /// Whether the path or a folder above it has the inode of a protected one.
+    ///
     /// A hard link or a bind mount gives a file a second name, and the rotation of a mounted secret redirects a link.
     fn is_alias_of_protected(&self, path: &Path) -> bool {
         let identity = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
@@ -107,7 +116,8 @@ mod tests {
 
     #[test]
     fn a_path_must_be_below_an_allowed_folder_and_not_protected() {
-        let (folders, protected) = (Some(vec!["/srv/data".into()]), vec!["/srv/data/plugins".into()]);
+        let folders = Some(vec!["/srv/data".into()]);
+        let protected = vec!["/srv/data/plugins".into()];
         let access = Access { folders, protected, ..Access::OPERATOR };
         let allows = |path| access.check_path(Path::new(path)).is_ok();
         assert!(allows("/srv/data/a.txt"));

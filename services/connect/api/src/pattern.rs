@@ -22,6 +22,7 @@ impl Pattern {
         if pattern.len() > PATTERN_BYTES_MAX {
             return Err(Error::config(format_args!("the pattern is longer than {PATTERN_BYTES_MAX} bytes")));
         }
+
         let pattern = unquote(pattern);
         let compile = |pattern: &str| {
             let regex = RegexBuilder::new(pattern).backtrack_limit(BACKTRACK_MAX).build();
@@ -44,15 +45,16 @@ impl Pattern {
     pub fn replace_first(&self, text: &str, replacement: &str) -> Result<String> {
         let Some(captures) = self.anywhere.captures(text).map_err(Error::data)? else { return Ok(text.to_owned()) };
         let found = captures.get(0).expect("a match has group 0");
+        let invalid = || Error::config(format_args!("the replacement '{replacement}' has an invalid reference"));
+
         let mut replaced = text[..found.start()].to_owned();
         let mut rest = replacement;
         while let Some(at) = rest.find(['$', '\\']) {
-            replaced.push_str(&rest[..at]);
             let (inserted, after) = match rest[at..].split_at(1) {
-                ("$", reference) => self.group(&captures, reference),
-                (_, escaped) => escaped.chars().next().map(|first| escaped.split_at(first.len_utf8())),
-            }
-            .ok_or_else(|| Error::config(format_args!("the replacement '{replacement}' has an invalid reference")))?;
+                ("$", reference) => self.group(&captures, reference).ok_or_else(invalid)?,
+                (_, escaped) => split_first_char(escaped).ok_or_else(invalid)?,
+            };
+            replaced.push_str(&rest[..at]);
             replaced.push_str(inserted);
             rest = after;
         }
@@ -64,21 +66,38 @@ impl Pattern {
         let (index, rest) = match reference.strip_prefix('{') {
             Some(named) => {
                 let (name, rest) = named.split_once('}')?;
-                (self.anywhere.capture_names().position(|it| it == Some(name))?, rest)
+                let index = self.anywhere.capture_names().position(|group| group == Some(name))?;
+                (index, rest)
             }
-            // The longest run of digits that is the number of a group.
-            None => (1..=reference.bytes().take_while(u8::is_ascii_digit).count()).rev().find_map(|digits| {
-                let index = reference[..digits].parse().ok().filter(|index| *index < captures.len())?;
-                Some((index, &reference[digits..]))
-            })?,
+            None => split_group_number(reference, captures.len())?,
         };
         Some((captures.get(index).map_or("", |group| group.as_str()), rest))
     }
 }
 
+/// Splits off the longest run of leading digits that is the number of a group.
+fn split_group_number(reference: &str, group_count: usize) -> Option<(usize, &str)> {
+    let digits_max = reference.bytes().take_while(u8::is_ascii_digit).count();
+    for digits in (1..=digits_max).rev() {
+        let (number, rest) = reference.split_at(digits);
+        if let Ok(index) = number.parse()
+            && index < group_count
+        {
+            return Some((index, rest));
+        }
+    }
+    None
+}
+
+fn split_first_char(text: &str) -> Option<(&str, &str)> {
+    let first = text.chars().next()?;
+    Some(text.split_at(first.len_utf8()))
+}
+
 /// Replaces Java's `\Q...\E` with escaped text.
 fn unquote(pattern: &str) -> String {
-    let (mut plain, mut rest) = (String::new(), pattern);
+    let mut plain = String::new();
+    let mut rest = pattern;
     while let Some((before, after)) = rest.split_once('\\') {
         plain.push_str(before);
         rest = match after.strip_prefix('Q') {
@@ -88,7 +107,8 @@ fn unquote(pattern: &str) -> String {
                 after
             }
             None => {
-                let (escaped, after) = after.split_at(after.chars().next().map_or(0, char::len_utf8));
+                // Any other escape is copied whole, so that `\\Q` starts no quotation.
+                let (escaped, after) = split_first_char(after).unwrap_or_default();
                 plain.extend(["\\", escaped]);
                 after
             }

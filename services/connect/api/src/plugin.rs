@@ -25,10 +25,9 @@ impl Description {
 
     /// Whether `name` is one of its classes without the package, and possibly without the suffix, as Java allows.
     fn has_alias(&self, name: &str) -> bool {
-        self.classes
-            .iter()
-            .filter_map(|class| class.rsplit('.').next())
-            .any(|simple| simple.strip_prefix(name).is_some_and(|rest| ["", "Connector", "Converter"].contains(&rest)))
+        let simple_names = self.classes.iter().filter_map(|class| class.rsplit('.').next());
+        let mut suffixes = simple_names.filter_map(|simple_name| simple_name.strip_prefix(name));
+        suffixes.any(|suffix| ["", "Connector", "Converter"].contains(&suffix))
     }
 }
 

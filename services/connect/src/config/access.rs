@@ -29,23 +29,37 @@ pub(super) fn restrict(
         Some(list) => real_paths(list).map_err(|error| error.about("connect.allowed.paths"))?,
         None => Vec::from_iter(default_folder(std::env::current_dir().map_err(Error::config)?, std::env::home_dir())),
     };
-    let stores = connectors.iter().copied().chain([keys.properties()]).flat_map(stores);
-    let own_files =
-        spellings(files.iter().cloned().chain(stores).chain(providers.files_of(worker)).chain(installation(keys)));
+
+    // Not even a provider's `allowed.paths` makes these readable.
+    let mut own_files = files.to_vec();
+    own_files.extend(connectors.iter().copied().flat_map(stores));
+    own_files.extend(stores(keys.properties()));
+    own_files.extend(providers.files_of(worker));
+    own_files.extend(installation(keys));
+    let own_files = spellings(own_files);
+
     let mut protected = spellings(connectors.iter().flat_map(|config| providers.files_of(config)));
-    // A provider's folder that contains an allowed one would otherwise leave connectors nothing.
-    protected.extend(providers.folders().filter(|it| !folders.iter().any(|folder| folder.starts_with(it))).cloned());
+    for provider_folder in providers.folders() {
+        // Protecting a folder that contains an allowed one would leave connectors nothing.
+        if !folders.iter().any(|allowed| allowed.starts_with(provider_folder)) {
+            protected.push(provider_folder.clone());
+        }
+    }
     protected.extend(own_files.clone());
+
     let hosts = match keys.optional("connect.allowed.hosts") {
         Some(_) => Hosts::Only(keys.list("connect.allowed.hosts").into_iter().map(str::to_owned).collect()),
         None => Hosts::NotLinkLocal,
     };
     let has_instance_credentials = keys.boolean("connect.allow.instance.credentials");
     let access = Access { folders: Some(folders), protected, hosts, has_instance_credentials };
+
     providers.restrict(access.clone(), own_files);
     Ok(access)
 }
 
+/// The working directory, unless it is `/` or contains the home directory.
+///
 /// Service managers and containers start a program in `/` or in a home directory, where writing a file runs code.
 fn default_folder(current: PathBuf, home: Option<PathBuf>) -> Option<PathBuf> {
     let home = home.map_or_else(|| "/".into(), |home| home.canonicalize().unwrap_or(home));
@@ -61,8 +75,11 @@ fn stores(config: &Properties) -> Vec<PathBuf> {
         } else if key.ends_with(TOKEN_URL) {
             paths.extend(path_of(value.trim()).map(Path::to_owned));
         } else if key.ends_with("sasl.jaas.config") {
-            let options = jaas_options(value).unwrap_or_default().into_iter();
-            paths.extend(options.filter(|(name, _)| name.ends_with(".location")).map(|(_, it)| it.expose().into()));
+            for (name, option) in jaas_options(value).unwrap_or_default() {
+                if name.ends_with(".location") {
+                    paths.push(option.expose().into());
+                }
+            }
         }
     }
     paths
@@ -70,22 +87,28 @@ fn stores(config: &Properties) -> Vec<PathBuf> {
 
 /// The programs, the state and the tokens of this installation.
 fn installation(keys: &Config) -> Vec<PathBuf> {
-    let programs = std::env::current_exe().into_iter().flat_map(|own| [own.with_file_name("highwater"), own]);
-    let state = standalone::offsets_file(keys).into_iter().flat_map(|file| [standalone::id_file(file), file.into()]);
-    keys.list("plugin.path")
-        .into_iter()
-        .chain(ALWAYS_PROTECTED)
-        .map(PathBuf::from)
-        .chain(programs)
-        .chain(state)
-        .chain(TOKEN_FILE_VARIABLES.iter().filter_map(std::env::var_os).map(PathBuf::from))
-        .collect()
+    let mut paths: Vec<_> = keys.list("plugin.path").into_iter().map(PathBuf::from).collect();
+    paths.extend(ALWAYS_PROTECTED.map(PathBuf::from));
+
+    if let Ok(program) = std::env::current_exe() {
+        paths.extend([program.with_file_name("highwater"), program]);
+    }
+    if let Some(offsets_file) = standalone::offsets_file(keys) {
+        paths.extend([standalone::id_file(offsets_file), offsets_file.into()]);
+    }
+
+    paths.extend(TOKEN_FILE_VARIABLES.iter().filter_map(std::env::var_os).map(PathBuf::from));
+    paths
 }
 
 /// Each path as it is written, since its links may be redirected later, and as it resolves now.
-fn spellings(paths: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
-    let both = |path: PathBuf| [std::path::absolute(&path).ok(), allowed_path(&Access::OPERATOR, path).ok()];
-    paths.flat_map(both).flatten().collect()
+fn spellings(paths: impl IntoIterator<Item = PathBuf>) -> Vec<PathBuf> {
+    let mut spellings = Vec::new();
+    for path in paths {
+        spellings.extend(std::path::absolute(&path).ok());
+        spellings.extend(allowed_path(&Access::OPERATOR, path).ok());
+    }
+    spellings
 }
 
 #[cfg(test)]

@@ -25,26 +25,40 @@ pub(super) fn parse(bytes: &[u8]) -> Option<BTreeMap<String, SourceOffsets>> {
     if bytes.is_empty() {
         return Some(offsets);
     }
-    let mut rest = bytes.strip_prefix(MAP_CLASS)?.get(8..)?.strip_prefix(SIZES)?.get(4..)?;
-    for _ in 0..integer(&mut rest)? {
-        let (key, value) = (json(&mut rest)?, json(&mut rest)?);
-        if !key.is_null() && !value.is_null() {
-            let (connector, partition): (String, Option<Object>) = serde_json::from_value(key).ok()?;
-            let partition = SourcePartition::new(partition.unwrap_or_default());
-            offsets.entry(connector).or_default().insert(partition, serde_json::from_value(value).ok()?);
+
+    let mut rest = bytes.strip_prefix(MAP_CLASS)?;
+    let _load_factor = integer(&mut rest)?;
+    let _threshold = integer(&mut rest)?;
+    rest = rest.strip_prefix(SIZES)?;
+    let _bucket_count = integer(&mut rest)?;
+    let entry_count = integer(&mut rest)?;
+
+    for _ in 0..entry_count {
+        let key = json(&mut rest)?;
+        let value = json(&mut rest)?;
+        if key.is_null() || value.is_null() {
+            continue;
         }
+
+        let (connector, partition): (String, Option<Object>) = serde_json::from_value(key).ok()?;
+        let partition = SourcePartition::new(partition.unwrap_or_default());
+        let offset = serde_json::from_value(value).ok()?;
+        offsets.entry(connector).or_default().insert(partition, offset);
     }
     (rest == END).then_some(offsets)
 }
 
+/// Consumes a `byte[]` that holds JSON, or a null reference.
 fn json(rest: &mut &[u8]) -> Option<Value> {
     if let Some(after) = rest.strip_prefix(NULL) {
         *rest = after;
         return Some(Value::Null);
     }
+
     *rest = rest.strip_prefix(FIRST_ARRAY).or(rest.strip_prefix(LATER_ARRAY))?;
     let len = integer(rest)? as usize;
     let mut value: Value = serde_json::from_slice(rest.split_off(..len)?).ok()?;
+
     // Before Kafka 3.0, workers could write envelopes.
     let is_envelope = value.get("schema").is_some_and(Value::is_null) && value.get("payload").is_some();
     Some(if is_envelope { value["payload"].take() } else { value })

@@ -36,30 +36,30 @@ pub(super) fn id_file(offsets_file: &Path) -> PathBuf {
 pub(super) fn id(keys: &Config) -> Result<String, Problem> {
     let is_legal = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     let default = host_name().replace(|letter| !is_legal(letter), "-");
+
     let id = match (keys.optional(ID_KEY), offsets_file(keys).map(id_file)) {
         (Some(id), _) => id.to_owned(),
         (None, None) => default,
         (None, Some(file)) => recorded(&file, default).map_err(|error| {
-            Problem::new(
-                FILE_KEY,
-                format_args!("cannot use {}: {error}; correct that, or set {ID_KEY}", file.display()),
-            )
+            let why = format!("cannot use {}: {error}; correct that, or set {ID_KEY}", file.display());
+            Problem::new(FILE_KEY, why)
         })?,
     };
+
     if id.is_empty() || id.len() > ID_BYTES_MAX || !id.chars().all(is_legal) {
-        return Err(Problem::new(
-            ID_KEY,
-            format_args!("must have 1 to {ID_BYTES_MAX} letters, digits, `.`, `_` or `-`"),
-        ));
+        let why = format!("must have 1 to {ID_BYTES_MAX} letters, digits, `.`, `_` or `-`");
+        return Err(Problem::new(ID_KEY, why));
     }
     Ok(id)
 }
 
+/// The id in `file`. If there is none, `default` is written there and returned.
 fn recorded(file: &Path, default: String) -> Result<String, text_file::TextError> {
     let found = if file.try_exists()? { text_file::read(file, 2 * ID_BYTES_MAX as u64)? } else { String::new() };
     if !found.trim().is_empty() {
         return Ok(found.trim().to_owned());
     }
+
     let mut created = std::fs::File::create(file)?;
     created.write_all(format!("{default}\n").as_bytes())?;
     created.sync_all()?;
@@ -69,17 +69,21 @@ fn recorded(file: &Path, default: String) -> Result<String, text_file::TextError
 /// By connector, the offsets that Java has left.
 pub(super) fn inherited_offsets(keys: &Config) -> Result<BTreeMap<String, SourceOffsets>, Problem> {
     let Some(file) = offsets_file(keys) else { return Ok(BTreeMap::new()) };
-    let read = |metadata: std::fs::Metadata| match metadata.len() {
-        0..=OFFSETS_BYTES_MAX => std::fs::read(file),
-        _ => Err(io::ErrorKind::FileTooLarge.into()),
-    };
     let unusable = |why: &dyn std::fmt::Display| Problem::new(FILE_KEY, format_args!("{}: {why}", file.display()));
-    match file.metadata().and_then(read) {
+
+    match read_bounded(file) {
         Ok(bytes) => java_offsets::parse(&bytes)
             .ok_or_else(|| unusable(&"it is not a complete file of Java's offsets; to start without them, remove it")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
         Err(error) => Err(unusable(&error)),
     }
+}
+
+fn read_bounded(file: &Path) -> io::Result<Vec<u8>> {
+    if file.metadata()?.len() > OFFSETS_BYTES_MAX {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    std::fs::read(file)
 }
 
 #[cfg(test)]
