@@ -1,8 +1,8 @@
 //! JSON text: a tree that keeps what `serde_json::Value` loses, and the codec of plain JSON.
 
-pub(crate) mod calendar;
 mod decode;
 mod encode;
+pub(crate) mod logical_time;
 mod printer;
 pub(crate) mod scalar;
 mod shape;
@@ -11,7 +11,8 @@ mod size;
 mod tests;
 mod tree;
 
-pub use self::calendar::{parse_timestamp, print_timestamp};
+pub use highwater_calendar::iso::{parse_timestamp, print_timestamp};
+
 pub(crate) use self::decode::decode;
 pub(crate) use self::encode::encode;
 pub(crate) use self::printer::{Budget, Printer};

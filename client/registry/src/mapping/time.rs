@@ -1,6 +1,6 @@
 //! Dates, times and timestamps as ISO 8601, which is the serde form of the usual libraries, and as structs.
 
-use highwater_formats::json::{parse_timestamp, print_timestamp};
+use highwater_calendar::iso;
 use highwater_formats::model::{Kind, Type};
 
 pub(super) const SECOND_NS: i128 = 1_000_000_000;
@@ -45,17 +45,17 @@ impl Temporal {
     /// Nanoseconds since the Unix epoch, or since midnight.
     pub fn parse_ns(self, text: &str) -> Option<i128> {
         match self.meaning {
-            Meaning::Date => parse_instant_ns(&format!("{text}T00:00:00Z")),
-            Meaning::TimeOfDay => parse_instant_ns(&format!("1970-01-01T{text}Z")),
-            Meaning::Instant => parse_instant_ns(text),
-            Meaning::LocalTimestamp => parse_instant_ns(&format!("{text}Z")),
+            Meaning::Date => iso::parse_timestamp_ns(&format!("{text}T00:00:00Z")),
+            Meaning::TimeOfDay => iso::parse_timestamp_ns(&format!("1970-01-01T{text}Z")),
+            Meaning::Instant => iso::parse_timestamp_ns(text),
+            Meaning::LocalTimestamp => iso::parse_timestamp_ns(&format!("{text}Z")),
         }
     }
 
     /// `None` for a time that is not within a day.
     pub fn print(self, units: i128) -> Option<String> {
         let ns = units * self.unit_ns;
-        let instant = print_timestamp(ns.div_euclid(MILLISECOND_NS).try_into().ok()?);
+        let instant = iso::print_timestamp(ns.div_euclid(MILLISECOND_NS).try_into().ok()?);
         let (date, time) = instant.strip_suffix('Z')?.split_once('T')?;
         let micros = match self.unit_ns {
             MICROSECOND_NS => format!("{:03}", units.rem_euclid(1000)),
@@ -69,18 +69,4 @@ impl Temporal {
             Meaning::LocalTimestamp => Some(format!("{date}T{time}{micros}")),
         }
     }
-}
-
-/// The calendar knows only milliseconds, so the fraction is read apart.
-fn parse_instant_ns(text: &str) -> Option<i128> {
-    let (whole, rest) = text.split_once('.').unwrap_or((text, "0"));
-    let zone = rest.trim_start_matches(|letter: char| letter.is_ascii_digit());
-    let fraction = &rest[..rest.len() - zone.len()];
-    if fraction.is_empty() {
-        return None;
-    }
-
-    let whole_ms = parse_timestamp(&format!("{whole}{zone}"))?;
-    let fraction_ns: i128 = format!("{fraction:0<9.9}").parse().ok()?;
-    Some(i128::from(whole_ms) * MILLISECOND_NS + fraction_ns)
 }

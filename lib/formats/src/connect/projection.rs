@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 
+use highwater_calendar::{Calendar, DAY_MS, Date};
+
 use super::scrub;
 use crate::DEPTH_MAX;
-use crate::json::calendar;
 use crate::model::{CodecError, Decimal, Field, Kind, Schema, Struct, Type, Value};
 
 type Converted = Result<Value, CodecError>;
@@ -118,7 +119,10 @@ impl Projection {
         };
         let fields = match (value, to.name(), to.fields()) {
             (Value::Struct(_) | Value::Map(_), ..) => to.fields().iter().enumerate().map(field).collect(),
-            (Value::Date(days), DATE_MESSAGE, _) => calendar::civil((*days).into()).map(int32).into_iter().collect(),
+            (Value::Date(days), DATE_MESSAGE, _) => {
+                let Date { year, month, day } = Calendar::Gregorian.date((*days).into());
+                [year, month, day].into_iter().map(int32).collect()
+            }
             (Value::Time(ms), TIME_MESSAGE, _) => {
                 Ok([ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60, ms % 1000 * 1_000_000].map(Value::Int32).into())
             }
@@ -163,12 +167,13 @@ impl Projection {
         let invalid = || CodecError::new(format!("the {} is incomplete or out of range", from.name()));
         match (from.name(), &to.kind, values) {
             (DATE_MESSAGE, Kind::Date, &[Value::Int32(year), Value::Int32(month), Value::Int32(day)]) => {
-                let days = calendar::days([year, month, day].map(i64::from));
+                let date = Date { year: year.into(), month: month.into(), day: day.into() };
+                let days = Calendar::Gregorian.days(date);
                 days.and_then(|days| days.try_into().ok()).map(Value::Date).ok_or_else(invalid)
             }
             (TIME_MESSAGE, Kind::Time, &[Value::Int32(h), Value::Int32(m), Value::Int32(s), Value::Int32(nanos)]) => {
                 let ms = ((i64::from(h) * 60 + i64::from(m)) * 60 + i64::from(s)) * 1000 + i64::from(nanos / 1_000_000);
-                (0..=calendar::DAY_MS).contains(&ms).then_some(Value::Time(ms as i32)).ok_or_else(invalid)
+                (0..=DAY_MS).contains(&ms).then_some(Value::Time(ms as i32)).ok_or_else(invalid)
             }
             (name, _, [only]) if is_wrapper(name) => self.convert(&from.fields()[0].ty, to, only, depth),
             _ => Err(CodecError::new("a struct does not fit the schema")),

@@ -9,7 +9,7 @@ use serde::de::{self, Deserialize, DeserializeSeed, IgnoredAny, MapAccess, SeqAc
 use serde_json::value::RawValue;
 
 use super::shape::Shape;
-use super::{Dialect, Json, calendar, excerpt, scalar, utf8};
+use super::{Dialect, Json, excerpt, logical_time, scalar, utf8};
 use crate::DEPTH_MAX;
 use crate::model::{CodecError, Decimal, Field, Kind, Schema, Struct, Type, Value};
 
@@ -86,7 +86,7 @@ impl Decoder<'_> {
         match (logical_time(ty), self.dialect) {
             (Some(name), _) => {
                 let unexpected = || CodecError::new(format!("expected a {name}, found `{}`", excerpt(text)));
-                calendar::parse_logical(name, text).map(Value::Int64).ok_or_else(unexpected)
+                logical_time::parse(name, text).map(Value::Int64).ok_or_else(unexpected)
             }
             (None, Dialect::Plain) => scalar::parse_string(&ty.kind, text),
             (None, Dialect::Connect) => scalar::parse(&ty.kind, text),

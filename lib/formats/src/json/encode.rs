@@ -1,6 +1,7 @@
 //! Values to JSON text.
 
-use super::calendar::DAY_MS;
+use highwater_calendar::DAY_MS;
+
 use super::scalar::{self, Times};
 use super::shape::Shape;
 use super::{Dialect, NEVER_NULL, excerpt};

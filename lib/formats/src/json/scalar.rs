@@ -4,8 +4,9 @@ use std::borrow::Cow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use highwater_calendar::{DAY_MS, iso};
 
-use super::{calendar, excerpt};
+use super::excerpt;
 use crate::model::{CodecError, Decimal, Kind, Value};
 
 /// How dates, times and timestamps are written. Both forms are read.
@@ -59,12 +60,12 @@ pub fn parse(kind: &Kind, text: &str) -> Result<Value, CodecError> {
         Kind::String | Kind::Any => Some(Value::String(text.to_owned())),
         Kind::Bytes => STANDARD.decode(text).ok().map(|bytes| Value::Bytes(bytes.into())),
         Kind::Decimal { precision, scale } => Some(Value::Decimal(text.parse::<Decimal>()?.fit(*precision, *scale)?)),
-        Kind::Date => calendar::parse_date(text).or_else(|| integer(text)).and_then(narrow).map(Value::Date),
+        Kind::Date => iso::parse_date(text).or_else(|| integer(text)).and_then(narrow).map(Value::Date),
         Kind::Time => {
-            let ms = calendar::parse_time(text).or_else(|| integer(text));
-            ms.filter(|ms| (0..calendar::DAY_MS).contains(ms)).and_then(narrow).map(Value::Time)
+            let ms = iso::parse_time(text).or_else(|| integer(text));
+            ms.filter(|ms| (0..DAY_MS).contains(ms)).and_then(narrow).map(Value::Time)
         }
-        Kind::Timestamp => calendar::parse_timestamp(text).or_else(|| integer(text)).map(Value::Timestamp),
+        Kind::Timestamp => iso::parse_timestamp(text).or_else(|| integer(text)).map(Value::Timestamp),
         Kind::Enum(symbols) => {
             let unnamed = || integer(text).filter(|_| symbols.is_open()).map(Value::Int32);
             symbols.position(text).map(Value::Enum).or_else(unnamed)
@@ -84,6 +85,7 @@ pub(crate) fn parse_string(kind: &Kind, text: &str) -> Result<Value, CodecError>
         Kind::Timestamp => &[4, 6, 7, 8, 10, 12, 14, 17],
         _ => return parse(kind, text),
     };
+
     let whole = text.split_once('.').map_or(text, |(whole, _)| whole);
     if iso_lengths.contains(&whole.len()) && whole.bytes().all(|byte| byte.is_ascii_digit()) {
         let advice = "write ISO 8601 with its separators, or a number without quotes";
@@ -118,14 +120,15 @@ pub(crate) struct Printed<'a> {
 pub(crate) fn print<'a>(kind: &'a Kind, value: &'a Value, times: Times) -> Result<Printed<'a>, CodecError> {
     let bare = |text: &dyn ToString| Printed { text: text.to_string().into(), is_string: false };
     let string = |text: Cow<'a, str>| Printed { text, is_string: true };
-    let time = |number: i64, iso: fn(i64) -> String| match times {
-        Times::Iso8601 => string(iso(number).into()),
+    let time = |number: i64, print_iso: fn(i64) -> String| match times {
+        Times::Iso8601 => string(print_iso(number).into()),
         Times::Numbers => bare(&number),
     };
     let float = |number: f64, shortest: String| match number.is_finite() {
         true => bare(&shortest),
         false => string(shortest.replace("inf", "Infinity").into()),
     };
+
     Ok(match (kind, value) {
         (Kind::Boolean | Kind::Any, Value::Boolean(value)) => bare(value),
         (Kind::Int8 | Kind::Any, Value::Int8(number)) => bare(number),
@@ -138,12 +141,12 @@ pub(crate) fn print<'a>(kind: &'a Kind, value: &'a Value, times: Times) -> Resul
         (Kind::Bytes | Kind::Any, Value::Bytes(bytes)) => string(STANDARD.encode(bytes).into()),
         (Kind::Decimal { precision, scale }, Value::Decimal(number)) => bare(&number.fit(*precision, *scale)?),
         (Kind::Any, Value::Decimal(number)) => bare(number),
-        (Kind::Date | Kind::Any, Value::Date(days)) => time(i64::from(*days), calendar::print_date),
-        (Kind::Time | Kind::Any, Value::Time(ms)) if (0..calendar::DAY_MS).contains(&i64::from(*ms)) => {
-            time(i64::from(*ms), calendar::print_time)
+        (Kind::Date | Kind::Any, Value::Date(days)) => time(i64::from(*days), iso::print_date),
+        (Kind::Time | Kind::Any, Value::Time(ms)) if (0..DAY_MS).contains(&i64::from(*ms)) => {
+            time(i64::from(*ms), iso::print_time)
         }
         (Kind::Time, Value::Time(ms)) => return Err(CodecError::new(format!("{ms} ms is not a time of day"))),
-        (Kind::Timestamp | Kind::Any, Value::Timestamp(ms)) => time(*ms, calendar::print_timestamp),
+        (Kind::Timestamp | Kind::Any, Value::Timestamp(ms)) => time(*ms, iso::print_timestamp),
         (Kind::Enum(symbols), Value::Enum(position)) if *position < symbols.symbols().len() => {
             string(symbols.symbols()[*position].as_str().into())
         }

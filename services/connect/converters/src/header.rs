@@ -7,11 +7,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_calendar::DAY_MS;
+use highwater_calendar::java::{print_date, print_time, print_timestamp};
 use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{Data, Description, HeaderConverter, Result, Setup};
 
 use crate::Local;
-use crate::java::calendar::{Civil, DAY_MS};
 use crate::java::{Typed, join};
 
 /// How many inferred schemas are kept, so that headers of one type share an `Arc`.
@@ -107,10 +108,9 @@ fn write_quoted(text: &[u8], out: &mut Vec<u8>) {
 
 /// Java chooses the form by the instant, not by its type.
 fn instant(ms: i64) -> String {
-    let civil = Civil::at(ms);
     match ms {
-        ..DAY_MS => civil.time(),
-        _ if ms % DAY_MS == 0 => civil.date(),
-        _ => format!("{}T{}", civil.date(), civil.time()),
+        ..DAY_MS => print_time(ms),
+        _ if ms % DAY_MS == 0 => print_date(ms),
+        _ => print_timestamp(ms),
     }
 }

@@ -1,12 +1,13 @@
 //! The text that Java's `toString` gives a value.
 
-pub(crate) mod calendar;
 pub(crate) mod number;
 
 use std::borrow::Cow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use highwater_calendar::DAY_MS;
+use highwater_calendar::java::date_to_string;
 use highwater_connect_api::Data;
 use highwater_connect_api::model::{Field, Kind, Schema, Value};
 
@@ -39,7 +40,7 @@ fn write(typed: Typed<'_>, out: &mut Vec<u8>) {
             });
         }
         _ => match typed.instant_ms() {
-            Some(ms) => out.extend_from_slice(calendar::Civil::at(ms).as_date_to_string().as_bytes()),
+            Some(ms) => out.extend_from_slice(date_to_string(ms).as_bytes()),
             None => typed.write_scalar(out),
         },
     }
@@ -115,7 +116,7 @@ impl<'a> Typed<'a> {
     /// The `java.util.Date` of a date, a time or a timestamp.
     pub(crate) fn instant_ms(self) -> Option<i64> {
         match *self.value {
-            Value::Date(days) => Some(i64::from(days) * calendar::DAY_MS),
+            Value::Date(days) => Some(i64::from(days) * DAY_MS),
             Value::Time(ms) => Some(ms.into()),
             Value::Timestamp(ms) => Some(ms),
             _ => None,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use highwater_calendar::{DAY_MS, java};
 use highwater_connect_api::model::{Decimal, Field, Kind, Schema, Type, Value};
 use highwater_connect_api::{
     Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform,
@@ -11,7 +12,6 @@ use highwater_connect_api::{
 use highwater_connect_converters::json::java_string;
 
 use crate::cache::SchemaCache;
-use crate::date_format::{DAY_MS, DateFormat, Dialect};
 use crate::fields::{Fields, Layout, Nulls, REPLACE_NULL, declared, in_field, part, struct_schema, take};
 
 pub(crate) const CAST: Plugin<dyn Transform> = Plugin {
@@ -252,12 +252,11 @@ fn parse_float<T: FromStr>(text: &str) -> Option<T> {
 }
 
 fn text(value: Value) -> Option<String> {
-    let format = |pattern, epoch_ms| DateFormat::new(pattern, Dialect::Java).expect("a valid pattern").format(epoch_ms);
     Some(match value {
-        Value::Time(time_ms) => format("HH:mm:ss.SSS'Z'", time_ms.into()),
-        Value::Date(days) => format("yyyy-MM-dd", i64::from(days) * DAY_MS),
-        Value::Timestamp(epoch_ms) if epoch_ms % DAY_MS == 0 => format("yyyy-MM-dd", epoch_ms),
-        Value::Timestamp(epoch_ms) => format("yyyy-MM-dd'T'HH:mm:ss.SSS'Z'", epoch_ms),
+        Value::Time(time_ms) => java::print_time(time_ms.into()),
+        Value::Date(days) => java::print_date(i64::from(days) * DAY_MS),
+        Value::Timestamp(epoch_ms) if epoch_ms % DAY_MS == 0 => java::print_date(epoch_ms),
+        Value::Timestamp(epoch_ms) => java::print_timestamp(epoch_ms),
         Value::Array(_) | Value::Map(_) | Value::Struct(_) | Value::Enum(_) | Value::Union(..) => return None,
         _ => java_string(&Data::schemaless(value)).into_owned(),
     })

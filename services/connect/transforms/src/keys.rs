@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use highwater_connect_api::{Config, Pattern, Problem, Result};
-
-use crate::date_format::{DateFormat, Dialect};
+use highwater_calendar_zoned::{DateFormat, Dialect};
+use highwater_connect_api::{Config, Error, Pattern, Problem, Result};
 
 /// The items of a list key.
 pub(crate) fn names(config: &Config, key: &str) -> Vec<String> {
@@ -24,7 +23,7 @@ pub(crate) fn pattern(config: &Config, key: &str) -> Result<Pattern> {
 
 /// The date pattern in a key that is set.
 pub(crate) fn date_format(config: &Config, key: &str) -> Result<DateFormat> {
-    DateFormat::new(config.string(key), Dialect::Java).map_err(|error| error.about(key))
+    DateFormat::new(config.string(key), Dialect::Java).map_err(|error| Error::config(error).about(key))
 }
 
 /// The text in a key that must be set but may be empty.

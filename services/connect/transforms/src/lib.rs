@@ -27,7 +27,6 @@ macro_rules! with_hints {
 
 mod cache;
 mod cast;
-pub mod date_format;
 mod debezium;
 mod extract_field;
 mod fields;

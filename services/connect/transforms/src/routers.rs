@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use highwater_calendar_zoned::DateFormat;
 use highwater_connect_api::{
     Config, Description, Error, Key, KeyType, Pattern, Plugin, Record, Result, Setup, Transform,
 };
 
 use crate::cache::ENTRIES_MAX;
-use crate::date_format::DateFormat;
 use crate::keys::{date_format, pattern, possibly_empty};
 
 /// The longest name of a topic. A longer text, which an outbox table can hold, is not cached.

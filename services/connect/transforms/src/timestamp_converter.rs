@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use highwater_calendar::DAY_MS;
+use highwater_calendar_zoned::DateFormat;
 use highwater_connect_api::model::{Kind, Schema, Type, Value};
 use highwater_connect_api::{
     Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform,
 };
 
 use crate::cache::SchemaCache;
-use crate::date_format::{DAY_MS, DateFormat};
 use crate::fields::{Entries, Layout, Nulls, REPLACE_NULL, declared, in_field, needs_fields, part, struct_schema};
 use crate::keys::date_format;
 
@@ -136,7 +137,7 @@ impl Conversion {
             matches!(kind, Kind::Any | Kind::String | Kind::Int64 | Kind::Date | Kind::Time | Kind::Timestamp);
         let epoch_ms = match &*value {
             Value::Null if is_time => return Ok(()),
-            Value::String(text) => self.format()?.parse(text)?,
+            Value::String(text) => self.format()?.parse(text).map_err(Error::data)?,
             Value::Int64(number) => rescale(*number, self.unit_ns, MILLISECOND_NS),
             Value::Date(days) => i64::from(*days) * DAY_MS,
             Value::Time(time_ms) => i64::from(*time_ms),

@@ -286,7 +286,7 @@ fn split_off_time(key: &mut &[u8]) -> Result<i64> {
 fn time_of(value: &Value, pattern: Option<&TimePattern>) -> Result<i64> {
     let invalid = |why: &str| RecordError::new(None, SerdeError::new(why));
     let time = match (value, pattern) {
-        (Value::String(text), Some(pattern)) => Some(pattern.parse(text).map_err(|error| invalid(&error.message))?),
+        (Value::String(text), Some(pattern)) => Some(pattern.parse(text).map_err(|error| invalid(&error.to_string()))?),
         (other, _) => value::integer(other),
     };
     time.filter(|time| *time >= 0).ok_or_else(|| invalid("its TIMESTAMP column is NULL or negative"))

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use highwater_formats::SchemaType;
 use highwater_sql_expr::TimePattern;
 use highwater_sql_syntax::ast::{Role, SourceKind};
-use highwater_sql_syntax::{Result, Type, did_you_mean, fail};
+use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::with::With;
@@ -233,7 +233,10 @@ impl Source {
         };
 
         match (layout[at].1, pattern) {
-            (Type::String, Some(pattern)) => Ok(Some((at, Some(TimePattern::new(pattern, None)?)))),
+            (Type::String, Some(pattern)) => {
+                let pattern = TimePattern::new(pattern, None).map_err(Error::new)?;
+                Ok(Some((at, Some(pattern))))
+            }
             (Type::BigInt | Type::Timestamp, None) => Ok(Some((at, None))),
             _ => fail!("the TIMESTAMP column must be a BIGINT, a TIMESTAMP, or a STRING with a TIMESTAMP_FORMAT"),
         }

@@ -159,7 +159,10 @@ fn compile_call(function: &'static Function, expr: &Expr, context: &Context) -> 
         Body::Strict(evaluate) | Body::Lenient(evaluate) => Box::new(evaluate),
         Body::Regex(inputs, prepare, evaluate) => prepared(expr, &about, inputs, prepare, evaluate)?,
         Body::Timed(evaluate) => {
-            let prepare = |args: &Args<'_>| TimePattern::new(args.text(1), args.has(2).then(|| args.text(2)));
+            let prepare = |args: &Args<'_>| {
+                let zone = args.has(2).then(|| args.text(2));
+                TimePattern::new(args.text(1), zone).map_err(Error::new)
+            };
             prepared(expr, &about, &[1, 2], prepare, evaluate)?
         }
     };

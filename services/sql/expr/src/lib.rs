@@ -21,6 +21,7 @@ mod signature;
 mod time;
 pub mod value;
 
+pub use highwater_calendar_zoned::TimePattern;
 pub use highwater_formats::model::Value;
 
 pub use self::aggregates::{AGGREGATES, Aggregate, Growth};
@@ -29,4 +30,3 @@ pub use self::compile::{Compiled, Context, Environment};
 pub use self::expr::{Expr, Op};
 pub use self::functions::{FUNCTIONS, Function};
 pub use self::signature::BindLambda;
-pub use self::time::TimePattern;

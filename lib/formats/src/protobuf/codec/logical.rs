@@ -1,8 +1,8 @@
 //! Messages that stand for one value: timestamps, decimals and wrappers.
 
+use highwater_calendar::iso;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-use crate::json::calendar;
 use crate::model::{self, CodecError, Decimal, Value};
 use crate::protobuf::edition::Features;
 use crate::protobuf::to_connect::params;
@@ -33,6 +33,7 @@ impl Logical {
             "google.protobuf.BytesValue" => (Self::Wrapper, &[Kind::Bytes]),
             _ => return None,
         };
+
         let declared =
             message.descriptor_proto().field.iter().filter_map(|field| message.get_field(field.number() as u32));
         let plain = declared.map(|field| (!field.has_presence() && !field.is_list()).then(|| field.kind()));
@@ -51,7 +52,7 @@ impl Logical {
                 if self == Self::Timestamp {
                     return Ok(Value::Timestamp(millis));
                 }
-                Ok(Value::String(calendar::with_nanos(calendar::print_timestamp(millis), (nanos % 1_000_000).into())))
+                Ok(Value::String(iso::with_nanos(iso::print_timestamp(millis), (nanos % 1_000_000).into())))
             }
             (Self::Timestamp | Self::TimestampText, _) => {
                 Err(CodecError::new("the nanoseconds of the timestamp are out of range"))
@@ -70,8 +71,8 @@ impl Logical {
             (Self::Timestamp, Value::Timestamp(millis)) => Ok(timestamp_fields(*millis, 0)),
             (Self::TimestampText, Value::String(text)) => {
                 let mismatch = || CodecError::mismatch("timestamp", value);
-                let (whole, nanos) = calendar::split_nanos(text).ok_or_else(mismatch)?;
-                Ok(timestamp_fields(calendar::parse_timestamp(&whole).ok_or_else(mismatch)?, nanos))
+                let (whole, nanos) = iso::split_nanos(text).ok_or_else(mismatch)?;
+                Ok(timestamp_fields(iso::parse_timestamp(&whole).ok_or_else(mismatch)?, nanos))
             }
             (Self::Decimal, Value::Decimal(decimal)) => {
                 let unscaled = Value::Bytes(decimal.to_be_bytes().into());

@@ -2,18 +2,18 @@
 
 use std::fmt::Write;
 
+use highwater_calendar::DAY_MS;
+use highwater_calendar::iso::{parse_timestamp, print_date, print_timestamp};
+use highwater_calendar_zoned::{DateFormat, Dialect, wall_clock_ms};
 use highwater_connect_api::model::{Kind, Type, Value};
 use highwater_connect_api::{Config, Data, Error, Origin, Problem, Record, Result};
 use highwater_connect_converters::json::java_string;
-use highwater_connect_transforms::date_format::{DateFormat, Dialect, time_zone};
-use highwater_formats::json::{parse_timestamp, print_timestamp};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::keys::{class, nonempty};
 use crate::names;
 
-const DAY_MS: i64 = 86_400_000;
 const DAILY: &str = "'year'=YYYY/'month'=MM/'day'=dd";
 
 /// `partitioner.class`.
@@ -47,6 +47,7 @@ impl Partitioner {
             ),
             _ => return Err(Problem::new("partitioner.class", "is not one of the five partitioners that there are")),
         };
+
         let format = DateFormat::new(&pattern, Dialect::Joda).map_err(|error| Problem::new("path.format", error))?;
         let zone = zone(config)?;
         names::check(&format.format(0))
@@ -106,18 +107,24 @@ impl Extractor {
     }
 }
 
+/// The zone in the key `timezone`, which must be a name and not an offset.
 pub(crate) fn zone(config: &Config) -> std::result::Result<TimeZone, Problem> {
-    time_zone(nonempty(config, "timezone").unwrap_or("UTC")).map_err(|error| Problem::new("timezone", error))
+    let name = nonempty(config, "timezone").unwrap_or("UTC");
+    TimeZone::get(name).map_err(|_| {
+        let message = format!("there is no time zone '{name}'. Use an IANA name, such as UTC or Europe/Berlin.");
+        Problem::new("timezone", message)
+    })
 }
 
 /// The last instant at which the zone's clock showed a multiple of `duration_ms`.
 fn round_down(time_ms: i64, duration_ms: i64, zone: &TimeZone) -> i64 {
     let rounded = || {
-        let local_ms = local_ms(time_ms, zone);
+        let local_ms = wall_clock_ms(time_ms, zone);
         let excess_ms = local_ms.rem_euclid(duration_ms);
-        if local_ms - excess_ms == self::local_ms(time_ms.checked_sub(excess_ms)?, zone) {
+        if local_ms - excess_ms == wall_clock_ms(time_ms.checked_sub(excess_ms)?, zone) {
             return Some(time_ms - excess_ms);
         }
+
         // The clock was changed in between.
         let civil = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(local_ms - excess_ms).ok()?);
         Some(zone.to_timestamp(civil).ok()?.as_millisecond())
@@ -125,19 +132,13 @@ fn round_down(time_ms: i64, duration_ms: i64, zone: &TimeZone) -> i64 {
     Timestamp::from_millisecond(time_ms).ok().and_then(|_| rounded()).unwrap_or(time_ms)
 }
 
-/// What the zone's clock shows, as milliseconds since it showed 1970-01-01.
-pub(crate) fn local_ms(time_ms: i64, zone: &TimeZone) -> i64 {
-    let offset_s = Timestamp::from_millisecond(time_ms).map_or(0, |instant| zone.to_offset(instant).seconds());
-    time_ms + i64::from(offset_s) * 1000
-}
-
 fn instant_ms(value: &Value, type_name: &str) -> Option<i64> {
     match (value, type_name) {
-        (Value::Int64(it), "io.debezium.time.MicroTimestamp" | "timestamp-micros" | "local-timestamp-micros") => {
-            Some(it.div_euclid(1000))
+        (Value::Int64(micros), "io.debezium.time.MicroTimestamp" | "timestamp-micros" | "local-timestamp-micros") => {
+            Some(micros.div_euclid(1000))
         }
-        (Value::Int64(it), "io.debezium.time.NanoTimestamp" | "timestamp-nanos" | "local-timestamp-nanos") => {
-            Some(it.div_euclid(1_000_000))
+        (Value::Int64(nanos), "io.debezium.time.NanoTimestamp" | "timestamp-nanos" | "local-timestamp-nanos") => {
+            Some(nanos.div_euclid(1_000_000))
         }
         (Value::Date(days), _) | (Value::Int32(days), "io.debezium.time.Date") => Some(i64::from(*days) * DAY_MS),
         (Value::Int64(ms) | Value::Timestamp(ms), _) => Some(*ms),
@@ -153,7 +154,7 @@ fn field_text(data: &Data, name: &str) -> Result<String> {
         (Value::String(text), _) => text.clone(),
         (Value::Enum(index), Some(Kind::Enum(symbols))) => symbols.symbols().get(*index).cloned().unwrap_or_default(),
         (Value::Timestamp(ms), _) => print_timestamp(*ms),
-        (Value::Date(days), _) => print_timestamp(i64::from(*days) * DAY_MS).split('T').take(1).collect(),
+        (Value::Date(days), _) => print_date((*days).into()),
         (Value::Time(ms), _) => ms.to_string(),
         (Value::Array(_) | Value::Map(_) | Value::Struct(_) | Value::Union(..) | Value::Enum(_), _) => {
             return Err(Error::data(format_args!("the field {name} has parts, and cannot name a folder"))
@@ -182,6 +183,7 @@ fn find<'a>(data: &'a Data, path: &str) -> Option<(&'a Value, Option<&'a Type>)>
         }
         _ => None,
     };
+
     let root = (&data.value, data.schema.as_ref().map(|schema| schema.root()));
     step(root, path).or_else(|| path.split('.').try_fold(root, step))
 }

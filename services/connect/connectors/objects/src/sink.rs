@@ -16,6 +16,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use highwater_calendar_zoned::wall_clock_ms;
 use highwater_connect_api::{
     Config, Error, ErrorKind, Flush, Origin, Pending, Problem, Record, Rejections, Result, Sink, SinkBatch,
     SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
@@ -27,7 +28,7 @@ use crate::budget::Share;
 use crate::commit::{Ledger, Resumption, concurrently};
 use crate::format::Format;
 use crate::names;
-use crate::partitioner::{Extractor, Partitioner, local_ms, zone};
+use crate::partitioner::{Extractor, Partitioner, zone};
 use crate::row::Rows;
 
 /// The most open objects of a partition. A commit has fewer than twice as many.
@@ -123,7 +124,7 @@ impl Settings {
 
     /// Whether the clock ends the open objects of a partition.
     fn is_due(&self, partition: &Partition, now_ms: i64) -> bool {
-        let period = |time_ms| Some(local_ms(time_ms, &self.zone).div_euclid(self.schedule_interval_ms?));
+        let period = |time_ms| Some(wall_clock_ms(time_ms, &self.zone).div_euclid(self.schedule_interval_ms?));
         let wallclock_ms = matches!(self.extractor, Extractor::Wallclock).then_some(now_ms);
         partition.opened_ms.is_some_and(|opened_ms| period(opened_ms) != period(now_ms))
             || self.is_rotated(partition.first_time_ms, wallclock_ms)

@@ -5,7 +5,6 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-pub mod calendar;
 mod database;
 mod dialect;
 mod keys;

@@ -1,8 +1,8 @@
 //! Numbers and instants in a header's text.
 
+use highwater_calendar::java::read_number;
+use highwater_calendar::{Calendar, DAY_MS, Date};
 use highwater_connect_api::model::{Decimal, Kind, Value};
-
-use crate::java::calendar::{self, DAY_MS};
 
 pub(super) type Inferred = (Kind, Value);
 
@@ -38,12 +38,14 @@ pub(super) fn instant(text: &str) -> Option<Inferred> {
     match text.encode_utf16().count() {
         10 => {
             let [year, month, day] = fields(&text, ["-", "-", ""])?;
-            Some((Kind::Date, Value::Date(calendar::days(year, month, day).try_into().ok()?)))
+            let days = Calendar::Hybrid.lenient_days(Date { year, month, day });
+            Some((Kind::Date, Value::Date(days.try_into().ok()?)))
         }
         13 => Some((Kind::Time, Value::Time(time(fields(&text, [":", ":", ".", "Z"])?).try_into().ok()?))),
         24 => {
             let [year, month, day, rest @ ..] = fields(&text, ["-", "-", "T", ":", ":", ".", "Z"])?;
-            let ms = calendar::days(year, month, day).checked_mul(DAY_MS)?.checked_add(time(rest))?;
+            let days = Calendar::Hybrid.lenient_days(Date { year, month, day });
+            let ms = days.checked_mul(DAY_MS)?.checked_add(time(rest))?;
             Some((Kind::Timestamp, Value::Timestamp(ms)))
         }
         _ => None,
@@ -54,9 +56,8 @@ pub(super) fn instant(text: &str) -> Option<Inferred> {
 fn fields<const N: usize>(mut text: &str, separators: [&str; N]) -> Option<[i64; N]> {
     let mut numbers = [0; N];
     for (number, separator) in numbers.iter_mut().zip(separators) {
-        text = text.trim_start_matches([' ', '\t']);
-        let rest = text.strip_prefix('-').unwrap_or(text).trim_start_matches(|it: char| it.is_ascii_digit());
-        *number = text[..text.len() - rest.len()].parse::<i32>().ok()?.into();
+        let (value, rest) = read_number(text.trim_start_matches([' ', '\t']))?;
+        *number = value;
         text = rest.strip_prefix(separator)?;
     }
     Some(numbers)

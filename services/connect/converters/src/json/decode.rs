@@ -7,12 +7,12 @@ use std::collections::HashMap;
 
 use base64::Engine;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
+use highwater_calendar::DAY_MS;
 use highwater_connect_api::model::{CodecError, Decimal, Kind, Struct, Type, Value};
 use highwater_formats::DEPTH_MAX;
 
 use super::Options;
 use super::lexer::{Lexer, Token};
-use crate::java::calendar::DAY_MS;
 
 const BASE64: GeneralPurpose =
     GeneralPurpose::new(&base64::alphabet::STANDARD, GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true));

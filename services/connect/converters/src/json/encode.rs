@@ -2,11 +2,11 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use highwater_calendar::DAY_MS;
 use highwater_connect_api::model::{CodecError, Decimal, Field, Kind, Schema, Type, Value};
 use highwater_formats::DEPTH_MAX;
 
 use super::{DecimalFormat, Options};
-use crate::java::calendar::DAY_MS;
 use crate::java::number::{write_decimal, write_float, write_integer};
 
 /// The size of a record beyond which no default is written. Defaults nest, so a small value can stand for a huge text.

@@ -1,5 +1,7 @@
 //! Dates and times.
 
+use highwater_calendar::DAY_MS;
+use highwater_calendar_zoned::{time_zone, zoned};
 use highwater_sql_syntax::ast::unit_ms;
 use highwater_sql_syntax::{Error, Result, Type};
 use jiff::tz::TimeZone;
@@ -8,7 +10,7 @@ use super::Body::Timed;
 use super::{Function, function, strict};
 use crate::compile::Args;
 use crate::decimal::overflow;
-use crate::time::{DAY_MS, at, milliseconds, time_zone, zoned};
+use crate::time::{at, milliseconds};
 use crate::{TimePattern, Value};
 
 const SHIFTED_TIMESTAMP: &str = "STRING, BIGINT, TIMESTAMP -> TIMESTAMP";
@@ -20,16 +22,16 @@ pub(super) const TABLE: &[Function] = &[
         "UNIX_TIMESTAMP",
         "TIMESTAMP? -> BIGINT",
         "The milliseconds since the Unix epoch of a timestamp, or of now.",
-        |a| Ok(Value::Int64(given_or_now(a))),
+        |args| Ok(Value::Int64(given_or_now(args))),
     ),
-    strict("UNIX_DATE", "DATE? -> INT", "The days since the Unix epoch of a date, or of today.", |a| {
-        Ok(Value::Int32(given_or_now(a).div_euclid(DAY_MS) as i32))
+    strict("UNIX_DATE", "DATE? -> INT", "The days since the Unix epoch of a date, or of today.", |args| {
+        Ok(Value::Int32(given_or_now(args).div_euclid(DAY_MS) as i32))
     }),
-    strict("NOW", "-> TIMESTAMP", "The server's time.", |a| Ok(Value::Timestamp(given_or_now(a)))),
-    strict("FROM_UNIXTIME", "BIGINT -> TIMESTAMP", "The timestamp of milliseconds.", |a| {
-        Ok(Value::Timestamp(a.long(0)))
+    strict("NOW", "-> TIMESTAMP", "The server's time.", |args| Ok(Value::Timestamp(given_or_now(args)))),
+    strict("FROM_UNIXTIME", "BIGINT -> TIMESTAMP", "The timestamp of milliseconds.", |args| {
+        Ok(Value::Timestamp(args.long(0)))
     }),
-    strict("FROM_DAYS", "INT -> DATE", "The date of days.", |a| at(a.long(0) * DAY_MS, &Type::Date)),
+    strict("FROM_DAYS", "INT -> DATE", "The date of days.", |args| at(args.long(0) * DAY_MS, &Type::Date)),
     function(
         "FORMAT_TIMESTAMP",
         "TIMESTAMP, STRING, STRING? -> STRING",
@@ -44,12 +46,7 @@ pub(super) const TABLE: &[Function] = &[
         "`FORMAT_TIMESTAMP` for milliseconds.",
         Timed(format),
     ),
-    function(
-        "DATETOSTRING",
-        "INT, STRING -> STRING",
-        "`FORMAT_DATE` for days.",
-        Timed(|a, it| it.format(a.long(0) * DAY_MS).map(Value::String)),
-    ),
+    function("DATETOSTRING", "INT, STRING -> STRING", "`FORMAT_DATE` for days.", Timed(format_days)),
     function(
         "PARSE_TIMESTAMP",
         "STRING, STRING, STRING? -> TIMESTAMP",
@@ -64,26 +61,24 @@ pub(super) const TABLE: &[Function] = &[
         "`PARSE_TIMESTAMP` for milliseconds.",
         Timed(parse),
     ),
-    function(
-        "STRINGTODATE",
-        "STRING, STRING -> INT",
-        "`PARSE_DATE` for days.",
-        Timed(|a, it| Ok(Value::Int32(it.parse(a.text(0))?.div_euclid(DAY_MS) as i32))),
-    ),
+    function("STRINGTODATE", "STRING, STRING -> INT", "`PARSE_DATE` for days.", Timed(parse_days)),
     strict(
         "CONVERT_TZ",
         "TIMESTAMP, STRING, STRING -> TIMESTAMP",
         "A local time of one zone as that of another.",
         convert,
     ),
-    strict("TIMESTAMPADD", SHIFTED_TIMESTAMP, "Adds `MILLISECONDS`, `SECONDS`, `MINUTES`, `HOURS` or `DAYS`.", |a| {
-        shift(a, 1)
-    }),
-    strict("TIMESTAMPSUB", SHIFTED_TIMESTAMP, "Subtracts them.", |a| shift(a, -1)),
-    strict("DATEADD", SHIFTED_DATE, "Adds to a date.", |a| shift(a, 1)),
-    strict("DATESUB", SHIFTED_DATE, "Subtracts from a date.", |a| shift(a, -1)),
-    strict("TIMEADD", SHIFTED_TIME, "Adds to a time, around midnight.", |a| shift(a, 1)),
-    strict("TIMESUB", SHIFTED_TIME, "Subtracts from a time.", |a| shift(a, -1)),
+    strict(
+        "TIMESTAMPADD",
+        SHIFTED_TIMESTAMP,
+        "Adds `MILLISECONDS`, `SECONDS`, `MINUTES`, `HOURS` or `DAYS`.",
+        |args| shift(args, 1),
+    ),
+    strict("TIMESTAMPSUB", SHIFTED_TIMESTAMP, "Subtracts them.", |args| shift(args, -1)),
+    strict("DATEADD", SHIFTED_DATE, "Adds to a date.", |args| shift(args, 1)),
+    strict("DATESUB", SHIFTED_DATE, "Subtracts from a date.", |args| shift(args, -1)),
+    strict("TIMEADD", SHIFTED_TIME, "Adds to a time, around midnight.", |args| shift(args, 1)),
+    strict("TIMESUB", SHIFTED_TIME, "Subtracts from a time.", |args| shift(args, -1)),
 ];
 
 fn given_or_now(args: &Args<'_>) -> i64 {
@@ -91,19 +86,31 @@ fn given_or_now(args: &Args<'_>) -> i64 {
 }
 
 fn format(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
-    pattern.format(given_or_now(args)).map(Value::String)
+    pattern.format(given_or_now(args)).map(Value::String).map_err(Error::new)
+}
+
+fn format_days(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
+    pattern.format(args.long(0) * DAY_MS).map(Value::String).map_err(Error::new)
 }
 
 fn parse(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
-    at(pattern.parse(args.text(0))?, &args.about.ty)
+    let ms = pattern.parse(args.text(0)).map_err(Error::new)?;
+    at(ms, &args.about.ty)
+}
+
+fn parse_days(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
+    let ms = pattern.parse(args.text(0)).map_err(Error::new)?;
+    Ok(Value::Int32(ms.div_euclid(DAY_MS) as i32))
 }
 
 fn convert(args: &Args<'_>) -> Result<Value> {
-    let local = zoned(args.long(0), TimeZone::UTC)?.datetime();
-    let instant = time_zone(args.text(1))?.to_timestamp(local).map_err(Error::new)?;
-    Ok(Value::Timestamp(
-        instant.as_millisecond() + i64::from(time_zone(args.text(2))?.to_offset(instant).seconds()) * 1000,
-    ))
+    let local = zoned(args.long(0), TimeZone::UTC).map_err(Error::new)?.datetime();
+    let from = time_zone(args.text(1)).map_err(Error::new)?;
+    let instant = from.to_timestamp(local).map_err(Error::new)?;
+
+    let to = time_zone(args.text(2)).map_err(Error::new)?;
+    let offset_ms = i64::from(to.to_offset(instant).seconds()) * 1000;
+    Ok(Value::Timestamp(instant.as_millisecond() + offset_ms))
 }
 
 fn shift(args: &Args<'_>, sign: i64) -> Result<Value> {

@@ -1,8 +1,8 @@
 //! Dates, times and intervals, from a session in UTC whose `IntervalStyle` is `iso_8601`.
 
+use highwater_calendar::sql::{DAY_US, HOUR_US, SECOND_US, parse_date, parse_time, parse_timestamp, print_time};
 use highwater_connect_api::Config;
 use highwater_connect_api::model::{Kind, Type, Value};
-use highwater_connect_sql::calendar::{DAY, HOUR, SECOND, parse_date, parse_time, parse_timestamp, print_time};
 
 use super::{SqlType, named};
 
@@ -10,7 +10,7 @@ use super::{SqlType, named};
 const INFINITY_MS: i64 = 9_223_372_036_825_200_000;
 const MINUS_INFINITY_MS: i64 = -9_223_372_036_832_400_000;
 /// A twelfth of 365.25 days.
-const MONTH: i64 = 30 * DAY + 21 * HOUR / 2;
+const MONTH_US: i64 = 30 * DAY_US + 21 * HOUR_US / 2;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Temporal {
@@ -45,6 +45,7 @@ impl Temporal {
             _ if digits <= 3 => Unit::Millis,
             _ => Unit::Micros,
         };
+
         Some(match ty.name.as_str() {
             "date" => Self::Date { is_connect: mode == "connect" },
             "time" => Self::Time(unit),
@@ -99,7 +100,7 @@ impl Temporal {
                 let days = finite_or(text, [i32::MIN, i32::MAX], |text| parse_date(text)?.try_into().ok())?;
                 if is_connect { Value::Date(days) } else { Value::Int32(days) }
             }
-            Self::Time(Unit::Connect) => Value::Time((parse_time(text)? % DAY / 1000) as i32),
+            Self::Time(Unit::Connect) => Value::Time((parse_time(text)? % DAY_US / 1000) as i32),
             Self::Time(Unit::Millis) => Value::Int32((parse_time(text)? / 1000) as i32),
             Self::Time(Unit::Micros) => Value::Int64(parse_time(text)?),
             Self::Timestamp(Unit::Connect) => Value::Timestamp(millis(text)?),
@@ -133,7 +134,7 @@ fn millis(text: &str) -> Option<i64> {
 fn zoned_time(text: &str) -> Option<String> {
     let (time, zone) = text.split_at(text.find(['+', '-'])?);
     let offset = parse_time(&format!("{}:00:00", zone.trim_start_matches('+')))?;
-    let utc = print_time((parse_time(time)? - offset).rem_euclid(DAY));
+    let utc = print_time((parse_time(time)? - offset).rem_euclid(DAY_US));
     Some(format!("{}Z", utc.trim_end_matches('0').trim_end_matches('.')))
 }
 
@@ -141,8 +142,10 @@ fn zoned_time(text: &str) -> Option<String> {
 fn zoned_timestamp(text: &str, digits: usize) -> Option<String> {
     let (text, is_bc) = text.strip_suffix(" BC").map_or((text, false), |rest| (rest, true));
     let (year, rest) = text.strip_suffix("+00")?.split_once('-')?;
-    let ((day, time), year) = (rest.split_once(' ')?, i64::from(year.parse::<u32>().ok()?));
+    let year = i64::from(year.parse::<u32>().ok()?);
+    let (day, time) = rest.split_once(' ')?;
     let (time, fraction) = time.split_once('.').unwrap_or((time, ""));
+
     let (sign, year) = match (is_bc, year) {
         (true, 2..) => ("-", year - 1),
         (true, _) => ("", 0),
@@ -158,7 +161,10 @@ fn interval(text: &str) -> Option<[&str; 6]> {
     let mut parts = ["0"; 6];
     for (mut rest, units, first) in [(date, "YMD", 0), (time, "HMS", 3)] {
         for (index, unit) in units.char_indices() {
-            (parts[first + index], rest) = rest.split_once(unit).unwrap_or(("0", rest));
+            if let Some((count, after)) = rest.split_once(unit) {
+                parts[first + index] = count;
+                rest = after;
+            }
         }
     }
     Some(parts)
@@ -168,7 +174,7 @@ fn interval(text: &str) -> Option<[&str; 6]> {
 fn duration(text: &str) -> Option<i64> {
     let [whole @ .., seconds] = interval(text)?;
     let mut micros = (seconds.parse::<f64>().ok()? * 1e6).round() as i64;
-    for (count, unit) in whole.into_iter().zip([12 * MONTH, MONTH, DAY, HOUR, 60 * SECOND]) {
+    for (count, unit) in whole.into_iter().zip([12 * MONTH_US, MONTH_US, DAY_US, HOUR_US, 60 * SECOND_US]) {
         micros = micros.saturating_add(count.parse::<i64>().ok()?.saturating_mul(unit));
     }
     Some(micros)
@@ -187,7 +193,7 @@ mod tests {
 
     #[test]
     fn each_part_of_an_interval_has_its_own_sign() {
-        assert_eq!(duration("P-1M1DT1M-0.25S"), Some(-MONTH + DAY + 60 * SECOND - 250_000));
+        assert_eq!(duration("P-1M1DT1M-0.25S"), Some(-MONTH_US + DAY_US + 60 * SECOND_US - 250_000));
         assert_eq!(duration("P178000000Y"), Some(i64::MAX));
     }
 }

@@ -5,12 +5,13 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use highwater_calendar::sql::{self, DAY_US};
+use highwater_calendar_zoned::wall_clock_us;
 use highwater_connect_api::model::{Decimal, Value};
 use highwater_connect_api::{Error, Result};
 use jiff::tz::TimeZone;
 
 use super::datum::{Datum, Logical, MICRO, MILLI};
-use crate::calendar::{self, DAY};
 use crate::database::Class;
 use crate::dialect::{Dialect, excerpt, hex};
 
@@ -190,7 +191,7 @@ impl Encoder<'_> {
     /// Rewrites ISO 8601 for a column that would reject or drop its offset, or reject its year.
     fn adapt(self, text: &str, class: &Class) -> String {
         if let Class::Timestamp { .. } = class
-            && let Some(instant) = calendar::parse_far_instant(text)
+            && let Some(instant) = sql::parse_far_instant(text)
         {
             return self.instant(instant, class);
         }
@@ -224,16 +225,17 @@ impl Encoder<'_> {
         let micros = |unit: i64| {
             let micros = (i128::from(number) * i128::from(unit)).div_euclid(1000);
             // The margin leaves space for a zone's offset.
-            let fitting = i64::try_from(micros).ok().filter(|micros| micros.unsigned_abs() < (i64::MAX - DAY) as u64);
+            let fitting =
+                i64::try_from(micros).ok().filter(|micros| micros.unsigned_abs() < (i64::MAX - DAY_US) as u64);
             fitting.ok_or_else(|| not_a("time that a database can store", &number.to_string()))
         };
         let infinity = || if number < 0 { "-infinity" } else { "infinity" }.to_owned();
         Ok(match logical {
             Logical::Date if number.unsigned_abs() >= INFINITE_DATE => infinity(),
             Logical::Local(_) | Logical::Instant(_) if number.unsigned_abs() >= INFINITE_TIMESTAMP => infinity(),
-            Logical::Date => calendar::print_date(number),
-            Logical::Time(unit) | Logical::Duration(unit) => calendar::print_time(micros(unit)?),
-            Logical::Local(unit) => calendar::print_timestamp(micros(unit)?),
+            Logical::Date => sql::print_date(number),
+            Logical::Time(unit) | Logical::Duration(unit) => sql::print_time(micros(unit)?),
+            Logical::Local(unit) => sql::print_timestamp(micros(unit)?),
             Logical::Instant(unit) => self.instant(micros(unit)?, class),
             _ => number.to_string(),
         })
@@ -241,7 +243,7 @@ impl Encoder<'_> {
 
     fn instant(self, micros: i64, class: &Class) -> String {
         let is_zoned = matches!(class, Class::Timestamp { is_zoned: true, .. });
-        calendar::print_timestamp(if is_zoned { micros } else { calendar::to_wall_clock(micros, self.zone) })
+        sql::print_timestamp(if is_zoned { micros } else { wall_clock_us(micros, self.zone) })
     }
 }
 

@@ -6,12 +6,13 @@
 //!
 //! A finished poll leaves an offset in Java's format. The other fields exist only while a poll is under way.
 
+use highwater_calendar::sql::{self, HOUR_US, SECOND_US};
+use highwater_calendar_zoned::{instant_us, wall_clock_us};
 use highwater_connect_api::{Error, Object, Result};
 use jiff::tz::TimeZone;
 
 use super::horizon::Bound;
 use super::settings::Settings;
-use crate::calendar::{self, HOUR, SECOND};
 use crate::database::{Class, Column, Row, find_column};
 use crate::dialect::Dialect;
 
@@ -59,7 +60,7 @@ impl Position {
             (None, _) => None,
             (Some(millis), _) if millis.unsigned_abs() > 1 << 52 => return Err(invalid("timestamp")),
             (Some(millis), None) => Some(millis * 1000),
-            (Some(millis), Some(nanos @ 0..1_000_000_000)) => Some(millis.div_euclid(1000) * SECOND + nanos / 1000),
+            (Some(millis), Some(nanos @ 0..1_000_000_000)) => Some(millis.div_euclid(1000) * SECOND_US + nanos / 1000),
             (Some(_), Some(_)) => return Err(invalid("timestamp_nanos")),
         };
         let digest = offset.get("row_digest").and_then(|digest| digest.as_str()?.split_once(':'));
@@ -73,7 +74,7 @@ impl Position {
         let fields = [
             ("incrementing", counter.map(Into::into)),
             ("timestamp", timestamp.map(|micros| micros.div_euclid(1000).into())),
-            ("timestamp_nanos", timestamp.map(|micros| (micros.rem_euclid(SECOND) * 1000).into())),
+            ("timestamp_nanos", timestamp.map(|micros| (micros.rem_euclid(SECOND_US) * 1000).into())),
             ("row_digest", digest.as_ref().map(|(columns, digest)| format!("{columns}:{digest}").into())),
             ("rows_read", self.rows_read.map(Into::into)),
         ];
@@ -137,8 +138,7 @@ impl Order {
         let mut place = Place::default();
         if let Some((_, zone)) = &self.timestamp {
             let text = next();
-            place.timestamp =
-                Some(calendar::to_instant(calendar::parse_timestamp(text).ok_or_else(|| invalid(text))?, zone));
+            place.timestamp = Some(instant_us(sql::parse_timestamp(text).ok_or_else(|| invalid(text))?, zone));
         }
         if self.counter.is_some() {
             let text = next();
@@ -159,8 +159,8 @@ impl Order {
             return self.counter.iter().map(|counter| format!("{counter} <= {limit}")).collect();
         };
         // Before clocks are set back, rows are yet to come for the hour that will repeat.
-        let ahead = calendar::to_wall_clock(bound.timestamp + 2 * HOUR, zone) - 2 * HOUR;
-        let limit = calendar::print_timestamp(calendar::to_wall_clock(bound.timestamp, zone).min(ahead));
+        let ahead = wall_clock_us(bound.timestamp + 2 * HOUR_US, zone) - 2 * HOUR_US;
+        let limit = sql::print_timestamp(wall_clock_us(bound.timestamp, zone).min(ahead));
         let counted = self.counter.iter().map(|counter| format!("{counter} IS NOT NULL"));
         [format!("{timestamp} < '{limit}'")].into_iter().chain(counted).collect()
     }
@@ -173,7 +173,7 @@ impl Order {
         let Some((timestamp, zone)) = &self.timestamp else { return counter };
         // Infinity and MySQL's zero date have no place.
         let Some(instant) = place.timestamp else { return Some(format!("{timestamp} >= '0001-01-01'")) };
-        let time = calendar::print_timestamp(calendar::to_wall_clock(instant, zone));
+        let time = sql::print_timestamp(wall_clock_us(instant, zone));
         let digest = self.digest.as_ref().zip(place.digest.as_ref()).filter(|(own, stored)| own.0 == stored.0);
         let digest = digest.map(|(own, stored)| format!("{} {operator} {}", own.1, self.dialect.text(&stored.1)));
         Some(match counter.or(digest) {
@@ -280,7 +280,7 @@ mod tests {
         let id = Column { is_primary: true, ..Column::new("id", Class::Integer(32)) };
         let columns = [id, at].map(|column| Column { is_nullable: false, ..column });
         let order = Order::new(&Settings::new(&config, &Access::OPERATOR).unwrap(), &[], &columns).unwrap();
-        let bound = Bound { timestamp: calendar::parse_timestamp(bound).unwrap(), counter: Some(9) };
+        let bound = Bound { timestamp: sql::parse_timestamp(bound).unwrap(), counter: Some(9) };
         let query = order.query("x t", &columns, &position(offset).unwrap(), bound);
         let noise = ["t.", "\"", ".000000", "1970-01-01 ", " AND id IS NOT NULL"];
         noise.iter().fold(query.split_once("WHERE ").unwrap().1.to_owned(), |text, noise| text.replace(noise, ""))

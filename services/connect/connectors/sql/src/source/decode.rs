@@ -6,11 +6,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use highwater_calendar::sql::{self, DAY_US};
+use highwater_calendar_zoned::{instant_us, wall_clock_us};
 use highwater_connect_api::model::{Decimal, Field, Kind, Schema, SchemaBuilder, Type, Value};
 use highwater_connect_api::{Data, Error, Result, WarningKind, Warnings};
 
 use super::settings::{Granularity, NumericMapping, Settings};
-use crate::calendar::{self, DAY};
 use crate::database::{Class, Column, Row};
 use crate::dialect::{Dialect, excerpt};
 
@@ -129,9 +130,9 @@ fn value_of(bytes: &[u8], class: &Class, kind: &Kind, settings: &Settings) -> Op
         Kind::Int32 => Value::Int32(text.parse().ok()?),
         Kind::Int64 => Value::Int64(text.parse().ok()?),
         Kind::Decimal { scale, .. } => Value::Decimal(text.parse::<Decimal>().ok()?.fit(None, *scale).ok()?),
-        Kind::Date => calendar::parse_date(text).and_then(|days| days.try_into().ok()).map_or(Value::Null, Value::Date),
-        Kind::Time => match calendar::parse_time(text)? {
-            micros @ 0..=DAY => Value::Time((micros / 1000) as i32),
+        Kind::Date => sql::parse_date(text).and_then(|days| days.try_into().ok()).map_or(Value::Null, Value::Date),
+        Kind::Time => match sql::parse_time(text)? {
+            micros @ 0..=DAY_US => Value::Time((micros / 1000) as i32),
             _ => Value::Null,
         },
         _ => return None,
@@ -139,15 +140,15 @@ fn value_of(bytes: &[u8], class: &Class, kind: &Kind, settings: &Settings) -> Op
 }
 
 fn timestamp(text: &str, is_zoned: bool, settings: &Settings) -> Option<Value> {
-    let micros = calendar::parse_timestamp(text)?;
-    let micros = if is_zoned { micros } else { calendar::to_instant(micros, &settings.zone) };
+    let micros = sql::parse_timestamp(text)?;
+    let micros = if is_zoned { micros } else { instant_us(micros, &settings.zone) };
     let scaled = |digits: u32| i128::from(micros) * 10_i128.pow(digits - 6);
     Some(match settings.granularity {
         Granularity::Logical => Value::Timestamp(micros.div_euclid(1000)),
         Granularity::Long(digits) => Value::Int64(scaled(digits).try_into().ok()?),
         Granularity::String(digits) => Value::String(scaled(digits).to_string()),
         Granularity::Iso(digits) => {
-            let local = calendar::print_timestamp(calendar::to_wall_clock(micros, &settings.zone));
+            let local = sql::print_timestamp(wall_clock_us(micros, &settings.zone));
             Value::String(local.replacen(' ', "T", 1) + &"0".repeat(digits as usize - 6))
         }
     })

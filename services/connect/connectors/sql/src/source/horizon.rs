@@ -11,15 +11,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_calendar::sql::{self, SECOND_US};
 use highwater_connect_api::{Error, ErrorKind, Result};
 
 use super::settings::Settings;
-use crate::calendar::{self, SECOND};
 use crate::database::{Connection, READER_NAME};
 use crate::dialect::Dialect;
 
 /// A transaction reads the clock a moment before others can see it.
-const MARGIN_US: i64 = SECOND;
+const MARGIN_US: i64 = SECOND_US;
 /// InnoDB refreshes its list of transactions only after nobody has read it for 100 ms.
 const INNODB_CACHE_LIFETIME: Duration = Duration::from_millis(150);
 /// The query's name for prepared transactions starts with this.
@@ -50,7 +50,7 @@ pub struct Horizon {
 /// The server's clock, in microseconds since the epoch.
 pub async fn now(connection: &mut Connection) -> Result<i64> {
     let rows = connection.query("SELECT CURRENT_TIMESTAMP(6)").await?;
-    let now = rows.first().and_then(|row| calendar::parse_timestamp(row.text(0)?));
+    let now = rows.first().and_then(|row| sql::parse_timestamp(row.text(0)?));
     now.ok_or_else(|| Error::failed("the server did not return its time"))
 }
 
@@ -105,7 +105,7 @@ impl Horizon {
             CASE WHEN pg_last_wal_replay_lsn() >= pg_last_wal_receive_lsn() AND EXISTS (TABLE pg_stat_wal_receiver) \
             THEN NULL ELSE pg_last_xact_replay_timestamp() END FROM txid_snapshot_xmax(txid_current_snapshot()) xid_end";
         let row = connection.query(query).await?.pop().ok_or_else(|| Error::failed("the standby has no snapshot"))?;
-        if let Some(replayed) = row.text(1).and_then(calendar::parse_timestamp) {
+        if let Some(replayed) = row.text(1).and_then(sql::parse_timestamp) {
             self.time = self.time.min(replayed);
         }
         self.primary_xid_end = row.integer(0);
@@ -138,7 +138,7 @@ impl Horizon {
     /// The bound for timestamps. It is a whole second, since a column may round down to one.
     pub fn timestamp(&self, settings: &Settings) -> i64 {
         assert!(self.pending.is_empty(), "a bound is safe only after the open transactions have ended");
-        (self.time - MARGIN_US - settings.delay_us).div_euclid(SECOND) * SECOND
+        (self.time - MARGIN_US - settings.delay_us).div_euclid(SECOND_US) * SECOND_US
     }
 }
 
@@ -166,6 +166,6 @@ async fn open_transactions(connection: &mut Connection, only_writers: bool) -> R
         }
     };
     let rows = connection.query(&query).await?;
-    let start = |text| calendar::parse_timestamp(text);
+    let start = |text| sql::parse_timestamp(text);
     Ok(rows.iter().map(|row| (row.text(0).unwrap_or_default().to_owned(), row.text(1).and_then(start))).collect())
 }

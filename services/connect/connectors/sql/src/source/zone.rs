@@ -4,10 +4,11 @@
 //! to be hours old, and the reader would pass open transactions. So the bound follows the server's clock, unless the
 //! column has values between the two clocks, which the server's cannot have produced.
 
+use highwater_calendar::sql::{HOUR_US, SECOND_US};
+use highwater_calendar_zoned::wall_clock_us;
 use highwater_connect_api::{Result, WarningKind, Warnings};
 use jiff::tz::TimeZone;
 
-use crate::calendar::{self, HOUR, SECOND};
 use crate::database::Connection;
 
 /// How far a value may be ahead of the clock that it was read from, in seconds.
@@ -25,8 +26,8 @@ pub struct LocalColumn<'a> {
 impl LocalColumn<'_> {
     /// Moves a bound back by as much as the column's clock is behind that of `db.timezone`.
     pub async fn safe_bound(&self, bound: i64, connection: &mut Connection, warnings: &Warnings) -> Result<i64> {
-        let offset_at = |instant| (calendar::to_wall_clock(instant, self.zone) - instant) / SECOND;
-        let configured = offset_at(bound).min(offset_at(bound + 2 * HOUR));
+        let offset_at = |instant| (wall_clock_us(instant, self.zone) - instant) / SECOND_US;
+        let configured = offset_at(bound).min(offset_at(bound + 2 * HOUR_US));
         let mut offsets = connection.default_zone_offsets().await?;
         offsets.sort_unstable();
         let [least, greatest] = offsets;
@@ -36,7 +37,7 @@ impl LocalColumn<'_> {
 
         if least < configured {
             let is_ahead_of_server = self.has_values_between(greatest, configured, connection).await?;
-            return Ok(if is_ahead_of_server { bound } else { bound - (configured - least) * SECOND });
+            return Ok(if is_ahead_of_server { bound } else { bound - (configured - least) * SECOND_US });
         }
 
         if self.has_values_between(configured, greatest, connection).await? {

@@ -1,41 +1,24 @@
-//! Date patterns as Java's configurations write them, such as `yyyy-MM-dd'T'HH:mm:ss.SSSXXX`.
+//! The date patterns of `SimpleDateFormat` and Joda-Time, such as `yyyy-MM-dd'T'HH:mm:ss.SSSXXX`.
 //!
 //! * Names are English, and `SimpleDateFormat`'s weeks are those of the United States, whatever the machine's locale.
 //! * Every 64-bit number of milliseconds can be formatted.
 //!
 //! Sources: the documentation of `java.text.SimpleDateFormat` and of Joda-Time's `DateTimeFormat`.
 
-mod calendar;
 mod parse;
 
 use std::fmt::Write;
 
-use highwater_connect_api::{Error, Result};
+use highwater_calendar::{Calendar, DAY_MS, Date, MONTHS, WEEKDAYS, weekday, year_of_era};
 use jiff::Timestamp;
-pub use jiff::tz::TimeZone;
+use jiff::tz::TimeZone;
 
-use self::calendar::Day;
+pub use self::parse::ParseError;
 
-/// The milliseconds of a day.
-pub const DAY_MS: i64 = 86_400_000;
 /// The longest pattern.
 const PATTERN_BYTES_MAX: usize = 1024;
-
-const MONTHS: [&str; 12] = [
-    "January",
-    "February",
-    "March",
-    "April",
-    "May",
-    "June",
-    "July",
-    "August",
-    "September",
-    "October",
-    "November",
-    "December",
-];
-const WEEKDAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
+/// What precedes the minutes of an offset in `X`, which has none, in `XX` and in `XXX`.
+const OFFSET_SEPARATORS: [Option<&str>; 3] = [None, Some(""), Some(":")];
 
 /// A compiled pattern with its time zone.
 #[derive(Clone, Debug)]
@@ -54,6 +37,25 @@ pub enum Dialect {
     Joda,
 }
 
+/// Why a pattern does not compile.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PatternError {
+    /// The pattern exceeds the maximum length.
+    #[error("the date pattern is longer than {PATTERN_BYTES_MAX} bytes")]
+    TooLong,
+    /// Letters outside quotes have no meaning in the dialect.
+    #[error("the date pattern \"{pattern}\" has the unknown field {field}; text needs quotes")]
+    UnknownField {
+        /// The whole pattern.
+        pattern: String,
+        /// The letters.
+        field: String,
+    },
+    /// The pattern ends within quotes, which only Joda-Time allows.
+    #[error("the date pattern \"{0}\" has a quote that is not closed")]
+    UnclosedQuote(String),
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     Literal(String),
@@ -65,27 +67,26 @@ enum Part {
 struct Local {
     instant: Timestamp,
     offset_s: i32,
-    day: Day,
+    /// The local date, in days since the Unix epoch.
+    days: i64,
+    date: Date,
     time_ms: i64,
 }
 
-/// The time zone with this IANA name, such as `Europe/Berlin`.
-pub fn time_zone(name: &str) -> Result<TimeZone> {
-    TimeZone::get(name).map_err(|_| {
-        Error::config(format_args!("there is no time zone '{name}'"))
-            .with_remedy("Use an IANA name, such as UTC or Europe/Berlin.")
-    })
+struct Week {
+    /// Around New Year, this may differ from the year of a day in the week.
+    year: i64,
+    /// From 1.
+    number: i64,
 }
 
 impl DateFormat {
     /// Compiles a pattern for UTC.
-    pub fn new(pattern: &str, dialect: Dialect) -> Result<Self> {
+    pub fn new(pattern: &str, dialect: Dialect) -> Result<Self, PatternError> {
         if pattern.len() > PATTERN_BYTES_MAX {
-            return Err(Error::config(format_args!("the date pattern is longer than {PATTERN_BYTES_MAX} bytes")));
+            return Err(PatternError::TooLong);
         }
-        let parts = compile(pattern, dialect)
-            .map_err(|why| Error::config(format_args!("the date pattern \"{pattern}\" {why}")))?;
-        Ok(Self { parts, dialect, zone: TimeZone::UTC })
+        Ok(Self { parts: compile(pattern, dialect)?, dialect, zone: TimeZone::UTC })
     }
 
     /// The same pattern for another time zone.
@@ -99,8 +100,10 @@ impl DateFormat {
         let instant = nearest_instant(epoch_ms);
         let offset_s = self.zone.to_offset(instant).seconds();
         let local_ms = epoch_ms.saturating_add(i64::from(offset_s) * 1000);
-        let day = Day::new(local_ms.div_euclid(DAY_MS), self.dialect);
-        let local = Local { instant, offset_s, day, time_ms: local_ms.rem_euclid(DAY_MS) };
+        let days = local_ms.div_euclid(DAY_MS);
+        let date = self.dialect.calendar().date(days);
+        let local = Local { instant, offset_s, days, date, time_ms: local_ms.rem_euclid(DAY_MS) };
+
         let mut text = String::new();
         for part in &self.parts {
             match part {
@@ -114,9 +117,9 @@ impl DateFormat {
     fn write_field(&self, text: &mut String, letter: char, count: usize, local: &Local) {
         let name = |name: &'static str| if count < 4 { &name[..3] } else { name };
         match (letter, self.dialect) {
-            ('G', _) => text.push_str(if local.day.year > 0 { "AD" } else { "BC" }),
-            ('M' | 'L', _) if count > 2 => text.push_str(name(MONTHS[local.day.month as usize - 1])),
-            ('E', _) => text.push_str(name(WEEKDAYS[local.day.weekday() as usize])),
+            ('G', _) => text.push_str(if local.date.year > 0 { "AD" } else { "BC" }),
+            ('M' | 'L', _) if count > 2 => text.push_str(name(MONTHS[local.date.month as usize - 1])),
+            ('E', _) => text.push_str(name(WEEKDAYS[weekday(local.days) as usize])),
             ('a', _) => text.push_str(if local.time_ms < DAY_MS / 2 { "AM" } else { "PM" }),
             ('S', Dialect::Joda) => {
                 let digits = format!("{:03}", local.time_ms % 1000);
@@ -125,7 +128,7 @@ impl DateFormat {
             ('z', _) if count > 3 && self.zone == TimeZone::UTC => text.push_str("Coordinated Universal Time"),
             ('z', _) => text.push_str(self.zone.to_offset_info(local.instant).abbreviation()),
             ('X', _) if local.offset_s == 0 => text.push('Z'),
-            ('X', _) => write_offset(text, local.offset_s, [None, Some(""), Some(":")][count - 1]),
+            ('X', _) => write_offset(text, local.offset_s, OFFSET_SEPARATORS[count - 1]),
             ('Z', Dialect::Joda) if count > 2 => text.push_str(self.zone.iana_name().unwrap_or("UTC")),
             ('Z', Dialect::Joda) if count == 2 => write_offset(text, local.offset_s, Some(":")),
             ('Z', _) => write_offset(text, local.offset_s, Some("")),
@@ -138,21 +141,25 @@ impl DateFormat {
         }
     }
 
-    fn number(&self, letter: char, Local { day, time_ms, .. }: &Local) -> i64 {
+    /// The value of a numeric field.
+    fn number(&self, letter: char, local: &Local) -> i64 {
+        let Local { days, date, time_ms, .. } = *local;
         let hour = time_ms / 3_600_000;
-        let of_era = |year: i64| if year > 0 { year } else { 1 - year };
         match (letter, self.dialect) {
-            ('y', Dialect::Java) | ('Y', Dialect::Joda) => of_era(day.year),
-            ('y', Dialect::Joda) => day.year,
-            ('Y', Dialect::Java) | ('x', _) => day.week().0,
-            ('C', _) => of_era(day.year) / 100,
-            ('w', _) => day.week().1,
-            ('W', _) => (day.of_month - 1 + (day.weekday() - day.of_month + 1).rem_euclid(7)) / 7 + 1,
-            ('F', _) => (day.of_month - 1) / 7 + 1,
-            ('M' | 'L', _) => day.month,
-            ('D', _) => day.of_year(),
-            ('d', _) => day.of_month,
-            ('u' | 'e', _) => (day.weekday() + 6) % 7 + 1,
+            ('y', Dialect::Java) | ('Y', Dialect::Joda) => year_of_era(date.year),
+            ('y', Dialect::Joda) => date.year,
+            ('Y', Dialect::Java) | ('x', _) => self.dialect.week(days).year,
+            ('C', _) => year_of_era(date.year) / 100,
+            ('w', _) => self.dialect.week(days).number,
+            ('W', _) => {
+                let weekday_of_first = weekday(days - date.day + 1);
+                (weekday_of_first + date.day - 1) / 7 + 1
+            }
+            ('F', _) => (date.day - 1) / 7 + 1,
+            ('M' | 'L', _) => date.month,
+            ('D', _) => self.dialect.calendar().day_of_year(days),
+            ('d', _) => date.day,
+            ('u' | 'e', _) => (weekday(days) + 6) % 7 + 1,
             ('H', _) => hour,
             ('k', _) => (hour + 23) % 24 + 1,
             ('K', _) => hour % 12,
@@ -165,13 +172,38 @@ impl DateFormat {
     }
 }
 
-fn compile(pattern: &str, dialect: Dialect) -> std::result::Result<Vec<Part>, String> {
+impl Dialect {
+    fn calendar(self) -> Calendar {
+        match self {
+            Self::Java => Calendar::Hybrid,
+            Self::Joda => Calendar::Gregorian,
+        }
+    }
+
+    /// The week of the day that is `days` after the Unix epoch.
+    fn week(self, days: i64) -> Week {
+        // A week belongs to the year of its Saturday in the United States, and of its Thursday in ISO 8601.
+        let deciding_day = match self {
+            Self::Java => days + 6 - weekday(days),
+            Self::Joda => days + 3 - (weekday(days) + 6) % 7,
+        };
+
+        let calendar = self.calendar();
+        Week { year: calendar.date(deciding_day).year, number: (calendar.day_of_year(deciding_day) - 1) / 7 + 1 }
+    }
+}
+
+fn compile(pattern: &str, dialect: Dialect) -> Result<Vec<Part>, PatternError> {
     let letters = match dialect {
         Dialect::Java => "GyYMLwWDdFEuaHkKhmsSzZX",
         Dialect::Joda => "GCYxweEyDMdaKhHkmsSzZ",
     };
-    let (mut parts, mut is_quoted, mut rest) = (Vec::new(), false, pattern.chars().peekable());
+
+    let mut parts = Vec::new();
+    let mut is_quoted = false;
+    let mut rest = pattern.chars().peekable();
     while let Some(next) = rest.next() {
+        // Two quotes stand for a literal one.
         if next == '\'' && rest.next_if_eq(&'\'').is_none() {
             is_quoted = !is_quoted;
         } else if is_quoted || !next.is_ascii_alphabetic() {
@@ -182,12 +214,17 @@ fn compile(pattern: &str, dialect: Dialect) -> std::result::Result<Vec<Part>, St
         } else {
             let count = 1 + std::iter::from_fn(|| rest.next_if_eq(&next)).count();
             if !letters.contains(next) || (next == 'X' && count > 3) {
-                return Err(format!("has the unknown field {}; text needs quotes", next.to_string().repeat(count)));
+                let field = next.to_string().repeat(count);
+                return Err(PatternError::UnknownField { pattern: pattern.to_owned(), field });
             }
             parts.push(Part::Field(next, count));
         }
     }
-    if is_quoted && dialect == Dialect::Java { Err("has a quote that is not closed".to_owned()) } else { Ok(parts) }
+
+    if is_quoted && dialect == Dialect::Java {
+        return Err(PatternError::UnclosedQuote(pattern.to_owned()));
+    }
+    Ok(parts)
 }
 
 /// Time zones have rules for the years -9999 to 9999 only.
@@ -214,6 +251,7 @@ fn write_offset(text: &mut String, offset_s: i32, separator: Option<&str>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::time_zone;
 
     /// Monday, 2024-12-30T23:04:05.067Z, in the first week of 2025.
     const INSTANT: i64 = 1_735_599_845_067;

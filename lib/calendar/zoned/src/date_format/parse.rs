@@ -2,12 +2,13 @@
 //!
 //! Deliberately absent: dates that are given by the week of a month or of a calendar year, and most names of time zones.
 
-use highwater_connect_api::{Error, Result};
+use highwater_calendar::iso::two_digits;
+use highwater_calendar::java::read_number;
+use highwater_calendar::{Calendar, DAY_MS, Date, MONTHS, WEEKDAYS, weekday};
 use jiff::Timestamp;
 use jiff::tz::Offset;
 
-use super::calendar::{Day, day_number, weekday};
-use super::{DAY_MS, DateFormat, Dialect, MONTHS, Part, WEEKDAYS, nearest_instant};
+use super::{DateFormat, OFFSET_SEPARATORS, Part, nearest_instant};
 
 /// How many years before now the century starts that a year of two digits is in.
 const CENTURY_START_YEARS: i64 = 80;
@@ -27,7 +28,18 @@ const ZONES: [(&str, i64); 12] = [
     ("PDT", -7),
 ];
 
-/// What a text has said. Each number fits 32 bits, so no sum of days overflows.
+/// Why a text cannot be read with a pattern.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseError {
+    /// The text lacks a field or a literal of the pattern.
+    #[error("the text does not fit the date pattern")]
+    Mismatch,
+    /// The fields do not give an instant.
+    #[error("the date is out of range, or is given by a week's number")]
+    Unresolvable,
+}
+
+/// The fields read from a text. Each number fits 32 bits, so no sum of days overflows.
 #[derive(Default)]
 struct Fields {
     is_before_christ: bool,
@@ -48,10 +60,10 @@ struct Fields {
 }
 
 impl DateFormat {
-    /// The milliseconds since the Unix epoch that `text` starts with. The letters have the meaning of [`Dialect::Java`].
-    pub fn parse(&self, text: &str) -> Result<i64> {
-        let fields = self.read(text).ok_or_else(|| Error::data("the text does not fit the date pattern"))?;
-        self.resolve(&fields).ok_or_else(|| Error::data("the date is out of range, or is given by a week's number"))
+    /// The milliseconds since the Unix epoch that `text` starts with. The letters have `SimpleDateFormat`'s meaning.
+    pub fn parse(&self, text: &str) -> Result<i64, ParseError> {
+        let fields = self.read(text).ok_or(ParseError::Mismatch)?;
+        self.resolve(&fields).ok_or(ParseError::Unresolvable)
     }
 
     fn read(&self, mut text: &str) -> Option<Fields> {
@@ -65,7 +77,9 @@ impl DateFormat {
                     let digits = (if is_abutting { text.get(..count)? } else { text }).trim_start_matches([' ', '\t']);
                     let (number, rest) = read_number(digits)?;
                     let length = digits.len() - rest.len();
-                    fields.set_number(letter, number, count <= 2 && length == 2 && number >= 0)?;
+
+                    let is_short = count <= 2 && length == 2 && number >= 0;
+                    fields.set_number(letter, number, is_short)?;
                     &text.trim_start_matches([' ', '\t'])[length..]
                 }
                 Part::Field(letter @ ('z' | 'Z' | 'X'), count) => {
@@ -74,7 +88,7 @@ impl DateFormat {
                 Part::Field(letter, _) => fields.read_name(letter, text)?,
             };
         }
-        Some(fields).filter(|_| !self.parts.is_empty())
+        (!self.parts.is_empty()).then_some(fields)
     }
 
     fn resolve(&self, fields: &Fields) -> Option<i64> {
@@ -82,10 +96,13 @@ impl DateFormat {
         if !fields.has_short_year {
             return self.resolve_in(if fields.is_before_christ { 1 - year } else { year }, fields);
         }
+
+        // A year of two digits is within the century that begins at `start_ms`.
         let now_ms = Timestamp::now().as_millisecond();
-        let today = Day::new(now_ms.div_euclid(DAY_MS), Dialect::Java);
+        let today = Calendar::Hybrid.date(now_ms.div_euclid(DAY_MS));
         let first_year = today.year - CENTURY_START_YEARS;
-        let start_ms = day_number(first_year, today.month, today.of_month, Dialect::Java) * DAY_MS + now_ms % DAY_MS;
+        let start_ms = Calendar::Hybrid.lenient_days(Date { year: first_year, ..today }) * DAY_MS + now_ms % DAY_MS;
+
         let year = first_year + (year - first_year).rem_euclid(100);
         let epoch_ms = self.resolve_in(year, fields)?;
         if year == first_year && epoch_ms < start_ms { self.resolve_in(year + 100, fields) } else { Some(epoch_ms) }
@@ -95,22 +112,37 @@ impl DateFormat {
         let hour = fields.hour_of_day.unwrap_or(fields.hour_of_half + 12 * fields.half_of_day);
         let time_ms = ((hour * 60 + fields.minute) * 60 + fields.second) * 1000 + fields.millisecond;
         let local_ms = fields.day_in(year)?.checked_mul(DAY_MS)?.checked_add(time_ms)?;
-        let offset_s = fields.offset_minutes.map(|minutes| minutes * 60).or_else(|| {
-            let local = Offset::UTC.to_datetime(nearest_instant(local_ms));
-            let instant = self.zone.to_ambiguous_timestamp(local).later().unwrap_or(nearest_instant(local_ms));
-            Some(nearest_instant(local_ms).as_second() - instant.as_second())
-        })?;
+
+        let offset_s = match fields.offset_minutes {
+            Some(minutes) => minutes * 60,
+            None => self.zone_offset_s(local_ms),
+        };
         local_ms.checked_sub(offset_s * 1000)
+    }
+
+    /// The zone's offset at a local time. Where a clock change makes that ambiguous, the later instant counts.
+    fn zone_offset_s(&self, local_ms: i64) -> i64 {
+        let as_utc = nearest_instant(local_ms);
+        let local = Offset::UTC.to_datetime(as_utc);
+        let instant = self.zone.to_ambiguous_timestamp(local).later().unwrap_or(as_utc);
+        as_utc.as_second() - instant.as_second()
     }
 }
 
 impl Fields {
     fn set_number(&mut self, letter: char, number: i64, is_short: bool) -> Option<()> {
         match letter {
-            'y' | 'Y' => (self.year, self.has_short_year, self.has_week_year) = (Some(number), is_short, letter == 'Y'),
+            'y' | 'Y' => {
+                self.year = Some(number);
+                self.has_short_year = is_short;
+                self.has_week_year = letter == 'Y';
+            }
             'M' | 'L' => self.month = Some(number),
             'd' => self.day = Some(number),
-            'D' => (self.month, self.day) = (Some(1), Some(number)),
+            'D' => {
+                self.month = Some(1);
+                self.day = Some(number);
+            }
             'w' => self.week = Some(number),
             'u' => self.weekday = Some(number % 7),
             'H' => self.hour_of_day = Some(number),
@@ -133,8 +165,10 @@ impl Fields {
             _ => &MONTHS,
         };
         let (index, rest) = (0..).zip(names).find_map(|(index, name)| {
-            Some((index, strip_name(text, name).or_else(|| strip_name(text, name.get(..3)?))?))
+            let rest = strip_name(text, name).or_else(|| strip_name(text, name.get(..3)?))?;
+            Some((index, rest))
         })?;
+
         match letter {
             'G' => self.is_before_christ = index == 1,
             'a' => self.half_of_day = index,
@@ -147,7 +181,7 @@ impl Fields {
     fn read_zone<'a>(&mut self, letter: char, count: usize, text: &'a str) -> Option<&'a str> {
         let (minutes, rest) = match (letter, strip_name(text, "GMT")) {
             ('X', _) if text.starts_with('Z') => (0, &text[1..]),
-            ('X', _) => read_offset(text, [None, Some(""), Some(":")][count - 1])?,
+            ('X', _) => read_offset(text, OFFSET_SEPARATORS[count - 1])?,
             (_, Some(rest)) if rest.starts_with(['+', '-']) => read_offset(rest, Some(":"))?,
             (_, Some(rest)) => (0, rest),
             _ if text.starts_with(['+', '-']) => read_offset(text, Some(""))?,
@@ -161,10 +195,12 @@ impl Fields {
     fn day_in(&self, year: i64) -> Option<i64> {
         // This is why `YYYY-MM-dd` ignores the month and the day.
         if self.has_week_year {
-            let new_year = day_number(year, 1, 1, Dialect::Java);
+            let new_year = Calendar::Hybrid.lenient_days(Date { year, month: 1, day: 1 });
             return Some(new_year - weekday(new_year) + 7 * (self.week.unwrap_or(1) - 1) + self.weekday.unwrap_or(0));
         }
-        let day = day_number(year, self.month.unwrap_or(1), self.day.unwrap_or(1), Dialect::Java);
+
+        let date = Date { year, month: self.month.unwrap_or(1), day: self.day.unwrap_or(1) };
+        let day = Calendar::Hybrid.lenient_days(date);
         match (self.day, self.week, self.weekday) {
             (_, Some(_), _) => None,
             (None, None, Some(wanted)) => Some(day + (wanted - weekday(day)).rem_euclid(7)),
@@ -181,20 +217,20 @@ fn is_number(part: &Part) -> bool {
     }
 }
 
-fn read_number(text: &str) -> Option<(i64, &str)> {
-    let rest = text.strip_prefix('-').unwrap_or(text).trim_start_matches(|it: char| it.is_ascii_digit());
-    Some((text[..text.len() - rest.len()].parse::<i32>().ok()?.into(), rest))
-}
-
 /// Reads a sign and hours, and minutes if there is a separator for them.
 fn read_offset<'a>(text: &'a str, separator: Option<&str>) -> Option<(i64, &'a str)> {
-    let two_digits = |text: &'a str, end: i64| {
-        let (digits, rest) = text.split_at_checked(2).filter(|(it, _)| it.bytes().all(|it| it.is_ascii_digit()))?;
-        Some((digits.parse().ok().filter(|number| *number < end)?, rest))
+    let sign = if text.starts_with('-') { -1 } else { 1 };
+    let (hours, rest) = read_two_digits(text.strip_prefix(['+', '-'])?, 24)?;
+    let (minutes, rest) = match separator {
+        Some(separator) => read_two_digits(rest.strip_prefix(separator)?, 60)?,
+        None => (0, rest),
     };
-    let (hours, rest) = two_digits(text.strip_prefix(['+', '-'])?, 24)?;
-    let (minutes, rest) = separator.map_or(Some((0, rest)), |it| two_digits(rest.strip_prefix(it)?, 60))?;
-    Some(((hours * 60 + minutes) * if text.starts_with('-') { -1 } else { 1 }, rest))
+    Some((sign * (hours * 60 + minutes), rest))
+}
+
+fn read_two_digits(text: &str, end: i64) -> Option<(i64, &str)> {
+    let (digits, rest) = text.split_at_checked(2)?;
+    Some((two_digits(digits, end)?, rest))
 }
 
 fn strip_name<'a>(text: &'a str, name: &str) -> Option<&'a str> {
