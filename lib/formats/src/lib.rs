@@ -5,6 +5,7 @@
 
 pub mod avro;
 pub mod connect;
+pub mod csv;
 mod definition;
 pub mod delimited;
 pub mod framing;

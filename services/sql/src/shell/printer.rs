@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use highwater_formats::csv;
 use highwater_sql_engine::{Columns, Error, Outcome, Output, Result, Type, Value};
 use highwater_sql_expr::json::{self, Times};
 use highwater_sql_expr::value::Text;
@@ -209,11 +210,7 @@ fn cell(text: &str) -> String {
 /// unlike NULL.
 fn csv_text(text: &str) -> String {
     let guard = if text.trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r', '\n']) { "'" } else { "" };
-    if text.is_empty() || text.contains([',', ';', '"', '\n', '\r', '\t']) {
-        format!("\"{guard}{}\"", text.replace('"', "\"\""))
-    } else {
-        format!("{guard}{text}")
-    }
+    csv::quote(&format!("{guard}{text}"), &[',', ';', '\t']).into_owned()
 }
 
 fn failed(error: io::Error) -> Error {

@@ -1,14 +1,13 @@
 //! Tables as RFC 4180 describes them and as spreadsheets save them.
 //!
 //! Every value is text, so no number or date is ever guessed. A row that does not fit the columns is an error.
-//!
-//! The crate `csv` reads only bytes, and so cannot report positions in a UTF-16 file.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, SchemaBuilder, Type, Value};
 use highwater_connect_api::{Config, Data, Error, Problem, Result};
+use highwater_formats::csv::{self, Fields, Syntax};
 
 use super::text::{Charset, End};
 
@@ -30,13 +29,15 @@ impl Options {
     pub(super) fn new(config: &Config) -> std::result::Result<Self, Problem> {
         // A tab or a space does not survive the trimming of values.
         let given = config.properties().get("csv.delimiter").map_or("", String::as_str);
-        let delimiter = match if given.len() == 1 { given } else { given.trim() }.as_bytes() {
+        let given = if given.len() == 1 { given } else { given.trim() };
+        let delimiter = match given.as_bytes() {
             b"" => None,
             b"tab" | b"\\t" => Some(b'\t'),
             b"space" => Some(b' '),
             &[byte] if !b"\"\r\n".contains(&byte) => Some(byte),
             _ => return Err(Problem::new("csv.delimiter", "must be tab, space, or one ASCII character but a quote")),
         };
+
         let columns: Vec<_> = config.list("csv.columns").into_iter().map(str::to_owned).collect();
         let has_header = config.boolean("csv.header");
         if !has_header && columns.is_empty() {
@@ -65,12 +66,14 @@ impl Table {
                 Some(delimiter) => Dialect { charset, delimiter },
                 None => Dialect::guess(rest, charset),
             };
+
             let Some(end) = dialect.row_end(rest) else { return Ok(None) };
             let cells = dialect.cells(&rest[..end.content])?;
             if is_blank(&cells) {
                 start += end.next;
                 continue;
             }
+
             let names = if options.columns.is_empty() { &cells } else { &options.columns };
             let table = Self::new(dialect, names.iter().map(|name| name.trim().to_owned()).collect())?;
             return Ok(Some((table, if options.has_header { start + end.next } else { start })));
@@ -80,6 +83,7 @@ impl Table {
     fn new(dialect: Dialect, mut names: Vec<String>) -> Result<Self> {
         names.truncate(names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1));
         check_names(&names)?;
+
         let mut builder = SchemaBuilder::default();
         let row = builder.declare("");
         let named = names.iter().filter(|name| !name.is_empty());
@@ -102,6 +106,7 @@ impl Table {
             let cause = format!("the row has {} of {} columns", cells.len(), self.names.len());
             return Err(Error::data(cause).with_remedy("Correct the row, or set errors.tolerance=all to skip it."));
         }
+
         let mut values = Vec::with_capacity(self.names.len());
         for (index, cell) in cells.into_iter().enumerate() {
             if self.names.get(index).is_some_and(|name| !name.is_empty()) {
@@ -121,17 +126,6 @@ struct Dialect {
     delimiter: u8,
 }
 
-/// Where a scan is within a cell.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
-    /// At the start, or after nothing but spaces.
-    Start,
-    /// A quote here is an ordinary character, as in `5" disk`.
-    Unquoted,
-    Quoted,
-    AfterQuote,
-}
-
 impl Dialect {
     /// The dialect that splits the first row into the most cells.
     fn guess(bytes: &[u8], charset: Charset) -> Self {
@@ -144,48 +138,25 @@ impl Dialect {
         dialects.max_by_key(cell_count).expect("there are delimiters")
     }
 
-    fn advance(self, place: Place, unit: u8) -> Place {
-        match (place, unit) {
-            (Place::Quoted, b'"') => Place::AfterQuote,
-            (Place::Quoted, _) | (Place::Start | Place::AfterQuote, b'"') => Place::Quoted,
-            _ if unit == self.delimiter => Place::Start,
-            (Place::Start, b' ') => Place::Start,
-            _ => Place::Unquoted,
-        }
-    }
-
     fn row_end(self, bytes: &[u8]) -> Option<End> {
-        let (mut place, mut at) = (Place::Start, 0);
-        loop {
-            let unit = self.charset.unit(bytes, at)?;
-            if place != Place::Quoted && matches!(unit, b'\r' | b'\n') {
-                return self.charset.break_at(bytes, at);
-            }
-            (place, at) = (self.advance(place, unit), at + self.charset.width());
-        }
+        let width = self.charset.width();
+        let units = (0..).map_while(|position| self.charset.unit(bytes, position * width));
+        let position = csv::row_end(units, self.delimiter)?;
+        self.charset.break_at(bytes, position * width)
     }
 
     fn cells(self, row: &[u8]) -> Result<Vec<String>> {
         let text = self.charset.decode_spreadsheet(row)?;
-        let (mut cells, mut place, mut start) = (Vec::new(), Place::Start, 0);
-        for (at, byte) in text.bytes().enumerate() {
-            if place != Place::Quoted && byte == self.delimiter {
-                cells.push(unquote(&text[start..at])?);
-                start = at + 1;
-            }
-            place = self.advance(place, byte);
-        }
-        cells.push(unquote(&text[start..])?);
-        Ok(cells)
-    }
-}
 
-fn unquote(cell: &str) -> Result<String> {
-    let Some(opened) = cell.trim_matches(' ').strip_prefix('"') else { return Ok(cell.to_owned()) };
-    match opened.strip_suffix('"') {
-        Some(inner) if !inner.split("\"\"").any(|part| part.contains('"')) => Ok(inner.replace("\"\"", "\"")),
-        _ => Err(Error::data("a quoted value does not end at its closing quote")
-            .with_remedy("Double the quotes inside the value, or set errors.tolerance=all to skip the row.")),
+        let mut cells = Vec::new();
+        for field in Fields::new(&text, self.delimiter.into(), Syntax::Spreadsheet) {
+            let Ok(cell) = field else {
+                return Err(Error::data("a quoted value does not end at its closing quote")
+                    .with_remedy("Double the quotes inside the value, or set errors.tolerance=all to skip the row."));
+            };
+            cells.push(cell.unwrap_or_default().into_owned());
+        }
+        Ok(cells)
     }
 }
 
@@ -197,6 +168,7 @@ fn preamble(head: &[u8], charset: Charset, skip_lines: usize) -> Option<(Option<
         [name @ .., delimiter] if name.eq_ignore_ascii_case(b"sep=") => (Some(*delimiter), first.next),
         _ => (None, 0),
     };
+
     for _ in 0..skip_lines {
         start += charset.line_end(&head[start..])?.next;
     }
