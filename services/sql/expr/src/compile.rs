@@ -151,7 +151,8 @@ impl Compiled {
 }
 
 fn compile_call(function: &'static Function, expr: &Expr, context: &Context) -> Result<Node> {
-    let (args, arg_types) = (Compiled::all(&expr.args, context)?, expr.args.iter().map(|it| it.ty.clone()).collect());
+    let args = Compiled::all(&expr.args, context)?;
+    let arg_types = expr.args.iter().map(|arg| arg.ty.clone()).collect();
     let about =
         About { name: function.name, ty: expr.ty.clone(), arg_types, environment: Arc::clone(&context.environment) };
     let evaluate: Evaluate = match function.body {
@@ -178,7 +179,7 @@ fn prepared<T: Send + Sync + 'static>(
     evaluate: fn(&Args<'_>, &T) -> Result<Value>,
 ) -> Result<Evaluate> {
     let values: Vec<_> = expr.args.iter().map(|arg| Cow::Owned(arg.value().unwrap_or(Value::Null))).collect();
-    if inputs.iter().filter_map(|index| values.get(*index)).any(|it| is_null(it)) {
+    if inputs.iter().filter_map(|index| values.get(*index)).any(|value| is_null(value)) {
         return Ok(Box::new(move |args| evaluate(args, &prepare(args)?)));
     }
     let constant = prepare(&Args { values: &values, about })?;
@@ -225,11 +226,11 @@ impl Args<'_> {
     }
 
     pub fn get(&self, index: usize) -> &Value {
-        self.values.get(index).map_or(&Value::Null, |it| it)
+        self.values.get(index).map_or(&Value::Null, |value| value)
     }
 
     pub fn from(&self, first: usize) -> impl Iterator<Item = &Value> + Clone {
-        self.values.iter().skip(first).map(|it| &**it)
+        self.values.iter().skip(first).map(|value| &**value)
     }
 
     pub fn text(&self, index: usize) -> &str {

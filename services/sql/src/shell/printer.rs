@@ -18,6 +18,8 @@ const SAMPLE_ROWS: usize = 1000;
 const DELAY: Duration = Duration::from_millis(500);
 /// The least width of a column whose later rows are unknown.
 const OPEN_WIDTH: usize = 12;
+/// The width below which no column is narrowed to fit the terminal.
+const WRAPPED_WIDTH_MIN: usize = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Format {
@@ -41,16 +43,15 @@ pub(super) struct Printer {
 
 impl Printer {
     pub fn new(format: Format, is_interrupted: Arc<AtomicBool>) -> Self {
-        let (out, began_at) = (BufWriter::new(io::stdout()), Instant::now());
         Self {
             format,
             is_interrupted,
-            out,
+            out: BufWriter::new(io::stdout()),
             columns: Vec::new(),
             sample: Vec::new(),
             widths: None,
             rows: 0,
-            began_at,
+            began_at: Instant::now(),
             shows_progress: false,
         }
     }
@@ -65,11 +66,15 @@ impl Printer {
                 (text, Format::Csv | Format::Json) => eprintln!("{text}"),
             }
             if let Some((names, rows)) = entity.table() {
-                self.begin(&names.into_iter().map(|name| (name.to_owned(), Type::String)).collect::<Vec<_>>(), false)?;
-                rows.into_iter()
-                    .try_for_each(|row| self.row(&row.into_iter().map(Value::String).collect::<Vec<_>>(), false))?;
+                let columns: Vec<_> = names.into_iter().map(|name| (name.to_owned(), Type::String)).collect();
+                self.begin(&columns, false)?;
+                for row in rows {
+                    let values: Vec<_> = row.into_iter().map(Value::String).collect();
+                    self.row(&values, false)?;
+                }
             }
         }
+
         if self.format == Format::Table && !self.columns.is_empty() && (outcome.is_ok() || self.rows > 0) {
             self.print_sample(0)?;
             writeln!(self.out, "({} row{})", self.rows, if self.rows == 1 { "" } else { "s" }).map_err(failed)?;
@@ -89,46 +94,48 @@ impl Printer {
         if self.widths.is_some() {
             return Ok(());
         }
-        let (names, sample) =
-            (self.columns.iter().map(|(name, _)| cell(name)).collect::<Vec<_>>(), std::mem::take(&mut self.sample));
-        let needed =
-            |at: usize| sample.iter().chain([&names]).map(|row| row[at].width()).fold(width_min.max(1), usize::max);
-        let mut widths: Vec<_> = (0..names.len()).map(needed).collect();
-        if let Some(terminal) =
-            rustix::termios::tcgetwinsize(io::stdout()).ok().map(|it| usize::from(it.ws_col)).filter(|it| *it > 0)
-        {
-            let room = terminal.saturating_sub(3 * widths.len() - 1);
-            let most = (4..=terminal.max(4))
-                .rev()
-                .find(|most| widths.iter().map(|it| it.min(most)).sum::<usize>() <= room)
-                .unwrap_or(4);
-            widths.iter_mut().for_each(|width| *width = most.min(*width));
+
+        let names: Vec<_> = self.columns.iter().map(|(name, _)| cell(name)).collect();
+        let sample = std::mem::take(&mut self.sample);
+        let mut widths = vec![width_min.max(1); names.len()];
+        for row in sample.iter().chain([&names]) {
+            for (width, text) in widths.iter_mut().zip(row) {
+                *width = text.width().max(*width);
+            }
         }
+        if let Ok(terminal) = rustix::termios::tcgetwinsize(io::stdout())
+            && terminal.ws_col > 0
+        {
+            shrink_to_fit(&mut widths, terminal.ws_col.into());
+        }
+
         let rule: Vec<_> = widths.iter().map(|width| "-".repeat(width + 2)).collect();
         self.widths = Some(widths);
         self.print_line(&names)?;
         writeln!(self.out, "{}", rule.join("+")).map_err(failed)?;
-        sample.iter().try_for_each(|row| self.print_line(row))
+        for row in &sample {
+            self.print_line(row)?;
+        }
+        Ok(())
     }
 
+    /// Prints a row of the table. On a terminal, a cell that is too wide continues on further lines.
     fn print_line(&mut self, row: &[String]) -> Result<()> {
-        let (mut rests, wraps): (Vec<_>, _) =
-            (row.iter().map(String::as_str).collect(), self.out.get_ref().is_terminal());
+        let wraps = self.out.get_ref().is_terminal();
+        let widths = self.widths.as_deref().unwrap_or_default();
+        let mut rests: Vec<_> = row.iter().map(String::as_str).collect();
+
         loop {
-            let cells = rests.iter_mut().zip(self.widths.iter().flatten()).zip(&self.columns).map(
-                |((rest, width), (_, ty))| {
-                    let mut used = 0;
-                    let end = rest
-                        .char_indices()
-                        .find(|(at, it)| (used += it.width().unwrap_or(0), wraps && used > *width && *at > 0).1);
-                    let (part, after) = rest.split_at(end.map_or(rest.len(), |(at, _)| at));
-                    let padding = " ".repeat(width.saturating_sub(part.width()));
-                    *rest = after;
-                    if ty.is_number() { format!(" {padding}{part} ") } else { format!(" {part}{padding} ") }
-                },
-            );
-            writeln!(self.out, "{}", cells.collect::<Vec<_>>().join("|").trim_end()).map_err(failed)?;
-            if rests.iter().all(|it| it.is_empty()) {
+            let mut cells = Vec::new();
+            for ((rest, width), (_, ty)) in rests.iter_mut().zip(widths).zip(&self.columns) {
+                let (part, after) = if wraps { split_at_width(rest, *width) } else { (*rest, "") };
+                let padding = " ".repeat(width.saturating_sub(part.width()));
+                cells.push(if ty.is_number() { format!(" {padding}{part} ") } else { format!(" {part}{padding} ") });
+                *rest = after;
+            }
+
+            writeln!(self.out, "{}", cells.join("|").trim_end()).map_err(failed)?;
+            if rests.iter().all(|rest| rest.is_empty()) {
                 return Ok(());
             }
         }
@@ -154,6 +161,7 @@ impl Output for Printer {
     fn row(&mut self, row: &[Value], is_deletion: bool) -> Result<()> {
         self.clear_progress();
         self.rows += 1;
+
         let text = |value: &Value, ty: &Type| {
             if ty.is_nested() { json::to_string(value, ty, Times::Text) } else { Text(value, ty).to_string() }
         };
@@ -163,6 +171,7 @@ impl Output for Printer {
             (_, Format::Csv) if !ty.is_number() => csv_text(&text(value, ty)),
             _ => cell(&text(value, ty)),
         });
+
         match self.format {
             Format::Json => {
                 let mut line = Vec::new();
@@ -182,6 +191,7 @@ impl Output for Printer {
         if self.is_interrupted.load(Ordering::Relaxed) {
             fail!("the query was interrupted");
         }
+
         let is_slow = self.began_at.elapsed() >= DELAY;
         // A push query has no total. Its head shows that it runs, also while it has no row.
         let has_head = !self.sample.is_empty() || total == 0 && !self.columns.is_empty();
@@ -189,6 +199,7 @@ impl Output for Printer {
             self.print_sample(OPEN_WIDTH)?;
         }
         self.out.flush().map_err(failed)?;
+
         if is_slow && total > 0 && io::stderr().is_terminal() {
             eprint!("\r\x1b[Kread {done} of {total} records ({} %)", u128::from(done) * 100 / u128::from(total));
             self.shows_progress = true;
@@ -200,6 +211,29 @@ impl Output for Printer {
         self.clear_progress();
         eprintln!("warning: {}", printable(message));
     }
+}
+
+/// Narrows the widest columns until the table, with its separators, fits the terminal.
+fn shrink_to_fit(widths: &mut [usize], terminal_width: usize) {
+    let available = terminal_width.saturating_sub(3 * widths.len() - 1);
+    let fits = |limit: &usize| widths.iter().map(|width| width.min(limit)).sum::<usize>() <= available;
+    let limit = (WRAPPED_WIDTH_MIN..=terminal_width).rfind(fits).unwrap_or(WRAPPED_WIDTH_MIN);
+
+    for width in widths {
+        *width = limit.min(*width);
+    }
+}
+
+/// Splits off as much of `text` as fits `width` on a terminal, but at least one character.
+fn split_at_width(text: &str, width: usize) -> (&str, &str) {
+    let mut used = 0;
+    for (position, character) in text.char_indices() {
+        used += character.width().unwrap_or(0);
+        if used > width && position > 0 {
+            return text.split_at(position);
+        }
+    }
+    (text, "")
 }
 
 fn cell(text: &str) -> String {
