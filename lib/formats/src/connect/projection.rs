@@ -54,7 +54,8 @@ impl Projection {
             (_, Kind::Struct(id), _) => self.structure(from, &self.to[*id], value, depth + 1),
             (_, Kind::Array(_) | Kind::Any, Value::Array(items)) => {
                 let convert = |(index, item)| {
-                    self.convert(part(from, 1), part(to, 1), item, depth + 1).map_err(|error| error.in_element(index))
+                    self.convert(item_type(from), item_type(to), item, depth + 1)
+                        .map_err(|error| error.in_element(index))
                 };
                 items.iter().enumerate().map(convert).collect::<Result<_, _>>().map(Value::Array)
             }
@@ -80,9 +81,11 @@ impl Projection {
 
     /// The value of a union's branch, as the struct that stands for the union, or by itself.
     fn branch(&self, branches: &[Field], chosen: usize, to: &Type, value: &Value, depth: usize) -> Converted {
-        let (Kind::Struct(id), false) = (&to.kind, self.rules.is_by_name) else {
-            return self.convert(&branches[chosen].ty, to, value, depth);
+        let id = match &to.kind {
+            Kind::Struct(id) if !self.rules.is_by_name => id,
+            _ => return self.convert(&branches[chosen].ty, to, value, depth),
         };
+
         let field = |(position, field): (usize, &Field)| match position == chosen {
             true => self.convert(&branches[chosen].ty, &field.ty, value, depth),
             false => Ok(Value::Null),
@@ -101,10 +104,13 @@ impl Projection {
         };
         let mut positions: Vec<usize> = (0..branches.len()).collect();
         positions.sort_by_key(|&position| closeness(&branches[position]));
+
         let has_parts = matches!(value, Value::Array(_) | Value::Map(_) | Value::Struct(_));
         let mut attempts = positions.into_iter().take(if has_parts { 1 } else { usize::MAX }).map(|position| {
             Ok(Value::Union(position, self.convert(from, &branches[position].ty, value, depth)?.into()))
         });
+
+        // If no branch takes the value, the error is that of the closest.
         let first = attempts.next().unwrap_or_else(|| Err(mismatch(value)));
         first.or_else(|error| attempts.find(Result::is_ok).unwrap_or(Err(error)))
     }
@@ -117,6 +123,7 @@ impl Projection {
             };
             converted.map_err(|error| error.in_field(&field.name))
         };
+
         let fields = match (value, to.name(), to.fields()) {
             (Value::Struct(_) | Value::Map(_), ..) => to.fields().iter().enumerate().map(field).collect(),
             (Value::Date(days), DATE_MESSAGE, _) => {
@@ -126,7 +133,9 @@ impl Projection {
             (Value::Time(ms), TIME_MESSAGE, _) => {
                 Ok([ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60, ms % 1000 * 1_000_000].map(Value::Int32).into())
             }
-            (_, name, [only]) if is_wrapper(name) => self.convert(from, &only.ty, value, depth).map(|it| vec![it]),
+            (_, name, [only]) if is_wrapper(name) => {
+                self.convert(from, &only.ty, value, depth).map(|inner| vec![inner])
+            }
             _ => Err(mismatch(value)),
         };
         fields.map(Value::Struct)
@@ -143,7 +152,7 @@ impl Projection {
             }
             (_, Value::Map(entries)) => {
                 let entry = entries.iter().find(|(key, _)| matches!(key, Value::String(key) if key == name));
-                entry.map(|(_, value)| (part(from, 1), value))
+                entry.map(|(_, value)| (item_type(from), value))
             }
             _ => None,
         }
@@ -158,6 +167,7 @@ impl Projection {
                 return Ok(Value::Union(position, self.convert(ty, &branch.ty, value, depth)?.into()));
             }
         }
+
         let null = || self.null(&Kind::Any.into(), to, depth);
         to.default.clone().map_or_else(null, Ok).map_err(|_| CodecError::new("a required field is missing"))
     }
@@ -185,8 +195,8 @@ impl Projection {
         let fields = if let Kind::Struct(id) = entry.kind { self.to[id].fields() } else { &[] };
         let [to_key, to_value] = fields else { return Err(CodecError::new("a map does not fit the schema")) };
         let pair = |(key, value): &(Value, Value)| {
-            let key = self.convert(part(from, 0), &to_key.ty, key, depth)?;
-            Ok(Value::Struct(vec![key, self.convert(part(from, 1), &to_value.ty, value, depth)?]))
+            let key = self.convert(key_type(from), &to_key.ty, key, depth)?;
+            Ok(Value::Struct(vec![key, self.convert(item_type(from), &to_value.ty, value, depth)?]))
         };
         entries.iter().map(pair).collect::<Result<_, _>>().map(Value::Array)
     }
@@ -194,23 +204,26 @@ impl Projection {
     /// A map, from a map, from an array of entries, or from a struct.
     fn map(&self, from: &Type, to: &Type, value: &Value, depth: usize) -> Converted {
         let entry = |(keys, key): Member<'_>, (values, value): Member<'_>| {
-            Ok((self.convert(keys, part(to, 0), key, depth)?, self.convert(values, part(to, 1), value, depth)?))
+            Ok((self.convert(keys, key_type(to), key, depth)?, self.convert(values, item_type(to), value, depth)?))
         };
-        let pair =
-            |item| match (self.member(part(from, 1), item, 0, "key"), self.member(part(from, 1), item, 1, "value")) {
-                (Some(key), Some(value)) => entry(key, value),
-                _ => Err(mismatch(value)),
-            };
+        let pair = |item| {
+            let member =
+                |position, name| self.member(item_type(from), item, position, name).ok_or_else(|| mismatch(value));
+            entry(member(0, "key")?, member(1, "value")?)
+        };
+        let named = |(field, value): (&Field, &Value)| {
+            let name = Value::String(field.name.clone());
+            entry((&Kind::String.into(), &name), (&field.ty, value))
+        };
+
         let entries: Result<_, CodecError> = match (&from.kind, value) {
             (_, Value::Map(entries)) => {
-                entries.iter().map(|(key, value)| entry((part(from, 0), key), (part(from, 1), value))).collect()
+                entries.iter().map(|(key, value)| entry((key_type(from), key), (item_type(from), value))).collect()
             }
             (_, Value::Array(items)) => items.iter().map(pair).collect(),
-            (Kind::Struct(id), Value::Struct(values)) => (self.from[*id].fields().iter().zip(values))
-                .map(|(field, value)| {
-                    entry((&Kind::String.into(), &Value::String(field.name.clone())), (&field.ty, value))
-                })
-                .collect(),
+            (Kind::Struct(id), Value::Struct(values)) => {
+                self.from[*id].fields().iter().zip(values).map(named).collect()
+            }
             _ => Err(mismatch(value)),
         };
         entries.map(Value::Map)
@@ -230,10 +243,14 @@ pub(crate) fn is_wrapper(name: &str) -> bool {
         && !name.ends_with("ListValue")
 }
 
-/// The keys (0) or the values (1) of a map, or the items of an array. The parts of data without a schema have none.
-fn part(ty: &Type, index: usize) -> &Type {
+/// The type of a map's keys. The parts of data without a schema have none either.
+fn key_type(ty: &Type) -> &Type {
+    if let Kind::Map(key, _) = &ty.kind { key } else { item_type(ty) }
+}
+
+/// The type of an array's items, or of a map's values.
+fn item_type(ty: &Type) -> &Type {
     match &ty.kind {
-        Kind::Map(key, _) if index == 0 => key,
         Kind::Array(item) | Kind::Map(_, item) => item,
         _ => ty,
     }
@@ -304,12 +321,15 @@ fn integer(to: &Kind, value: &Value) -> Option<Converted> {
 }
 
 fn is_identity(from: &Schema, to: &Schema, rules: Rules) -> bool {
-    let (mut pending, mut seen) = (vec![(from.root(), to.root())], BTreeSet::new());
+    let mut pending = vec![(from.root(), to.root())];
+    let mut seen = BTreeSet::new();
     while let Some((a, b)) = pending.pop() {
-        let has_default = rules.replaces_null_with_default && a.default.as_ref().is_some_and(|it| *it != Value::Null);
+        let has_default =
+            rules.replaces_null_with_default && a.default.as_ref().is_some_and(|default| *default != Value::Null);
         if a.optional && (has_default || !b.optional) {
             return false;
         }
+
         match (&a.kind, &b.kind) {
             (Kind::Array(a), Kind::Array(b)) => pending.push((a, b)),
             (Kind::Map(a, x), Kind::Map(b, y)) => pending.extend([(&**a, &**b), (x, y)]),

@@ -247,7 +247,8 @@ impl<'a> Typed<'_, 'a> {
     fn fields<'de, A: MapAccess<'de>>(mut self, declared: &Struct, mut members: A) -> Result<Value, A::Error> {
         let fields = declared.fields();
         self.decoder.charge(fields.len()).map_err(|error| self.decoder.fail(error))?;
-        let (mut values, mut next) = (vec![None; fields.len()], 0);
+        let mut values = vec![None; fields.len()];
+        let mut next = 0;
         while let Some(key) = members.next_key_seed(FieldName { declared, expected: next })? {
             match key {
                 Ok(position) => {
