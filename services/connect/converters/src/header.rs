@@ -101,7 +101,10 @@ fn write_part(typed: Typed<'_>, out: &mut Vec<u8>) {
 fn write_quoted(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
     for &byte in text {
-        out.extend(matches!(byte, b'"' | b'\\').then_some(b'\\').into_iter().chain([byte]));
+        if matches!(byte, b'"' | b'\\') {
+            out.push(b'\\');
+        }
+        out.push(byte);
     }
     out.push(b'"');
 }

@@ -56,7 +56,9 @@ pub(crate) fn join<T>(
 ) {
     out.extend_from_slice(open);
     for (index, item) in items.enumerate() {
-        out.extend_from_slice(if index == 0 { b"" } else { separator });
+        if index > 0 {
+            out.extend_from_slice(separator);
+        }
         write(item, out);
     }
     out.extend_from_slice(close);
@@ -83,9 +85,14 @@ impl<'a> Typed<'a> {
     }
 
     pub(crate) fn entries(self) -> impl Iterator<Item = (Self, Self)> {
-        let (keys, kind) = if let Kind::Map(k, v) = self.kind { (&k.kind, &v.kind) } else { (&Kind::Any, &Kind::Any) };
+        let (key_kind, kind) = match self.kind {
+            Kind::Map(key, item) => (&key.kind, &item.kind),
+            _ => (&Kind::Any, &Kind::Any),
+        };
         let entries = if let Value::Map(entries) = self.value { entries.as_slice() } else { &[] };
-        entries.iter().map(move |(key, value)| (Self { kind: keys, value: key, ..self }, Self { kind, value, ..self }))
+        entries
+            .iter()
+            .map(move |(key, value)| (Self { kind: key_kind, value: key, ..self }, Self { kind, value, ..self }))
     }
 
     pub(crate) fn fields(self) -> impl Iterator<Item = (&'a Field, Self)> {

@@ -31,6 +31,7 @@ impl<'a> Tokens<'a> {
         if depth > 0 && self.eat("\"") {
             return Ok(Some(self.quoted()));
         }
+
         for (word, value) in [("null", None), ("true", Some(true)), ("false", Some(false))] {
             let mut after = *self;
             if after.eat(word) && (depth > 0 || after.rest.is_empty()) {
@@ -38,6 +39,7 @@ impl<'a> Tokens<'a> {
                 return Ok(value.map(|value| (Kind::Boolean, Value::Boolean(value))));
             }
         }
+
         if depth < DEPTH_MAX && self.eat("[") {
             return self.array(depth + 1).map(Some);
         }
@@ -52,12 +54,21 @@ impl<'a> Tokens<'a> {
         if !token.starts_with(|first: char| first.is_ascii_digit()) {
             return scalar::number(token);
         }
+        self.time(token).or_else(|| scalar::instant(token)).or_else(|| scalar::number(token))
+    }
+
+    /// Reads the rest of a time or a timestamp whose first token is `start`. Consumes nothing if there is none.
+    fn time(&mut self, start: &str) -> Option<Inferred> {
         // A time has two colons, so four more tokens.
         let mut after = *self;
-        let time = (0..4)
-            .try_for_each(|_| after.next().map(drop))
-            .and_then(|()| scalar::instant(&[token, &self.rest[..self.rest.len() - after.rest.len()]].concat()));
-        time.inspect(|_| *self = after).or_else(|| scalar::instant(token)).or_else(|| scalar::number(token))
+        for _ in 0..4 {
+            after.next()?;
+        }
+
+        let end = &self.rest[..self.rest.len() - after.rest.len()];
+        let instant = scalar::instant(&[start, end].concat())?;
+        *self = after;
+        Some(instant)
     }
 
     /// Java keeps the backslashes, and drops text between delimiters that is only white space.
@@ -78,22 +89,30 @@ impl<'a> Tokens<'a> {
                 return Err(NotALiteral);
             }
         }
+
         let (ty, items) = align(items)?;
         Ok((Kind::Array(ty.into()), Value::Array(items)))
     }
 
     fn map(&mut self, depth: usize) -> Result<Inferred, NotALiteral> {
-        let (mut keys, mut values) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut values = Vec::new();
         while !self.eat("}") {
-            keys.push(Some(self.value(depth)?.filter(|_| self.eat(":")).ok_or(NotALiteral)?));
+            let key = self.value(depth)?;
+            if key.is_none() || !self.eat(":") {
+                return Err(NotALiteral);
+            }
+            keys.push(key);
             values.push(self.value(depth)?);
             self.eat(",");
         }
+
         let (key, keys) = align(keys)?;
         let (item, values) = if key.kind == Kind::Any { untyped(values) } else { align(values)? };
         Ok((Kind::Map(key.into(), item.into()), Value::Map(distinct(keys.into_iter().zip(values).collect()))))
     }
 
+    /// Consumes the next token if it is `expected`.
     fn eat(&mut self, expected: &str) -> bool {
         let mut after = *self;
         let is_next = after.next_trimmed() == Some(expected);
@@ -112,19 +131,25 @@ impl<'a> Tokens<'a> {
     }
 
     fn next(&mut self) -> Option<&'a str> {
-        let mut is_escaped = false;
-        let delimiter = self.rest.bytes().position(|byte| {
-            let was_escaped = std::mem::replace(&mut is_escaped, false);
-            is_escaped = byte == b'\\' && !was_escaped;
-            !was_escaped && b":,{}[]\"".contains(&byte)
-        });
-        let token;
-        (token, self.rest) = self.rest.split_at(delimiter.map_or(self.rest.len(), |position| position.max(1)));
-        Some(token).filter(|token| !token.is_empty())
+        let (token, rest) = self.rest.split_at(token_length(self.rest));
+        self.rest = rest;
+        (!token.is_empty()).then_some(token)
     }
 }
 
-/// `String.trim`.
+/// The bytes of the first token: a delimiter, or the text before the first delimiter that no backslash hides.
+fn token_length(text: &str) -> usize {
+    let mut is_escaped = false;
+    for (position, byte) in text.bytes().enumerate() {
+        if !is_escaped && b":,{}[]\"".contains(&byte) {
+            return position.max(1);
+        }
+        is_escaped = !is_escaped && byte == b'\\';
+    }
+    text.len()
+}
+
+/// Trims as Java's `String.trim` does.
 fn trim(text: &str) -> &str {
     text.trim_matches(|character| character <= ' ')
 }
@@ -135,6 +160,7 @@ fn align(items: Vec<Option<Inferred>>) -> Result<(Type, Vec<Value>), NotALiteral
     let Some(common) = kinds.next().and_then(|first| kinds.try_fold(first, scalar::wider)).cloned() else {
         return Ok(untyped(items));
     };
+
     // Here Java takes the type of the last value, which the others do not fit.
     let misfits = |(kind, _): &Inferred| match (kind, &common) {
         (Kind::Array(_) | Kind::Map(..), _) | (Kind::Date | Kind::Time, Kind::Date | Kind::Time) => *kind != common,
@@ -143,6 +169,7 @@ fn align(items: Vec<Option<Inferred>>) -> Result<(Type, Vec<Value>), NotALiteral
     if items.iter().all(Option::is_some) && items.iter().flatten().any(misfits) {
         return Ok(untyped(items));
     }
+
     let values: Option<_> = items.into_iter().map(|item| scalar::widen(item?, &common)).collect();
     Ok((common.into(), values.ok_or(NotALiteral)?))
 }

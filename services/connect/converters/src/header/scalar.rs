@@ -14,34 +14,55 @@ pub(super) fn number(token: &str) -> Option<Inferred> {
     if let Ok(small) = token.parse() {
         return Some(integer(small));
     }
+
     let decimal: Decimal = token.parse().ok()?;
     let whole = decimal.fit(None, 0).ok().and_then(|whole| i64::try_from(whole.unscaled()?).ok());
-    let has_scale = decimal.scale() != 0;
-    let single = || token.parse().ok().filter(|float: &f32| has_scale && float.is_finite());
-    let double = || token.parse().ok().filter(|float: &f64| has_scale && float.is_finite());
-    let inferred = whole.map(integer).or_else(|| Some((Kind::Float32, Value::Float32(single()?))));
-    let inferred = inferred.or_else(|| Some((Kind::Float64, Value::Float64(double()?))));
-    inferred.or(Some((Kind::Decimal { precision: None, scale: decimal.scale() }, Value::Decimal(decimal))))
+    if let Some(whole) = whole {
+        return Some(integer(whole));
+    }
+
+    if decimal.scale() != 0 {
+        if let Ok(single) = token.parse::<f32>()
+            && single.is_finite()
+        {
+            return Some((Kind::Float32, Value::Float32(single)));
+        }
+        if let Ok(double) = token.parse::<f64>()
+            && double.is_finite()
+        {
+            return Some((Kind::Float64, Value::Float64(double)));
+        }
+    }
+    Some((Kind::Decimal { precision: None, scale: decimal.scale() }, Value::Decimal(decimal)))
 }
 
 fn integer(number: i64) -> Inferred {
-    let narrow = number.try_into().map(|it| (Kind::Int8, Value::Int8(it)));
-    let narrow = narrow.or_else(|_| number.try_into().map(|it| (Kind::Int16, Value::Int16(it))));
-    let narrow = narrow.or_else(|_| number.try_into().map(|it| (Kind::Int32, Value::Int32(it))));
-    narrow.unwrap_or((Kind::Int64, Value::Int64(number)))
+    if let Ok(narrow) = number.try_into() {
+        (Kind::Int8, Value::Int8(narrow))
+    } else if let Ok(narrow) = number.try_into() {
+        (Kind::Int16, Value::Int16(narrow))
+    } else if let Ok(narrow) = number.try_into() {
+        (Kind::Int32, Value::Int32(narrow))
+    } else {
+        (Kind::Int64, Value::Int64(number))
+    }
 }
 
 /// A date, a time or a timestamp, chosen by the text's length and read as a lenient `SimpleDateFormat` does.
 pub(super) fn instant(text: &str) -> Option<Inferred> {
     let text = text.replace("\\:", ":");
     let time = |[hours, minutes, seconds, ms]: [i64; 4]| ((hours * 60 + minutes) * 60 + seconds) * 1000 + ms;
+
     match text.encode_utf16().count() {
         10 => {
             let [year, month, day] = fields(&text, ["-", "-", ""])?;
             let days = Calendar::Hybrid.lenient_days(Date { year, month, day });
             Some((Kind::Date, Value::Date(days.try_into().ok()?)))
         }
-        13 => Some((Kind::Time, Value::Time(time(fields(&text, [":", ":", ".", "Z"])?).try_into().ok()?))),
+        13 => {
+            let ms = time(fields(&text, [":", ":", ".", "Z"])?);
+            Some((Kind::Time, Value::Time(ms.try_into().ok()?)))
+        }
         24 => {
             let [year, month, day, rest @ ..] = fields(&text, ["-", "-", "T", ":", ":", ".", "Z"])?;
             let days = Calendar::Hybrid.lenient_days(Date { year, month, day });
@@ -95,6 +116,7 @@ pub(super) fn widen((kind, value): Inferred, wider: &Kind) -> Option<Value> {
         (Value::Int64(number), _) => *number,
         _ => return None,
     };
+
     match wider {
         Kind::Int16 => number.try_into().ok().map(Value::Int16),
         Kind::Int32 => number.try_into().ok().map(Value::Int32),

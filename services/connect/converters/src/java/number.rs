@@ -18,11 +18,13 @@ pub(crate) fn write_float<F: zmij::Float + Into<f64> + LowerExp>(number: F, out:
     if wide.is_infinite() {
         return out.extend_from_slice(if wide < 0.0 { b"-Infinity" } else { b"Infinity" });
     }
+
     let mut buffer = zmij::Buffer::new();
     let shortest = buffer.format_finite(number);
     if wide == 0.0 || (1e-3..1e7).contains(&wide.abs()) {
         return out.extend_from_slice(shortest.as_bytes());
     }
+
     // Java never has fewer than two digits, and the second one of the smallest numbers is not 0.
     if wide.abs() < 1e-40 && !shortest.contains('.') {
         return write_scientific(&format!("{number:.1e}"), out);
@@ -34,34 +36,56 @@ pub(crate) fn write_float<F: zmij::Float + Into<f64> + LowerExp>(number: F, out:
 fn write_scientific(text: &str, out: &mut Vec<u8>) {
     let unsigned = text.trim_start_matches('-');
     let (mantissa, exponent) = unsigned.split_once('e').unwrap_or((unsigned, "0"));
+
+    // The point moves behind the first digit that is not 0, and the exponent makes up for that.
     let significant = mantissa.trim_start_matches(['0', '.']);
     let skipped_zeros = mantissa[..mantissa.len() - significant.len()].bytes().filter(|&byte| byte == b'0').count();
     let whole_digits = mantissa.find('.').unwrap_or(mantissa.len());
     let exponent: i32 = exponent.parse().expect("a float's exponent is a small integer");
+
     let (first, rest) = significant.trim_end_matches(['0', '.']).split_at(1);
-    out.extend_from_slice(&text.as_bytes()[..text.len() - unsigned.len()]);
+    if text.starts_with('-') {
+        out.push(b'-');
+    }
     out.extend_from_slice(first.as_bytes());
     out.push(b'.');
-    out.extend(rest.bytes().filter(|&byte| byte != b'.').chain(rest.is_empty().then_some(b'0')));
+    out.extend(rest.bytes().filter(|&byte| byte != b'.'));
+    if rest.is_empty() {
+        out.push(b'0');
+    }
     out.push(b'E');
     write_integer(exponent + whole_digits as i32 - skipped_zeros as i32 - 1, out);
 }
 
 /// `BigDecimal.toString`.
 pub(crate) fn write_decimal(number: &Decimal, out: &mut Vec<u8>) {
-    let (mut buffer, large) = (itoa::Buffer::new(), number.unscaled().ok_or_else(|| unscaled_text(number)));
-    let signed = large.as_ref().map_or_else(String::as_str, |small| buffer.format(*small));
+    let mut buffer = itoa::Buffer::new();
+    let large;
+    let signed = match number.unscaled() {
+        Some(small) => buffer.format(small),
+        None => {
+            large = unscaled_text(number);
+            &large
+        }
+    };
     let digits = signed.trim_start_matches('-').as_bytes();
-    out.extend_from_slice(&signed.as_bytes()[..signed.len() - digits.len()]);
+    if signed.starts_with('-') {
+        out.push(b'-');
+    }
+
+    // The power of ten of the first digit decides the notation.
     let exponent = digits.len() as i32 - 1 - number.scale();
     let is_scientific = number.scale() < 0 || exponent < -6;
     if !is_scientific && exponent < 0 {
         out.extend_from_slice(&b"0.00000"[..1 + exponent.unsigned_abs() as usize]);
         return out.extend_from_slice(digits);
     }
+
     let (whole, fraction) = digits.split_at(if is_scientific { 1 } else { exponent as usize + 1 });
     out.extend_from_slice(whole);
-    out.extend((!fraction.is_empty()).then_some(b'.'));
+    if !fraction.is_empty() {
+        out.push(b'.');
+    }
     out.extend_from_slice(fraction);
     if is_scientific {
         out.extend_from_slice(if exponent < 0 { b"E" } else { b"E+" });

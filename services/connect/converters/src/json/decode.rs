@@ -53,8 +53,8 @@ impl<'a, 's> Decoder<'a, 's> {
             Token::Real(text) => Value::Float64(float::<f64>(&Token::Real(text)) + 0.0),
             Token::String(text) => Value::String(text.into_owned()),
             Token::Array | Token::Object if depth >= DEPTH_MAX => return Err(CodecError::too_deep()),
-            Token::Array => Value::Array(self.elements(|this| this.schemaless(depth + 1))?),
-            Token::Object => Value::Map(self.members(|this| this.schemaless(depth + 1))?),
+            Token::Array => Value::Array(self.elements(|decoder| decoder.schemaless(depth + 1))?),
+            Token::Object => Value::Map(self.members(|decoder| decoder.schemaless(depth + 1))?),
         })
     }
 
@@ -64,16 +64,18 @@ impl<'a, 's> Decoder<'a, 's> {
             (_, Token::Null) => self.null(ty),
             (_, Token::Array | Token::Object) if depth >= DEPTH_MAX => Err(CodecError::too_deep()),
             (Kind::Struct(id), Token::Object) => self.fields(&self.structs[id.index()], depth + 1),
-            (Kind::Array(item), Token::Array) => self.elements(|this| this.value(item, depth + 1)).map(Value::Array),
+            (Kind::Array(item), Token::Array) => {
+                self.elements(|decoder| decoder.value(item, depth + 1)).map(Value::Array)
+            }
             (Kind::Array(item), Token::Object) => {
-                let entries = self.members(|this| this.value(item, depth + 1))?;
+                let entries = self.members(|decoder| decoder.value(item, depth + 1))?;
                 Ok(Value::Array(entries.into_iter().map(|(_, value)| value).collect()))
             }
             (Kind::Map(key, item), Token::Object) if key.kind == Kind::String => {
-                self.members(|this| this.value(item, depth + 1)).map(Value::Map)
+                self.members(|decoder| decoder.value(item, depth + 1)).map(Value::Map)
             }
             (Kind::Map(key, item), Token::Array) if key.kind != Kind::String => {
-                Ok(Value::Map(distinct(self.elements(|this| this.pair(key, item, depth + 1))?)))
+                Ok(Value::Map(distinct(self.elements(|decoder| decoder.pair(key, item, depth + 1))?)))
             }
             _ => {
                 self.lexer.skip_parts(&token, depth)?;
@@ -96,6 +98,7 @@ impl<'a, 's> Decoder<'a, 's> {
             _ if ty.optional => &Value::Null,
             _ => return Err(CodecError::new("a required value is null or missing")),
         };
+
         let left = self.filled_bytes_left.checked_sub(size(value));
         self.filled_bytes_left = left.ok_or_else(|| CodecError::new("the value is too large with its defaults"))?;
         Ok(value.clone())
@@ -104,8 +107,10 @@ impl<'a, 's> Decoder<'a, 's> {
     fn fields(&mut self, definition: &Struct, depth: usize) -> Read<Value> {
         let was_validating = std::mem::replace(&mut self.is_validating, true);
         let fields = definition.fields();
+
         // Members usually come in the order of the fields. The others wait in `displaced`.
-        let (mut values, mut displaced) = (Vec::with_capacity(fields.len()), Vec::new());
+        let mut values = Vec::with_capacity(fields.len());
+        let mut displaced = Vec::new();
         while let Some(name) = self.lexer.name()? {
             let is_next = fields.get(values.len()).is_some_and(|field| field.name == name);
             let Some(position) = is_next.then_some(values.len()).or_else(|| definition.position(&name)) else {
@@ -115,17 +120,31 @@ impl<'a, 's> Decoder<'a, 's> {
             let value = self.value(&fields[position].ty, depth).map_err(|error| error.in_field(&name))?;
             if is_next && displaced.is_empty() { values.push(value) } else { displaced.push((position, value)) }
         }
+
         self.is_validating = was_validating;
         if values.len() == fields.len() && displaced.is_empty() {
             return Ok(Value::Struct(values));
         }
+
         let mut found: Vec<_> = values.into_iter().map(Some).collect();
         found.resize(fields.len(), None);
-        displaced.into_iter().for_each(|(position, value)| found[position] = Some(value));
-        let complete = found.into_iter().zip(fields).map(|(value, field)| {
-            value.map_or_else(|| self.fill(&field.ty, false).map_err(|error| error.in_field(&field.name)), Ok)
-        });
-        complete.collect::<Read<_>>().map(Value::Struct)
+        for (position, value) in displaced {
+            found[position] = Some(value);
+        }
+        self.fill_missing(definition, found)
+    }
+
+    /// Completes a struct. `found` has the value of each field that the text has.
+    fn fill_missing(&mut self, definition: &Struct, found: Vec<Option<Value>>) -> Read<Value> {
+        let mut values = Vec::with_capacity(found.len());
+        for (value, field) in found.into_iter().zip(definition.fields()) {
+            let value = match value {
+                Some(value) => value,
+                None => self.fill(&field.ty, false).map_err(|error| error.in_field(&field.name))?,
+            };
+            values.push(value);
+        }
+        Ok(Value::Struct(values))
     }
 
     fn elements<T>(&mut self, read: impl Fn(&mut Self) -> Read<T>) -> Read<Vec<T>> {
@@ -203,6 +222,7 @@ fn integer(token: &Token<'_>) -> Read<i64> {
     })
 }
 
+/// The low 64 bits of an integer of any length.
 fn low_bits(integer: &str) -> i64 {
     let digits = integer.trim_start_matches('-').bytes();
     let magnitude = digits.fold(0_i64, |sum, digit| sum.wrapping_mul(10).wrapping_add((digit - b'0').into()));
@@ -235,13 +255,16 @@ pub(crate) fn distinct(entries: Vec<(Value, Value)>) -> Vec<(Value, Value)> {
     if entries.len() <= SMALL && entries.iter().enumerate().all(is_new) {
         return entries;
     }
+
+    // A value has no hash, so a key that is not a string is identified by its debug text.
     let mut positions = HashMap::new();
-    let targets = entries.iter().map(|(key, _)| {
+    let mut targets = Vec::with_capacity(entries.len());
+    for (key, _) in &entries {
         let identity = if let Value::String(text) = key { Ok(text) } else { Err(format!("{key:?}")) };
         let next = positions.len();
-        *positions.entry(identity).or_insert(next)
-    });
-    let targets: Vec<usize> = targets.collect();
+        targets.push(*positions.entry(identity).or_insert(next));
+    }
+
     let mut unique = Vec::with_capacity(positions.len());
     for (entry, target) in entries.into_iter().zip(targets) {
         if target < unique.len() { unique[target] = entry } else { unique.push(entry) }

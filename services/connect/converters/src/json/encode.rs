@@ -25,7 +25,13 @@ impl FieldNames {
             write_name(position, &field.name, &mut text);
             text.into()
         };
-        Self(schema.structs().iter().map(|it| it.fields().iter().enumerate().map(name).collect()).collect())
+        Self(
+            schema
+                .structs()
+                .iter()
+                .map(|definition| definition.fields().iter().enumerate().map(name).collect())
+                .collect(),
+        )
     }
 }
 
@@ -78,23 +84,26 @@ impl<'a> Encoder<'a> {
         match (kind, value) {
             (Kind::Struct(id), Value::Struct(values)) if values.len() == self.schema[*id].fields().len() => {
                 out.push(b'{');
-                for ((field, name), value) in
-                    self.schema[*id].fields().iter().zip(&self.names.0[id.index()]).zip(values)
-                {
+                let named_fields = self.schema[*id].fields().iter().zip(&self.names.0[id.index()]);
+                for ((field, name), value) in named_fields.zip(values) {
                     out.extend_from_slice(name);
                     self.value(&field.ty, value, out, depth).map_err(|error| error.in_field(&field.name))?;
                 }
                 out.push(b'}');
                 Ok(())
             }
-            (Kind::Array(item), Value::Array(items)) => array(items, out, |it, out| self.value(item, it, out, depth)),
+            (Kind::Array(item), Value::Array(items)) => {
+                array(items, out, |value, out| self.value(item, value, out, depth))
+            }
             (Kind::Map(key, _), _) if key.kind == Kind::Any => Err(CodecError::new("the keys of a map have no type")),
             (Kind::Map(key, item), Value::Map(entries)) => {
-                let is_object = matches!(key.kind, Kind::String | Kind::Enum(_));
-                let write = |is_key, value: &Value, out: &mut Vec<u8>| {
-                    self.value(if is_key { key } else { item }, value, out, depth)
-                };
-                map(entries, is_object, out, write)
+                let write_key = |value: &Value, out: &mut Vec<u8>| self.value(key, value, out, depth);
+                let write_value = |value: &Value, out: &mut Vec<u8>| self.value(item, value, out, depth);
+                if matches!(key.kind, Kind::String | Kind::Enum(_)) {
+                    object(entries, out, write_key, write_value)
+                } else {
+                    pairs(entries, out, write_key, write_value)
+                }
             }
             (Kind::Union(branches), Value::Union(position, value)) if *position < branches.len() => {
                 self.union(branches, *position, value, out, depth)
@@ -127,6 +136,7 @@ impl<'a> Encoder<'a> {
                 return Err(CodecError::new(format!("a decimal has scale {}, and its schema {scale}", number.scale())));
             }
             (DecimalFormat::Base64, Some(small)) => {
+                // Java writes the shortest two's complement, which keeps one sign bit.
                 let sign_bits = if small < 0 { small.leading_ones() } else { small.leading_zeros() };
                 write_base64(&small.to_be_bytes()[(sign_bits as usize - 1) / 8..], out);
             }
@@ -151,6 +161,7 @@ impl<'a> Encoder<'a> {
 }
 
 pub(super) fn schemaless(value: &Value, out: &mut Vec<u8>, depth: usize) -> Written {
+    let write_part = |part: &Value, out: &mut Vec<u8>| schemaless(part, out, depth + 1);
     match value {
         Value::Null => out.extend_from_slice(b"null"),
         Value::Boolean(value) => out.extend_from_slice(if *value { b"true" } else { b"false" }),
@@ -163,10 +174,9 @@ pub(super) fn schemaless(value: &Value, out: &mut Vec<u8>, depth: usize) -> Writ
         Value::String(text) => write_string(text, out),
         Value::Bytes(bytes) => write_base64(bytes, out),
         Value::Array(_) | Value::Map(_) if depth >= DEPTH_MAX => return Err(CodecError::too_deep()),
-        Value::Array(items) => return array(items, out, |item, out| schemaless(item, out, depth + 1)),
-        Value::Map(entries) => {
-            return map(entries, has_string_keys(entries), out, |_, value, out| schemaless(value, out, depth + 1));
-        }
+        Value::Array(items) => return array(items, out, write_part),
+        Value::Map(entries) if has_string_keys(entries) => return object(entries, out, write_part, write_part),
+        Value::Map(entries) => return pairs(entries, out, write_part, write_part),
         Value::Decimal(_)
         | Value::Date(_)
         | Value::Time(_)
@@ -182,41 +192,60 @@ pub(super) fn schemaless(value: &Value, out: &mut Vec<u8>, depth: usize) -> Writ
 
 fn array<T>(items: &[T], out: &mut Vec<u8>, write: impl Fn(&T, &mut Vec<u8>) -> Written) -> Written {
     out.push(b'[');
+    join(items, out, write)?;
+    out.push(b']');
+    Ok(())
+}
+
+/// Writes `items` with commas between them.
+fn join<T>(items: &[T], out: &mut Vec<u8>, write: impl Fn(&T, &mut Vec<u8>) -> Written) -> Written {
     for (index, item) in items.iter().enumerate() {
         if index > 0 {
             out.push(b',');
         }
         write(item, out).map_err(|error| error.in_element(index))?;
     }
-    out.push(b']');
     Ok(())
 }
 
-/// The first argument of `write` is whether the value is a key.
-fn map(
+/// Writes a map whose keys are strings as an object.
+fn object(
     entries: &[(Value, Value)],
-    is_object: bool,
     out: &mut Vec<u8>,
-    write: impl Fn(bool, &Value, &mut Vec<u8>) -> Written,
+    write_key: impl Fn(&Value, &mut Vec<u8>) -> Written,
+    write_value: impl Fn(&Value, &mut Vec<u8>) -> Written,
 ) -> Written {
-    let start = out.len();
-    array(entries, out, |(key, value), out| {
-        out.extend((!is_object).then_some(b'['));
+    out.push(b'{');
+    join(entries, out, |(key, value), out| {
         let key_start = out.len();
-        write(true, key, out)?;
-        if is_object && out[key_start..] == *b"null" {
+        write_key(key, out)?;
+        // An optional key may be null, but a member's name must be a string.
+        if out[key_start..] == *b"null" {
             out.splice(key_start.., *b"\"null\"");
         }
-        out.push(if is_object { b':' } else { b',' });
-        write(false, value, out)?;
-        out.extend((!is_object).then_some(b']'));
-        Ok(())
+
+        out.push(b':');
+        write_value(value, out)
     })?;
-    if is_object {
-        let end = out.len() - 1;
-        (out[start], out[end]) = (b'{', b'}');
-    }
+    out.push(b'}');
     Ok(())
+}
+
+/// Writes a map as an array of `[key,value]`.
+fn pairs(
+    entries: &[(Value, Value)],
+    out: &mut Vec<u8>,
+    write_key: impl Fn(&Value, &mut Vec<u8>) -> Written,
+    write_value: impl Fn(&Value, &mut Vec<u8>) -> Written,
+) -> Written {
+    array(entries, out, |(key, value), out| {
+        out.push(b'[');
+        write_key(key, out)?;
+        out.push(b',');
+        write_value(value, out)?;
+        out.push(b']');
+        Ok(())
+    })
 }
 
 fn has_string_keys(entries: &[(Value, Value)]) -> bool {
@@ -224,20 +253,29 @@ fn has_string_keys(entries: &[(Value, Value)]) -> bool {
 }
 
 fn quoted_if(is_quoted: bool, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
-    out.extend(is_quoted.then_some(b'"'));
+    if is_quoted {
+        out.push(b'"');
+    }
     write(out);
-    out.extend(is_quoted.then_some(b'"'));
+    if is_quoted {
+        out.push(b'"');
+    }
 }
 
 /// The start of an object's member at `position`.
 pub(super) fn write_name(position: usize, name: &str, out: &mut Vec<u8>) {
-    out.extend((position > 0).then_some(b','));
+    if position > 0 {
+        out.push(b',');
+    }
     write_string(name, out);
     out.push(b':');
 }
 
 fn write_base64(bytes: &[u8], out: &mut Vec<u8>) {
-    let (start, length) = (out.len() + 1, bytes.len().div_ceil(3) * 4);
+    let start = out.len() + 1;
+    let length = bytes.len().div_ceil(3) * 4;
+
+    // The first and the last of the new bytes remain as the quotes.
     out.resize(start + length + 1, b'"');
     STANDARD.encode_slice(bytes, &mut out[start..start + length]).expect("the length is that of Base64");
 }

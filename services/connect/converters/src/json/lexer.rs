@@ -65,8 +65,10 @@ impl<'a> Lexer<'a> {
             _ => return Err(self.expected("a value")),
         };
         self.position += length;
-        self.is_first = length == 1;
-        let continues_word = self.bytes.get(self.position).is_some_and(|&it| it.is_ascii_alphanumeric() || it == b'_');
+        self.is_first = matches!(token, Token::Array | Token::Object);
+
+        let continues_word =
+            self.bytes.get(self.position).is_some_and(|&byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if continues_word && !self.is_first { Err(self.expected("the end of a word")) } else { Ok(token) }
     }
 
@@ -89,7 +91,8 @@ impl<'a> Lexer<'a> {
 
     /// Skips the next value, and returns its text.
     pub(super) fn skip_value(&mut self, depth: usize) -> Read<&'a [u8]> {
-        let (rest, start) = (self.rest(), self.position);
+        let rest = self.rest();
+        let start = self.position;
         let token = self.token()?;
         self.skip_parts(&token, depth)?;
         Ok(&rest[..self.position - start])
@@ -97,13 +100,19 @@ impl<'a> Lexer<'a> {
 
     /// Skips the rest of the value that `token` starts.
     pub(super) fn skip_parts(&mut self, token: &Token<'_>, depth: usize) -> Read<()> {
-        while match token {
+        match token {
             Token::Array | Token::Object if depth >= DEPTH_MAX => return Err(CodecError::too_deep()),
-            Token::Array => self.has_element()?,
-            Token::Object => self.name()?.is_some(),
-            Token::Null | Token::Boolean(_) | Token::Integer(_) | Token::Real(_) | Token::String(_) => false,
-        } {
-            self.skip_value(depth + 1)?;
+            Token::Array => {
+                while self.has_element()? {
+                    self.skip_value(depth + 1)?;
+                }
+            }
+            Token::Object => {
+                while self.name()?.is_some() {
+                    self.skip_value(depth + 1)?;
+                }
+            }
+            Token::Null | Token::Boolean(_) | Token::Integer(_) | Token::Real(_) | Token::String(_) => {}
         }
         Ok(())
     }
@@ -144,6 +153,7 @@ impl<'a> Lexer<'a> {
             self.eat_any(b"+-");
             self.digits()?;
         }
+
         // A number that is the whole text ends at white space, so that `2030-01-31` is not read as 2030.
         let is_outermost = self.bytes[..start].iter().rev().all(|byte| *byte <= b' ' || *byte > 0x7f);
         if is_outermost && self.bytes.get(self.position).is_some_and(|next| !b" \n\r\t".contains(next)) {
@@ -152,6 +162,7 @@ impl<'a> Lexer<'a> {
         if self.position - start > NUMBER_BYTES_MAX {
             return Err(self.expected("a shorter number"));
         }
+
         let text = std::str::from_utf8(&self.bytes[start..self.position]).expect("a number is ASCII");
         Ok(if self.position == integer_end { Token::Integer(text) } else { Token::Real(text) })
     }
@@ -178,6 +189,8 @@ impl<'a> Lexer<'a> {
         let start = self.position;
         loop {
             self.position += plain_length(&self.bytes[self.position..]);
+
+            // `plain_length` also stops at a character beyond U+FFFF, which only the writer escapes.
             if !self.eat_any(&[0xf0, 0xf1, 0xf2, 0xf3, 0xf4]) {
                 return std::str::from_utf8(&self.bytes[start..self.position]).map_err(|_| self.expected("UTF-8"));
             }
@@ -188,13 +201,16 @@ impl<'a> Lexer<'a> {
         if let Some(position) = b"\"\\/nrtbf".iter().position(|&letter| self.eat_any(&[letter])) {
             return Ok(b"\"\\/\n\r\t\x08\x0c"[position].into());
         }
+
         let first = self.unit(self.position).ok_or_else(|| self.expected("an escape sequence"))?;
-        self.position += 5;
+        self.position += "uXXXX".len();
+
+        // A second escape is consumed only if it completes a surrogate pair.
         let second = self.unit(self.position + 1).filter(|_| self.bytes[self.position] == b'\\');
         // Java keeps half a surrogate pair, and writes `?` for it in UTF-8.
         let character =
             char::decode_utf16([first].into_iter().chain(second)).next().and_then(Result::ok).unwrap_or('?');
-        self.position += 6 * (character.len_utf16() - 1);
+        self.position += r"\uXXXX".len() * (character.len_utf16() - 1);
         Ok(character)
     }
 

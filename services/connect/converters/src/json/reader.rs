@@ -58,10 +58,17 @@ impl Reader {
         if !matches!(lexer.token()?, Token::Object) {
             return Err(no_envelope());
         }
-        let (mut schema, mut payload, mut data) = (None, None, None);
+
+        // A payload that follows its schema is read at once. Otherwise it is read at the end, from the saved lexer.
+        let mut schema = None;
+        let mut payload = None;
+        let mut data = None;
         while let Some(name) = lexer.name()? {
             match (&*name, &schema) {
-                ("schema", _) => (schema, data) = (Some(self.schema(&mut lexer)?), None),
+                ("schema", _) => {
+                    schema = Some(self.schema(&mut lexer)?);
+                    data = None;
+                }
                 ("payload", Some(schema)) => {
                     payload = Some(lexer.clone());
                     data = Some(self.payload(Option::as_ref(schema), &mut lexer)?);
@@ -73,6 +80,7 @@ impl Reader {
                 _ => return Err(no_envelope()),
             }
         }
+
         let (Some(schema), Some(mut payload)) = (schema, payload) else { return Err(no_envelope()) };
         data.map_or_else(|| self.payload(schema.as_ref(), &mut payload), Ok)
     }
@@ -106,8 +114,10 @@ impl Reader {
             lexer.advance(text.len());
             return Ok(Some(Arc::clone(schema)));
         }
+
         let text = lexer.skip_value(0)?;
         let Some(schema) = schema::parse(text, self.options)? else { return Ok(None) };
+
         if self.schemas.len() == SCHEMAS_MAX || self.text_bytes + text.len() > TEXT_BYTES_MAX {
             self.schemas.clear();
             self.text_bytes = 0;

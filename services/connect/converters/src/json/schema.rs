@@ -37,6 +37,7 @@ impl Printer<'_> {
         if depth >= DEPTH_MAX || self.out.len() > SCHEMA_BYTES_MAX {
             return Err(CodecError::new("the schema is too large or too deeply nested for an envelope"));
         }
+
         match (&ty.kind, field) {
             (Kind::Any, Some(name)) => return Err(CodecError::new(format!("the field {name} has no type"))),
             (Kind::Any, None) => self.out.extend_from_slice(b"null"),
@@ -76,7 +77,9 @@ impl Printer<'_> {
     fn fields(&mut self, fields: &[Field], depth: usize) -> Result<()> {
         self.member("fields").out.push(b'[');
         for (position, field) in fields.iter().enumerate() {
-            self.out.extend((position > 0).then_some(b','));
+            if position > 0 {
+                self.out.push(b',');
+            }
             self.ty(&field.ty, Some(&field.name), depth)?;
         }
         self.out.push(b']');
@@ -91,6 +94,7 @@ impl Printer<'_> {
             write_integer(version, &mut self.member("version").out);
         }
         self.text("doc", doc.as_deref());
+
         if !parameters.is_empty() {
             self.member("parameters").out.push(b'{');
             for (position, (name, value)) in parameters.iter().enumerate() {
@@ -99,6 +103,7 @@ impl Printer<'_> {
             }
             self.out.push(b'}');
         }
+
         let Some(default) = ty.default.as_ref().filter(|default| **default != Value::Null) else { return Ok(()) };
         self.member("default");
         self.encoder.value(ty, default, &mut self.out, 0)
@@ -144,6 +149,7 @@ pub(super) fn parse(text: &[u8], options: Options) -> Result<Option<Arc<Schema>>
     if json == Json::Null {
         return Ok(None);
     }
+
     let mut parser = Parser { builder: SchemaBuilder::default(), options, filled_bytes_left: FILLED_BYTES_FREE };
     let root = parser.ty(&json)?;
     Ok(Some(Arc::new(parser.builder.finish(root))))
@@ -166,10 +172,12 @@ impl Parser {
             doc: text("doc"),
             parameters: parameters(json)?,
         };
+
         let mut ty = metadata.apply(self.kind(json)?).map_err(invalid)?;
         ty.optional = json.get("optional") == Some(&Json::Bool(true));
         if let Some(default) = json.get("default") {
-            ty.default = Some(self.default(&ty, default).map_err(invalid)?).filter(|it| *it != Value::Null);
+            let value = self.default(&ty, default).map_err(invalid)?;
+            ty.default = (value != Value::Null).then_some(value);
         }
         Ok(ty)
     }
@@ -196,13 +204,17 @@ impl Parser {
     fn fields(&mut self, json: &Json) -> Result<StructId> {
         let members = json.get("fields").and_then(Json::as_array).ok_or_else(|| invalid("a struct has no fields"))?;
         let id = self.builder.declare(json.get("name").and_then(Json::as_str).unwrap_or_default());
-        let (mut fields, mut names) = (Vec::new(), BTreeSet::new());
+
+        let mut fields = Vec::new();
+        let mut names = BTreeSet::new();
         for member in members {
-            let name =
-                member.get("field").and_then(Json::as_str).filter(|name| !name.is_empty() && names.insert(*name));
-            let name = name.ok_or_else(|| invalid("a field has no name, or that of another"))?;
+            let name = member.get("field").and_then(Json::as_str).unwrap_or_default();
+            if name.is_empty() || !names.insert(name) {
+                return Err(invalid("a field has no name, or that of another"));
+            }
             fields.push(Field::new(name, self.ty(member).map_err(|error| error.in_field(name))?));
         }
+
         self.builder.define(id, fields);
         Ok(id)
     }
@@ -212,6 +224,7 @@ impl Parser {
         let mut decoder = Decoder::new(Lexer::new(text.as_bytes()), self.builder.structs(), self.options);
         decoder.is_validating = true;
         decoder.filled_bytes_left = self.filled_bytes_left;
+
         let value = decoder.value(ty, 0);
         self.filled_bytes_left = decoder.filled_bytes_left;
         value
