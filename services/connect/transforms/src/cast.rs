@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use highwater_calendar::{DAY_MS, java};
-use highwater_connect_api::model::{Decimal, Field, Kind, Schema, Type, Value};
+use highwater_connect_api::model::{Decimal, Kind, Schema, Type, Value};
 use highwater_connect_api::{
     Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform,
 };
@@ -93,6 +93,7 @@ impl Cast {
                 return Ok(());
             }
         };
+
         match Fields::of(data)? {
             Fields::Map(mut entries) => {
                 for (name, target) in targets {
@@ -105,7 +106,8 @@ impl Cast {
                 row.resolve_nulls(self.nulls);
                 for (name, target) in targets {
                     let Some(position) = layout.find(name) else { continue };
-                    let (value, ty) = (&mut row.values[position], &layout.fields()[position].ty);
+                    let value = &mut row.values[position];
+                    let ty = &layout.fields()[position].ty;
                     *value = target.cast(take(value), Some(ty)).map_err(in_field(name))?;
                 }
                 data.schema = Some(self.schemas.get(layout.schema, || fields_schema(layout, targets))?.clone());
@@ -131,31 +133,32 @@ fn whole_schema(schema: &Schema, target: Target) -> Result<Arc<Schema>> {
 }
 
 fn fields_schema(layout: Layout<'_>, targets: &BTreeMap<String, Target>) -> Result<Arc<Schema>> {
-    let field = |field: &Field| match targets.get(&field.name) {
-        Some(target) => Ok(Field::new(&field.name, target.cast_type(&field.ty).map_err(in_field(&field.name))?)),
-        None => Ok(field.clone()),
-    };
     if layout.ty.default.is_some() {
         return Err(Error::data("the fields of a struct that has a default cannot be cast"));
     }
-    struct_schema(
-        layout.schema,
-        layout.name(),
-        layout.ty.clone(),
-        layout.fields().iter().map(field).collect::<Result<_>>()?,
-    )
+
+    let mut fields = layout.fields().to_vec();
+    for field in &mut fields {
+        if let Some(target) = targets.get(&field.name) {
+            field.ty = target.cast_type(&field.ty).map_err(in_field(&field.name))?;
+        }
+    }
+    struct_schema(layout.schema, layout.name(), layout.ty.clone(), fields)
 }
 
 impl Target {
     fn named(name: &str) -> Result<Self> {
         let found = TARGETS.into_iter().find(|(own, ..)| own.eq_ignore_ascii_case(name.trim()));
-        let problem =
-            || Problem::new("spec", format_args!("a type must be one of: {}", TARGETS.map(|it| it.0).join(", ")));
-        Ok(found.ok_or_else(problem)?.1)
+        let Some((_, target, _)) = found else {
+            let names = TARGETS.map(|(name, ..)| name).join(", ");
+            return Err(Problem::new("spec", format_args!("a type must be one of: {names}")).into());
+        };
+        Ok(target)
     }
 
     fn describe(self) -> (&'static str, Kind) {
-        let (name, _, kind) = TARGETS.into_iter().find(|it| it.1 == self).expect("the table has every target");
+        let (name, _, kind) =
+            TARGETS.into_iter().find(|(_, target, _)| *target == self).expect("the table has every target");
         (name, kind)
     }
 
@@ -243,12 +246,12 @@ impl Number {
 
 /// Java's `parseDouble`, without hexadecimal numbers.
 fn parse_float<T: FromStr>(text: &str) -> Option<T> {
-    let text = text.trim_matches(|it| it <= ' ');
+    let text = text.trim_matches(|character| character <= ' ');
     if matches!(text.trim_start_matches(['+', '-']), "NaN" | "Infinity") {
         return text.parse().ok();
     }
     let digits = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
-    digits.parse().ok().filter(|_| digits.contains(|it: char| it.is_ascii_digit()))
+    digits.parse().ok().filter(|_| digits.contains(|character: char| character.is_ascii_digit()))
 }
 
 fn text(value: Value) -> Option<String> {

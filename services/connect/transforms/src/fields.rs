@@ -169,11 +169,12 @@ impl Entries<'_> {
     /// Replaces all entries. A repeated name keeps its first position and its last value.
     pub fn fill(&mut self, entries: Vec<(String, Value)>) {
         let mut first = BTreeMap::new();
-        let mut position_of = |name| {
+        let mut positions = Vec::with_capacity(entries.len());
+        for (name, _) in &entries {
             let next = first.len();
-            *first.entry(name).or_insert(next)
-        };
-        let positions: Vec<_> = entries.iter().map(|(name, _)| position_of(name)).collect();
+            positions.push(*first.entry(name).or_insert(next));
+        }
+
         self.0.clear();
         for (position, (name, value)) in positions.into_iter().zip(entries) {
             match self.0.get_mut(position) {

@@ -61,6 +61,7 @@ impl Transform for Flatten {
         if data.is_null() {
             return Ok(Some(record));
         }
+
         match Fields::of(data)? {
             Fields::Map(mut entries) => {
                 let mut walk = Walk { delimiter: &self.delimiter, found: Vec::new(), name_bytes: 0 };
@@ -72,7 +73,8 @@ impl Transform for Flatten {
                 let schema = self.schemas.get(layout.schema, || flat_schema(layout, &self.delimiter))?;
                 let mut values = Vec::with_capacity(Layout::root(schema)?.fields().len());
                 move_values(layout, Some(&mut row), self.nulls, &mut values)?;
-                (data.schema, data.value) = (Some(Arc::clone(schema)), Value::Struct(values));
+                data.schema = Some(Arc::clone(schema));
+                data.value = Value::Struct(values);
             }
         }
         Ok(Some(record))
@@ -120,10 +122,8 @@ impl Walk<'_, (String, Value)> {
             let name = self.name(parent, &own)?;
             match value {
                 Value::Map(mut nested) => {
-                    self.visit_map(
-                        &mut Entries(&mut nested),
-                        Parent { name: &name, depth: parent.depth + 1, ..parent },
-                    )?;
+                    let parent = Parent { name: &name, depth: parent.depth + 1, ..parent };
+                    self.visit_map(&mut Entries(&mut nested), parent)?;
                 }
                 value => self.found.push((name, value)),
             }
@@ -139,16 +139,15 @@ impl Walk<'_, Field> {
             let inherited = if let Some(Value::Struct(values)) = parent.default { values.get(position) } else { None };
             let default = ty.default.as_ref().or(inherited).filter(|default| **default != Value::Null);
             let is_optional = parent.is_optional || ty.optional;
+
             if let Some(nested) = Layout::new(layout.schema, ty) {
                 self.visit_struct(nested, Parent { name: &name, depth: parent.depth + 1, is_optional, default })?;
             } else if let Kind::Map(..) = ty.kind {
-                return Err(Error::data(format_args!(
-                    "the field '{name}' is a map, whose keys the schema does not have"
-                ))
-                .with_remedy("Remove it first with the transform ReplaceField."));
+                let cause = format!("the field '{name}' is a map, whose keys the schema does not have");
+                return Err(Error::data(cause).with_remedy("Remove it first with the transform ReplaceField."));
             } else {
-                self.found
-                    .push(Field::new(name, Type { optional: is_optional, default: default.cloned(), ..ty.clone() }));
+                let flat = Type { optional: is_optional, default: default.cloned(), ..ty.clone() };
+                self.found.push(Field::new(name, flat));
             }
         }
         Ok(())

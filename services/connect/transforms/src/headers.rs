@@ -65,7 +65,8 @@ struct InsertHeader(Header);
 impl InsertHeader {
     fn create(setup: &Setup) -> Result<Box<dyn Transform>> {
         let converters = header_converters();
-        let simple = find_plugin(&converters, "SimpleHeaderConverter", |it| &it.description).expect("it is built in");
+        let simple = find_plugin(&converters, "SimpleHeaderConverter", |plugin| &plugin.description)
+            .expect("plugin is built in");
         let literal = possibly_empty(&setup.config, "value.literal")?.to_owned();
         let data = (simple.create)(setup)?.decode(Some(&literal.into()))?;
         Ok(Box::new(Self(Header { key: setup.config.string("header").to_owned(), data })))
@@ -98,11 +99,14 @@ struct Plan {
 
 impl HeaderFrom {
     fn create(Setup { config, side, .. }: &Setup) -> Result<Box<dyn Transform>> {
-        let (fields, headers) = (names(config, "fields"), names(config, "headers"));
+        let fields = names(config, "fields");
+        let headers = names(config, "headers");
         if fields.len() != headers.len() {
             return Err(Problem::new("headers", "must have as many items as fields").into());
         }
-        let (is_move, nulls) = (config.string("operation") == "move", Nulls::new(config));
+
+        let is_move = config.string("operation") == "move";
+        let nulls = Nulls::new(config);
         Ok(Box::new(Self { side: *side, fields, headers, is_move, nulls, plans: SchemaCache::default() }))
     }
 
@@ -111,8 +115,10 @@ impl HeaderFrom {
         match Fields::of(data)? {
             Fields::Map(mut entries) => {
                 let values = self.fields.iter().map(|name| Data::schemaless(entries.get(name).clone())).collect();
-                for name in self.fields.iter().filter(|_| self.is_move) {
-                    entries.remove(name);
+                if self.is_move {
+                    for name in &self.fields {
+                        entries.remove(name);
+                    }
                 }
                 Ok(values)
             }
@@ -140,9 +146,20 @@ impl Transform for HeaderFrom {
 
 impl Plan {
     fn new(layout: Layout<'_>, names: &[String]) -> Result<Self> {
-        let source = |name: &String| layout.position(name).map(|position| (position, layout.field_schema(position)));
-        let (kept, fields) =
-            (0..).zip(layout.fields().iter().cloned()).filter(|(_, it)| !names.contains(&it.name)).unzip();
-        Ok(Self { sources: names.iter().map(source).collect::<Result<_>>()?, kept, rest: layout.with_fields(fields)? })
+        let mut sources = Vec::new();
+        for name in names {
+            let position = layout.position(name)?;
+            sources.push((position, layout.field_schema(position)));
+        }
+
+        let mut kept = Vec::new();
+        let mut fields = Vec::new();
+        for (position, field) in layout.fields().iter().enumerate() {
+            if !names.contains(&field.name) {
+                kept.push(position);
+                fields.push(field.clone());
+            }
+        }
+        Ok(Self { sources, kept, rest: layout.with_fields(fields)? })
     }
 }

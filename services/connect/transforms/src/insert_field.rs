@@ -56,6 +56,7 @@ impl InsertField {
             let ty = Type { optional: !spec.ends_with('!'), ..kind.into() };
             Some((content, Field::new(spec.strip_suffix(['!', '?']).unwrap_or(spec), ty)))
         };
+
         let insertions: Vec<_> = candidates.into_iter().filter_map(insertion).collect();
         if insertions.is_empty() {
             return Err(Error::config("there is no field to insert")
@@ -70,6 +71,7 @@ impl Transform for InsertField {
         if part(&mut record, self.side).is_null() {
             return Ok(Some(record));
         }
+
         let values = self.insertions.iter().map(|(content, _)| content.value(&record)).collect::<Result<Vec<_>>>()?;
         let fields = self.insertions.iter().map(|(_, field)| field);
         let data = part(&mut record, self.side);
@@ -81,15 +83,13 @@ impl Transform for InsertField {
                 }
             }
             Fields::Struct(mut row) => {
-                if let Some((field, _)) =
-                    fields.clone().zip(&values).find(|(it, value)| !it.ty.optional && **value == Value::Null)
-                {
-                    return Err(Error::data(format_args!(
-                        "the record has nothing for the required field '{}'",
-                        field.name
-                    ))
-                    .with_remedy("Remove the ! from its name."));
+                let unfilled =
+                    fields.clone().zip(&values).find(|(field, value)| !field.ty.optional && **value == Value::Null);
+                if let Some((field, _)) = unfilled {
+                    let cause = format!("the record has nothing for the required field '{}'", field.name);
+                    return Err(Error::data(cause).with_remedy("Remove the ! from its name."));
                 }
+
                 row.resolve_nulls(self.nulls);
                 row.values.extend(values);
                 let derive = || row.layout.with_fields(row.layout.fields().iter().chain(fields).cloned().collect());

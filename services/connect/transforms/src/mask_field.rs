@@ -41,6 +41,7 @@ impl MaskField {
         if replacement.as_deref() == Some("") {
             return Err(Problem::new("replacement", "must not be empty; leave it out to get empty strings").into());
         }
+
         let number = replacement.as_deref().unwrap_or("0").parse().ok();
         let fields = distinct_names(config, "fields");
         Ok(Box::new(Self { side: *side, fields, replacement, number, nulls: Nulls::new(config) }))
@@ -49,6 +50,7 @@ impl MaskField {
     fn mask(&self, value: &Value, kind: &Kind) -> Result<Value> {
         let number = || self.number.clone().ok_or_else(|| Error::data("the replacement is not a number"));
         let cast = |target: Target| target.cast(Value::Decimal(number()?), None);
+
         match (value, &self.replacement, kind) {
             (Value::Null, ..) => Ok(Value::Null),
             (Value::String(_), text, _) => Ok(Value::String(text.clone().unwrap_or_default())),
@@ -94,7 +96,8 @@ impl Transform for MaskField {
                 row.resolve_nulls(self.nulls);
                 for name in &self.fields {
                     let Some(position) = row.layout.find(name) else { continue };
-                    let (value, field) = (&mut row.values[position], &row.layout.fields()[position]);
+                    let value = &mut row.values[position];
+                    let field = &row.layout.fields()[position];
                     *value = self.mask(value, &field.ty.kind).map_err(in_field(name))?;
                 }
             }

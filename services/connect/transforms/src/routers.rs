@@ -66,8 +66,13 @@ impl Renamer {
         if let Some(known) = self.known.get(name) {
             return Ok(known.clone());
         }
-        let replace = || self.pattern.replace_first(name, &self.replacement).map(Arc::from);
-        let renamed = self.pattern.matches(name).then(replace).transpose()?;
+
+        let renamed = if self.pattern.matches(name) {
+            Some(Arc::from(self.pattern.replace_first(name, &self.replacement)?))
+        } else {
+            None
+        };
+
         if self.known.len() >= ENTRIES_MAX {
             self.known.clear();
         }

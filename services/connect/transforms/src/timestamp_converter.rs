@@ -78,11 +78,13 @@ impl TimestampConverter {
             "microseconds" => 1000,
             _ => 1,
         };
+
         let has_format = config.optional("format").is_some_and(|format| !format.is_empty());
         if target == Kind::String && !has_format {
             return Err(Problem::new("format", "is required if target.type is string").into());
         }
         let format = has_format.then(|| date_format(config, "format")).transpose()?;
+
         let field = config.optional("field").unwrap_or_default().to_owned();
         let conversion = Conversion { field, target, format, unit_ns, nulls: Nulls::new(config) };
         Ok(Box::new(Self { side: *side, conversion, schemas: SchemaCache::default() }))
@@ -91,9 +93,11 @@ impl TimestampConverter {
 
 impl Transform for TimestampConverter {
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
-        let (Data { schema, value }, conversion) = (part(&mut record, self.side), &self.conversion);
+        let Data { schema, value } = part(&mut record, self.side);
+        let conversion = &self.conversion;
         let field = conversion.field.as_str();
         let old = declared(schema.as_ref());
+
         match (old, &mut *value) {
             _ if field.is_empty() => conversion.convert(value, old.map_or(&Kind::Any, |schema| &schema.root().kind))?,
             (_, Value::Null) => {}
@@ -103,7 +107,11 @@ impl Transform for TimestampConverter {
             }
             (None, other) => return Err(needs_fields(other)),
         }
-        *schema = old.map(|old| self.schemas.get(old, || conversion.schema(old)).cloned()).transpose()?;
+
+        *schema = match old {
+            Some(old) => Some(self.schemas.get(old, || conversion.schema(old))?.clone()),
+            None => None,
+        };
         Ok(Some(record))
     }
 }
@@ -114,8 +122,10 @@ impl Conversion {
         if self.field.is_empty() {
             return Ok(Arc::new(Schema::new(converted(old.root()))));
         }
+
         let layout = Layout::root(old)?;
-        let (mut root, mut fields) = (layout.ty.clone(), layout.fields().to_vec());
+        let mut root = layout.ty.clone();
+        let mut fields = layout.fields().to_vec();
         if let Some(position) = layout.find(&self.field) {
             fields[position].ty = converted(&fields[position].ty);
         }
@@ -144,6 +154,7 @@ impl Conversion {
             Value::Timestamp(epoch_ms) => *epoch_ms,
             _ => return Err(Error::data("expected a string, an int64, a date, a time or a timestamp")),
         };
+
         let too_far = |_| Error::data("the date is out of range").with_remedy("Check unix.precision.");
         *value = match self.target {
             Kind::String => Value::String(self.format()?.format(epoch_ms)),

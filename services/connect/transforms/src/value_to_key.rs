@@ -41,7 +41,10 @@ impl Transform for ValueToKey {
             }
             Fields::Struct(row) => {
                 let (positions, schema) = self.plans.get(row.layout.schema, || plan(row.layout, &self.fields))?;
-                Data::new(schema, Value::Struct(positions.iter().map(|it| row.copy(*it, self.nulls)).collect()))
+                Data::new(
+                    schema,
+                    Value::Struct(positions.iter().map(|position| row.copy(*position, self.nulls)).collect()),
+                )
             }
         };
         Ok(Some(record))

@@ -115,6 +115,7 @@ impl NewRecordState {
         if config.optional("drop.fields.header.name").is_some_and(|name| !name.is_empty()) {
             return Err(Problem::new("drop.fields.header.name", "is not supported; ReplaceField removes fields").into());
         }
+
         let (mode, keeps_tombstones) = match config.optional("delete.handling.mode") {
             Some(older) if !config.is_set(MODE) => (older, !config.boolean("drop.tombstones")),
             _ => (config.string(MODE), config.string(MODE) == "rewrite-with-tombstone"),
@@ -125,6 +126,7 @@ impl NewRecordState {
             "delete-to-tombstone" => Deletes::NullWithoutSchema,
             _ => Deletes::OldRow,
         };
+
         let settings = Settings {
             deletes,
             keeps_tombstones,
@@ -154,9 +156,12 @@ impl Transform for NewRecordState {
         let settings = &self.settings;
         let plan = self.plans.get(layout.schema, || Plan::new(layout, settings))?;
         let mut event = layout.row(&mut record.value.value)?;
-        let header = |it: &Metadatum| Header { key: it.name.clone(), data: Data::new(&it.schema, it.value(&event)) };
-        record.headers.extend(plan.headers.iter().map(header));
-        let added: Vec<_> = plan.fields.iter().map(|it| it.value(&event)).collect();
+
+        for metadatum in &plan.headers {
+            let data = Data::new(&metadatum.schema, metadatum.value(&event));
+            record.headers.push(Header { key: metadatum.name.clone(), data });
+        }
+        let added: Vec<_> = plan.fields.iter().map(|metadatum| metadatum.value(&event)).collect();
 
         let is_delete = event.values[plan.after.position] == Value::Null;
         let image = if is_delete { &plan.before } else { &plan.after };
@@ -165,19 +170,28 @@ impl Transform for NewRecordState {
         if value == Value::Null || (is_delete && settings.deletes == Deletes::Nothing) {
             return Ok(None);
         }
+
         let mut row = layout.nested(image.position)?.row(&mut value)?;
-        let topic = settings.route_by.as_ref().map(|name| string(&row, name)).transpose()?.flatten();
+        let topic = match &settings.route_by {
+            Some(column) => string(&row, column)?,
+            None => None,
+        };
         if settings.deletes == Deletes::OldRow {
             row.resolve_nulls(settings.nulls);
             row.values.push(Value::String(is_delete.to_string()));
         }
         row.values.extend(added);
+
         record.value = match (is_delete, settings.deletes) {
             (true, Deletes::Null) => Data::new(&plan.null, Value::Null),
             (true, Deletes::NullWithoutSchema) => Data::NULL,
             _ => Data { schema: Some(image.schema.clone()?), value },
         };
-        record.topic = topic.filter(|topic| !is_blank(topic)).map_or(record.topic, Arc::from);
+        if let Some(topic) = topic
+            && !is_blank(&topic)
+        {
+            record.topic = topic.into();
+        }
         Ok(Some(record))
     }
 }
@@ -190,54 +204,71 @@ impl Reference {
     }
 
     fn new(item: &str, prefix: &str) -> Option<Self> {
-        let (path, name) =
-            item.split_once(':').map_or((item, item.replace('.', "_")), |(path, name)| (path, name.to_owned()));
+        let (path, name) = match item.split_once(':') {
+            Some((path, name)) => (path, name.to_owned()),
+            None => (item, item.replace('.', "_")),
+        };
         let (parent, field) = match (path.split_once('.'), path) {
             (Some((parent, field)), _) => (Some(parent), field),
             (None, "op" | "ts_ms" | "ts_us" | "ts_ns") => (None, path),
             (None, "id" | "total_order" | "data_collection_order") => (Some("transaction"), path),
             (None, _) => (Some("source"), path),
         };
-        let reference =
-            Self { parent: parent.map(str::to_owned), field: field.to_owned(), new_name: [prefix, &name].concat() };
-        (!name.is_empty() && !name.contains(':') && !field.contains('.')).then_some(reference)
+
+        if name.is_empty() || name.contains(':') || field.contains('.') {
+            return None;
+        }
+        Some(Self { parent: parent.map(str::to_owned), field: field.to_owned(), new_name: [prefix, &name].concat() })
     }
 
     /// Looks in the parent and then in the envelope. Connectors differ in their metadata, so it may be in neither.
     fn find(&self, envelope: Layout<'_>) -> Result<Option<Metadatum>> {
         let parent = self.parent.as_ref().map(|name| envelope.position(name)).transpose()?;
-        let nested =
-            parent.map(|position| envelope.nested(position)).transpose()?.filter(|it| it.find(&self.field).is_some());
+        let parent_layout = parent.map(|position| envelope.nested(position)).transpose()?;
+        let nested = parent_layout.filter(|layout| layout.find(&self.field).is_some());
         let layout = nested.unwrap_or(envelope);
-        Ok(layout.find(&self.field).map(|position| {
-            let ty = Type { optional: true, default: None, ..layout.fields()[position].ty.clone() };
-            let schema = Arc::new(layout.schema.with_root(ty));
-            Metadatum { name: self.new_name.clone(), schema, parent, is_nested: nested.is_some(), position }
-        }))
+        let Some(position) = layout.find(&self.field) else { return Ok(None) };
+
+        let ty = Type { optional: true, default: None, ..layout.fields()[position].ty.clone() };
+        let schema = Arc::new(layout.schema.with_root(ty));
+        Ok(Some(Metadatum { name: self.new_name.clone(), schema, parent, is_nested: nested.is_some(), position }))
+    }
+
+    fn find_all(references: &[Self], envelope: Layout<'_>) -> Result<Vec<Metadatum>> {
+        references.iter().filter_map(|reference| reference.find(envelope).transpose()).collect()
     }
 }
 
 impl Plan {
     fn new(envelope: Layout<'_>, settings: &Settings) -> Result<Self> {
-        let find =
-            |all: &[Reference]| all.iter().filter_map(|it| it.find(envelope).transpose()).collect::<Result<Vec<_>>>();
-        let (fields, headers) = (find(&settings.fields)?, find(&settings.headers)?);
-        let image = |name| {
-            let position = envelope.position(name)?;
-            let row = envelope.nested(position)?;
-            let deleted =
-                (settings.deletes == Deletes::OldRow).then(|| Field::new("__deleted", Type::optional(Kind::String)));
-            let added = fields.iter().map(|it| Field::new(&it.name, it.schema.root().clone()));
-            let schema = row.with_fields(row.fields().iter().cloned().chain(deleted).chain(added).collect());
-            Result::Ok(Image { position, schema })
-        };
-        let (mut before, after) = (image("before")?, image("after")?);
-        // Rewritten deletes then do not look like a change of the schema.
-        let (old, new) = (envelope.nested(before.position)?, envelope.nested(after.position)?);
+        let fields = Reference::find_all(&settings.fields, envelope)?;
+        let headers = Reference::find_all(&settings.headers, envelope)?;
+
+        let mut added = Vec::new();
+        if settings.deletes == Deletes::OldRow {
+            added.push(Field::new("__deleted", Type::optional(Kind::String)));
+        }
+        for metadatum in &fields {
+            added.push(Field::new(&metadatum.name, metadatum.schema.root().clone()));
+        }
+        let mut before = Image::new(envelope, "before", &added)?;
+        let after = Image::new(envelope, "after", &added)?;
+
+        // Equal rows share a schema, so that a rewritten delete does not look like a change of the schema.
+        let old = envelope.nested(before.position)?;
+        let new = envelope.nested(after.position)?;
         if (old.name(), old.fields()) == (new.name(), new.fields()) {
             before.schema = after.schema.clone();
         }
         Ok(Self { null: envelope.field_schema(after.position), fields, headers, before, after })
+    }
+}
+
+impl Image {
+    fn new(envelope: Layout<'_>, name: &str, added: &[Field]) -> Result<Self> {
+        let position = envelope.position(name)?;
+        let row = envelope.nested(position)?;
+        Ok(Self { position, schema: row.with_fields([row.fields(), added].concat()) })
     }
 }
 

@@ -124,12 +124,18 @@ enum Place {
 
 /// The columns of one table.
 struct Plan {
-    key: (usize, Arc<Schema>),
+    key: Column,
     payload: usize,
-    headers: Vec<(String, usize, Arc<Schema>)>,
+    headers: Vec<(String, Column)>,
     /// The fields that follow `payload`, if the value is a struct around it.
     envelope: Option<Vec<(String, usize)>>,
     partition: Option<String>,
+}
+
+/// A column that is copied into the key or a header.
+struct Column {
+    position: usize,
+    schema: Arc<Schema>,
 }
 
 /// What the value's schema depends on besides the table.
@@ -159,52 +165,49 @@ impl EventRouter {
     }
 
     fn skip_update(&self, topic: &str) -> Result<()> {
-        match self.config.string("table.op.invalid.behavior") {
-            "warn" | "error" => self.warnings.skip(1, &format!("updates in {topic}, by table.op.invalid.behavior")),
-            _ => {
-                return Err(
-                    Error::data("a row of the outbox table was updated").with_remedy("Only insert and delete rows.")
-                );
-            }
+        if !matches!(self.config.string("table.op.invalid.behavior"), "warn" | "error") {
+            return Err(
+                Error::data("a row of the outbox table was updated").with_remedy("Only insert and delete rows.")
+            );
         }
+        self.warnings.skip(1, &format!("updates in {topic}, by table.op.invalid.behavior"));
         Ok(())
     }
 
     /// The event in an inserted row. It has only its own headers, and a timestamp only if the row has one.
     fn event(&mut self, row: &mut Row<'_>) -> Result<Record> {
-        let (config, layout) = (&self.config, row.layout);
+        let config = &self.config;
+        let layout = row.layout;
         let plan = self.plans.get(layout.schema, || Plan::new(layout, config, &self.additions))?;
-        let copy = |position, schema| Data::new(schema, row.copy(position, self.nulls));
+
         let route_by = config.string("route.by.field");
         let route =
             string(row, route_by)?.ok_or_else(|| Error::data(format_args!("the column '{route_by}' is null")))?;
         let topic = self.topics.rename(&route)?.unwrap_or_else(|| route.as_str().into());
-        let mut event = Record {
-            partition: int32(row, plan.partition.as_deref())?,
-            timestamp: config.optional("table.field.event.timestamp").map_or(Ok(None), |name| timestamp(row, name))?,
-            headers: plan
-                .headers
-                .iter()
-                .map(|(key, at, schema)| Header { key: key.clone(), data: copy(*at, schema) })
-                .collect(),
-            ..Record::new(topic, copy(plan.key.0, &plan.key.1), Data::NULL)
-        };
+        let mut event = plan.event_without_value(topic, row, config, self.nulls)?;
 
         let version_column = config.optional("table.field.event.schema.version");
-        let envelope = plan.envelope.as_ref().map(|_| int32(row, version_column).map(|it| (route, it))).transpose()?;
-        let added: Vec<_> = plan.envelope.iter().flatten().map(|(_, at)| row.copy(*at, self.nulls)).collect();
+        let envelope = if plan.envelope.is_some() { Some((route, int32(row, version_column)?)) } else { None };
+        // These are copied before the payload is moved out, since its column may be among them.
+        let added: Vec<_> =
+            plan.envelope.iter().flatten().map(|(_, position)| row.copy(*position, self.nulls)).collect();
+
         let payload = row.take(plan.payload, self.nulls);
         let is_empty = payload == Value::Null || matches!(&payload, Value::String(text) if is_blank(text));
         if is_empty && config.boolean("route.tombstone.on.empty.payload") {
             return Ok(event);
         }
-        let (shape, payload) =
-            self.expansion.and_then(|it| it.expand(&payload)).map_or((None, payload), |(shape, it)| (Some(shape), it));
+
+        let (shape, payload) = match self.expansion.and_then(|expansion| expansion.expand(&payload)) {
+            Some((shape, expanded)) => (Some(shape), expanded),
+            None => (None, payload),
+        };
         let value =
             if envelope.is_some() { Value::Struct([payload].into_iter().chain(added).collect()) } else { payload };
+
         let variant = Variant { payload: shape, envelope };
-        event.value =
-            Data::new(self.values.variant(layout.schema, variant, |it| plan.value_schema(layout, it))?, value);
+        let schema = self.values.variant(layout.schema, variant, |variant| plan.value_schema(layout, variant))?;
+        event.value = Data::new(schema, value);
         Ok(event)
     }
 }
@@ -215,15 +218,19 @@ impl Transform for EventRouter {
             return Ok(None);
         }
         let Some(layout) = envelope(record.value.schema.as_ref()) else { return Ok(Some(record)) };
+
         let change = layout.row(&mut record.value.value)?;
         match string(&change, "op")?.as_deref() {
             Some("d") => return Ok(None),
             Some("u") => return self.skip_update(&record.topic).map(|()| None),
             _ => {}
         }
+
         let changed_ms = if let Value::Int64(ms) = change.values[layout.position("ts_ms")?] { Some(ms) } else { None };
         let after = layout.position("after")?;
-        let event = self.event(&mut layout.nested(after)?.row(&mut change.values[after])?)?;
+        let mut inserted = layout.nested(after)?.row(&mut change.values[after])?;
+        let event = self.event(&mut inserted)?;
+
         record.headers.extend(event.headers);
         Ok(Some(Record {
             timestamp: event.timestamp.or(changed_ms),
@@ -247,6 +254,7 @@ impl Addition {
             [column, place, name] => (column, place, name),
             _ => return Err(problem().into()),
         };
+
         let places = [("header", Place::Header), ("envelope", Place::Envelope), ("partition", Place::Partition)];
         let (_, place) = places.into_iter().find(|(word, _)| word.eq_ignore_ascii_case(place)).ok_or_else(problem)?;
         Ok(Self { column: column.to_owned(), place, name: name.to_owned() })
@@ -256,21 +264,24 @@ impl Addition {
 impl Plan {
     fn new(table: Layout<'_>, config: &Config, additions: &[Addition]) -> Result<Self> {
         let column = |key| table.position(config.string(key));
-        let (id, key) = (column("table.field.event.id")?, column("table.field.event.key")?);
+        let id = column("table.field.event.id")?;
+        let key = column("table.field.event.key")?;
         let mut plan = Self {
-            key: (key, table.field_schema(key)),
+            key: Column::new(table, key),
             payload: column("table.field.event.payload")?,
-            headers: vec![("id".to_owned(), id, table.field_schema(id))],
+            headers: vec![("id".to_owned(), Column::new(table, id))],
             envelope: additions.iter().any(|addition| addition.place == Place::Envelope).then(Vec::new),
             partition: None,
         };
+
         let may_be_missing = config.string("table.field.additional.missing") == "ignore";
-        for Addition { column, place, name } in
-            additions.iter().filter(|it| !may_be_missing || table.find(&it.column).is_some())
-        {
+        for Addition { column, place, name } in additions {
+            if may_be_missing && table.find(column).is_none() {
+                continue;
+            }
             let position = table.position(column)?;
             match place {
-                Place::Header => plan.headers.push((name.clone(), position, table.field_schema(position))),
+                Place::Header => plan.headers.push((name.clone(), Column::new(table, position))),
                 Place::Envelope => plan.envelope.get_or_insert_default().push((name.clone(), position)),
                 Place::Partition => plan.partition = Some(column.clone()),
             }
@@ -278,11 +289,29 @@ impl Plan {
         Ok(plan)
     }
 
+    fn event_without_value(&self, topic: Arc<str>, row: &Row<'_>, config: &Config, nulls: Nulls) -> Result<Record> {
+        let mut event = Record::new(topic, self.key.copy(row, nulls), Data::NULL);
+        event.partition = int32(row, self.partition.as_deref())?;
+        if let Some(column) = config.optional("table.field.event.timestamp") {
+            event.timestamp = timestamp(row, column)?;
+        }
+
+        for (name, column) in &self.headers {
+            event.headers.push(Header { key: name.clone(), data: column.copy(row, nulls) });
+        }
+        Ok(event)
+    }
+
     fn value_schema(&self, table: Layout<'_>, variant: &Variant) -> Result<Arc<Schema>> {
-        let (mut builder, column) = (SchemaBuilder::extending(table.schema), &table.fields()[self.payload]);
-        let payload =
-            variant.payload.as_ref().map_or(Ok(column.ty.clone()), |shape| shape.ty(&mut builder, &column.name))?;
+        let mut builder = SchemaBuilder::extending(table.schema);
+        let column = &table.fields()[self.payload];
+        let payload = match &variant.payload {
+            Some(shape) => shape.ty(&mut builder, &column.name)?,
+            None => column.ty.clone(),
+        };
         let Some((route, version)) = &variant.envelope else { return Ok(Arc::new(builder.finish(payload))) };
+
+        // The route goes before the last part of the name of the table's schema.
         let name = match table.name().rsplit_once('.') {
             Some((start, last)) => format!("{start}.{route}.{last}"),
             None if table.name().is_empty() => route.clone(),
@@ -292,6 +321,16 @@ impl Plan {
         let fields = [Field::new("payload", payload)].into_iter().chain(added).collect();
         let root = struct_type(&mut builder, &name, Type { version: *version, ..plain() }, fields)?;
         Ok(Arc::new(builder.finish(root)))
+    }
+}
+
+impl Column {
+    fn new(table: Layout<'_>, position: usize) -> Self {
+        Self { position, schema: table.field_schema(position) }
+    }
+
+    fn copy(&self, row: &Row<'_>, nulls: Nulls) -> Data {
+        Data::new(&self.schema, row.copy(self.position, nulls))
     }
 }
 

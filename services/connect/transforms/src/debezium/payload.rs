@@ -37,7 +37,9 @@ impl Expansion {
         let Value::String(text) = payload else { return None };
         let json = Json::parse(text).ok().filter(|_| text.starts_with('{'))?;
         let shape = self.infer(&json)?;
-        let value = shape.value(&json, &mut (VALUES_PER_BYTE_MAX * text.len()))?;
+
+        let mut budget = VALUES_PER_BYTE_MAX * text.len();
+        let value = shape.value(&json, &mut budget)?;
         Some((shape, value))
     }
 
@@ -54,13 +56,20 @@ impl Expansion {
             Json::Array(items) if items.is_empty() => Shape::Array(Box::new(Shape::String)),
             Json::Array(items) => {
                 let element = items.iter().try_fold(Shape::Null, |all, item| all.merge(self.infer(item)?))?;
-                Shape::Array(Box::new(Some(element).filter(|it| self.keeps_nulls || *it != Shape::Null)?))
+                if element == Shape::Null && !self.keeps_nulls {
+                    return None;
+                }
+                Shape::Array(Box::new(element))
             }
             Json::Object(object) => {
-                let kept = object.iter().filter(|(_, value)| self.keeps(value));
-                let fields =
-                    kept.map(|(name, value)| Some((name.to_owned(), self.infer(value)?))).collect::<Option<Vec<_>>>();
-                Shape::Object(fields.filter(|fields| fields.len() <= FIELDS_MAX)?)
+                let mut fields = Vec::new();
+                for (name, value) in object.iter().filter(|(_, value)| self.keeps(value)) {
+                    fields.push((name.to_owned(), self.infer(value)?));
+                }
+                if fields.len() > FIELDS_MAX {
+                    return None;
+                }
+                Shape::Object(fields)
             }
         })
     }
@@ -81,10 +90,12 @@ impl Shape {
             Self::Float64 => Kind::Float64,
             Self::String => Kind::String,
             Self::Array(element) => Kind::Array(Box::new(element.ty(builder, name)?)),
-            Self::Object(fields) => {
-                let field =
-                    |(own, shape): &(String, Self)| Ok(Field::new(own, shape.ty(builder, &format!("{name}.{own}"))?));
-                let fields = fields.iter().map(field).collect::<Result<_>>()?;
+            Self::Object(members) => {
+                let mut fields = Vec::new();
+                for (member, shape) in members {
+                    let ty = shape.ty(builder, &format!("{name}.{member}"))?;
+                    fields.push(Field::new(member, ty));
+                }
                 return struct_type(builder, name, Type::optional(Kind::Any), fields);
             }
         }))
@@ -108,6 +119,7 @@ impl Shape {
         }
     }
 
+    /// `json` as a value of this shape. `budget` counts down the values that may still be created.
     fn value(&self, json: &Json, budget: &mut usize) -> Option<Value> {
         *budget = budget.checked_sub(1)?;
         Some(match (self, json) {

@@ -50,6 +50,7 @@ impl TableRouter {
         if has("key.field.regex") && !has("key.field.replacement") {
             return Err(Problem::new("key.field.replacement", "is required with key.field.regex").into());
         }
+
         let key_values =
             has("key.field.regex").then(|| Renamer::new(config, "key.field.regex", "key.field.replacement"));
         Ok(Box::new(Self {
@@ -71,12 +72,17 @@ impl TableRouter {
             *key = Data::NULL;
             return Ok(());
         }
+
         let layout = Layout::root(key.schema.as_ref().ok_or_else(|| needs_fields(&key.value))?)?;
         let row = layout.row(&mut key.value)?;
         if self.key_field.is_some() {
-            let renamed = self.key_values.as_mut().map(|values| values.rename(old_topic)).transpose()?.flatten();
+            let renamed = match &mut self.key_values {
+                Some(values) => values.rename(old_topic)?,
+                None => None,
+            };
             row.values.push(Value::String(renamed.as_deref().unwrap_or(old_topic).to_owned()));
         }
+
         let derive = |topic: &Arc<str>| {
             let added = self.key_field.iter().map(|name| Field::new(name, Kind::String));
             let fields = layout.fields().iter().cloned().chain(added).collect();
@@ -93,6 +99,7 @@ impl Transform for TableRouter {
             return Ok(Some(record));
         };
         self.route_key(&mut record.key, &record.topic, &topic)?;
+
         if let Some(layout) = envelope(record.value.schema.as_ref()).filter(|_| !record.value.is_null()) {
             layout.row(&mut record.value.value)?.resolve_nulls(Nulls::Default);
             let derive =
@@ -104,7 +111,9 @@ impl Transform for TableRouter {
 }
 
 fn envelope_schema(envelope: Layout<'_>, name: impl Fn(&str) -> String) -> Result<Arc<Schema>> {
-    let (mut builder, mut fields) = (SchemaBuilder::extending(envelope.schema), envelope.fields().to_vec());
+    let mut builder = SchemaBuilder::extending(envelope.schema);
+    let mut fields = envelope.fields().to_vec();
+
     let mut defined: Option<(&[Field], Type)> = None;
     for position in ["before", "after"].into_iter().filter_map(|name| envelope.find(name)) {
         let row = envelope.nested(position)?;
@@ -116,6 +125,7 @@ fn envelope_schema(envelope: Layout<'_>, name: impl Fn(&str) -> String) -> Resul
         fields[position].ty = ty.clone();
         defined = Some((row.fields(), ty));
     }
+
     let root = struct_type(&mut builder, &name("Envelope"), without_default(envelope), fields)?;
     Ok(Arc::new(builder.finish(root)))
 }
@@ -135,9 +145,13 @@ fn with_codes(name: &str) -> String {
 
 /// Replaces each UTF-16 unit that is not a letter, or after the start a digit or a dot.
 fn adjusted(name: &str, replace: fn(u16) -> String) -> String {
-    let adjust = |(index, unit): (usize, u16)| match u8::try_from(unit).map(char::from) {
-        Ok(it) if it.is_ascii_alphabetic() || (index > 0 && (it.is_ascii_digit() || it == '.')) => it.to_string(),
-        _ => replace(unit),
-    };
-    name.encode_utf16().enumerate().map(adjust).collect()
+    let mut adjusted = String::new();
+    for (index, unit) in name.encode_utf16().enumerate() {
+        match u8::try_from(unit).map(char::from) {
+            Ok(letter @ ('A'..='Z' | 'a'..='z')) => adjusted.push(letter),
+            Ok(character @ ('0'..='9' | '.')) if index > 0 => adjusted.push(character),
+            _ => adjusted.push_str(&replace(unit)),
+        }
+    }
+    adjusted
 }
