@@ -140,12 +140,14 @@ impl RegistryConverter {
         let (id, target, expires) = match self.choice {
             Choice::Trial => (0, None, None),
             Choice::Register { normalize } => {
-                let (subject, definition) = (self.subject(topic, schema)?, self.definition(schema)?);
+                let subject = self.subject(topic, schema)?;
+                let definition = self.definition(schema)?;
                 let registered = self.registry.send(&Call::register(&subject, &definition, normalize)).await;
                 (registered.map_err(|error| error.about(format_args!("registering in {subject}")))?.id, None, None)
             }
             Choice::LookUp { normalize } => {
-                let (subject, definition) = (self.subject(topic, schema)?, self.definition(schema)?);
+                let subject = self.subject(topic, schema)?;
+                let definition = self.definition(schema)?;
                 let found = self.registry.send(&Call::look_up(&subject, &definition, normalize)).await;
                 (found.map_err(|error| error.about(format_args!("looking up the schema in {subject}")))?.id, None, None)
             }

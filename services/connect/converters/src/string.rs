@@ -65,9 +65,10 @@ impl Encoding {
     fn encode(self, text: String) -> Vec<u8> {
         match self {
             Self::Utf8 => text.into_bytes(),
-            Self::Byte(last) => {
-                text.chars().map(|it| u8::try_from(it).ok().filter(|&byte| byte <= last).unwrap_or(b'?')).collect()
-            }
+            Self::Byte(last) => text
+                .chars()
+                .map(|character| u8::try_from(character).ok().filter(|&byte| byte <= last).unwrap_or(b'?'))
+                .collect(),
             Self::Utf16 if !text.is_empty() => Self::Utf16Be.encode(format!("\u{feff}{text}")),
             Self::Utf16 | Self::Utf16Be => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
             Self::Utf16Le => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
@@ -91,5 +92,8 @@ impl Encoding {
 fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
     let (pairs, odd) = bytes.as_chunks();
     let characters = char::decode_utf16(pairs.iter().copied().map(unit)).map(std::result::Result::ok);
-    characters.chain(odd.iter().map(|_| None)).map(|it| it.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
+    characters
+        .chain(odd.iter().map(|_| None))
+        .map(|character| character.unwrap_or(char::REPLACEMENT_CHARACTER))
+        .collect()
 }

@@ -35,5 +35,5 @@ fn string(row: &Row<'_>, name: &str) -> Result<Option<String>> {
 
 /// Whether Java's `trim` leaves nothing.
 fn is_blank(text: &str) -> bool {
-    text.chars().all(|it| it <= ' ')
+    text.chars().all(|character| character <= ' ')
 }

@@ -85,7 +85,8 @@ impl Transform for ExtractField {
 
 /// Splits a path at the dots that are not in backticks.
 fn steps(path: &str) -> Option<Vec<String>> {
-    let (mut steps, mut pieces) = (Vec::new(), path.split('.'));
+    let mut steps = Vec::new();
+    let mut pieces = path.split('.');
     while let Some(piece) = pieces.next() {
         let Some(mut piece) = piece.strip_prefix('`') else {
             steps.push(piece.to_owned());

@@ -68,7 +68,7 @@ impl Settings {
             _ => Tombstones::Fail,
         };
         let delimiter = config.string("file.delim").to_owned();
-        if !(1..=4).contains(&delimiter.len()) || delimiter.contains(|it| !"+-_.=@,#~".contains(it)) {
+        if !(1..=4).contains(&delimiter.len()) || delimiter.contains(|character| !"+-_.=@,#~".contains(character)) {
             return Err(Problem::new("file.delim", "must be one to four of the characters +-_.=@,#~"));
         }
         let interval = |key| Some(config.integer(key)).filter(|&ms: &i64| ms > 0);
@@ -110,7 +110,9 @@ impl Settings {
     /// The name has the topic that was consumed, since a transform may route several into one folder.
     fn path(&self, folder: &str, first: &Origin, suffix: &str) -> Result<String> {
         let Self { delimiter, offset_digits, .. } = self;
-        let (topic, index, offset) = (names::segment(&first.partition.topic), first.partition.index, first.offset);
+        let topic = names::segment(&first.partition.topic);
+        let index = first.partition.index;
+        let offset = first.offset;
         let extension = self.format.extension();
         let path = format!("{folder}/{topic}{delimiter}{index}{delimiter}{offset:0offset_digits$}{suffix}{extension}");
         names::check(&path).map(|()| path)

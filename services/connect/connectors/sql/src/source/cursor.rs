@@ -123,7 +123,8 @@ impl Order {
         let conditions: Vec<_> = self.below(bound).into_iter().chain(self.after(position)).collect();
         // By number, since a name could be that of two selected columns.
         let numbers: Vec<_> = self.expressions().zip(list.len() + 1..).map(|(_, number)| number.to_string()).collect();
-        let (list, conditions) = (list.join(", "), conditions.join(" AND "));
+        let list = list.join(", ");
+        let conditions = conditions.join(" AND ");
         format!("SELECT {list}, {order} FROM {relation} WHERE {conditions} ORDER BY {}", numbers.join(", "))
     }
 
@@ -193,8 +194,9 @@ fn timestamp(
 ) -> Result<(String, TimeZone)> {
     let chosen =
         settings.timestamp_columns.of(names).iter().map(|name| find(columns, name)).collect::<Result<Vec<_>>>()?;
-    let are_all =
-        |zoned| chosen.iter().all(|it| matches!(it.class, Class::Timestamp { is_zoned, .. } if is_zoned == zoned));
+    let are_all = |zoned| {
+        chosen.iter().all(|column| matches!(column.class, Class::Timestamp { is_zoned, .. } if is_zoned == zoned))
+    };
     if chosen.is_empty() {
         return Err(Error::config("it has no timestamp column").with_remedy("Add it to timestamp.columns.mapping."));
     }
@@ -243,9 +245,9 @@ fn digest(dialect: Dialect, columns: &[&Column]) -> String {
     };
     match dialect {
         Dialect::Postgres => {
-            format!("encode(sha256(convert_to(ROW({})::text, 'UTF8')), 'hex') COLLATE \"C\"", each(|it| it))
+            format!("encode(sha256(convert_to(ROW({})::text, 'UTF8')), 'hex') COLLATE \"C\"", each(|column| column))
         }
-        Dialect::MySql => format!("SHA2(CONCAT({}), 256)", each(|it| format!("IFNULL(SHA2({it}, 256), '-')"))),
+        Dialect::MySql => format!("SHA2(CONCAT({}), 256)", each(|column| format!("IFNULL(SHA2({column}, 256), '-')"))),
     }
 }
 

@@ -43,7 +43,8 @@ impl Decoder {
 
     /// The value of a row, and its size in the server's format.
     pub fn decode(&self, row: &Row, settings: &Settings, warnings: &Warnings) -> Result<(Data, usize)> {
-        let (mut values, mut size) = (Vec::with_capacity(self.columns.len()), 0);
+        let mut values = Vec::with_capacity(self.columns.len());
+        let mut size = 0;
         for (index, (column, kind)) in self.columns.iter().zip(&self.kinds).enumerate() {
             let bytes = row.bytes(index);
             size += size_of::<Value>() + bytes.map_or(0, <[u8]>::len);
@@ -169,7 +170,8 @@ mod tests {
 
     #[test]
     fn the_settings_decide_what_a_number_or_a_time_becomes() {
-        let (at, time) = (Class::Timestamp { digits: 6, is_zoned: false }, "1970-01-01 09:00:01.000002");
+        let at = Class::Timestamp { digits: 6, is_zoned: false };
+        let time = "1970-01-01 09:00:01.000002";
         let numeric = |precision, scale| Class::Decimal(Some((precision, scale)));
         let decimal = |text: &str| Value::Decimal(text.parse().unwrap());
         let text = |text: &str| Value::String(text.to_owned());
