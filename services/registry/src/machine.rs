@@ -208,12 +208,15 @@ impl Registry {
             Ok(call) => call,
             Err(response) => return Some(response),
         };
+
+        // Some responses do not depend on the latest records, and so need no leader.
         let (empty, context) = (State::default(), context(&self.image, self.default_compatibility, now));
         let state = self.replica.loaded_state().unwrap_or(&empty);
         let is_early = call.is_answered_early(state, &context);
         if is_early && let Some(decision) = call.try_decide(state, &mut self.cache, &context, &is_quick) {
             return Some(decision.response);
         }
+
         if let Some(problem) = self.problem(call.is_write()) {
             return Some(api::error(500, STORE_ERROR, &problem));
         }
@@ -261,6 +264,7 @@ impl Registry {
         })
     }
 
+    /// The topic `_schemas`, if it exists and can be read.
     fn topic(&self) -> Option<&Topic> {
         self.image.topic(SCHEMAS_TOPIC).filter(|_| self.problem(false).is_none())
     }
@@ -272,18 +276,22 @@ impl Registry {
             self.link.cancel(now.mono);
             self.restart(now.mono, topic, "the topic was deleted", out);
         }
+
         self.link.follow(now.mono, &self.image);
         if let Some((step, answer)) = self.link.take_answer() {
             self.finish(now.mono, step, &answer, out);
         }
+
         self.expire(now.mono, out);
         self.respond_to_reads(now, out);
         self.respond_to_validations(now.mono, out);
+
         if self.link.can_send(now.mono)
             && let Some(step) = self.next_step(now, out)
         {
             self.send(now.mono, step);
         }
+
         self.maybe_serve_stale(now);
         self.maybe_start_job(now, out);
         self.link.drive(now.mono, &mut out.effects);
@@ -294,20 +302,25 @@ impl Registry {
         if self.replica.end() > Offset(0) {
             out.events.push(Event::Reloading { reason });
         }
+
         self.replica.reset(now, topic);
         (self.append, self.confirmed_calls, self.refresh_at) = (None, 0, now);
         self.cleared_brokers.1.clear();
+
+        // What a job has decided, or is deciding, rests on the discarded state.
         for pending in &mut self.calls {
             pending.stage = Stage::Inline;
             pending.is_early = false;
         }
     }
 
+    /// Responds with an error to the calls whose deadline has passed.
     fn expire(&mut self, now: Instant, out: &mut Outbox) {
         self.calls.retain(|pending| {
             if pending.deadline() > now {
                 return true;
             }
+
             let doubt = if pending.call.is_write() { "; the change may still take effect" } else { "" };
             let message = match self.link.last_error() {
                 None if self.job_cache.is_none() => format!("The registry is busy with large schemas{doubt}"),
@@ -321,6 +334,7 @@ impl Registry {
         });
     }
 
+    /// Responds to the reads for which the state is confirmed, except those that need a job.
     fn respond_to_reads(&mut self, now: Now, out: &mut Outbox) {
         let context = context(&self.image, self.default_compatibility, now);
         let mut at = 0;
@@ -331,6 +345,7 @@ impl Registry {
                 at += 1;
                 continue;
             };
+
             assert!(decision.records.is_empty(), "a read writes nothing");
             out.responses.push((pending.id, decision.response));
             self.calls.remove(at);
@@ -360,6 +375,8 @@ impl Registry {
         if let Some(step) = self.decide_write(now, out) {
             return Some(step);
         }
+
+        // No write can proceed, so the state is confirmed: for waiting calls, or as a periodic refresh.
         let calls = self.next_call;
         let is_waited_for = self.calls.back().is_some_and(|pending| pending.number >= self.confirmed_calls)
             || self.validations.deadline().is_some();
@@ -376,33 +393,41 @@ impl Registry {
     /// need a confirmed state.
     fn decide_write(&mut self, now: Now, out: &mut Outbox) -> Option<Step> {
         loop {
-            let has_topic = self.topic().is_some();
             let head = self.head()?;
             let pending = &mut self.calls[head];
             let is_confirmed = pending.number < self.confirmed_calls;
-            if !(is_confirmed || pending.may_append && self.replica.loaded_state().is_some()) {
+            let may_try_append = pending.may_append && self.replica.loaded_state().is_some();
+            if !is_confirmed && !may_try_append {
                 return None;
             }
+
             let context = context(&self.image, self.default_compatibility, now);
-            let Decision { records, response } = pending.decide(&self.replica, &mut self.cache, &context)?;
-            if !records.is_empty() {
-                if !has_topic {
-                    return Some(Step::Create);
-                }
-                let id = pending.id;
-                if let Some(broker) = self.unchecked_broker() {
-                    return Some(Step::ListGroups(broker));
-                }
-                self.append = Some(self.replica.prepare(id, records, response, now.wall));
-                return Some(self.append_step());
+            let decision = pending.decide(&self.replica, &mut self.cache, &context)?;
+            let id = pending.id;
+            if !decision.records.is_empty() {
+                return Some(self.step_towards_append(now, id, decision));
             }
+
             if !is_confirmed {
                 pending.may_append = false;
                 return None;
             }
-            out.responses.push((pending.id, response));
+            out.responses.push((id, decision.response));
             self.calls.remove(head);
         }
+    }
+
+    /// The append of a decision, or a step that must precede it. After such a step the call is decided again.
+    fn step_towards_append(&mut self, now: Now, id: RequestId, decision: Decision) -> Step {
+        if self.topic().is_none() {
+            return Step::Create;
+        }
+        if let Some(broker) = self.unchecked_broker() {
+            return Step::ListGroups(broker);
+        }
+
+        self.append = Some(self.replica.prepare(id, decision.records, decision.response, now.wall));
+        self.append_step()
     }
 
     /// The position of the call that later writes wait for. They overtake slow reads.
@@ -421,8 +446,10 @@ impl Registry {
         if self.replica.ends_with_own_record() {
             return None;
         }
+
         let (end, cleared) = &mut self.cleared_brokers;
-        if std::mem::replace(end, self.replica.end()) != self.replica.end() {
+        if *end != self.replica.end() {
+            *end = self.replica.end();
             cleared.clear();
         }
         self.image.brokers().filter(|broker| !broker.is_fenced).map(|broker| broker.id).find(|id| !cleared.contains(id))

@@ -110,21 +110,22 @@ impl Link {
         for lost in self.network.expire(now, &mut self.out) {
             self.take(now, lost);
         }
-        if self.image_offset.replace(image.offset()) == Some(image.offset()) {
+
+        if self.image_offset == Some(image.offset()) {
             return;
         }
-        let config = image.broker_config();
-        let others = image.brokers().filter(|broker| !broker.is_fenced);
-        let mut addresses: BTreeMap<_, _> = others
-            .filter_map(|it| Some((it.id, it.endpoint(&config.inter_broker_listener_name)?.address()?)))
-            .collect();
-        addresses.insert(config.node_id, self.own_address.clone());
+        self.image_offset = Some(image.offset());
+
+        let addresses = self.addresses(image);
         let partition = image.topic(SCHEMAS_TOPIC).and_then(|topic| topic.partition(PartitionIndex(0)));
         let leader = partition.and_then(|partition| Some((partition.leader?, partition.leader_epoch)));
         let has_gone = |exchange: &Exchange| !addresses.contains_key(&exchange.to);
-        if std::mem::replace(&mut self.leader, leader) != leader || self.exchange.as_ref().is_some_and(has_gone) {
+        let is_outdated = self.leader != leader || self.exchange.as_ref().is_some_and(has_gone);
+        self.leader = leader;
+        if is_outdated {
             self.cancel(now);
         }
+
         for lost in self.network.set_brokers(now, &addresses, &mut self.out) {
             self.take(now, lost);
         }
@@ -132,7 +133,9 @@ impl Link {
 
     /// Forgets the step in progress, and ends a backoff.
     pub(super) fn cancel(&mut self, now: Instant) {
-        if let Some(exchange) = self.exchange.take().filter(|it| it.request.is_none() && it.answer.is_none()) {
+        // A late response would be mistaken for that of the next step.
+        let is_in_flight = |exchange: &Exchange| exchange.request.is_none() && exchange.answer.is_none();
+        if let Some(exchange) = self.exchange.take().filter(is_in_flight) {
             self.network.hang_up(now, exchange.to, "the request is outdated", &mut self.out);
         }
         (self.failures, self.paused_until) = (0, None);
@@ -154,7 +157,9 @@ impl Link {
             PeerInput::Frame(frame) => self.network.on_frame(now, id, frame, &mut self.out),
             PeerInput::Disconnected(reason) => self.network.on_disconnected(now, id, &reason, &mut self.out),
         };
-        arrival.into_iter().for_each(|arrival| self.take(now, arrival));
+        if let Some(arrival) = arrival {
+            self.take(now, arrival);
+        }
     }
 
     /// Ends the step in progress if its response has arrived.
@@ -184,9 +189,11 @@ impl Link {
             self.exchange = None;
             self.fail(now, error);
         }
+
         let mut wake = Wake::new(now);
         self.network.wake(&mut wake);
         self.wake_at = wake.earliest();
+
         effects.append(&mut self.out.effects);
         self.out.completions.clear();
     }
@@ -199,11 +206,24 @@ impl Link {
         self.network.check();
     }
 
+    /// The addresses of this broker and of all that are not fenced.
+    fn addresses(&self, image: &Image) -> BTreeMap<BrokerId, Address> {
+        let config = image.broker_config();
+        let mut addresses: BTreeMap<_, _> = image
+            .brokers()
+            .filter(|broker| !broker.is_fenced)
+            .filter_map(|broker| Some((broker.id, broker.endpoint(&config.inter_broker_listener_name)?.address()?)))
+            .collect();
+        addresses.insert(config.node_id, self.own_address.clone());
+        addresses
+    }
+
     fn maybe_transmit(&mut self, now: Instant) -> Result<(), String> {
         let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.request.is_some()) else {
             return Ok(());
         };
         let Some(connection) = self.network.ready(now, exchange.to, &mut self.out) else { return Ok(()) };
+
         let request = exchange.request.take().expect("it is not sent yet");
         let version = connection.version_for(request.key()).map_err(|error| error.to_string())?;
         connection.send(now, &request, version, (), &mut self.out).map_err(|error| error.to_string())
@@ -215,7 +235,8 @@ impl Link {
                 self.exchange.as_mut().expect("a cancelled request loses its connection").answer = Some(answer);
             }
             Arrival::Lost { broker, reason, .. } => {
-                if let Some(exchange) = self.exchange.take_if(|it| Some(it.to) == broker && it.answer.is_none()) {
+                let is_affected = |exchange: &mut Exchange| Some(exchange.to) == broker && exchange.answer.is_none();
+                if let Some(exchange) = self.exchange.take_if(is_affected) {
                     self.fail(now, format!("cannot reach broker {}: {reason}", exchange.to));
                 }
             }

@@ -22,8 +22,15 @@ pub(super) struct Validations {
     waiting: VecDeque<Waiting>,
     waiting_bytes: usize,
     validator: Validator,
-    /// The topic and its end when the validator was last empty, and that time.
-    basis: (Option<TopicId>, Offset, Instant),
+    basis: Basis,
+}
+
+/// The topic and its end when the validator was last empty, and that time.
+#[derive(Default)]
+struct Basis {
+    topic: Option<TopicId>,
+    end: Offset,
+    since: Instant,
 }
 
 struct Waiting {
@@ -53,6 +60,7 @@ impl Registry {
         if !verdicts.contains(&Verdict::Unknown) || waiting_bytes > WAITING_BYTES_MAX {
             return out.verdicts.push((id, verdicts));
         }
+
         self.validations.waiting.push_back(Waiting {
             id,
             number: self.next_call,
@@ -76,15 +84,16 @@ impl Registry {
 
     /// Any new record may have deleted an accepted schema. The delay keeps a burst of writes from slowing producers.
     fn maybe_forget_schemas(&mut self, now: Instant, out: &mut Outbox) {
-        let Validations { validator, basis: (topic, end, since), .. } = &mut self.validations;
-        let has_changed =
-            *topic != self.replica.topic() || *end != self.replica.end() && now >= *since + REFRESH_INTERVAL;
-        if has_changed && validator.len() > 0 {
+        let Validations { validator, basis, .. } = &mut self.validations;
+        let is_other_topic = basis.topic != self.replica.topic();
+        let is_refresh_due = || basis.end != self.replica.end() && now >= basis.since + REFRESH_INTERVAL;
+        if (is_other_topic || is_refresh_due()) && validator.len() > 0 {
             *validator = Validator::default();
             out.validator = Some(Arc::default());
         }
+
         if validator.len() == 0 {
-            (*topic, *end, *since) = (self.replica.topic(), self.replica.end(), now);
+            *basis = Basis { topic: self.replica.topic(), end: self.replica.end(), since: now };
         }
     }
 
@@ -93,6 +102,7 @@ impl Registry {
         let Some(state) = self.replica.loaded_state().or(is_confirmed.then(|| self.replica.state())) else {
             return vec![Verdict::Unknown; batches.len()];
         };
+
         let validator = &mut self.validations.validator;
         let before = validator.len();
         let verdicts =
