@@ -93,6 +93,7 @@ impl Validator {
         if self.accepted > ACCEPTED_MAX || self.text_bytes > TEXT_BYTES_MAX {
             *self = Self::default();
         }
+
         let mut lookup = Lookup { batch, state, loader: Loader::new(state, cache) };
         let key = (Arc::clone(&batch.topic), batch.rules);
         let mut table = self.topics.remove(&key).unwrap_or_default();
@@ -100,7 +101,8 @@ impl Validator {
             if matches!(field.find(&table), Err(Problem::Unknown)) {
                 let (accepted, text_bytes) = lookup.accept(field).map_err(|problem| problem.unless(is_confirmed))?;
                 add(Arc::make_mut(&mut table), field, accepted);
-                (self.accepted, self.text_bytes) = (self.accepted + 1, self.text_bytes + text_bytes);
+                self.accepted += 1;
+                self.text_bytes += text_bytes;
             }
             match field.find(&table)? {
                 (Payload::Unchecked, _) => Ok(()),
@@ -111,6 +113,7 @@ impl Validator {
                 }
             }
         });
+
         if !table.is_empty() {
             self.topics.insert(key, table);
         }
@@ -127,6 +130,7 @@ impl RecordValidator for Validator {
     fn validate(&self, batch: &ProducedBatch) -> Verdict {
         let empty = Table::new();
         let table = self.topics.get(&(Arc::clone(&batch.topic), batch.rules)).map_or(&empty, |table| table);
+
         // Nearly all records of a batch have the same schemas.
         let mut passed = [None; 2];
         let mut checked_bytes = 0;
@@ -137,6 +141,7 @@ impl RecordValidator for Validator {
             if let Some(Accepted::Schema(Payload::Unchecked)) = table.get(&(field.part, field.framed.schema)) {
                 passed[field.part as usize] = Some(field.framed.schema);
             }
+
             match field.find(table)? {
                 (Payload::Unchecked, _) => Ok(()),
                 (Payload::Checked(codec), payload) => {
@@ -214,19 +219,21 @@ fn judge(batch: &ProducedBatch, mut check: impl FnMut(Field<'_>) -> Result<(), P
         Ok(records) => records,
         Err(error) => return malformed(0, error.to_string()),
     };
+
     let mut errors = Vec::new();
     for (index, record) in (0..).zip(records.views()) {
         let Some(record) = record else { return malformed(index, "the record is malformed".to_owned()) };
         for (part, strategy) in [(Part::Key, batch.rules.key), (Part::Value, batch.rules.value)] {
             let Some(strategy) = strategy else { continue };
             match Field::of(&record, part, strategy).and_then(|field| field.map_or(Ok(()), &mut check)) {
-                Ok(()) => continue,
+                Ok(()) => {}
                 Err(Problem::Unknown) => return Verdict::Unknown,
                 Err(Problem::Invalid(why)) => {
-                    errors.push(RecordError { index, message: format!("{}: {why}", part.name()) })
+                    errors.push(RecordError { index, message: format!("{}: {why}", part.name()) });
+                    // A record gets at most one error.
+                    break;
                 }
             }
-            break;
         }
         if errors.len() == RECORD_ERRORS_MAX {
             break;

@@ -12,6 +12,7 @@ impl<'a> Handler<'a> {
         let version = (self.call.operation == Op::CheckVersion).then(|| self.requested_version()).transpose()?;
         let candidate = self.candidate(self.subject()?, loader)?;
         let subject = &candidate.subject;
+
         let versions = match version {
             None => self.versions_to_check(&candidate),
             // A subject's first schema is compatible.
@@ -19,6 +20,7 @@ impl<'a> Handler<'a> {
             Some(version) => vec![self.select(subject, version, false)?],
         };
         let versions = versions.into_iter().filter(|&found| is_in_group(&candidate, found)).collect();
+
         let messages = self.incompatibilities(&candidate, versions, loader)?;
         let mut verdict = json!({"is_compatible": messages.is_empty()});
         if self.flag("verbose") {
@@ -62,13 +64,16 @@ impl<'a> Handler<'a> {
             None | Some(CompatibilityPolicy::Strict) => ParsedSchema::check_reads,
             Some(CompatibilityPolicy::Lenient) => ParsedSchema::check_reads_leniently,
         };
+
         for (at, registration) in versions {
             let version = at.version;
             let old = match loader.parse(&at.subject, &registration.schema) {
                 Ok(old) => old,
+                // An exhausted budget says nothing about this version.
                 Err(failure) if loader.has_used_one_in(1) => return Err(failure),
                 Err(failure) => return Ok(vec![format!("version {version} cannot be compared: {}", failure.message)]),
             };
+
             let backward = if is_backward { check_reads(&new, &old) } else { Vec::new() };
             let forward = if is_forward { check_reads(&old, &new) } else { Vec::new() };
             let backward = backward.iter().map(|why| format!("the new schema cannot read version {version}: {why}"));

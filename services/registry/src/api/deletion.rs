@@ -16,11 +16,14 @@ impl Handler<'_> {
             (true, true) => return Err(Failure::subject_not_soft_deleted(&subject)),
             (false, true) | (true, false) => self.check_writable(&subject)?,
         }
-        let versions = self.state.versions(&subject).filter(|(_, it)| it.is_deleted == is_permanent);
+
+        let versions =
+            self.state.versions(&subject).filter(|(_, registration)| registration.is_deleted == is_permanent);
         let versions: Vec<_> = versions.map(|(at, _)| at).collect();
         for at in &versions {
             self.check_unreferenced(at, |referrer| referrer.subject == subject)?;
         }
+
         if is_permanent {
             versions.iter().for_each(|at| changes.remove_version(at));
         } else {
@@ -39,6 +42,7 @@ impl Handler<'_> {
             (false, false) | (true, true) => self.check_writable(&subject)?,
         }
         self.check_unreferenced(at, |referrer| referrer == at)?;
+
         if is_permanent {
             changes.remove_version(at);
         } else {
@@ -56,12 +60,14 @@ impl Handler<'_> {
         if self.state.subjects_in(&context.scope()).next().is_some() {
             return Err(Failure::context_not_empty(context));
         }
+
         if self.state.is_declared(&context) {
             changes.remove(&Key::Context(context));
         }
         Ok(Response::empty(204))
     }
 
+    /// Fails if a remaining version refers to `at`. A soft-deleted one only prevents a permanent deletion.
     fn check_unreferenced(
         self,
         at: &SubjectVersion,

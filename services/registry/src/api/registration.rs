@@ -27,8 +27,12 @@ impl<'a> Handler<'a> {
             Ok(candidate) => candidate,
             Err(failure) => return self.version(self.find_unparsed().ok_or(failure)?, loader),
         };
-        let live = self.find_registered(&candidate, false, loader);
-        let found = live.or_else(|| self.flag("deleted").then(|| self.find_registered(&candidate, true, loader))?);
+
+        let mut found = self.find_registered(&candidate, false, loader);
+        if found.is_none() && self.flag("deleted") {
+            found = self.find_registered(&candidate, true, loader);
+        }
+
         // The same text may have been registered with `normalize`.
         let found = found.or_else(|| {
             let normalized = respell(&candidate.subject, &candidate.stored, true, loader).ok()?;
@@ -42,24 +46,19 @@ impl<'a> Handler<'a> {
             Ok(candidate) => candidate,
             Err(failure) => return self.version(self.find_unparsed().ok_or(failure)?, loader),
         };
-        let (request, subject) = (self.call.body.schema(), &candidate.subject);
+        let subject = &candidate.subject;
         let is_import = self.state.mode_in_effect(subject) == Mode::Import;
-        let existing = self.find_registered(&candidate, false, loader);
-        let existing = existing.filter(|(at, _)| request.version.is_none_or(|version| version == at.version));
-        if let Some(found @ (_, registered)) = existing {
-            match request.id.filter(|&id| id != registered.id) {
-                None => return self.version(found, loader),
-                Some(id) if !is_import => {
-                    let why = format!("Schema already registered with id {} instead of input id {id}", registered.id);
-                    return Err(Failure::id_mismatch(why));
-                }
-                Some(_) => {}
-            }
+
+        // Repeating a registration writes nothing, so it succeeds on a read-only subject too.
+        if let Some(found) = self.find_repeated(&candidate, is_import, loader)? {
+            return self.version(found, loader);
         }
+
         self.check_name(subject, true)?;
         self.check_writable(subject)?;
         self.check_references_are_live(&candidate)?;
-        let (at, registration) = match (request.id, is_import) {
+
+        let (at, registration) = match (self.call.body.schema().id, is_import) {
             (None, false) => self.decide_new_version(&candidate, loader)?,
             (Some(id), true) => self.decide_import(&candidate, id, loader)?,
             (None, true) => return Err(not_in_mode(subject, "read-write mode: in IMPORT mode a schema needs an id")),
@@ -74,23 +73,56 @@ impl<'a> Handler<'a> {
         let config = self.state.config_in_effect(&subject);
         let normalize = self.flag("normalize") || config.normalize == Some(true);
         let latest = self.state.live_versions(&subject).next_back().map(|(_, latest)| &*latest.schema);
+
+        let sent = self.sent_schema(&subject, latest)?;
+        if let Some(flaw) = loader.flaw(&subject, &sent)?
+            && !self.accepts_nonstandard(&subject, latest, loader)
+        {
+            return Err(flaw);
+        }
+
+        let stored = inherit(respell(&subject, &sent, normalize, loader)?, latest, &config);
+        Ok(Candidate { subject, config, sent, stored, normalize })
+    }
+
+    /// The request's schema with its references resolved, and with the latest text if it has none.
+    fn sent_schema(self, subject: &Subject, latest: Option<&Schema>) -> Result<Schema, Failure> {
         let mut sent = self.call.body.schema().schema.clone();
         for reference in &mut sent.references {
-            self.resolve_reference(&subject, reference)?;
+            self.resolve_reference(subject, reference)?;
         }
+
         if sent.text.is_empty() {
             // New metadata or rules for the latest text.
             let latest = latest.filter(|_| sent.metadata.is_some() || sent.rule_set.is_some());
             let latest = latest.ok_or_else(|| Failure::invalid_schema("the request has no schema"))?;
             sent = Schema { metadata: sent.metadata, rule_set: sent.rule_set, ..latest.clone() };
         }
-        if let Some(flaw) = loader.flaw(&subject, &sent)?
-            && !self.accepts_nonstandard(&subject, latest, loader)
-        {
-            return Err(flaw);
+        Ok(sent)
+    }
+
+    /// The live version that already has the candidate, with the version and id that the request asks for, if any.
+    fn find_repeated(
+        self,
+        candidate: &Candidate,
+        is_import: bool,
+        loader: &mut Loader<'_>,
+    ) -> Result<Option<Found<'a>>, Failure> {
+        let request = self.call.body.schema();
+        let Some(found @ (at, registered)) = self.find_registered(candidate, false, loader) else { return Ok(None) };
+        if request.version.is_some_and(|version| version != at.version) {
+            return Ok(None);
         }
-        let stored = inherit(respell(&subject, &sent, normalize, loader)?, latest, &config);
-        Ok(Candidate { subject, config, sent, stored, normalize })
+
+        match request.id.filter(|&id| id != registered.id) {
+            None => Ok(Some(found)),
+            // An import may store one schema under several ids.
+            Some(_) if is_import => Ok(None),
+            Some(id) => {
+                let why = format!("Schema already registered with id {} instead of input id {id}", registered.id);
+                Err(Failure::id_mismatch(why))
+            }
+        }
     }
 
     /// A subject that comes from a more lenient registry must remain usable, and able to evolve.
@@ -106,6 +138,7 @@ impl<'a> Handler<'a> {
         if request.id.is_some() || request.version.is_some() {
             return None;
         }
+
         let subject = self.subject().ok()?;
         let sent = &request.schema;
         let sorted = sorted_json(&sent.text).map(|text| Schema { text: text.into(), ..sent.clone() });
@@ -160,6 +193,7 @@ impl<'a> Handler<'a> {
 
         let mut reordered = None;
         for found @ (_, registration) in recent {
+            // The rest of the call's budget is left for the compatibility check.
             if loader.has_used_one_in(8) {
                 break;
             }
@@ -167,6 +201,7 @@ impl<'a> Handler<'a> {
             if schema.kind != sent.kind || loader.fingerprint(found) != expected {
                 continue;
             }
+
             if respell(subject, schema, *normalize, loader).is_ok_and(|respelled| wanted.contains(&&respelled)) {
                 return Some(found);
             }
@@ -181,10 +216,12 @@ impl<'a> Handler<'a> {
     }
 
     fn check_references_are_live(self, candidate: &Candidate) -> Result<(), Failure> {
-        let is_deleted = |target: &SubjectVersion| self.state.version(target).is_some_and(|(_, it)| it.is_deleted);
-        let deleted = candidate.stored.targets(&candidate.subject).find(is_deleted);
-        deleted
-            .map_or(Ok(()), |target| Err(Failure::invalid_schema(format_args!("the referenced {target} is deleted"))))
+        for target in candidate.stored.targets(&candidate.subject) {
+            if self.state.version(&target).is_some_and(|(_, registration)| registration.is_deleted) {
+                return Err(Failure::invalid_schema(format_args!("the referenced {target} is deleted")));
+            }
+        }
+        Ok(())
     }
 
     fn decide_new_version(
@@ -199,10 +236,13 @@ impl<'a> Handler<'a> {
             return Err(Failure::invalid_schema(why));
         }
         check_contract_size(&(&stored.metadata, &stored.rule_set))?;
+
         let reasons = self.incompatibilities(candidate, self.versions_to_check(candidate), loader)?;
         if !reasons.is_empty() {
             return Err(Failure::incompatible(subject, &reasons));
         }
+
+        // The subjects of a context share the id of a schema.
         let (id, guid) = match self.find_in_context(subject, stored) {
             Some(same) => (same.id, Some(same.guid)),
             None => (self.next_id(subject)?, None),
@@ -220,15 +260,19 @@ impl<'a> Handler<'a> {
         let Candidate { subject, sent, .. } = candidate;
         // All subjects of a context share its ids, and importing the highest would leave none for the others.
         self.authorize(Operation::Write, &Subject::default())?;
+
         let at = subject.at(self.call.body.schema().version.map_or_else(|| self.next_version(subject), Ok)?);
         if let Some((_, other)) = self.state.version(&at).filter(|(_, other)| other.id != id) {
             let why = format!("Overwrite of {at} is not permitted: it has the id {}", other.id);
             return Err(Failure::not_permitted(why));
         }
+
         let now = Some(self.context.now);
         let Some((_, holder)) = self.state.with_id(&subject.context, id).next() else {
             return Ok((at, Registration::new(id, None, sent.clone(), now)));
         };
+
+        // An id that is in use can be imported again only with the same schema.
         let normalized = respell(subject, sent, true, loader)?;
         if !respell(subject, &holder.schema, true, loader).is_ok_and(|held| held == normalized) {
             return Err(Failure::not_permitted(format_args!("Overwrite new schema with id {id} is not permitted.")));
@@ -240,12 +284,16 @@ impl<'a> Handler<'a> {
     fn find_in_context(self, subject: &Subject, schema: &Schema) -> Option<&'a Registration> {
         let context = &subject.context;
         let found = self.state.with_guid(schema.digest(), &context.scope());
-        let mut found = found.take_while(|(at, _)| at.subject.context == *context).map(|(_, it)| it);
+        let in_context = found.take_while(|(at, _)| at.subject.context == *context);
+
         // In a topic that another registry has damaged, one id can have different schemas.
-        found.find(|it| {
-            *it.schema == *schema
-                && self.state.with_id(context, it.id).next().is_some_and(|(_, a)| a.schema == it.schema)
-        })
+        let owns_id = |registration: &Registration| {
+            let first_with_id = self.state.with_id(context, registration.id).next();
+            first_with_id.is_some_and(|(_, first)| first.schema == registration.schema)
+        };
+        in_context
+            .map(|(_, registration)| registration)
+            .find(|registration| *registration.schema == *schema && owns_id(registration))
     }
 
     fn next_id(self, subject: &Subject) -> Result<SchemaId, Failure> {

@@ -28,16 +28,19 @@ impl<'a> Lookup<'a> {
         let namesake = self.in_other_context(field);
         let found @ (_, registration) =
             namesake.or_else(|| self.first_from(schema, &Subject::default())).ok_or_else(unknown)?;
+
         let kind = registration.schema.kind;
         let is_by_message =
             kind == SchemaType::Protobuf && (checks_payload || field.strategy != SubjectNameStrategy::TopicName);
         let indexes = if is_by_message { field.framed.payload(kind)?.0 } else { Vec::new() };
+
         let subject = self.subject(field, found, &indexes)?;
         if namesake.is_none() && self.first_from(schema, &subject).is_none_or(|(at, _)| at.subject != subject) {
             return Err(Problem::Invalid(format!(
                 "the schema {schema} is not registered under the subject '{subject}'"
             )));
         }
+
         let (payload, text_bytes) = match checks_payload {
             true => {
                 let codec = self.parse(found)?.codec(&indexes)?.into();
