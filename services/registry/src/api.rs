@@ -18,6 +18,7 @@ mod routes;
 mod schemas;
 mod settings;
 mod shapes;
+mod spelling;
 mod subjects;
 mod view;
 

@@ -6,17 +6,14 @@ use std::sync::Arc;
 
 use highwater_formats::{CLOSURE_BYTES_MAX, Dependency, ParsedSchema, SchemaType};
 use md5::{Digest, Md5};
-use serde_json::Value;
 
 use super::Failure;
 use super::limits::{
     CACHE_FINGERPRINTS_MAX, CACHE_SCHEMAS_MAX, CACHE_TEXT_BYTES_MAX, CALL_TEXT_BYTES_MAX, DEPENDENCIES_MAX,
     REFERENCE_DEPTH_MAX,
 };
+use super::spelling::{Fingerprint, fingerprint, unordered};
 use crate::state::{Found, Schema, State, Subject, SubjectVersion};
-
-/// An MD5 hash. It only rules matches out, so a collision cannot return a wrong schema.
-type Fingerprint = [u8; 16];
 
 /// The most recently used parsed schemas. The key is the parser's whole input, so an entry is never stale.
 #[derive(Debug, Default)]
@@ -40,6 +37,7 @@ struct Entry {
 }
 
 impl Cache {
+    /// The entry for `source`. A miss parses it, and evicts the least recently used entries to stay within the limits.
     fn entry(&mut self, source: Source) -> Result<&Entry, Failure> {
         self.uses += 1;
         if let Some(entry) = self.entries.get_mut(&source) {
@@ -48,8 +46,10 @@ impl Cache {
             self.by_use.insert(self.uses, key);
             return Ok(&self.entries[&source]);
         }
+
         let (parsed, flaw) = source.parse()?;
         let entry = Entry { parsed: Arc::new(parsed), flaw, printed: Default::default(), last_use: self.uses };
+
         self.text_bytes += source.bytes();
         while (self.text_bytes > CACHE_TEXT_BYTES_MAX || self.entries.len() >= CACHE_SCHEMAS_MAX)
             && let Some((_, oldest)) = self.by_use.pop_first()
@@ -57,6 +57,7 @@ impl Cache {
             self.text_bytes -= oldest.bytes();
             self.entries.remove(&oldest);
         }
+
         let source = Arc::new(source);
         self.by_use.insert(self.uses, Arc::clone(&source));
         Ok(self.entries.entry(source).or_insert(entry))
@@ -186,11 +187,13 @@ impl<'a> Loader<'a> {
         let mut walk =
             Walk { state: self.state, source, digests: Md5::new(), names: BTreeSet::new(), path: Vec::new() };
         walk.visit(subject, schema)?;
+
         let bytes = walk.source.bytes();
         if bytes > CLOSURE_BYTES_MAX {
             let limit = CLOSURE_BYTES_MAX;
             return Err(Failure::too_large(format_args!("The schema and its dependencies exceed {limit} bytes")));
         }
+
         self.text_bytes += bytes;
         if self.has_used_one_in(1) {
             return Err(Failure::too_large(format_args!(
@@ -199,39 +202,6 @@ impl<'a> Loader<'a> {
             )));
         }
         Ok((walk.source, walk.digests))
-    }
-}
-
-pub(super) fn fingerprint(text: &str) -> Fingerprint {
-    Md5::digest(text).into()
-}
-
-/// A JSON text as Karapace stores it: without white space, with sorted keys, and with its numbers printed anew.
-pub(super) fn sorted_json(text: &str) -> Option<String> {
-    let mut json: Value = serde_json::from_str(text).ok()?;
-    json.sort_all_objects();
-    Some(json.to_string())
-}
-
-fn unordered(schema: &ParsedSchema) -> String {
-    let normalized = schema.normalized();
-    let Ok(mut json) = serde_json::from_str::<Value>(&normalized) else { return normalized };
-    json.sort_all_objects();
-    unify_numbers(&mut json);
-    json.to_string()
-}
-
-/// Gives `1000`, `1000.0` and `1e3` one spelling. The parser has limited the depth.
-fn unify_numbers(json: &mut Value) {
-    match json {
-        Value::Array(items) => items.iter_mut().for_each(unify_numbers),
-        Value::Object(members) => members.values_mut().for_each(unify_numbers),
-        Value::Number(number) if number.is_f64() => {
-            if let Some(integer) = number.as_f64().and_then(|float| float.to_string().parse::<i64>().ok()) {
-                *json = integer.into();
-            }
-        }
-        _ => {}
     }
 }
 
@@ -256,14 +226,17 @@ impl<'a> Walk<'a> {
             if !self.names.insert(&reference.name) {
                 continue;
             }
+
             let (at, dependency) = self.state.version(&target).ok_or_else(|| invalid("is not found"))?;
             if dependency.schema.kind != schema.kind {
                 return Err(invalid("has another schema type"));
             }
             self.check_limits()?;
+
             self.path.push(at);
             self.visit(&at.subject, &dependency.schema)?;
             self.path.pop();
+
             self.digests.update(dependency.digest.0);
             self.source.dependencies.push((reference.name.clone(), Arc::clone(&dependency.schema.text)));
         }

@@ -4,7 +4,7 @@ use highwater_security::acl::Operation;
 
 use super::body::check_contract_size;
 use super::limits::RESPELLED_VERSIONS_MAX;
-use super::loader::{fingerprint, sorted_json};
+use super::spelling::{fingerprint, sorted_json};
 use super::{Changes, Failure, Handler, Loader, Outcome};
 use crate::state::{
     Config, Found, Metadata, Mode, Reference, Registration, RuleSet, Schema, SchemaId, Subject, SubjectVersion, Version,
