@@ -17,12 +17,15 @@ const COST_MAX: usize = 8 * CLOSURE_BYTES_MAX;
 /// What a look-up costs beyond the bytes of its name.
 const LOOKUP_COST: usize = 24;
 
-/// The reader's type, then the writer's.
-type Pair = (NodeId, NodeId);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Pair {
+    reader: NodeId,
+    writer: NodeId,
+}
 
 pub(super) fn check(reader: &Graph, writer: &Graph) -> Vec<Incompatibility> {
     let mut comparison = Comparison { reader, writer, pairs: BTreeMap::new(), unions: BTreeMap::new(), cost: 0 };
-    let root = (reader.root, writer.root);
+    let root = Pair { reader: reader.root, writer: writer.root };
     if comparison.settle(root) {
         return comparison.report(root);
     }
@@ -45,7 +48,7 @@ enum Need {
 
 impl Condition {
     fn pair(step: impl Into<String>, reader: NodeId, writer: NodeId) -> Self {
-        Self { step: step.into(), need: Need::Pair((reader, writer)) }
+        Self { step: step.into(), need: Need::Pair(Pair { reader, writer }) }
     }
 
     fn broken(step: impl Into<String>, rule: &'static str, message: String) -> Self {
@@ -76,12 +79,15 @@ impl<'a> Comparison<'a> {
     fn settle(&mut self, root: Pair) -> bool {
         let mut unexamined = vec![root];
         self.pairs.insert(root, PairState::default());
+
         while let Some(pair) = unexamined.pop() {
             for Condition { step, need } in self.conditions(pair) {
                 self.cost += LOOKUP_COST + step.len();
                 match need {
                     Need::Pair(needed) if !self.has_failed(needed) => {
-                        unexamined.extend((!self.pairs.contains_key(&needed)).then_some(needed));
+                        if !self.pairs.contains_key(&needed) {
+                            unexamined.push(needed);
+                        }
                         self.pairs.entry(needed).or_default().dependents.push(pair);
                     }
                     Need::Pair(_) => self.fail(pair, true, &mut unexamined),
@@ -114,7 +120,9 @@ impl<'a> Comparison<'a> {
     /// Walks the failed pairs depth first, so that the reasons come in the order of the reader's text.
     fn report(&mut self, root: Pair) -> Vec<Incompatibility> {
         let (mut found, mut reported, mut path) = (Vec::new(), BTreeSet::new(), String::new());
-        let mut pending = vec![(0, Condition::pair("", root.0, root.1))];
+
+        // Each condition comes with the length of its parent's path.
+        let mut pending = vec![(0, Condition::pair("", root.reader, root.writer))];
         while found.len() < INCOMPATIBILITIES_MAX
             && let Some((parent_end, Condition { step, need })) = pending.pop()
         {
@@ -122,11 +130,8 @@ impl<'a> Comparison<'a> {
             path.push_str(&step);
             match need {
                 Need::Broken(rule, message) => {
-                    found.push(Incompatibility {
-                        rule,
-                        path: if path.is_empty() { "/" } else { &path }.into(),
-                        message,
-                    });
+                    let path = if path.is_empty() { "/" } else { &path };
+                    found.push(Incompatibility { rule, path: path.into(), message });
                 }
                 Need::Pair(pair) if self.has_failed(pair) && reported.insert(pair) => {
                     let reasons = self.reasons(pair, &reported);
@@ -143,26 +148,26 @@ impl<'a> Comparison<'a> {
         if let Some(union) = self.choice(pair) {
             return self.choice_reasons(pair, union, String::new(), reported);
         }
-        let (Shape::Union(ours), Shape::Union(theirs)) = (&self.reader[pair.0].shape, &self.writer[pair.1].shape)
-        else {
-            return self.conditions(pair);
-        };
+        let Shape::Union(ours) = &self.reader[pair.reader].shape else { return self.conditions(pair) };
+        let Shape::Union(theirs) = &self.writer[pair.writer].shape else { return self.conditions(pair) };
+
         let mut reasons = Vec::new();
         for (position, &branch) in theirs.branches.iter().enumerate() {
-            if self.has_failed((pair.0, branch)) {
-                reasons.extend(self.choice_reasons((pair.0, branch), ours, format!("/{position}"), reported));
+            let choice = Pair { writer: branch, ..pair };
+            if self.has_failed(choice) {
+                reasons.extend(self.choice_reasons(choice, ours, format!("/{position}"), reported));
             }
         }
         reasons
     }
 
     fn choice_reasons(&mut self, pair: Pair, union: &Union, step: String, reported: &BTreeSet<Pair>) -> Vec<Condition> {
-        let missing = Condition { step, ..self.missing_branch(pair.1) };
+        let missing = Condition { step, ..self.missing_branch(pair.writer) };
         match self.candidate(pair, union, 0).map(|position| (position, union.branches[position])) {
             None => vec![missing],
             // Without this, every recursive field of a changed record would be listed too.
-            Some((_, branch)) if reported.contains(&(branch, pair.1)) => Vec::new(),
-            Some((position, branch)) => vec![missing, Condition::pair(format!("/{position}"), branch, pair.1)],
+            Some((_, branch)) if reported.contains(&Pair { reader: branch, ..pair }) => Vec::new(),
+            Some((position, branch)) => vec![missing, Condition::pair(format!("/{position}"), branch, pair.writer)],
         }
     }
 
@@ -171,18 +176,19 @@ impl<'a> Comparison<'a> {
     }
 
     /// The reader's union, if the pair is a *choice*: one branch must read the writer's type, which is no union.
-    fn choice(&self, (reader, writer): Pair) -> Option<&'a Union> {
+    fn choice(&self, Pair { reader, writer }: Pair) -> Option<&'a Union> {
         match (&self.reader[reader].shape, &self.writer[writer].shape) {
             (Shape::Union(union), theirs) if !matches!(theirs, Shape::Union(_)) => Some(union),
             _ => None,
         }
     }
 
+    /// What must hold for a pair to be compatible.
     fn conditions(&mut self, pair: Pair) -> Vec<Condition> {
-        let (reader, writer) = (&self.reader[pair.0], &self.writer[pair.1]);
+        let (reader, writer) = (&self.reader[pair.reader], &self.writer[pair.writer]);
         let structure = match (&reader.shape, &writer.shape) {
             (_, Shape::Union(union)) => {
-                return union.branches.iter().map(|&branch| Condition::pair("", pair.0, branch)).collect();
+                return union.branches.iter().map(|&branch| Condition::pair("", pair.reader, branch)).collect();
             }
             (Shape::Union(union), _) => return vec![self.next_branch(pair, union)],
             (Shape::Primitive(ours), Shape::Primitive(theirs)) if readers(*theirs).contains(ours) => Vec::new(),
@@ -201,8 +207,12 @@ impl<'a> Comparison<'a> {
                 .collect(),
             _ => return vec![type_mismatch(reader, writer)],
         };
-        let names = reader.named.as_ref().zip(writer.named.as_ref());
-        names.and_then(|(ours, theirs)| self.name(ours, theirs)).into_iter().chain(structure).collect()
+
+        let name_mismatch = match (&reader.named, &writer.named) {
+            (Some(ours), Some(theirs)) => self.name(ours, theirs),
+            _ => None,
+        };
+        name_mismatch.into_iter().chain(structure).collect()
     }
 
     fn name(&mut self, reader: &Named, writer: &Named) -> Option<Condition> {
@@ -218,6 +228,7 @@ impl<'a> Comparison<'a> {
 
     fn symbols(&mut self, reader: &[String], writer: &[String]) -> Option<Condition> {
         self.charge(reader.iter().chain(writer).map(String::as_str));
+
         let known: BTreeSet<_> = reader.iter().collect();
         let mut missing = writer.iter().filter(|symbol| !known.contains(symbol));
         let listed: Vec<_> = missing.by_ref().take(10).map(|symbol| format!("{symbol:.200}")).collect();
@@ -226,9 +237,11 @@ impl<'a> Comparison<'a> {
         (!listed.is_empty()).then(|| Condition::broken("/symbols", "MISSING_ENUM_SYMBOLS", message))
     }
 
+    /// The condition for the reader's field at `position`; none if its default replaces a missing field.
     fn field(&mut self, position: usize, field: &Field, writer: &Record) -> Option<Condition> {
         let names = || [&field.name].into_iter().chain(field.aliases.iter().filter(|&alias| *alias != field.name));
         self.charge(names().map(String::as_str));
+
         let mut sources = names().filter_map(|name| writer.field(name));
         let (name, step) = (&field.name, format!("/fields/{position}"));
         match (sources.next(), sources.next()) {
@@ -247,8 +260,8 @@ impl<'a> Comparison<'a> {
 
     fn next_branch(&mut self, pair: Pair, union: &Union) -> Condition {
         match self.candidate(pair, union, self.pairs[&pair].branches_failed) {
-            Some(position) => Condition::pair("", union.branches[position], pair.1),
-            None => self.missing_branch(pair.1),
+            Some(position) => Condition::pair("", union.branches[position], pair.writer),
+            None => self.missing_branch(pair.writer),
         }
     }
 
@@ -259,18 +272,19 @@ impl<'a> Comparison<'a> {
 
     /// The position of the branch that is the `rank`th likeliest to read the writer's type, going by names alone.
     fn candidate(&mut self, pair: Pair, union: &Union, rank: usize) -> Option<usize> {
-        if !self.unions.contains_key(&pair.0) {
+        if !self.unions.contains_key(&pair.reader) {
             let index = self.index_branches(union);
-            self.unions.insert(pair.0, index);
+            self.unions.insert(pair.reader, index);
         }
-        let writer = &self.writer[pair.1];
+
+        let writer = &self.writer[pair.writer];
         let names = match (&writer.shape, &writer.named) {
             (Shape::Primitive(primitive), _) => readers(*primitive).iter().map(|reader| reader.name()).collect(),
             (_, Some(named)) => vec![named.name.full(), named.name.simple()],
             (shape, None) => vec![shape.name()],
         };
         self.charge(names.iter().copied());
-        names.into_iter().filter_map(|name| self.unions[&pair.0].get(name)).flatten().nth(rank).copied()
+        names.into_iter().filter_map(|name| self.unions[&pair.reader].get(name)).flatten().nth(rank).copied()
     }
 
     fn index_branches(&mut self, union: &Union) -> BTreeMap<&'a str, Vec<usize>> {

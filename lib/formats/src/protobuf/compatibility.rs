@@ -22,6 +22,7 @@ pub(super) fn check(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Inc
         comparison.report("PACKAGE_CHANGED", "package", format!("the reader has {read:?} and the writer {written:?}"));
         return comparison.found;
     }
+
     comparison.match_declared(reader, writer.messages().collect());
     while let Some((reader, writer)) = comparison.pending.pop_front() {
         comparison.compare_messages(&reader, &writer);
@@ -52,6 +53,7 @@ impl Comparison {
         }
     }
 
+    /// Queues the writer's messages, nested ones too, with their namesakes in the reader's file.
     fn match_declared(&mut self, reader: &FileDescriptor, declared: Vec<MessageDescriptor>) {
         for written in declared.into_iter().filter(|message| !message.is_map_entry()) {
             let read = reader.parent_pool().get_message_by_name(written.full_name());
@@ -66,7 +68,21 @@ impl Comparison {
 
     fn compare_messages(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
         let (read, written) = (fields(reader), fields(writer));
-        for (number, field) in &written {
+        self.check_written_fields(&read, &written);
+        self.check_required_fields(&read, &written);
+
+        let successors: BTreeMap<_, _> = oneofs(reader).map(|oneof| (oneof.name().to_owned(), oneof)).collect();
+        for oneof in oneofs(writer) {
+            self.check_cases_kept(&oneof, successors.get(oneof.name()), &read);
+        }
+        for oneof in oneofs(reader) {
+            self.check_exclusive(&oneof, &written);
+        }
+    }
+
+    /// The reader may lack a field of the writer, unless it is required.
+    fn check_written_fields(&mut self, read: &Fields, written: &Fields) {
+        for (number, field) in written {
             match read.get(number) {
                 Some(reading) => self.compare_fields(reading, field),
                 None if is_required(field) => {
@@ -76,15 +92,16 @@ impl Comparison {
                 None => {}
             }
         }
+    }
+
+    /// A field that the reader requires must be required by the writer too.
+    fn check_required_fields(&mut self, read: &Fields, written: &Fields) {
         for (number, field) in read.iter().filter(|(_, field)| is_required(field)) {
             if !written.get(number).is_some_and(is_required) {
                 let message = format!("the reader requires field {number}, which the writer may leave out");
                 self.report("REQUIRED_FIELD_ADDED", field.full_name(), message);
             }
         }
-        let successors: BTreeMap<_, _> = oneofs(reader).map(|oneof| (oneof.name().to_owned(), oneof)).collect();
-        oneofs(writer).for_each(|oneof| self.check_cases_kept(&oneof, successors.get(oneof.name()), &read));
-        oneofs(reader).for_each(|oneof| self.check_exclusive(&oneof, &written));
     }
 
     fn compare_fields(&mut self, reader: &Field, writer: &Field) {
@@ -93,18 +110,22 @@ impl Comparison {
             let (read, written) = (describe(reader), describe(writer));
             format!("field {} is {read} for the reader and {written} for the writer", reader.number())
         };
+
         let broken = match (reader.message(), writer.message()) {
             // The name of an entry follows that of its field, which may change.
             (Some(read), Some(written)) if reader.is_map() && writer.is_map() => {
                 let [read_key, read_value] = key_and_value(&read);
                 let [written_key, written_value] = key_and_value(&written);
-                self.compare_types(&read_key, &written_key).or(self.compare_types(&read_value, &written_value))
+                let broken_by_key = self.compare_types(&read_key, &written_key);
+                let broken_by_value = self.compare_types(&read_value, &written_value);
+                broken_by_key.or(broken_by_value)
             }
             _ => self.compare_types(reader, writer),
         };
         if let Some(rule) = broken {
             return self.report(rule, path, difference());
         }
+
         // Repeated numbers may be packed, which a reader of one number cannot parse.
         let is_numeric = !matches!(encoding(reader), Encoding::Bytes | Encoding::Message | Encoding::Group);
         if is_numeric && is_repeated(reader) != is_repeated(writer) {
@@ -131,6 +152,7 @@ impl Comparison {
         let oneof_of = |number| read.get(&number).and_then(Field::oneof);
         let renamed = || oneof.fields().find_map(|field| oneof_of(field.number()));
         let Some(successor) = namesake.cloned().or_else(renamed) else { return };
+
         for field in oneof.fields().filter(|field| oneof_of(field.number()).as_ref() != Some(&successor)) {
             let message = format!("the reader's oneof {} lacks field {}", successor.name(), field.number());
             self.report("ONEOF_FIELD_REMOVED", field.full_name(), message);
@@ -140,11 +162,14 @@ impl Comparison {
     /// The reader keeps one field of a oneof, so the writer must not be able to set two.
     fn check_exclusive(&mut self, oneof: &OneofDescriptor, written: &Fields) {
         let known: Vec<&Field> = oneof.fields().filter_map(|field| written.get(&field.number())).collect();
+
+        // Unless all are in one oneof of the writer, some field can be set together with the anchor.
         let Some(&anchor) = known.iter().find(|field| field.oneof().is_some()).or(known.first()) else { return };
         let is_independent = |field: &&Field| {
             field.number() != anchor.number() && (field.oneof().is_none() || field.oneof() != anchor.oneof())
         };
         let Some(other) = known.into_iter().find(is_independent) else { return };
+
         let rule = match anchor.oneof() {
             Some(_) => "FIELD_MOVED_TO_EXISTING_ONEOF",
             None => "MULTIPLE_FIELDS_MOVED_TO_ONEOF",
