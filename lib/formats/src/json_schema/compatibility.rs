@@ -46,6 +46,7 @@ pub(super) fn check(reader: &Graph, writer: &Graph, is_lenient: bool) -> Vec<Inc
         let message = format!("the comparison needs more than {STEPS_MAX} steps or {NESTING_MAX} levels");
         return vec![Incompatibility { rule: "COMPARISON_TOO_COMPLEX", path: "#".to_owned(), message }];
     };
+
     let report = |finding: &Rc<Finding>| Incompatibility {
         rule: finding.rule,
         path: reader.path(finding.node) + &finding.step,
@@ -135,17 +136,23 @@ impl Comparison<'_> {
         if written.types == Types::NONE || self.reader[reader].accepts_everything() {
             return Ok(Findings::default());
         }
+
         let pair = (self.swapped, reader, written.clone());
         if let Some(known) = self.verdicts.get(&pair).cloned() {
             self.charge(known.0.len())?;
             return Ok(known);
         }
+
+        // The pair is assumed to hold while it is compared, which ends the recursion.
         let earlier = self.assumed.len();
         self.verdicts.insert(pair.clone(), Findings::default());
         self.assumed.push(pair.clone());
+
         self.nesting += 1;
         let findings = self.decide(reader, written)?;
         self.nesting -= 1;
+
+        // The assumption was false, so every proof made since is void.
         if !findings.is_empty() {
             for doubtful in self.assumed.drain(earlier..) {
                 self.verdicts.remove(&doubtful);
@@ -156,12 +163,14 @@ impl Comparison<'_> {
         Ok(findings)
     }
 
+    /// Compares a pair that has no verdict yet.
     fn decide(&mut self, reader: NodeId, written: &Written) -> Bounded<Findings> {
         for &part in &written.parts {
             if self.equal(reader, part)? {
                 return Ok(Findings::default());
             }
         }
+
         self.charge(self.reader[reader].weight + written.weight(self.writer))?;
         let mut findings = scalars::compare_types(self.reader, reader, self.writer, written);
         let types_hold = findings.is_empty();
@@ -171,6 +180,8 @@ impl Comparison<'_> {
         if findings.is_empty() {
             return Ok(findings);
         }
+
+        // The findings may come from the over-approximation: try the writer's branches, or values, one by one.
         if let Some(cases) = self.split(written)? {
             findings = Findings::default();
             for case in cases {
@@ -190,6 +201,7 @@ impl Comparison<'_> {
         if written.types.overlaps(Types::ARRAY) {
             self.compare_arrays(reader, written, findings)?;
         }
+
         for (role, types) in [(Role::UnevaluatedProperties, Types::OBJECT), (Role::UnevaluatedItems, Types::ARRAY)] {
             let constrains = self.reader[reader].child(role).is_some_and(|id| !self.reader[id].accepts_everything());
             if constrains && written.types.overlaps(types) {
@@ -207,6 +219,7 @@ impl Comparison<'_> {
         let weight: usize = nodes.iter().map(|&id| self.reader[id].weight).sum();
         let patterns = validator::patterns(self.reader, &nodes).len();
         self.charge(100 + weight * (10 + written.weight(self.writer) / 10) + patterns * PATTERN_STEPS)?;
+
         let Ok(validator) = Validator::new(self.reader, reader) else { return Ok(false) };
         Ok(values.values().all(|value| validator.validate(value).is_ok()))
     }
@@ -221,6 +234,7 @@ impl Comparison<'_> {
     }
 
     fn swap(&mut self) {
-        (self.reader, self.writer, self.swapped) = (self.writer, self.reader, !self.swapped);
+        std::mem::swap(&mut self.reader, &mut self.writer);
+        self.swapped = !self.swapped;
     }
 }

@@ -17,6 +17,7 @@ impl Comparison<'_> {
         for conjunct in node.conjuncts() {
             findings.extend(self.compare(conjunct, written)?);
         }
+
         for role in [Role::AnyOf, Role::OneOf] {
             if node.child(role).is_none() || self.has_same_union(node.edges(role), written)? {
                 continue;
@@ -30,6 +31,7 @@ impl Comparison<'_> {
                 self.compare_union(reader, role, &written.only(types), findings)?;
             }
         }
+
         if let Some(negated) = node.child(Role::Not)
             && !self.excludes(negated, written)?
         {
@@ -50,6 +52,7 @@ impl Comparison<'_> {
         Ok(Some(cases))
     }
 
+    /// Whether a part of the writer has a union of equal branches, in the same order.
     fn has_same_union(&mut self, branches: &[Edge], written: &Written) -> Bounded<bool> {
         for part in written.nodes(self.writer) {
             let theirs = part.edges(branches[0].role);
@@ -72,6 +75,7 @@ impl Comparison<'_> {
                 candidates.push(edge.target);
             }
         }
+
         let mut rejections = Findings::default();
         for (position, &branch) in candidates.iter().enumerate() {
             rejections = self.compare(branch, written)?;
@@ -81,10 +85,12 @@ impl Comparison<'_> {
                 return self.compare_other_branches(others.map(|(_, other)| *other), written, findings);
             }
         }
+
         // The writer has no value of this type after all.
         if candidates.is_empty() && written.values(self.writer).is_some_and(|values| values.is_empty()) {
             return Ok(());
         }
+
         let rule = if candidates.is_empty() { "SUM_TYPE_NARROWED" } else { "COMBINED_TYPE_SUBSCHEMAS_CHANGED" };
         let message = format!("no branch accepts every {} of the writer", written.types.names().join(", "));
         findings.add(rule, reader, format!("/{}", role.keyword()), message);
@@ -94,6 +100,7 @@ impl Comparison<'_> {
         Ok(())
     }
 
+    /// Reports the first of the other branches of a `oneOf` that may accept one of `written` too.
     fn compare_other_branches(
         &mut self,
         others: impl Iterator<Item = NodeId>,
@@ -113,6 +120,8 @@ impl Comparison<'_> {
     fn compare_condition(&mut self, reader: NodeId, written: &Written, findings: &mut Findings) -> Bounded<()> {
         let node = &self.reader[reader];
         let Some(condition) = node.child(Role::If) else { return Ok(()) };
+
+        // Where the writer has the same condition, its own `then` and `else` are known to hold.
         let (mut if_true, mut if_false) = (Vec::new(), Vec::new());
         for part in written.nodes(self.writer) {
             if let Some(theirs) = part.child(Role::If)
@@ -122,6 +131,7 @@ impl Comparison<'_> {
                 if_false.extend(part.child(Role::Else));
             }
         }
+
         for (role, known) in [(Role::Then, if_true), (Role::Else, if_false)] {
             let Some(consequence) = node.child(role) else { continue };
             let is_never_taken = match role == Role::Then {
@@ -157,12 +167,15 @@ impl Comparison<'_> {
         if common == Types::NONE {
             return Ok(true);
         }
+
         if let Some(ours) = &node.values {
-            self.charge(written.nodes(self.writer).filter(|part| part.values.is_some()).map(|part| part.weight).sum())?;
+            let enumerations = written.nodes(self.writer).filter(|part| part.values.is_some());
+            self.charge(enumerations.map(|part| part.weight).sum())?;
             if let Some(theirs) = written.values(self.writer) {
                 return Ok(!theirs.keys().any(|text| ours.contains_key(*text)));
             }
         }
+
         self.nesting += 1;
         let disjoint = (!common.overlaps(!Types::NUMBER) && scalars::ranges_are_disjoint(node, self.writer, written))
             || (common == Types::OBJECT && levels > 0 && self.has_discriminator(reader, written, levels - 1)?)
@@ -176,6 +189,7 @@ impl Comparison<'_> {
         let node = &self.reader[self.reader.resolve(reader)];
         let names: Vec<&str> = written.nodes(self.writer).chain([node]).flat_map(|node| node.required()).collect();
         self.charge(names.len() / 8)?;
+
         for name in names {
             let values = self.property(written, name)?;
             if values.types == Types::NONE {
@@ -197,6 +211,8 @@ impl Comparison<'_> {
                 return Ok(true);
             }
         }
+
+        // A union is disjoint only if all of its branches are.
         for branches in [node.edges(Role::AnyOf), node.edges(Role::OneOf)] {
             let mut all = !branches.is_empty();
             for branch in branches {
@@ -206,6 +222,7 @@ impl Comparison<'_> {
                 return Ok(true);
             }
         }
+
         let Some(negated) = node.child(Role::Not) else { return Ok(false) };
         Ok(self.compare(negated, written)?.is_empty())
     }

@@ -12,27 +12,37 @@ impl Comparison<'_> {
         let (readers, writers, swapped) = (self.reader, self.writer, self.swapped);
         let key = |reader, writer| (swapped, readers.resolve(reader), writers.resolve(writer));
         let first = key(reader, writer);
+
+        // A pair counts as equal until a difference is found, which ends cycles.
         let (mut pending, mut different) = (vec![first], Vec::new());
         let mut dependents: BTreeMap<_, Vec<_>> = BTreeMap::new();
         while let Some(pair) = pending.pop() {
             self.charge(1)?;
             if let Some(&equal) = self.equalities.get(&pair) {
-                different.extend((!equal).then_some(pair));
+                if !equal {
+                    different.push(pair);
+                }
                 continue;
             }
-            let (read, written) = (&readers[pair.1], &writers[pair.2]);
+
+            let (_, reader, writer) = pair;
+            let read = &readers[reader];
+            let written = &writers[writer];
             self.charge(read.weight.min(written.weight))?;
             self.equalities.insert(pair, true);
             if !same_keywords(read, written) {
                 different.push(pair);
                 continue;
             }
+
             for (read, written) in read.edges.iter().zip(&written.edges) {
                 let inner = key(read.target, written.target);
                 dependents.entry(inner).or_default().push(pair);
                 pending.push(inner);
             }
         }
+
+        // A difference spreads to every pair that leads to it.
         while let Some(pair) = different.pop() {
             self.equalities.insert(pair, false);
             different.extend(dependents.remove(&pair).into_iter().flatten());

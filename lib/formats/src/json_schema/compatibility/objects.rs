@@ -29,9 +29,12 @@ impl<'a> Comparison<'a> {
         for name in declared.map(|edge| edge.name.as_str()).collect::<BTreeSet<_>>() {
             self.compare_property(reader, written, name, findings)?;
         }
-        self.compare_undeclared(reader, written, findings)?;
+
+        self.compare_patterns(reader, written, findings)?;
+        self.compare_additional(reader, written, findings)?;
         self.compare_required(reader, written, findings)?;
         self.compare_dependencies(reader, written, findings)?;
+
         if let Some(read) = node.child(Role::PropertyNames) {
             let theirs = written.nodes(writers).filter_map(|node| node.child(Role::PropertyNames));
             let names = self.narrow(&Written::of_types(Types::STRING), theirs)?;
@@ -51,47 +54,49 @@ impl<'a> Comparison<'a> {
         let (node, writers) = (&self.reader[reader], self.writer);
         let values = self.property(written, name)?;
         let Applied { surely, perhaps } = self.applied(node, name)?;
+
         let (mut inner, mut is_closed) = (Findings::default(), false);
         for read in surely.into_iter().chain(perhaps) {
             is_closed |= self.reader[read].types == Types::NONE;
             inner.extend(self.compare(read, &values)?);
         }
+
         let declares = |node: &Node| node.named(Role::Properties, name).is_some();
-        let (rule, problem) = match (declares(node), written.nodes(writers).any(declares)) {
-            // A branch of the writer's union may still declare the property.
-            (true, false)
-                if self.is_lenient
-                    && !self.swapped
-                    && values.parts.is_empty()
-                    && written.next_union(writers).is_none() =>
-            {
-                return Ok(());
-            }
-            (true, false) if !inner.is_empty() && values.parts.is_empty() => {
-                ("PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", "the writer's open content model allows any value for")
-            }
-            (true, false) if !inner.is_empty() => (
+        let is_removed = !declares(node);
+        let is_added = !is_removed && !written.nodes(writers).any(declares);
+        let is_added_to_open = is_added && values.parts.is_empty();
+
+        // A branch of the writer's union may still declare the property.
+        let is_tolerated =
+            is_added_to_open && self.is_lenient && !self.swapped && written.next_union(writers).is_none();
+        if is_tolerated || inner.is_empty() {
+            return Ok(());
+        }
+
+        let (rule, problem) = if is_added_to_open {
+            ("PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", "the writer's open content model allows any value for")
+        } else if is_added {
+            (
                 "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
                 "the writer's partially open content model allows other values for",
-            ),
-            (false, _) if !inner.is_empty() && is_closed => {
-                ("PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL", "the reader's closed content model lacks")
-            }
-            (false, _) if !inner.is_empty() => (
+            )
+        } else if is_removed && is_closed {
+            ("PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL", "the reader's closed content model lacks")
+        } else if is_removed {
+            (
                 "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
                 "the reader's partially open content model rejects values of",
-            ),
-            _ => {
-                findings.extend(inner);
-                return Ok(());
-            }
+            )
+        } else {
+            findings.extend(inner);
+            return Ok(());
         };
         findings.add(rule, reader, pointer_step("properties", name), format!("{problem} {:?}", excerpt(name)));
         Ok(())
     }
 
-    /// The properties that neither side declares.
-    fn compare_undeclared(&mut self, reader: NodeId, written: &Written, findings: &mut Findings) -> Bounded<()> {
+    /// The properties that neither side declares, and that match a pattern of the reader.
+    fn compare_patterns(&mut self, reader: NodeId, written: &Written, findings: &mut Findings) -> Bounded<()> {
         let (node, writers) = (&self.reader[reader], self.writer);
         for Edge { name, target, .. } in node.edges(Role::PatternProperties) {
             self.charge(written.size())?;
@@ -104,12 +109,22 @@ impl<'a> Comparison<'a> {
                 findings.add("PATTERN_PROPERTY_ADDED", *target, "", message);
             }
         }
+        Ok(())
+    }
+
+    /// The properties that neither side declares, and that match no pattern of the reader.
+    fn compare_additional(&mut self, reader: NodeId, written: &Written, findings: &mut Findings) -> Bounded<()> {
+        let node = &self.reader[reader];
         let Some(rest) = node.child(Role::AdditionalProperties) else { return Ok(()) };
         let inner =
             self.compare_rest(rest, written, &|theirs| node.named(Role::PatternProperties, theirs).is_none())?;
-        if !inner.is_empty() && self.reader[rest].types == Types::NONE {
+        if inner.is_empty() {
+            return Ok(());
+        }
+
+        if self.reader[rest].types == Types::NONE {
             findings.add("ADDITIONAL_PROPERTIES_REMOVED", rest, "", "only the writer allows undeclared properties");
-        } else if !inner.is_empty() {
+        } else {
             let message = "the writer allows other values for undeclared properties";
             findings.add("ADDITIONAL_PROPERTIES_NARROWED", rest, "", message);
             findings.extend(inner);
@@ -146,13 +161,19 @@ impl<'a> Comparison<'a> {
     fn compare_dependencies(&mut self, reader: NodeId, written: &Written, findings: &mut Findings) -> Bounded<()> {
         let (node, writers) = (&self.reader[reader], self.writer);
         let required = written.required(writers);
-        for (name, needed) in node.assertions.get("dependentRequired").and_then(Value::as_object).into_iter().flatten()
-        {
+        let dependencies = node.assertions.get("dependentRequired").and_then(Value::as_object);
+        for (name, needed) in dependencies.into_iter().flatten() {
             let lists = written.assertions(writers, "dependentRequired");
             let theirs: BTreeSet<&str> = lists.flat_map(|lists| strings(lists.get(name))).collect();
             let needed: BTreeSet<&str> = strings(Some(needed)).collect();
             let missing = needed.difference(&theirs).find(|other| *other != name && !required.contains(*other));
-            let (true, Some(missing)) = (self.property(written, name)?.types != Types::NONE, missing) else { continue };
+
+            // A property that the writer never writes triggers no dependency.
+            if self.property(written, name)?.types == Types::NONE {
+                continue;
+            }
+            let Some(missing) = missing else { continue };
+
             let rule = match (theirs.is_empty(), theirs.is_subset(&needed)) {
                 (true, _) => "DEPENDENCY_ARRAY_ADDED",
                 (false, true) => "DEPENDENCY_ARRAY_EXTENDED",
@@ -169,6 +190,7 @@ impl<'a> Comparison<'a> {
             if self.property(written, name)?.types == Types::NONE {
                 continue;
             }
+
             let theirs: Vec<NodeId> = written.nodes(self.writer).filter_map(|node| node.named(*role, name)).collect();
             let objects = self.narrow(&written.only(Types::OBJECT), theirs.iter().copied())?;
             let inner = self.compare(*target, &objects)?;
@@ -201,6 +223,8 @@ impl<'a> Comparison<'a> {
                 None => applied.perhaps.push(edge.target),
             }
         }
+
+        // `additionalProperties` applies only where no declaration or pattern does.
         if applied.surely.is_empty() {
             let list = if applied.perhaps.is_empty() { &mut applied.surely } else { &mut applied.perhaps };
             list.extend(node.child(Role::AdditionalProperties));
@@ -208,6 +232,7 @@ impl<'a> Comparison<'a> {
         Ok(applied)
     }
 
+    /// Whether `name` matches `pattern`; `None` if the pattern cannot be compiled.
     fn matches(&mut self, pattern: &'a str, name: &str) -> Bounded<Option<bool>> {
         let compiling = if self.patterns.contains_key(pattern) { 0 } else { PATTERN_STEPS };
         self.charge(compiling + 1 + name.len() + pattern.len() / 16)?;

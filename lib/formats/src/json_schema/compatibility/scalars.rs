@@ -67,6 +67,7 @@ pub(super) fn compare_assertions(
         if !written.types.overlaps(types) || is_implied(node, keyword, writers, written) {
             continue;
         }
+
         let (rule, theirs) = match written.assertions(writers, keyword).next() {
             None => (added, "none".to_owned()),
             Some(old) if keyword == "multipleOf" && is_multiple(read, old) => ("MULTIPLE_OF_EXPANDED", old.to_string()),
@@ -114,11 +115,14 @@ pub(super) fn ranges_are_disjoint(reader: &Node, writers: &Graph, written: &Writ
     })
 }
 
+/// Whether `step` divides `value` as decimals: in binary floating point, 0.3 is no multiple of 0.1.
 fn is_multiple(value: &Value, step: &Value) -> bool {
     let remainder = || {
-        let (value, step): (Decimal, Decimal) = (value.to_string().parse().ok()?, step.to_string().parse().ok()?);
+        let value: Decimal = value.to_string().parse().ok()?;
+        let step: Decimal = step.to_string().parse().ok()?;
         let scale = value.scale().max(step.scale());
-        value.fit(None, scale).ok()?.unscaled()?.checked_rem(step.fit(None, scale).ok()?.unscaled()?)
+        let unscaled = |number: Decimal| number.fit(None, scale).ok()?.unscaled();
+        unscaled(value)?.checked_rem(unscaled(step)?)
     };
     remainder() == Some(0)
 }
