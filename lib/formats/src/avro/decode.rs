@@ -95,7 +95,9 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
         self.reserve(record.fields.len(), &mut values)?;
         for field in &record.fields {
             let value = self.value(field.ty, depth).map_err(|error| error.in_field(&field.name))?;
-            values.extend(BUILD.then_some(value));
+            if BUILD {
+                values.push(value);
+            }
         }
         Ok(Value::Struct(values))
     }
@@ -113,19 +115,26 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
             if claimed == 0 {
                 return Ok(elements);
             }
-            let size = (claimed < 0).then(|| self.length()).transpose()?;
+
+            let size = if claimed < 0 { Some(self.length()?) } else { None };
             let (count, left_before) = (usize::try_from(claimed.unsigned_abs()).unwrap_or(usize::MAX), self.rest.len());
+
             self.reserve(count, &mut elements)?;
             for index in done..done + count {
-                elements.extend(BUILD.then_some(element(self, index)?));
+                let value = element(self, index)?;
+                if BUILD {
+                    elements.push(value);
+                }
             }
             done += count;
+
             if let Some(size) = size.filter(|&size| size != left_before - self.rest.len()) {
                 return Err(CodecError::new(format!("a block does not have the {size} bytes that it claims")));
             }
         }
     }
 
+    /// Charges `count` values to the budget, and only then allocates them.
     fn reserve<T>(&mut self, count: usize, values: &mut Vec<T>) -> Decoded<()> {
         let too_many = || CodecError::new(format!("{count} more values are too many for a payload of this size"));
         self.values_left = self.values_left.checked_sub(count).ok_or_else(too_many)?;

@@ -34,6 +34,7 @@ struct Decoder<'a, const BUILD: bool> {
 }
 
 impl<const BUILD: bool> Decoder<'_, BUILD> {
+    /// The fields of an empty message, charged to the budget.
     fn blank(&mut self, index: usize) -> Result<Vec<Value>, CodecError> {
         let blank = &self.messages[index].blank;
         let left = self.fields_left.checked_sub(blank.len());
@@ -54,6 +55,7 @@ impl<const BUILD: bool> Decoder<'_, BUILD> {
             Value::Struct(values) => values,
             _ => self.blank(index)?,
         };
+
         let fields = &self.messages[index].fields;
         self.each_field(input, group, |decoder, number, wire_type, input| {
             let Ok(found) = fields.binary_search_by_key(&number, |field| field.number) else {
@@ -64,6 +66,7 @@ impl<const BUILD: bool> Decoder<'_, BUILD> {
                 .field(field, wire_type, &mut values[field.position], input)
                 .map_err(|error| error.in_field(&field.name))
         })?;
+
         *target = Value::Struct(values);
         Ok(())
     }
@@ -136,7 +139,9 @@ impl<const BUILD: bool> Decoder<'_, BUILD> {
                 let mut packed = delimited(input)?;
                 while !packed.is_empty() {
                     let value = scalar.read(&mut packed).map_err(|error| error.in_element(elements.len()))?;
-                    elements.extend(BUILD.then_some(value));
+                    if BUILD {
+                        elements.push(value);
+                    }
                 }
             }
             Element::Scalar(_) | Element::Message(_) | Element::Group(_) => {
@@ -144,6 +149,7 @@ impl<const BUILD: bool> Decoder<'_, BUILD> {
                 self.element(field, wire_type, &mut value, input).map_err(|error| error.in_element(elements.len()))?;
                 match field.element {
                     _ if BUILD => elements.push(value),
+                    // The element is not kept for the second pass, so it is checked now.
                     Element::Message(index) | Element::Group(index) => self.finish_message(index, &mut value)?,
                     Element::Scalar(_) => {}
                 }
@@ -172,11 +178,13 @@ impl<const BUILD: bool> Decoder<'_, BUILD> {
         }
     }
 
+    /// The second pass over a message: checks its required fields, and converts its maps and logical types.
     fn finish_struct(&mut self, index: usize, value: Value) -> Result<Vec<Value>, CodecError> {
         let mut values = match value {
             Value::Struct(values) => values,
             _ => self.blank(index)?,
         };
+
         // The blank value of a map's entry adds a level that no bytes stand for, and can lead to the next.
         if self.depth > DEPTH_MAX {
             return Err(CodecError::too_deep());
@@ -193,12 +201,16 @@ impl<const BUILD: bool> Decoder<'_, BUILD> {
         if field.shape == Shape::Required && matches!(slot, Value::Null) {
             return Err(CodecError::new("the required field is missing"));
         }
+
         let (Element::Message(index) | Element::Group(index)) = field.element else { return Ok(()) };
         match (field.shape, slot) {
             (Shape::Map, slot) => self.finish_map(index, slot),
-            (_, Value::Array(elements)) => elements.iter_mut().enumerate().try_for_each(|(position, element)| {
-                self.finish_message(index, element).map_err(|error| error.in_element(position))
-            }),
+            (_, Value::Array(elements)) => {
+                for (position, element) in elements.iter_mut().enumerate() {
+                    self.finish_message(index, element).map_err(|error| error.in_element(position))?;
+                }
+                Ok(())
+            }
             (Shape::Branch(branch), Value::Union(set, value)) if *set == branch => self.finish_message(index, value),
             (Shape::Branch(_), _) | (Shape::Optional, Value::Null) => Ok(()),
             (_, slot) => self.finish_message(index, slot),
@@ -221,6 +233,8 @@ impl<const BUILD: bool> Decoder<'_, BUILD> {
         for (position, entry) in entries.into_iter().enumerate().rev() {
             let entry = self.finish_struct(index, entry).map_err(|error| error.in_element(position))?;
             let [key, value] = <[Value; 2]>::try_from(entry).expect("an entry has a key and a value");
+
+            // Values have no order, so keys are compared by their encoding.
             let mut encoded = Vec::new();
             if let Element::Scalar(scalar) = &self.messages[index].fields[0].element {
                 scalar.write(&key, &mut encoded)?;
@@ -229,6 +243,7 @@ impl<const BUILD: bool> Decoder<'_, BUILD> {
                 map.push((key, value));
             }
         }
+
         map.reverse();
         *slot = Value::Map(map);
         Ok(())

@@ -54,6 +54,8 @@ pub(super) enum Element {
 pub(super) fn compile(root: &MessageDescriptor, keeps_nanos: bool) -> (model::Schema, Vec<Message>) {
     let mut compiler = Compiler { keeps_nanos, ..Compiler::default() };
     let root = compiler.declare(root);
+
+    // Defining a message declares those that its fields refer to.
     let mut messages = Vec::new();
     while let Some((id, descriptor)) = compiler.declared.get(messages.len()).cloned() {
         messages.push(compiler.define(id, &descriptor));
@@ -83,13 +85,11 @@ impl Compiler {
         let mut message = Message { logical: self.logical(descriptor), ..Message::default() };
         let mut columns: Vec<model::Field> = Vec::new();
         let mut oneofs: BTreeMap<String, (usize, Vec<model::Field>)> = BTreeMap::new();
-        let mut fields: Vec<_> = descriptor.fields().collect();
-        if !descriptor.is_map_entry() {
-            fields.sort_by_key(|field| field.path().last().copied());
-        }
-        for field in fields {
+
+        for field in fields_in_struct_order(descriptor) {
             let (element, mut position, mut shape) = (self.element(&field), columns.len(), shape(&field));
             if let Some(oneof) = field.containing_oneof().filter(|oneof| !oneof.is_synthetic()) {
+                // A oneof is one column, at the place of its first field.
                 let (place, branches) = oneofs.entry(oneof.name().to_owned()).or_insert_with(|| {
                     columns.push(model::Field::new(oneof.name(), model::Kind::Any));
                     message.blank.push(Value::Null);
@@ -101,6 +101,7 @@ impl Compiler {
                 columns.push(model::Field::new(field.name(), self.field_type(&field, shape)));
                 message.blank.push(blank(shape, &element));
             }
+
             message.fields.push(Field {
                 name: field.name().to_owned(),
                 number: field.number(),
@@ -109,10 +110,13 @@ impl Compiler {
                 element,
             });
         }
+
+        // The type of a oneof is known only once all its branches are.
         for (name, (position, branches)) in oneofs {
             message.oneofs.push((position, name, branches.len()));
             columns[position].ty = Type::optional(model::Kind::Union(branches));
         }
+
         message.fields.sort_by_key(|field| field.number);
         self.builder.define(id, columns);
         message
@@ -168,6 +172,15 @@ impl Compiler {
             (Some(Logical::Wrapper) | None, _) => model::Kind::Struct(self.declare(&message)),
         }
     }
+}
+
+/// The fields in the order of their declarations, except that a map's entry always has its key first.
+fn fields_in_struct_order(message: &MessageDescriptor) -> Vec<FieldDescriptor> {
+    let mut fields: Vec<_> = message.fields().collect();
+    if !message.is_map_entry() {
+        fields.sort_by_key(|field| field.path().last().copied());
+    }
+    fields
 }
 
 fn shape(field: &FieldDescriptor) -> Shape {

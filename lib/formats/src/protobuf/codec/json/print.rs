@@ -46,7 +46,15 @@ impl<'a> Fields<'a> {
                 occurrences.push(Occurrence { number, wire_type, bytes: value(number, wire_type, &mut input, 0)? });
             }
         }
-        // Of a oneof, only the last branch counts, and only since another one was set.
+
+        Self::retain_effective(message, &mut occurrences);
+        occurrences.sort_by_key(|occurrence| occurrence.number);
+        Ok(Self(occurrences))
+    }
+
+    /// Drops unknown fields. Of a oneof, only the last branch counts, and only since another one was set.
+    fn retain_effective(message: &MessageDescriptor, occurrences: &mut Vec<Occurrence<'a>>) {
+        // The walk is backwards. A oneof's entry becomes `None` at the first occurrence of another branch.
         let mut last_branches = BTreeMap::new();
         occurrences.reverse();
         occurrences.retain(|&Occurrence { number, .. }| {
@@ -57,8 +65,6 @@ impl<'a> Fields<'a> {
             last.is_some()
         });
         occurrences.reverse();
-        occurrences.sort_by_key(|occurrence| occurrence.number);
-        Ok(Self(occurrences))
     }
 
     fn of(&self, number: u32) -> &[Occurrence<'a>] {
@@ -143,13 +149,15 @@ impl Walk {
     /// Numbers are accepted packed or not, whatever the schema says.
     fn list(&mut self, field: &FieldDescriptor, occurrences: &[Occurrence<'_>]) -> Printed {
         let (element, mut index) = (Scalar::of(field), 0);
+
         self.out.raw("[")?;
         for &(mut occurrence) in occurrences {
             if occurrence.wire_type == WireType::LengthDelimited && element.kind.wire_type() != occurrence.wire_type {
                 let mut packed = delimited(&mut occurrence.bytes)?;
                 while !packed.is_empty() {
                     self.out.element()?;
-                    self.scalar(&element.kind, &element.read(&mut packed).map_err(|error| error.in_element(index))?)?;
+                    let value = element.read(&mut packed).map_err(|error| error.in_element(index))?;
+                    self.scalar(&element.kind, &value)?;
                     index += 1;
                 }
             } else {
@@ -170,6 +178,7 @@ impl Walk {
             let key = Fields::split(entry, &[bytes])?.scalar(&key_field)?;
             entries.insert(scalar::print(&model::Kind::Any, &key, Times::Numbers)?.text.into_owned(), bytes);
         }
+
         self.out.raw("{")?;
         for (key, bytes) in entries {
             self.out.key(&key)?;
@@ -193,12 +202,17 @@ impl Walk {
     }
 
     fn any(&mut self, any: &MessageDescriptor, fields: &Fields<'_>) -> Printed {
-        let [url, payload] = [1, 2].map(|number| well_known::field(any, number));
-        let payload = fields.of(2).last().map_or(Ok(&[][..]), |occurrence| contents(&payload, occurrence))?;
-        let Value::String(url) = fields.scalar(&url)? else { unreachable!("the fields of Any were checked") };
+        let url_field = well_known::field(any, 1);
+        let payload_field = well_known::field(any, 2);
+        let payload = match fields.of(2).last() {
+            Some(occurrence) => contents(&payload_field, occurrence)?,
+            None => &[],
+        };
+        let Value::String(url) = fields.scalar(&url_field)? else { unreachable!("the fields of Any were checked") };
         if url.is_empty() && payload.is_empty() {
             return self.out.raw("{}");
         }
+
         let message = well_known::packed_type(any, &url)?;
         self.out.raw("{")?;
         self.out.key("@type")?;
@@ -214,19 +228,24 @@ impl Walk {
 
     fn time(&mut self, time: Time, message: &MessageDescriptor, fields: &Fields<'_>) -> Printed {
         let [seconds, nanos] = [1, 2].map(|number| fields.scalar(&well_known::field(message, number)));
-        let (Value::Int64(seconds), Value::Int32(nanos)) = (seconds?, nanos?) else {
-            unreachable!("the fields of a time were checked")
-        };
+        let Value::Int64(seconds) = seconds? else { unreachable!("the fields of a time were checked") };
+        let Value::Int32(nanos) = nanos? else { unreachable!("the fields of a time were checked") };
+
         let out_of_range = || CodecError::new(format!("{seconds} s and {nanos} ns are not a valid {}", message.name()));
         self.out.string(&time.print(seconds, nanos).ok_or_else(out_of_range)?)
     }
 
     fn field_mask(&mut self, message: &MessageDescriptor, fields: &Fields<'_>) -> Printed {
         let (field, mut paths) = (well_known::field(message, 1), Vec::new());
+        let unprintable = || CodecError::new("a path of the field mask has no JSON form");
         for occurrence in fields.of(1) {
-            let path = str::from_utf8(contents(&field, occurrence)?).ok().map(|path| (path, camel_case(path)));
-            let reversible = path.filter(|(path, camel)| well_known::snake_case(camel) == *path && !path.contains(','));
-            paths.push(reversible.ok_or_else(|| CodecError::new("a path of the field mask has no JSON form"))?.1);
+            let path = str::from_utf8(contents(&field, occurrence)?).map_err(|_| unprintable())?;
+            let camel = camel_case(path);
+            // A reader must get the same path back.
+            if well_known::snake_case(&camel) != path || path.contains(',') {
+                return Err(unprintable());
+            }
+            paths.push(camel);
         }
         self.out.string(&paths.join(","))
     }

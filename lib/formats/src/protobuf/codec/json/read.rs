@@ -82,26 +82,28 @@ impl Walk<'_> {
     fn list(&mut self, field: &FieldDescriptor, elements: &[Json]) -> Written {
         let is_packed = field.is_written_packed() && !elements.is_empty();
         let write = |walk: &mut Self| {
-            elements.iter().enumerate().try_for_each(|(index, json)| {
+            for (index, json) in elements.iter().enumerate() {
                 let written = match is_packed {
                     true => parse(field, json).and_then(|value| Scalar::of(field).write(&value, walk.out)),
                     false => walk.element(field, json),
                 };
-                written.map_err(|error| error.in_element(index))
-            })
+                written.map_err(|error| error.in_element(index))?;
+            }
+            Ok(())
         };
         if is_packed { self.delimited(field.number(), write) } else { write(self) }
     }
 
     fn map(&mut self, number: u32, entry: &MessageDescriptor, object: &Object) -> Written {
         let (key_field, value_field) = (entry.map_entry_key_field(), entry.map_entry_value_field());
-        object.iter().try_for_each(|(key, json)| {
+        for (key, json) in object.iter() {
             let write = |walk: &mut Self| {
                 walk.scalar(&key_field, &scalar::parse(&Scalar::of(&key_field).model(), key)?)?;
                 walk.element(&value_field, json)
             };
-            self.delimited(number, |walk| walk.nested(write)).map_err(|error| error.in_field(excerpt(key)))
-        })
+            self.delimited(number, |walk| walk.nested(write)).map_err(|error| error.in_field(excerpt(key)))?;
+        }
+        Ok(())
     }
 
     fn element(&mut self, field: &FieldDescriptor, json: &Json) -> Written {
@@ -126,7 +128,9 @@ impl Walk<'_> {
     fn unless_zero(&mut self, field: &FieldDescriptor, value: &Value) -> Written {
         let start = self.out.len();
         self.scalar(field, value)?;
-        if self.out[start + encoded_len_varint(u64::from(field.number()) << 3)..].iter().all(|&byte| byte == 0) {
+
+        let tag_bytes = encoded_len_varint(u64::from(field.number()) << 3);
+        if self.out[start + tag_bytes..].iter().all(|&byte| byte == 0) {
             self.out.truncate(start);
         }
         Ok(())
@@ -136,6 +140,8 @@ impl Walk<'_> {
         encode_key(number, WireType::LengthDelimited, self.out);
         let start = self.out.len();
         body(self)?;
+
+        // The length is known only now, so it is appended and then rotated in front of the body.
         let length = self.out.len() - start;
         encode_varint(length as u64, self.out);
         self.out[start..].rotate_left(length);
@@ -146,10 +152,13 @@ impl Walk<'_> {
         if object.is_empty() {
             return Ok(());
         }
+
         let url = object.get("@type").and_then(Json::as_str);
         let url = url.ok_or_else(|| CodecError::new("an Any needs its type URL as `@type`"))?;
         let message = well_known::packed_type(any, url)?;
         self.scalar(&well_known::field(any, 1), &Value::String(url.to_owned()))?;
+
+        // A well-known type is under `value`; the fields of any other are beside `@type`.
         self.delimited(2, |walk| match (WellKnown::of(&message), object.get("value")) {
             (None, _) => walk.nested(|walk| walk.members(&message, object.iter().filter(|(key, _)| *key != "@type"))),
             (Some(_), Some(json)) if object.len() == 2 => {
@@ -170,8 +179,10 @@ impl Walk<'_> {
         let text = json.as_str().filter(|text| !text.contains('_'));
         let paths = text.ok_or_else(|| unexpected("paths in camel case, separated by commas", json))?;
         let field = well_known::field(message, 1);
-        let mut paths = paths.split(',').filter(|path| !path.is_empty());
-        paths.try_for_each(|path| self.scalar(&field, &Value::String(well_known::snake_case(path))))
+        for path in paths.split(',').filter(|path| !path.is_empty()) {
+            self.scalar(&field, &Value::String(well_known::snake_case(path)))?;
+        }
+        Ok(())
     }
 }
 
@@ -186,6 +197,8 @@ fn set_fields<'j>(
         let Some(field) = message.get_field_by_json_name(name).or_else(|| message.get_field_by_name(name)) else {
             return fail("the schema has no such field");
         };
+
+        // Null leaves a field unset, unless it is a value of its type.
         if *json == Json::Null && (field.is_list() || !well_known::has_null(&field.kind())) {
             continue;
         }
@@ -197,6 +210,7 @@ fn set_fields<'j>(
         }
         set.insert(field.number(), (field, name, json));
     }
+
     match message.fields().find(|field| field.must_be_present() && !set.contains_key(&field.number())) {
         Some(field) => Err(CodecError::new("the required field is missing").in_field(excerpt(field.json_name()))),
         None => Ok(set),
@@ -209,6 +223,7 @@ fn parse(field: &FieldDescriptor, json: &Json) -> Result<Value, CodecError> {
     let number = |model: &model::Kind| {
         scalar::parse(model, json.as_str().or(json.as_number().map(|number| number.as_str()))?).ok()
     };
+
     let value = match (&kind, json) {
         (Kind::Bool, _) => json.as_bool().map(Value::Boolean),
         (Kind::String, _) => json.as_str().map(|text| Value::String(text.to_owned())),
