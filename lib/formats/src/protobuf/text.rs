@@ -20,6 +20,7 @@ pub(super) fn screen(text: &str) -> Result<String, SchemaError> {
     if text.len() > SCHEMA_BYTES_MAX {
         return Err(too_large());
     }
+
     let mut screened = String::with_capacity(text.len());
     let mut limits = Limits::default();
     let mut rest = text;
@@ -29,7 +30,7 @@ pub(super) fn screen(text: &str) -> Result<String, SchemaError> {
         if token.starts_with('/') {
             screened.extend(token.chars().map(|c| if c == '\n' { c } else { ' ' }));
         } else {
-            limits.count(token).map_err(at)?;
+            limits.count(token).map_err(|limit| at(limit.to_string()))?;
             screened.push_str(token);
         }
         rest = after;
@@ -80,6 +81,18 @@ fn string_length(text: &[u8]) -> Option<usize> {
     None
 }
 
+#[derive(Debug, thiserror::Error)]
+enum LimitExceeded {
+    #[error("the schema is nested more than {NESTING_MAX} levels deep")]
+    Nesting,
+    #[error("more than {RANGES_WITH_OPTIONS_MAX} extension ranges share these options")]
+    RangesWithOptions,
+    #[error("a name has more than {NESTING_MAX} dots")]
+    Dots,
+    #[error("a name has more than {NAME_BYTES_MAX} bytes")]
+    NameBytes,
+}
+
 #[derive(Default)]
 struct Limits<'a> {
     /// The closing brackets that are due. A wrong one closes nothing, so that depth is never underestimated.
@@ -96,7 +109,7 @@ struct Limits<'a> {
 }
 
 impl<'a> Limits<'a> {
-    fn count(&mut self, token: &'a str) -> Result<(), String> {
+    fn count(&mut self, token: &'a str) -> Result<(), LimitExceeded> {
         if token.trim().is_empty() {
             return Ok(());
         }
@@ -109,39 +122,51 @@ impl<'a> Limits<'a> {
             _ => {}
         }
         if self.open.len() > NESTING_MAX {
-            return Err(format!("the schema is nested more than {NESTING_MAX} levels deep"));
+            return Err(LimitExceeded::Nesting);
         }
         Ok(())
     }
 
-    fn count_statement(&mut self, token: &'a str) -> Result<(), String> {
+    fn count_statement(&mut self, token: &'a str) -> Result<(), LimitExceeded> {
         match (*self.keyword.get_or_insert(token), token) {
             ("extensions", "[") if self.commas >= RANGES_WITH_OPTIONS_MAX => {
-                return Err(format!("more than {RANGES_WITH_OPTIONS_MAX} extension ranges share these options"));
+                return Err(LimitExceeded::RangesWithOptions);
             }
             (_, ",") => self.commas += 1,
-            (_, ";" | "{" | "}") => (self.keyword, self.commas) = (None, 0),
+            (_, ";" | "{" | "}") => {
+                self.keyword = None;
+                self.commas = 0;
+            }
             _ => {}
         }
         Ok(())
     }
 
-    fn count_name(&mut self, token: &str) -> Result<(), String> {
+    fn count_name(&mut self, token: &str) -> Result<(), LimitExceeded> {
         match token {
             // They are part of an option's name, as in `(a.b).c`.
             "(" | ")" => return Ok(()),
-            "." => (self.dots, self.name_bytes) = (self.dots + 1, self.name_bytes + 1),
-            _ if !token.starts_with(is_word_char) => (self.dots, self.name_bytes) = (0, 0),
+            "." => {
+                self.dots += 1;
+                self.name_bytes += 1;
+            }
+            _ if !token.starts_with(is_word_char) => self.start_name(0),
             _ if self.after_dot => self.name_bytes += token.len(),
-            _ => (self.dots, self.name_bytes) = (0, token.len()),
+            _ => self.start_name(token.len()),
         }
         self.after_dot = token == ".";
+
         if self.dots > NESTING_MAX {
-            return Err(format!("a name has more than {NESTING_MAX} dots"));
+            return Err(LimitExceeded::Dots);
         }
         if self.name_bytes > NAME_BYTES_MAX {
-            return Err(format!("a name has more than {NAME_BYTES_MAX} bytes"));
+            return Err(LimitExceeded::NameBytes);
         }
         Ok(())
+    }
+
+    fn start_name(&mut self, bytes: usize) {
+        self.dots = 0;
+        self.name_bytes = bytes;
     }
 }
