@@ -108,7 +108,7 @@ impl Validator {
                 (Payload::Unchecked, _) => Ok(()),
                 (Payload::Checked(codec), payload) => field.check(&**codec, payload),
                 (Payload::CheckedByRegistry(codec), payload) => {
-                    json_size::check(payload).map_err(Problem::Invalid)?;
+                    json_size::check(payload).map_err(|error| Problem::Invalid(error.to_string()))?;
                     field.check(&**codec, payload)
                 }
             }

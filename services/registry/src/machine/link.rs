@@ -8,10 +8,10 @@ use std::time::Duration;
 use highwater_base::Address;
 use highwater_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Answer, Arrival, Effect, Network, NetworkConfig, Outbox, PeerInput, Wake};
+use highwater_client_machine::{Answer, Arrival, Effect, Network, NetworkConfig, Outbox, PeerInput, Unsupported, Wake};
 use highwater_metadata::Image;
 use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
-use highwater_wire::AnyRequest;
+use highwater_wire::{AnyRequest, EncodeError};
 
 use super::steps::Step;
 
@@ -51,6 +51,15 @@ pub(super) struct Reply {
     pub(super) answer: Answer,
     /// When the step began.
     pub(super) began: Instant,
+}
+
+/// Why a request cannot be sent on a connection that is ready.
+#[derive(Debug, thiserror::Error)]
+enum TransmitError {
+    #[error(transparent)]
+    Unsupported(#[from] Unsupported),
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
 }
 
 impl Link {
@@ -187,7 +196,7 @@ impl Link {
         self.network.forget_wishes();
         if let Err(error) = self.maybe_transmit(now) {
             self.exchange = None;
-            self.fail(now, error);
+            self.fail(now, error.to_string());
         }
 
         let mut wake = Wake::new(now);
@@ -218,15 +227,16 @@ impl Link {
         addresses
     }
 
-    fn maybe_transmit(&mut self, now: Instant) -> Result<(), String> {
+    fn maybe_transmit(&mut self, now: Instant) -> Result<(), TransmitError> {
         let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.request.is_some()) else {
             return Ok(());
         };
         let Some(connection) = self.network.ready(now, exchange.to, &mut self.out) else { return Ok(()) };
 
         let request = exchange.request.take().expect("it is not sent yet");
-        let version = connection.version_for(request.key()).map_err(|error| error.to_string())?;
-        connection.send(now, &request, version, (), &mut self.out).map_err(|error| error.to_string())
+        let version = connection.version_for(request.key())?;
+        connection.send(now, &request, version, (), &mut self.out)?;
+        Ok(())
     }
 
     fn take(&mut self, now: Instant, arrival: Arrival<()>) {
