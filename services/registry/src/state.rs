@@ -214,7 +214,8 @@ impl State {
     /// Removes the soft-deleted versions in a scope, which Confluent does when the scope enters IMPORT mode.
     fn clear(&mut self, scope: &Subject) {
         let versions = self.subjects_in(scope).flat_map(|(subject, _)| self.versions(subject));
-        let deleted: Vec<_> = versions.filter(|(_, it)| it.is_deleted).map(|(at, _)| at.clone()).collect();
+        let deleted: Vec<_> =
+            versions.filter(|(_, registration)| registration.is_deleted).map(|(at, _)| at.clone()).collect();
         for at in deleted {
             self.remove(&at);
             self.cleared.insert(at);

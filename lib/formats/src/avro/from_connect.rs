@@ -136,7 +136,7 @@ impl Printer<'_> {
                 latin1(&number.fit(None, *scale).ok()?.to_be_bytes())
             }
             (Kind::Array(item), Value::Array(items)) => {
-                Json::Array(items.iter().map(|it| part(item, it)).collect::<Option<_>>()?)
+                Json::Array(items.iter().map(|element| part(item, element)).collect::<Option<_>>()?)
             }
             (Kind::Map(key, item), Value::Map(entries)) if is_name(key) => {
                 let entry =
@@ -147,7 +147,9 @@ impl Printer<'_> {
                 let fields = self.schema[*id].fields();
                 let members = scrub_fields(fields).ok()?.into_iter().zip(fields).zip(values);
                 Json::Object(
-                    members.map(|((name, field), it)| Some((name, part(&field.ty, it)?))).collect::<Option<_>>()?,
+                    members
+                        .map(|((name, field), member)| Some((name, part(&field.ty, member)?)))
+                        .collect::<Option<_>>()?,
                 )
             }
             (Kind::Map(..), _) => return None,

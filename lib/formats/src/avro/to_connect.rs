@@ -38,7 +38,8 @@ fn annotate(graph: &Graph, id: NodeId, ty: &Type) -> Result<Type, CodecError> {
             let mut others = union.branches.iter().enumerate().filter(|&(position, _)| Some(position) != union.null);
             match (union.is_transparent(), kind) {
                 (false, Kind::Union(branches)) => {
-                    let branch = |((_, &id), it): (_, &Field)| Ok(Field::new(&it.name, annotate(graph, id, &it.ty)?));
+                    let branch =
+                        |((_, &id), field): (_, &Field)| Ok(Field::new(&field.name, annotate(graph, id, &field.ty)?));
                     Kind::Union(others.zip(branches).map(branch).collect::<Result<_, CodecError>>()?)
                 }
                 _ => return others.next().map_or_else(|| Ok(ty.clone()), |(_, &id)| annotate(graph, id, ty)),

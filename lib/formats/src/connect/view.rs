@@ -26,7 +26,7 @@ pub(crate) struct Annotated {
 
 impl Annotated {
     pub(crate) fn plain(schema: &Schema) -> Self {
-        let structs = schema.structs().iter().map(|it| (it.name().to_owned(), it.fields().to_vec()));
+        let structs = schema.structs().iter().map(|declared| (declared.name().to_owned(), declared.fields().to_vec()));
         Self { root: schema.root().clone(), structs: structs.collect() }
     }
 }
@@ -50,8 +50,8 @@ pub(super) fn lower(original: &Schema, annotated: Annotated, options: Options) -
     let mut builder = SchemaBuilder::extending(&without_defaults);
     for (&id, (_, wanted)) in ids.iter().zip(&annotated.structs) {
         let fields = original[id].fields().iter().zip(wanted).zip(without_defaults[id].fields());
-        let fields =
-            fields.map(|((before, wanted), it)| Field::new(&it.name, with_default(&before.ty, &wanted.ty, &it.ty)));
+        let fields = fields
+            .map(|((before, wanted), field)| Field::new(&field.name, with_default(&before.ty, &wanted.ty, &field.ty)));
         builder.define(id, fields.collect());
     }
     Ok(builder.finish(with_default(original.root(), &annotated.root, without_defaults.root())))

@@ -62,7 +62,7 @@ impl Printer<'_> {
         let mut params = Params::from_iter((name[1..] != *own).then(|| (NAME.to_owned(), own.to_owned())));
         params.extend(self.params(ty).into_iter().filter(|_| depth == 0));
         let mut body =
-            self.meta(&params).map_or(String::new(), |it| format!("option (confluent.message_meta) = {it};"));
+            self.meta(&params).map_or(String::new(), |meta| format!("option (confluent.message_meta) = {meta};"));
         for ((field, identifier), number) in fields.iter().zip(identifiers).zip(1..) {
             let declared = self.field_type(&field.ty, &name, &mut body, depth + 1);
             let declared = declared.map_err(|error| error.in_field(&field.name))?;
@@ -120,7 +120,7 @@ impl Printer<'_> {
             Kind::Int8 => vec![(TYPE, "int8".to_owned())],
             Kind::Int16 => vec![(TYPE, "int16".to_owned())],
             Kind::Decimal { precision, scale } => precision
-                .map(|it| ("precision", it.to_string()))
+                .map(|digits| ("precision", digits.to_string()))
                 .into_iter()
                 .chain([("scale", scale.to_string())])
                 .collect(),

@@ -40,7 +40,9 @@ impl Handler<'_> {
 
     pub(super) fn may_see_context(self, context: &ContextName) -> bool {
         let scope = context.scope();
-        context.is_default() || self.may_see(&scope) || self.state.subjects_in(&scope).any(|(it, _)| self.may_see(it))
+        context.is_default()
+            || self.may_see(&scope)
+            || self.state.subjects_in(&scope).any(|(subject, _)| self.may_see(subject))
     }
 
     fn may(self, operation: Operation, subject: &Subject) -> bool {

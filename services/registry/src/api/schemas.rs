@@ -43,7 +43,7 @@ impl<'a> Handler<'a> {
     }
 
     pub(super) fn list_schemas(self) -> Outcome {
-        let rule_type = self.call.arguments.text("ruleType").filter(|it| !it.is_empty());
+        let rule_type = self.call.arguments.text("ruleType").filter(|name| !name.is_empty());
         let versions = self.subjects_with_prefix("").flat_map(|(subject, _)| {
             let latest = self.flag("latestOnly").then(|| self.listed_versions(subject).next_back()).flatten();
             self.listed_versions(subject).filter(move |(at, _)| latest.is_none_or(|(latest, _)| latest == *at))

@@ -28,7 +28,8 @@ impl<'a> Handler<'a> {
     pub(super) fn referenced_by(self) -> Outcome {
         let subject = self.subject()?;
         let (target, _) = self.select(&subject, self.requested_version()?, true)?;
-        let referrers = self.state.referrers(target).filter(|(at, it)| !it.is_deleted && self.may_see(&at.subject));
+        let referrers =
+            self.state.referrers(target).filter(|(at, referrer)| !referrer.is_deleted && self.may_see(&at.subject));
         self.ok_page(referrers.map(|(_, registration)| registration.id).collect::<BTreeSet<_>>())
     }
 
@@ -38,9 +39,9 @@ impl<'a> Handler<'a> {
             return Err(Failure::unprocessable("Each parameter key needs one parameter value"));
         }
         let wanted: BTreeSet<_> = arguments.texts("key").zip(arguments.texts("value")).collect();
-        let found = self
-            .listed_versions(&self.existing_subject()?)
-            .rfind(|(_, it)| wanted.iter().all(|&(key, value)| it.schema.property(key) == Some(value)));
+        let found = self.listed_versions(&self.existing_subject()?).rfind(|(_, registration)| {
+            wanted.iter().all(|&(key, value)| registration.schema.property(key) == Some(value))
+        });
         self.version(found.ok_or_else(Failure::no_schema)?, loader)
     }
 
@@ -54,7 +55,9 @@ impl<'a> Handler<'a> {
         let text = self.call.arguments.text("version").expect("the path has a version");
         let version =
             if text.eq_ignore_ascii_case("latest") { Some(Version::LATEST) } else { text.parse().ok().map(Version) };
-        version.filter(|&it| it.0 > 0 || it == Version::LATEST).ok_or_else(|| Failure::invalid_version(text))
+        version
+            .filter(|&number| number.0 > 0 || number == Version::LATEST)
+            .ok_or_else(|| Failure::invalid_version(text))
     }
 
     /// One version, or the latest.
@@ -85,8 +88,8 @@ impl<'a> Handler<'a> {
         }
         let first = self.call.base.resolve(prefix);
         let later = self.state.subjects_from(&first);
-        let matching =
-            later.take_while(move |(it, _)| it.context == first.context && it.name.starts_with(&*first.name));
+        let matching = later
+            .take_while(move |(subject, _)| subject.context == first.context && subject.name.starts_with(&*first.name));
         Box::new(matching.filter(is_visible))
     }
 

@@ -64,7 +64,7 @@ impl Key {
         Ok(Some(match fields.keytype.as_str() {
             "SCHEMA" => Self::Schema(SubjectVersion {
                 subject: scope.ok_or_else(|| lacks("a subject"))?,
-                version: fields.version.filter(|it| it.0 > 0).ok_or_else(|| lacks("a positive version"))?,
+                version: fields.version.filter(|version| version.0 > 0).ok_or_else(|| lacks("a positive version"))?,
             }),
             "CONFIG" => Self::Config(scope.unwrap_or_default()),
             "MODE" => Self::Mode(scope.unwrap_or_default()),
@@ -73,7 +73,9 @@ impl Key {
             }
             "DELETE_SUBJECT" => Self::DeleteSubject(scope.ok_or_else(|| lacks("a subject"))?),
             "CLEAR_SUBJECT" => Self::ClearSubject(scope.unwrap_or_default()),
-            "NOOP" => return Ok(scope.filter(|it| &*it.name == ID_MAX_SUBJECT).map(|it| Self::IdMax(it.context))),
+            "NOOP" => {
+                return Ok(scope.filter(|scope| &*scope.name == ID_MAX_SUBJECT).map(|scope| Self::IdMax(scope.context)));
+            }
             other => return Err(BadRecord::Key(format!("unknown keytype '{other:.64}'"))),
         }))
     }
@@ -194,7 +196,7 @@ impl<'a> SchemaValue<'a> {
     fn new(at: &'a SubjectVersion, registration: &'a Registration) -> Self {
         let Registration { id, guid, ref schema, timestamp, is_deleted, .. } = *registration;
         let schema_type = (schema.kind != SchemaType::Avro).then(|| schema.kind.name());
-        Self { at, id, guid, schema_type, schema, ts: timestamp.map(|it| it.0), deleted: is_deleted }
+        Self { at, id, guid, schema_type, schema, ts: timestamp.map(|time| time.0), deleted: is_deleted }
     }
 }
 
@@ -221,7 +223,8 @@ pub(super) fn salvage(key: Option<&[u8]>, value: Option<&[u8]>) -> Remains {
         Some(Ok(_)) => Remains { subject: Subject::default(), version: None, id: None },
         Some(Err(_)) | None => {
             let subject = read_field::<String>(value, "subject").ok().map(|name| Subject::parse(&name));
-            let version = read_field::<Version>(value, "version").ok().filter(|it| it.0 > 0 && subject.is_some());
+            let version =
+                read_field::<Version>(value, "version").ok().filter(|version| version.0 > 0 && subject.is_some());
             Remains { subject: subject.unwrap_or_default(), version, id }
         }
     }

@@ -84,7 +84,9 @@ impl Walk<'_> {
             (Shape::Primitive(Primitive::Boolean), &Json::Bool(flag)) => self.out.push(flag.into()),
             (Shape::Primitive(Primitive::String), Json::String(text)) => self.sized(text.as_bytes()),
             (Shape::Primitive(Primitive::Bytes), Json::String(text)) => self.sized(&bytes(text)?),
-            (&Shape::Fixed(size), Json::String(text)) => self.out.extend(bytes(text).filter(|it| it.len() == size)?),
+            (&Shape::Fixed(size), Json::String(text)) => {
+                self.out.extend(bytes(text).filter(|fixed| fixed.len() == size)?)
+            }
             (Shape::Enum { .. }, Json::String(symbol)) => self.count(self.position(id, symbol)?),
             (&Shape::Primitive(primitive), Json::Number(number)) => self.number(primitive, number.as_str())?,
             (&Shape::Primitive(primitive), Json::String(text))
@@ -117,7 +119,8 @@ impl Walk<'_> {
 
     /// The branch that a value names, or else the only one that it can belong to, and the value without its wrapper.
     fn branch<'j>(&mut self, id: NodeId, union: &Union, json: &'j Json) -> Result<(usize, &'j Json), CodecError> {
-        if let Some((name, inner)) = json.as_object().filter(|it| it.len() == 1).and_then(|it| it.iter().next())
+        if let Some((name, inner)) =
+            json.as_object().filter(|object| object.len() == 1).and_then(|object| object.iter().next())
             && let Some(position) = self.position(id, name)
         {
             return Ok((position, inner));
@@ -131,7 +134,7 @@ impl Walk<'_> {
             if self.may_fit(branch, json)
                 && let Some(first) = found.replace(position)
             {
-                let [first, second] = [union.branches[first], branch].map(|it| self.name(it));
+                let [first, second] = [union.branches[first], branch].map(|id| self.name(id));
                 let advice = format!("wrap it, as in {{\"{first}\": ...}}");
                 return Err(CodecError::new(format!("the value may be {first} or {second}: {advice}")));
             }

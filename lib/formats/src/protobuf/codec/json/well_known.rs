@@ -100,8 +100,8 @@ impl Time {
         let has_year_and_offset = text.find('-') == Some(4) && text.rfind(['Z', 'z', '+', '-']) >= Some(19);
         let (seconds, nanos) = match self {
             Self::Timestamp if !has_year_and_offset => return None,
-            Self::Timestamp => text.parse().map(|it: prost_types::Timestamp| (it.seconds, it.nanos)).ok()?,
-            Self::Duration => text.parse().map(|it: prost_types::Duration| (it.seconds, it.nanos)).ok()?,
+            Self::Timestamp => text.parse().map(|time: prost_types::Timestamp| (time.seconds, time.nanos)).ok()?,
+            Self::Duration => text.parse().map(|span: prost_types::Duration| (span.seconds, span.nanos)).ok()?,
         };
         self.is_valid(seconds, nanos).then_some((seconds, nanos))
     }
