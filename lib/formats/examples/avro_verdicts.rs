@@ -27,7 +27,8 @@ fn verdict(case: &Json) -> Result<Json, Box<dyn Error>> {
         "canonical": reader.canonical(), "normalized": reader.normalized(),
     });
     if let Some(text) = case["value"].as_str() {
-        let (codec, mut payload) = (AvroCodec::new(&writer), Vec::new());
+        let codec = AvroCodec::new(&writer);
+        let mut payload = Vec::new();
         let value = value(codec.schema(), codec.schema().root(), &serde_json::from_str(text)?).ok_or(text)?;
         codec.encode(&value, &mut payload)?;
         verdict["payload"] = BASE64_STANDARD.encode(payload).into();

@@ -13,7 +13,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     for line in io::stdin().lines() {
         let [writer, reader]: [String; 2] = serde_json::from_str(&line?)?;
         let parse = |text: &str| Schema::parse(text, &[]).map_err(|error| format!("{error} in {text}"));
-        let (writer, reader) = (parse(&writer)?, parse(&reader)?);
+        let writer = parse(&writer)?;
+        let reader = parse(&reader)?;
         let found: Vec<_> = reader.check_reads(&writer).iter().map(ToString::to_string).collect();
         let result = json!({ "found": found, "canonical": reader.canonical(), "normalized": reader.normalized() });
         writeln!(out, "{result}")?;

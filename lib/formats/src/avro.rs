@@ -71,7 +71,8 @@ impl Schema {
     pub fn field_aliases(&self) -> FieldAliases {
         let mut aliases = FieldAliases::new();
         for node in &self.graph.nodes {
-            let (graph::Shape::Record(record), Some(named)) = (&node.shape, &node.named) else { continue };
+            let graph::Shape::Record(record) = &node.shape else { continue };
+            let Some(named) = &node.named else { continue };
             for field in record.fields.iter().filter(|field| !field.aliases.is_empty()) {
                 let of_record = aliases.entry(named.name.full().to_owned()).or_default();
                 of_record.insert(field.name.clone(), field.aliases.clone());

@@ -58,9 +58,13 @@ impl fmt::Display for SchemaRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Id(id) => write!(f, "{id}"),
-            Self::Guid(guid) => guid.iter().enumerate().try_for_each(|(index, byte)| {
-                write!(f, "{}{byte:02x}", if matches!(index, 4 | 6 | 8 | 10) { "-" } else { "" })
-            }),
+            Self::Guid(guid) => {
+                for (index, byte) in guid.iter().enumerate() {
+                    let separator = if matches!(index, 4 | 6 | 8 | 10) { "-" } else { "" };
+                    write!(f, "{separator}{byte:02x}")?;
+                }
+                Ok(())
+            }
         }
     }
 }

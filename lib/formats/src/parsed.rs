@@ -107,7 +107,8 @@ impl ParsedSchema {
 
     /// Like [`check_reads`](Self::check_reads), but a JSON Schema may add optional properties to open objects.
     pub fn check_reads_leniently(&self, writer: &Self) -> Vec<Incompatibility> {
-        let (Self::Json(reader), Self::Json(writer)) = (self, writer) else { return self.check_reads(writer) };
+        let Self::Json(reader) = self else { return self.check_reads(writer) };
+        let Self::Json(writer) = writer else { return self.check_reads(writer) };
         reader.check_reads_leniently(writer)
     }
 

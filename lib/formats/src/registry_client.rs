@@ -100,7 +100,8 @@ impl<T: Transport> RegistryClient<T> {
         schema: &Definition,
         normalize: bool,
     ) -> Result<Verdict, RegistryError> {
-        let (subject, version) = (encode(subject), version.map(|version| format!("/{version}")).unwrap_or_default());
+        let subject = encode(subject);
+        let version = version.map(|version| format!("/{version}")).unwrap_or_default();
         let normalize = normalizing('&', normalize);
         let target = format!("/compatibility/subjects/{subject}/versions{version}?verbose=true{normalize}");
         self.call(Method::Post, &target, Some(json!(schema)))

@@ -43,7 +43,8 @@ impl Transcoder {
 
     /// The encoder for the schema under this id. Only Protobuf uses `message_indexes`.
     pub fn encoder(&mut self, id: i32, message_indexes: &[usize]) -> Result<FramingEncoder, CodecError> {
-        let (mut prefix, mut indexes) = (Vec::new(), Vec::new());
+        let mut prefix = Vec::new();
+        let mut indexes = Vec::new();
         SchemaRef::Id(id).write(&mut prefix);
         if self.schema.kind() == SchemaType::Protobuf {
             indexes = message_indexes.to_vec();

@@ -83,7 +83,8 @@ impl Call {
         let resolved = API
             .resolve(&request)
             .map_err(|failure| failure.response(|status, message| error(status, status.into(), message)))?;
-        let (operation, media_type) = (resolved.operation, resolved.media_type);
+        let operation = resolved.operation;
+        let media_type = resolved.media_type;
         let body = Body::parse(operation, &request.body).map_err(|failure| failure.response(media_type))?;
         Ok(Self { operation, arguments: resolved.arguments, base, body, caller: request.caller, media_type })
     }

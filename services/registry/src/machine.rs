@@ -210,7 +210,8 @@ impl Registry {
         };
 
         // Some responses do not depend on the latest records, and so need no leader.
-        let (empty, context) = (State::default(), context(&self.image, self.default_compatibility, now));
+        let empty = State::default();
+        let context = context(&self.image, self.default_compatibility, now);
         let state = self.replica.loaded_state().unwrap_or(&empty);
         let is_early = call.is_answered_early(state, &context);
         if is_early && let Some(decision) = call.try_decide(state, &mut self.cache, &context, &is_quick) {
@@ -304,7 +305,9 @@ impl Registry {
         }
 
         self.replica.reset(now, topic);
-        (self.append, self.confirmed_calls, self.refresh_at) = (None, 0, now);
+        self.append = None;
+        self.confirmed_calls = 0;
+        self.refresh_at = now;
         self.cleared_brokers.1.clear();
 
         // What a job has decided, or is deciding, rests on the discarded state.

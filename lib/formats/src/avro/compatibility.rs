@@ -119,7 +119,9 @@ impl<'a> Comparison<'a> {
 
     /// Walks the failed pairs depth first, so that the reasons come in the order of the reader's text.
     fn report(&mut self, root: Pair) -> Vec<Incompatibility> {
-        let (mut found, mut reported, mut path) = (Vec::new(), BTreeSet::new(), String::new());
+        let mut found = Vec::new();
+        let mut reported = BTreeSet::new();
+        let mut path = String::new();
 
         // Each condition comes with the length of its parent's path.
         let mut pending = vec![(0, Condition::pair("", root.reader, root.writer))];
@@ -185,7 +187,8 @@ impl<'a> Comparison<'a> {
 
     /// What must hold for a pair to be compatible.
     fn conditions(&mut self, pair: Pair) -> Vec<Condition> {
-        let (reader, writer) = (&self.reader[pair.reader], &self.writer[pair.writer]);
+        let reader = &self.reader[pair.reader];
+        let writer = &self.writer[pair.writer];
         let structure = match (&reader.shape, &writer.shape) {
             (_, Shape::Union(union)) => {
                 return union.branches.iter().map(|&branch| Condition::pair("", pair.reader, branch)).collect();
@@ -220,7 +223,8 @@ impl<'a> Comparison<'a> {
         if reader.name.simple() == writer.name.simple() || reader.aliases.contains(&writer.name) {
             return None;
         }
-        let (ours, theirs) = (reader.name.full(), writer.name.full());
+        let ours = reader.name.full();
+        let theirs = writer.name.full();
         let message =
             format!("the reader's {ours:.200} has neither the name nor an alias of the writer's {theirs:.200}");
         Some(Condition::broken("/name", "NAME_MISMATCH", message))
@@ -243,7 +247,8 @@ impl<'a> Comparison<'a> {
         self.charge(names().map(String::as_str));
 
         let mut sources = names().filter_map(|name| writer.field(name));
-        let (name, step) = (&field.name, format!("/fields/{position}"));
+        let name = &field.name;
+        let step = format!("/fields/{position}");
         match (sources.next(), sources.next()) {
             (Some(source), None) => Some(Condition::pair(step + "/type", field.ty, source.ty)),
             (Some(_), Some(_)) => {
@@ -296,7 +301,9 @@ impl<'a> Comparison<'a> {
                 names.extend(named.aliases.iter().map(|alias| alias.full()).chain([named.name.simple()]));
             }
             self.charge(names.iter().copied());
-            names.into_iter().for_each(|name| index.entry(name).or_default().push(position));
+            for name in names {
+                index.entry(name).or_default().push(position);
+            }
         }
         index
     }

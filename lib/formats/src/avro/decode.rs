@@ -109,7 +109,8 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
 
     /// A block has a count, then its size in bytes if the count is negative, then its elements. An empty one is last.
     pub(super) fn blocks<T>(&mut self, mut element: impl FnMut(&mut Self, usize) -> Decoded<T>) -> Decoded<Vec<T>> {
-        let (mut elements, mut done) = (Vec::new(), 0);
+        let mut elements = Vec::new();
+        let mut done = 0;
         loop {
             let claimed = zigzag::read(&mut self.rest)?;
             if claimed == 0 {
@@ -117,7 +118,8 @@ impl<'a, const BUILD: bool> Decoder<'a, BUILD> {
             }
 
             let size = if claimed < 0 { Some(self.length()?) } else { None };
-            let (count, left_before) = (usize::try_from(claimed.unsigned_abs()).unwrap_or(usize::MAX), self.rest.len());
+            let count = usize::try_from(claimed.unsigned_abs()).unwrap_or(usize::MAX);
+            let left_before = self.rest.len();
 
             self.reserve(count, &mut elements)?;
             for index in done..done + count {

@@ -107,7 +107,9 @@ impl Encoder<'_> {
         if !items.is_empty() {
             self.count(items.len());
         }
-        items.iter().enumerate().try_for_each(|(index, item)| write(self, index, item))?;
+        for (index, item) in items.iter().enumerate() {
+            write(self, index, item)?;
+        }
         self.count(0);
         Ok(())
     }

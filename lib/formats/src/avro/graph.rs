@@ -264,7 +264,8 @@ impl Logical {
 
     fn decimal(attributes: &Json, precision_max: f64) -> Option<Self> {
         let int = |json: &Json| i32::try_from(json.as_i64()?).ok();
-        let (precision, scale) = (int(attributes.get("precision")?)?, attributes.get("scale").map_or(Some(0), int)?);
+        let precision = int(attributes.get("precision")?)?;
+        let scale = attributes.get("scale").map_or(Some(0), int)?;
         let valid = precision > 0 && f64::from(precision) <= precision_max && (0..=precision).contains(&scale);
         valid.then_some(Self::Decimal { precision: precision.unsigned_abs(), scale })
     }

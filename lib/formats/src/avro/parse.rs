@@ -108,7 +108,8 @@ impl Parser {
     fn record(&mut self, json: &Json, enclosing: &str, is_error: bool) -> Parsed<NodeId> {
         let id = self.define(Shape::Record(Record::default()), json, enclosing)?;
         let name = self.nodes[id.0].named.as_ref().expect("a definition has a name").name.clone();
-        let (namespace, mut record) = (name.namespace(), Record { is_error, ..Record::default() });
+        let namespace = name.namespace();
+        let mut record = Record { is_error, ..Record::default() };
         for (index, item) in array(json, "fields")?.iter().enumerate() {
             let place = |error| under("fields")(under(index)(error));
             let field = self.field(item, namespace).map_err(place)?;
@@ -148,10 +149,9 @@ impl Parser {
         let namespace = name.namespace();
         let aliases = aliases(json)?.into_iter().map(|alias| self.qualify(alias, namespace));
         let aliases = distinct(aliases.collect::<Parsed<_>>()?);
-        aliases
-            .iter()
-            .try_for_each(|alias| check_name(alias.simple(), self.allows_any_name))
-            .map_err(under("aliases"))?;
+        for alias in &aliases {
+            check_name(alias.simple(), self.allows_any_name).map_err(under("aliases"))?;
+        }
         Ok(self.add(shape, Some(Named { name, doc: doc(json), aliases }), json))
     }
 
@@ -199,10 +199,9 @@ fn fixed(json: &Json) -> Parsed<Shape> {
 
 /// The default of a float or double may be a string, since JSON has no other way to write NaN and the infinities.
 fn default(json: &Json, shape: &Shape) -> Parsed<Json> {
-    let (Json::String(text), Shape::Primitive(Primitive::Float | Primitive::Double)) = (json, shape) else {
-        return Ok(json.clone());
-    };
-    if ["NaN", "Infinity", "-Infinity"].contains(&text.as_str()) {
+    let Json::String(text) = json else { return Ok(json.clone()) };
+    let is_float = matches!(shape, Shape::Primitive(Primitive::Float | Primitive::Double));
+    if !is_float || ["NaN", "Infinity", "-Infinity"].contains(&text.as_str()) {
         return Ok(json.clone());
     }
     let number = text.trim().parse::<f64>().ok().and_then(|number| Json::parse(&format!("{number:e}")).ok());
@@ -273,7 +272,8 @@ fn under(step: impl Display) -> impl FnOnce(SchemaError) -> SchemaError {
 /// Replaces the `//` and `/* */` comments that Java accepts with spaces, so that lines and columns stay as they are.
 fn blank_comments(text: &str) -> String {
     let mut bytes = text.as_bytes().to_vec();
-    let (mut at, mut in_string) = (0, false);
+    let mut at = 0;
+    let mut in_string = false;
     while at < bytes.len() {
         let comment_bytes = match bytes[at..] {
             [b'/', b'/', ..] if !in_string => text[at..].find(['\n', '\r']).unwrap_or(bytes.len() - at),
@@ -287,7 +287,9 @@ fn blank_comments(text: &str) -> String {
                 continue;
             }
         };
-        bytes[at..at + comment_bytes].iter_mut().filter(|byte| **byte != b'\n').for_each(|byte| *byte = b' ');
+        for byte in bytes[at..at + comment_bytes].iter_mut().filter(|byte| **byte != b'\n') {
+            *byte = b' ';
+        }
         at += comment_bytes;
     }
     String::from_utf8(bytes).expect("only whole characters were replaced")

@@ -155,7 +155,9 @@ impl<'a> Printer<'a> {
             Json::Object(object) => {
                 let entries: Vec<_> = if self.normalize { object.by_key().collect() } else { object.iter().collect() };
                 self.out.push('{');
-                entries.into_iter().for_each(|(key, value)| self.key(key).value(value, inner(key)));
+                for (key, value) in entries {
+                    self.key(key).value(value, inner(key));
+                }
                 self.out.push('}');
             }
         }

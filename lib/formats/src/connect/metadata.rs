@@ -30,7 +30,8 @@ pub struct Metadata {
 impl Metadata {
     /// That of a type of `schema`, with what its kind implies: a decimal has its logical name, version 1 and its scale.
     pub fn of(schema: &Schema, ty: &Type) -> Self {
-        let (logical, mut parameters) = (logical_name(&ty.kind), implied_parameters(&ty.kind));
+        let logical = logical_name(&ty.kind);
+        let mut parameters = implied_parameters(&ty.kind);
         let implied = parameters.len();
         for (name, value) in &ty.parameters {
             if parameters[..implied].iter().all(|(other, _)| other != name) {
@@ -87,7 +88,8 @@ impl Metadata {
             _ => {}
         }
         if ty.name.as_deref() == logical_name(&ty.kind) && ty.name.is_some() && ty.version == Some(1) {
-            (ty.name, ty.version) = (None, None);
+            ty.name = None;
+            ty.version = None;
         }
         Ok(ty)
     }

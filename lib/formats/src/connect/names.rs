@@ -74,7 +74,8 @@ struct Comparison<'a> {
 
 impl Comparison<'_> {
     fn structs(&mut self, a: StructId, b: StructId, depth: usize) -> bool {
-        let (first, second) = (&self.schema[a], &self.schema[b]);
+        let first = &self.schema[a];
+        let second = &self.schema[b];
         if first.name() != second.name() || first.fields().len() != second.fields().len() || depth > DEPTH_MAX {
             return false;
         }

@@ -81,14 +81,16 @@ impl Lowering<'_> {
             }
             Kind::Enum(_) => {
                 let Metadata { name, parameters, .. } = Metadata::of(self.original, ty);
-                (lowered.kind, lowered.name) = (Kind::String, name);
+                lowered.kind = Kind::String;
+                lowered.name = name;
                 lowered.parameters = parameters.into_iter().collect();
             }
             Kind::Union(branches) => {
                 let id = self.builder.declare(Metadata::of(self.original, ty).name.unwrap_or_default());
                 let fields = self.fields(&self.named(union_fields(branches)), entries_depth)?;
                 self.builder.define(id, fields);
-                (lowered.kind, lowered.name) = (Kind::Struct(id), None);
+                lowered.kind = Kind::Struct(id);
+                lowered.name = None;
             }
             _ => {}
         }
@@ -98,7 +100,8 @@ impl Lowering<'_> {
     }
 
     fn array(&mut self, item: &Type, has_entries: bool, entries_depth: usize) -> Result<Kind, CodecError> {
-        if let (true, Kind::Struct(id)) = (has_entries, &item.kind)
+        if has_entries
+            && let Kind::Struct(id) = &item.kind
             && let [key, value] = &self.annotated.structs[id.index()].1[..]
         {
             let depth = entries_depth + 1;
@@ -113,7 +116,9 @@ impl Lowering<'_> {
         if !self.options.qualifies_branches
             && branches.iter().map(simple).collect::<BTreeSet<_>>().len() == branches.len()
         {
-            branches.iter_mut().for_each(|branch| branch.name = simple(branch));
+            for branch in &mut branches {
+                branch.name = simple(branch);
+            }
         }
         branches
     }

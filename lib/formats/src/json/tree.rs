@@ -189,7 +189,8 @@ impl<K: Into<String>> FromIterator<(K, Json)> for Object {
         let mut order = key_order(&entries);
         let mut repeated = vec![false; entries.len()];
         for rank in (1..order.len()).rev() {
-            let (earlier, later) = (order[rank - 1], order[rank]);
+            let earlier = order[rank - 1];
+            let later = order[rank];
             if entries[earlier].0 == entries[later].0 {
                 entries.swap(earlier, later);
                 repeated[later] = true;
@@ -224,7 +225,9 @@ pub struct JsonError {
 
 impl From<serde_json::Error> for JsonError {
     fn from(error: serde_json::Error) -> Self {
-        let (line, column, text) = (error.line(), error.column(), error.to_string());
+        let line = error.line();
+        let column = error.column();
+        let text = error.to_string();
         let message = text.strip_suffix(&format!(" at line {line} column {column}")).unwrap_or(&text).to_owned();
         Self { line, column: column.max(1), message }
     }
@@ -243,7 +246,8 @@ struct NumberTokens<'a> {
 
 impl NumberTokens<'_> {
     fn next(&mut self) -> Json {
-        let (mut in_string, mut escaped) = (false, false);
+        let mut in_string = false;
+        let mut escaped = false;
         let start = self.rest.bytes().position(|byte| {
             in_string ^= byte == b'"' && !escaped;
             escaped = byte == b'\\' && !escaped;

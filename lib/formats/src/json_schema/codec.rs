@@ -113,7 +113,8 @@ impl Mapper<'_> {
     fn nullable(&self, node: &Node) -> Option<NodeId> {
         let branches = [Role::OneOf, Role::AnyOf].map(|role| node.edges(role));
         let [a, b] = branches.into_iter().find(|edges| edges.len() == 2)? else { return None };
-        let (a, b) = (a.target, b.target);
+        let a = a.target;
+        let b = b.target;
         let is_null = |id| self.graph[self.graph.resolve(id)].types == Types::NULL;
         [(a, b), (b, a)].into_iter().find_map(|(null, other)| is_null(null).then_some(other))
     }

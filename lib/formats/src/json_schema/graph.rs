@@ -34,7 +34,8 @@ impl Graph {
 
     /// `root` and every node that it applies, directly or not.
     pub fn reachable(&self, root: NodeId) -> BTreeSet<NodeId> {
-        let (mut found, mut pending) = (BTreeSet::new(), vec![root]);
+        let mut found = BTreeSet::new();
+        let mut pending = vec![root];
         while let Some(id) = pending.pop() {
             if found.insert(id) {
                 pending.extend(self[id].edges.iter().map(|edge| edge.target));

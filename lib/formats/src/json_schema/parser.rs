@@ -117,7 +117,8 @@ impl<'a> Parser<'a> {
         let resource = self.enter(schema, outer);
         let draft = self.resources[resource].draft;
         let mut node = keywords::node(schema, draft);
-        (node.parent, node.step) = (parent, step);
+        node.parent = parent;
+        node.step = step;
         self.graph.nodes.push(node);
         self.sources.push((schema, resource));
         self.nodes.insert(schema, id);
@@ -167,7 +168,8 @@ impl<'a> Parser<'a> {
 
     /// Resolves the references of the nodes that the root reaches, and returns these nodes.
     fn link(&mut self) -> Result<BTreeSet<NodeId>, SchemaError> {
-        let (mut reached, mut pending) = (BTreeSet::new(), vec![Graph::ROOT]);
+        let mut reached = BTreeSet::new();
+        let mut pending = vec![Graph::ROOT];
         while let Some(id) = pending.pop() {
             if !reached.insert(id) {
                 continue;
@@ -302,12 +304,18 @@ fn check_meta_schema(schema: &Json, draft: Draft, place: &str) -> Result<(), Sch
 /// Meta-schemas want a `$ref` to be a URI, but generators write `#/definitions/List<Order>`, and that resolves well.
 fn clear_references(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(clear_references),
+        Value::Array(items) => {
+            for item in items {
+                clear_references(item);
+            }
+        }
         Value::Object(members) => {
             if let Some(Value::String(reference)) = members.get_mut("$ref") {
                 reference.clear();
             }
-            members.values_mut().for_each(clear_references);
+            for member in members.values_mut() {
+                clear_references(member);
+            }
         }
         _ => {}
     }
@@ -319,7 +327,11 @@ fn escape_lax_patterns(value: &mut Value) {
         if pattern::is_lax(&text) { text.bytes().map(|byte| format!("%{byte:02x}")).collect() } else { text }
     };
     match value {
-        Value::Array(items) => items.iter_mut().for_each(escape_lax_patterns),
+        Value::Array(items) => {
+            for item in items {
+                escape_lax_patterns(item);
+            }
+        }
         Value::Object(members) => {
             if let Some(Value::String(text)) = members.get_mut("pattern") {
                 *text = escaped(std::mem::take(text));
@@ -328,7 +340,9 @@ fn escape_lax_patterns(value: &mut Value) {
                 *by_pattern =
                     std::mem::take(by_pattern).into_iter().map(|(text, schema)| (escaped(text), schema)).collect();
             }
-            members.values_mut().for_each(escape_lax_patterns);
+            for member in members.values_mut() {
+                escape_lax_patterns(member);
+            }
         }
         _ => {}
     }

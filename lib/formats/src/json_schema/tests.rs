@@ -142,7 +142,8 @@ fn the_deepest_schemas_fit_the_stack() {
 #[test]
 fn a_comparison_stops_at_its_limits_unless_the_schemas_are_equal() {
     let long = |last| from_value(&chain(250, |next| json!({"properties": {"a": next}}), last));
-    let (old, new) = (long(json!({"maximum": 1})), long(json!({"maximum": 2})));
+    let old = long(json!({"maximum": 1}));
+    let new = long(json!({"maximum": 2}));
     assert_eq!(old.check_reads(&old), []);
     assert_eq!(new.check_reads(&old)[0].rule, "COMPARISON_TOO_COMPLEX");
     assert_eq!(validate(&new, "{a:{a:1}}"), Ok(()));
@@ -160,7 +161,8 @@ fn validation_is_not_exponential_in_references() {
         assert_eq!(validate(&doubled, "{a:1}").is_ok(), keyword != "oneOf");
         assert!(validate(&doubled, "{a:x}").is_err());
         let recursive = schema(&format!("{{type:array,{keyword}:[{{items:{{$ref:#}}}},{{items:{{$ref:#}}}}]}}"));
-        let (open, close) = ("[".repeat(90), "]".repeat(90));
+        let open = "[".repeat(90);
+        let close = "]".repeat(90);
         assert!(validate(&recursive, &format!("{open}1{close}")).is_err());
         assert!(validate(&recursive, &format!("[{open}{close},1]")).is_err());
     }

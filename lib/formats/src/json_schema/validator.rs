@@ -213,7 +213,8 @@ fn lower(graph: &Graph, id: NodeId) -> Value {
     };
     let mut all_of = Vec::new();
     for edges in node.edges.chunk_by(|a, b| a.role == b.role) {
-        let (role, subschemas) = (edges[0].role, edges.iter().map(subschema));
+        let role = edges[0].role;
+        let subschemas = edges.iter().map(subschema);
         match role {
             Role::Reference => schema["$ref"] = pointer(edges[0].target).into(),
             Role::AllOf => all_of.extend(subschemas),
@@ -279,7 +280,8 @@ fn explain(error: &ValidationError<'_>, root: &Value) -> CodecError {
         ValidationErrorKind::Not { .. } => "value matches the schema under `not`".to_owned(),
         _ => excerpt(&error.masked().to_string()),
     };
-    let (mut path, mut value) = (String::new(), root);
+    let mut path = String::new();
+    let mut value = root;
     for step in error.instance_path().as_str().split('/').skip(1) {
         let name = step.replace("~1", "/").replace("~0", "~");
         let index = name.parse::<usize>().ok().filter(|_| value.is_array());

@@ -16,7 +16,8 @@ use crate::{INCOMPATIBILITIES_MAX, Incompatibility};
 
 pub(super) fn check(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
     let mut comparison = Comparison::default();
-    let (read, written) = (reader.package_name(), writer.package_name());
+    let read = reader.package_name();
+    let written = writer.package_name();
     if read != written {
         // Every message has another name now, which is not worth a report each.
         comparison.report("PACKAGE_CHANGED", "package", format!("the reader has {read:?} and the writer {written:?}"));
@@ -67,7 +68,8 @@ impl Comparison {
     }
 
     fn compare_messages(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
-        let (read, written) = (fields(reader), fields(writer));
+        let read = fields(reader);
+        let written = fields(writer);
         self.check_written_fields(&read, &written);
         self.check_required_fields(&read, &written);
 
@@ -107,7 +109,8 @@ impl Comparison {
     fn compare_fields(&mut self, reader: &Field, writer: &Field) {
         let path = reader.full_name();
         let difference = || {
-            let (read, written) = (describe(reader), describe(writer));
+            let read = describe(reader);
+            let written = describe(writer);
             format!("field {} is {read} for the reader and {written} for the writer", reader.number())
         };
 

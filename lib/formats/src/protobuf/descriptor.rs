@@ -26,7 +26,8 @@ pub(super) fn is_base64(input: &str) -> bool {
 pub(super) fn decode(input: &str) -> Result<(FileDescriptorProto, Vec<u8>, Option<Edition>), SchemaError> {
     let encoded: String = input.split_whitespace().collect();
     let (bytes, edition) = edition::lower_descriptor(STANDARD.decode(encoded).map_err(not_a_descriptor)?)?;
-    let (mut imports, mut declarations) = (Vec::new(), Vec::new());
+    let mut imports = Vec::new();
+    let mut declarations = Vec::new();
     let mut rest = bytes.as_slice();
     while !rest.is_empty() {
         let (number, field) = next_field(&mut rest).map_err(not_a_descriptor)?;

@@ -17,7 +17,8 @@ type Params = Vec<(String, String)>;
 /// `schema` has no enum and no union.
 pub(crate) fn from_connect(schema: &Schema, options: Options) -> Printed<String> {
     let mut printer = Printer { schema, options, definitions: Definitions::default(), imports: BTreeSet::new() };
-    let (mut body, root) = (String::new(), schema.root());
+    let mut body = String::new();
+    let root = schema.root();
     let package = if let Kind::Struct(id) = root.kind {
         let package = schema[id].name().rsplit_once('.').map_or(String::new(), |(package, _)| scrub_path(package));
         let scope = if package.is_empty() { String::new() } else { format!(".{package}") };
@@ -53,11 +54,14 @@ impl Printer<'_> {
         if depth > DEPTH_MAX {
             return Err(CodecError::new("the schema is too deeply nested"));
         }
-        let (own, fields) = (self.schema[id].name(), self.schema[id].fields());
+        let own = self.schema[id].name();
+        let fields = self.schema[id].fields();
         let simple = own.rsplit('.').next().filter(|name| !name.is_empty()).unwrap_or("ConnectDefault1");
         let name = self.definitions.define(id, &format!("{scope}.{}", scrub(simple)));
         let identifiers = scrub_fields(fields)?;
-        identifiers.iter().for_each(|identifier| drop(self.definitions.reserve(&format!("{name}.{identifier}"))));
+        for identifier in &identifiers {
+            self.definitions.reserve(&format!("{name}.{identifier}"));
+        }
 
         let mut params = Params::from_iter((name[1..] != *own).then(|| (NAME.to_owned(), own.to_owned())));
         params.extend(self.params(ty).into_iter().filter(|_| depth == 0));

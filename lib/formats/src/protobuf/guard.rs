@@ -48,7 +48,9 @@ impl Guard {
         self.admit_scope(package, &file.message_type, &file.enum_type, &file.extension, 0)?;
         for service in &file.service {
             let name = declare(package, service.name())?;
-            service.method.iter().try_for_each(|method| declare(&name, method.name()).map(drop))?;
+            for method in &service.method {
+                declare(&name, method.name())?;
+            }
         }
         self.spend(self.defaults, self.enum_values, "defaults and enum values")?;
         self.spend(self.extensions.len() - extensions_before, self.ranges, "extensions and ranges")?;
@@ -84,7 +86,9 @@ impl Guard {
             self.admit_message(&name, message)?;
             self.admit_scope(&name, &message.nested_type, &message.enum_type, &message.extension, depth + 1)?;
         }
-        enums.iter().try_for_each(|enumeration| self.admit_enum(&declare(scope, enumeration.name())?, enumeration))?;
+        for enumeration in enums {
+            self.admit_enum(&declare(scope, enumeration.name())?, enumeration)?;
+        }
         for extension in extensions {
             let name = self.admit_field(scope, extension)?;
             let extendee = extension.extendee().rsplit('.').next().unwrap_or_default();
@@ -103,8 +107,12 @@ impl Guard {
         if is_map_entry(message) && !has_key_and_value(message) {
             return Err(invalid(name, "a map entry must have just a key 1 of an integer or string type and a value 2"));
         }
-        message.oneof_decl.iter().try_for_each(|oneof| declare(name, oneof.name()).map(drop))?;
-        message.field.iter().try_for_each(|field| self.admit_field(name, field).map(drop))?;
+        for oneof in &message.oneof_decl {
+            declare(name, oneof.name())?;
+        }
+        for field in &message.field {
+            self.admit_field(name, field)?;
+        }
         check_reserved_names(name, &message.reserved_name, message.field.iter().map(|field| field.name()))?;
         let in_oneofs = message.field.iter().filter(|field| field.oneof_index.is_some() && !field.proto3_optional());
         self.alternatives = self.alternatives.max(in_oneofs.count());
@@ -132,7 +140,9 @@ impl Guard {
 
     fn admit_enum(&mut self, name: &str, enumeration: &EnumDescriptorProto) -> Result<(), SchemaError> {
         let values = &enumeration.value;
-        values.iter().try_for_each(|value| declare(name, value.name()).map(drop))?;
+        for value in values {
+            declare(name, value.name())?;
+        }
         check_reserved_names(name, &enumeration.reserved_name, values.iter().map(|value| value.name()))?;
         self.enum_values = self.enum_values.max(values.len());
         let options = enumeration.options.as_ref();

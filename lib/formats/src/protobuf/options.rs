@@ -48,11 +48,21 @@ impl OptionNames {
         let mut inner = BTreeSet::new();
         let mut add = |name: &str| inner.extend(name.split('.').skip(1).map(str::to_owned));
         if pool.all_extensions().len() > 0 {
-            pool.files().for_each(|file| add(file.package_name()));
-            pool.all_messages().for_each(|message| add(message.full_name()));
-            pool.all_enums().for_each(|enumeration| add(enumeration.full_name()));
-            pool.all_extensions().for_each(|extension| add(extension.full_name()));
-            pool.services().for_each(|service| add(service.full_name()));
+            for file in pool.files() {
+                add(file.package_name());
+            }
+            for message in pool.all_messages() {
+                add(message.full_name());
+            }
+            for enumeration in pool.all_enums() {
+                add(enumeration.full_name());
+            }
+            for extension in pool.all_extensions() {
+                add(extension.full_name());
+            }
+            for service in pool.services() {
+                add(service.full_name());
+            }
         }
         Self { inner }
     }
@@ -90,12 +100,12 @@ impl OptionNames {
 
 /// Writes a statement for each option.
 pub(super) fn write_statements(out: &mut Writer, settings: &[Setting], owner: &str) -> Result<(), SchemaError> {
-    settings.iter().try_for_each(|setting| {
+    for setting in settings {
         out.statement(Section::Options, "option ");
         setting.write(out, owner)?;
         out.write(";");
-        Ok(())
-    })
+    }
+    Ok(())
 }
 
 /// Writes the options of a field, an enum value or a range.
@@ -114,7 +124,8 @@ pub(super) fn write_bracketed(out: &mut Writer, settings: &[Setting], owner: &st
 
 fn known_fields<'a>(message: &'a DynamicMessage, owner: &str) -> Result<Vec<(Field, &'a Value)>, SchemaError> {
     let Some(unknown) = message.unknown_fields().next() else { return Ok(field::present(message)) };
-    let (number, descriptor) = (unknown.number(), message.descriptor());
+    let number = unknown.number();
+    let descriptor = message.descriptor();
     Err(invalid(
         owner,
         format!("an option sets field {number} of {}, which no import declares", descriptor.full_name()),

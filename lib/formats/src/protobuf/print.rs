@@ -54,11 +54,15 @@ impl Printer<'_> {
     fn file(&self, out: &mut Writer, file: &FileDescriptor) -> Printed {
         self.header(out, file.package_name());
         self.option_statements(out, &file.options(), file.package_name())?;
-        let (messages, extensions) = (file.messages().collect(), file.extensions().collect());
+        let messages = file.messages().collect();
+        let extensions = file.extensions().collect();
         let scope = Scope { name: file.package_name(), fields: Vec::new(), messages, extensions };
         self.scope(out, scope, file.enums().collect())?;
         let services = self.sorted(file.services().collect(), |service| service.name().to_owned());
-        services.iter().try_for_each(|service| self.service(out, service))
+        for service in &services {
+            self.service(out, service)?;
+        }
+        Ok(())
     }
 
     fn header(&self, out: &mut Writer, package: &str) {
@@ -80,10 +84,17 @@ impl Printer<'_> {
 
     fn scope(&self, out: &mut Writer, scope: Scope<'_>, enums: Vec<EnumDescriptor>) -> Printed {
         let (items, extends) = scope.arrange(self.source, self.form)?;
-        items.iter().try_for_each(|item| self.item(out, item))?;
+        for item in &items {
+            self.item(out, item)?;
+        }
         let enums = self.sorted(enums, |enumeration| enumeration.name().to_owned());
-        enums.iter().try_for_each(|enumeration| self.enumeration(out, enumeration))?;
-        extends.iter().try_for_each(|item| self.item(out, item))
+        for enumeration in &enums {
+            self.enumeration(out, enumeration)?;
+        }
+        for item in &extends {
+            self.item(out, item)?;
+        }
+        Ok(())
     }
 
     fn item(&self, out: &mut Writer, item: &Item) -> Printed {
@@ -168,7 +179,10 @@ impl Printer<'_> {
         out.statement(Section::Oneofs, &format!("oneof {}", oneof.name()));
         out.block(BODY, |out| {
             self.option_statements(out, &oneof.options(), oneof.full_name())?;
-            fields.iter().try_for_each(|field| self.field(out, field))
+            for field in fields {
+                self.field(out, field)?;
+            }
+            Ok(())
         })
     }
 
@@ -177,11 +191,18 @@ impl Printer<'_> {
         let written = self.source.field(first.path()).map(|field| field.extendee());
         let extendee = self.reference(written, first.containing_message().full_name());
         out.statement(Section::Extends, &format!("extend {extendee}"));
-        out.block(BODY, |out| extensions.iter().try_for_each(|field| self.field(out, &Field::Extension(field.clone()))))
+        out.block(BODY, |out| {
+            for field in extensions {
+                self.field(out, &Field::Extension(field.clone()))?;
+            }
+            Ok(())
+        })
     }
 
     fn extension_ranges(&self, out: &mut Writer, message: &MessageDescriptor) -> Printed {
-        let (owner, mut bare, mut with_options) = (message.full_name(), Vec::new(), Vec::new());
+        let owner = message.full_name();
+        let mut bare = Vec::new();
+        let mut with_options = Vec::new();
         for (index, range) in message.descriptor_proto().extension_range.iter().enumerate() {
             let bounds = (range.start().into(), i64::from(range.end()) - 1);
             let options = self.range_options(message, index).map(|options| self.names.settings(options, owner));
@@ -224,13 +245,13 @@ impl Printer<'_> {
         out.block(BODY, |out| {
             self.reserved(out, reserved.collect(), &proto.reserved_name, i32::MAX.into());
             self.option_statements(out, &enumeration.options(), enumeration.full_name())?;
-            values.iter().try_for_each(|(value, _)| {
+            for (value, _) in &values {
                 let settings = self.names.settings(&value.options(), value.full_name())?;
                 out.statement(Section::Fields, &format!("{} = {}", value.name(), value.number()));
                 options::write_bracketed(out, &settings, value.full_name())?;
                 out.write(";");
-                Ok(())
-            })
+            }
+            Ok(())
         })
     }
 
@@ -239,7 +260,10 @@ impl Printer<'_> {
         out.block(BODY, |out| {
             self.option_statements(out, &service.options(), service.full_name())?;
             let methods = self.sorted(service.methods().collect(), |method| method.name().to_owned());
-            methods.iter().try_for_each(|method| self.method(out, method))
+            for method in &methods {
+                self.method(out, method)?;
+            }
+            Ok(())
         })
     }
 

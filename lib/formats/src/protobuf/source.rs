@@ -67,7 +67,8 @@ impl Source {
         let mut proto = file.file_descriptor_proto().clone();
         let origin = Origin::Text(proto.source_code_info.take().unwrap_or_default());
         let mut imports = take_imports(&mut proto)?;
-        let (mut option_bytes, mut uses_meta) = (0, false);
+        let mut option_bytes = 0;
+        let mut uses_meta = false;
         for option in uninterpreted_options(&mut proto) {
             option_bytes += option.encoded_len();
             uses_meta |= qualify_meta(option);

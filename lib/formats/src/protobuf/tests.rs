@@ -126,7 +126,8 @@ fn bad_text_is_rejected_with_its_reason() {
     let options = "import 'google/protobuf/descriptor.proto'; message R { optional R r = 1; }
         extend google.protobuf.FileOptions { optional R r = 5000; }";
     let many = |count: usize, item: fn(usize) -> String| (1..=count).map(item).collect::<String>();
-    let (ranges, fields) = (many(7100, |n| format!("reserved {n};")), many(7100, |n| format!("bool f{n}=1{n:05};")));
+    let ranges = many(7100, |n| format!("reserved {n};"));
+    let fields = many(7100, |n| format!("bool f{n}=1{n:05};"));
     for (text, expected) in [
         (" \n", "empty"),
         ("garbage", "neither .proto text nor"),

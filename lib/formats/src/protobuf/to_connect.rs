@@ -47,7 +47,8 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn fields(&self, message: &Struct) -> Result<Vec<Field>, CodecError> {
-        let (mut fields, mut oneofs) = (Vec::new(), 0..);
+        let mut fields = Vec::new();
+        let mut oneofs = 0..;
         for field in message.fields() {
             let Kind::Union(branches) = &field.ty.kind else {
                 fields.push(self.field(message, field)?);

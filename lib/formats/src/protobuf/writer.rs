@@ -57,7 +57,8 @@ impl Writer {
         body: impl FnOnce(&mut Self) -> Result<(), E>,
     ) -> Result<(), E> {
         self.write(open);
-        let (section, length) = (self.section.take(), self.text.len());
+        let section = self.section.take();
+        let length = self.text.len();
         self.depth += 1;
         body(self)?;
         self.depth -= 1;
@@ -77,11 +78,12 @@ impl Writer {
         mut write: impl FnMut(&mut Self, T) -> Result<(), E>,
     ) -> Result<(), E> {
         self.block(brackets, |out| {
-            items.into_iter().enumerate().try_for_each(|(index, item)| {
+            for (index, item) in items.into_iter().enumerate() {
                 out.write(if index > 0 { "," } else { "" });
                 out.line("");
-                write(out, item)
-            })
+                write(out, item)?;
+            }
+            Ok(())
         })
     }
 

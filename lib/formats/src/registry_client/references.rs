@@ -111,7 +111,8 @@ impl Resolver {
             let what = format!("the schema and its references exceed {CLOSURE_BYTES_MAX} bytes");
             return Err(failure(&what, &visit.reference));
         }
-        (visit.text, visit.rest) = (text, references.into_iter());
+        visit.text = text;
+        visit.rest = references.into_iter();
         Ok(())
     }
 

@@ -30,7 +30,8 @@ impl Handler<'_> {
             return Ok(());
         }
         let what = if subject.is_global() { "the registry".to_owned() } else { format!("Subject: {subject}") };
-        let (who, topic) = (&self.call.caller.principal, topic(subject));
+        let who = &self.call.caller.principal;
+        let topic = topic(subject);
         Err(Failure::denied(format_args!("{operation} on {what} ({who} needs that ACL on the topic {topic})")))
     }
 

@@ -70,7 +70,8 @@ impl SchemaFields {
         let kind = SchemaType::parse(kind).ok_or_else(|| {
             Failure::invalid_schema(format_args!("the schemaType '{kind:.64}' is not AVRO, JSON or PROTOBUF"))
         })?;
-        let (text, references) = (self.schema.unwrap_or_default(), self.references.unwrap_or_default());
+        let text = self.schema.unwrap_or_default();
+        let references = self.references.unwrap_or_default();
         check_size("The schema", text.len(), SCHEMA_BYTES_MAX)?;
         check_references(&references)?;
         check_contract_size(&(&self.metadata, &self.rule_set))?;
@@ -102,10 +103,9 @@ fn read_config(bytes: &[u8]) -> Result<Config, Failure> {
         let level = Compatibility::parse(&name).ok_or_else(|| Failure::invalid_level(Compatibility::NAMES))?;
         config.compatibility_level = Some(level);
     }
-    [&config.default_rule_set, &config.override_rule_set]
-        .into_iter()
-        .flatten()
-        .try_for_each(|it| check_rule_set(it))?;
+    for rule_set in [&config.default_rule_set, &config.override_rule_set].into_iter().flatten() {
+        check_rule_set(rule_set)?;
+    }
     check_contract_size(&config)?;
     Ok(config)
 }

@@ -51,7 +51,9 @@ impl<'a> Changes<'a> {
     pub(super) fn soft_delete_subject(&mut self, last: &SubjectVersion) {
         // They were cleared because an earlier `DELETE_SUBJECT` had deleted them, and this one replaces it.
         let state = self.state;
-        state.cleared(&last.subject).for_each(|at| self.remove_version(at));
+        for at in state.cleared(&last.subject) {
+            self.remove_version(at);
+        }
         self.put(Record::DeleteSubject(last.clone()));
     }
 

@@ -9,7 +9,8 @@ use crate::state::{Key, SubjectVersion, Version};
 
 impl Handler<'_> {
     pub(super) fn delete_subject(self, changes: &mut Changes<'_>) -> Outcome {
-        let (subject, is_permanent) = (self.subject()?, self.flag("permanent"));
+        let subject = self.subject()?;
+        let is_permanent = self.flag("permanent");
         let (last, _) = self.select(&subject, Version::LATEST, true)?;
         match (is_permanent, self.state.is_live(&subject) == Some(true)) {
             (false, false) => return Err(Failure::subject_soft_deleted(&subject)),
@@ -25,7 +26,9 @@ impl Handler<'_> {
         }
 
         if is_permanent {
-            versions.iter().for_each(|at| changes.remove_version(at));
+            for at in &versions {
+                changes.remove_version(at);
+            }
         } else {
             changes.soft_delete_subject(last);
         }
@@ -34,7 +37,9 @@ impl Handler<'_> {
     }
 
     pub(super) fn delete_version(self, changes: &mut Changes<'_>) -> Outcome {
-        let (subject, version, is_permanent) = (self.subject()?, self.requested_version()?, self.flag("permanent"));
+        let subject = self.subject()?;
+        let version = self.requested_version()?;
+        let is_permanent = self.flag("permanent");
         let (at, registration) = self.select(&subject, version, is_permanent || version != Version::LATEST)?;
         match (is_permanent, registration.is_deleted) {
             (false, true) => return Err(Failure::version_soft_deleted(at)),

@@ -69,7 +69,8 @@ impl<'a> Handler<'a> {
     /// A version that has the id and that the caller may see. The parameter `subject` selects the context: its own if
     /// it has the id, else that of a namesake in another context which has it, else its own again.
     pub(super) fn find_by_id(self) -> Result<Found<'a>, Failure> {
-        let (id, hint) = (self.id(), self.named_subject());
+        let id = self.id();
+        let hint = self.named_subject();
         let own = self.state.with_id_from(id, &hint).take_while(|(at, _)| at.subject == hint);
         let may_be_elsewhere = hint.context.is_default() && !hint.name.is_empty();
         let elsewhere = may_be_elsewhere.then_some(()).into_iter().flat_map(|()| {

@@ -30,8 +30,16 @@ pub(super) fn unordered(schema: &ParsedSchema) -> String {
 /// Gives `1000`, `1000.0` and `1e3` one spelling. The parser has limited the depth.
 fn unify_numbers(json: &mut Value) {
     match json {
-        Value::Array(items) => items.iter_mut().for_each(unify_numbers),
-        Value::Object(members) => members.values_mut().for_each(unify_numbers),
+        Value::Array(items) => {
+            for item in items {
+                unify_numbers(item);
+            }
+        }
+        Value::Object(members) => {
+            for member in members.values_mut() {
+                unify_numbers(member);
+            }
+        }
         Value::Number(number) if number.is_f64() => {
             if let Some(integer) = number.as_f64().and_then(|float| float.to_string().parse::<i64>().ok()) {
                 *json = integer.into();

@@ -147,7 +147,8 @@ impl Link {
         if let Some(exchange) = self.exchange.take().filter(is_in_flight) {
             self.network.hang_up(now, exchange.to, "the request is outdated", &mut self.out);
         }
-        (self.failures, self.paused_until) = (0, None);
+        self.failures = 0;
+        self.paused_until = None;
     }
 
     /// Sends a request as soon as there is a connection.
@@ -178,13 +179,15 @@ impl Link {
     }
 
     pub(super) fn succeed(&mut self) {
-        (self.failures, self.last_error) = (0, None);
+        self.failures = 0;
+        self.last_error = None;
     }
 
     /// Backs off.
     pub(super) fn fail(&mut self, now: Instant, error: String) {
         self.pause(now + (BACKOFF * (1 << self.failures.min(8))).min(BACKOFF_MAX));
-        (self.failures, self.last_error) = (self.failures.saturating_add(1), Some(error));
+        self.failures = self.failures.saturating_add(1);
+        self.last_error = Some(error);
     }
 
     pub(super) fn pause(&mut self, until: Instant) {

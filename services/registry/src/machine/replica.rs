@@ -182,7 +182,9 @@ impl Replica {
 impl Append {
     pub(super) fn batch(&self) -> Bytes {
         let mut builder = BatchBuilder::new(Compression::None).base_offset(self.base_offset.0);
-        self.records.iter().for_each(|record| builder.push(record));
+        for record in &self.records {
+            builder.push(record);
+        }
         builder.build()
     }
 

@@ -74,7 +74,9 @@ impl Key {
             "DELETE_SUBJECT" => Self::DeleteSubject(scope.ok_or_else(|| lacks("a subject"))?),
             "CLEAR_SUBJECT" => Self::ClearSubject(scope.unwrap_or_default()),
             "NOOP" => {
-                return Ok(scope.filter(|scope| &*scope.name == ID_MAX_SUBJECT).map(|scope| Self::IdMax(scope.context)));
+                return Ok(scope
+                    .filter(|scope| &*scope.name == ID_MAX_SUBJECT)
+                    .map(|scope| Self::IdMax(scope.context)));
             }
             other => return Err(BadRecord::Key(format!("unknown keytype '{other:.64}'"))),
         }))

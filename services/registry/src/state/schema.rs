@@ -102,11 +102,15 @@ impl Schema {
         }
         if let Some(metadata) = &self.metadata {
             md5.update([1]);
-            metadata.texts().for_each(|text| md5.update(text));
+            for text in metadata.texts() {
+                md5.update(text);
+            }
         }
         if let Some(rule_set) = &self.rule_set {
             md5.update([1]);
-            rule_set.texts().for_each(|text| md5.update(text));
+            for text in rule_set.texts() {
+                md5.update(text);
+            }
         }
         Guid(md5.finalize().into())
     }

@@ -9,7 +9,9 @@ fn apply_version(state: &mut State, subject: &str, id: i32) {
 #[test]
 fn equal_schemas_are_kept_once_and_counted_once_in_each_context() {
     let mut state = State::default();
-    ["a", "b", ":.c:a"].into_iter().for_each(|subject| apply_version(&mut state, subject, 1));
+    for subject in ["a", "b", ":.c:a"] {
+        apply_version(&mut state, subject, 1);
+    }
     assert_eq!(state.counts(), (3, 2));
     assert!(state.versions.values().all(|registration| Arc::strong_count(&registration.schema) == 3));
 }
@@ -33,7 +35,8 @@ fn a_subject_is_read_back_from_its_text() {
 
 #[test]
 fn the_guid_of_a_plain_schema_is_the_md5_of_its_text() {
-    let (kind, text) = (highwater_formats::SchemaType::Avro, "abc".into());
+    let kind = highwater_formats::SchemaType::Avro;
+    let text = "abc".into();
     let digest = Schema { kind, references: Vec::new(), metadata: None, rule_set: None, text }.digest();
     // From the test suite in RFC 1321.
     assert_eq!(digest.to_string(), "90015098-3cd2-4fb0-d696-3f7d28e17f72");

@@ -23,7 +23,8 @@ impl<'a> Lookup<'a> {
     ///
     /// A soft-deleted version counts, since consumers can still fetch its schema.
     pub(super) fn accept(&mut self, field: Field<'_>) -> Result<(Accepted, usize), Problem> {
-        let (schema, checks_payload) = (field.framed.schema, self.batch.rules.checks_payload);
+        let schema = field.framed.schema;
+        let checks_payload = self.batch.rules.checks_payload;
         let unknown = || Problem::Invalid(format!("the schema {schema} is not in the registry"));
         let namesake = self.in_other_context(field);
         let found @ (_, registration) =

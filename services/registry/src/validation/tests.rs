@@ -21,7 +21,9 @@ fn state() -> State {
             Context { authorizer: None, cluster_id: "", now: WallMs(0), default_compatibility: Compatibility::None };
         let decision = call.decide(&state, &mut Cache::default(), &context);
         assert!(decision.response.is_success(), "{:?}", decision.response);
-        decision.records.iter().for_each(|(key, value)| state.apply(Some(key), value.as_deref()).unwrap());
+        for (key, value) in &decision.records {
+            state.apply(Some(key), value.as_deref()).unwrap();
+        }
     };
     for (subjects, kind, text) in [
         (&["t-value", "shop.Order"][..], "AVRO", ORDER),
@@ -54,14 +56,17 @@ fn values(strategy: SubjectNameStrategy, checks_payload: bool) -> SchemaValidati
 
 fn batch(topic: &str, rules: SchemaValidation, records: &[Record]) -> ProducedBatch {
     let mut builder = BatchBuilder::new(Compression::Lz4);
-    (0..).zip(records).for_each(|(offset, record)| builder.push(&Record { offset, ..record.clone() }));
+    for (offset, record) in (0..).zip(records) {
+        builder.push(&Record { offset, ..record.clone() });
+    }
     ProducedBatch { topic: topic.into(), rules, bytes: builder.build() }
 }
 
 /// `expected` is the start of the reason, or empty. A shard that has learned from the batch must not contradict it.
 #[track_caller]
 fn check(topic: &str, rules: SchemaValidation, record: Record, expected: &str) {
-    let (batch, mut validator) = (batch(topic, rules, &[record]), Validator::default());
+    let batch = batch(topic, rules, &[record]);
+    let mut validator = Validator::default();
     let verdict = validator.learn(&batch, &state(), &mut Cache::default(), true);
     match &verdict {
         Verdict::Invalid(errors) => {
@@ -75,7 +80,9 @@ fn check(topic: &str, rules: SchemaValidation, record: Record, expected: &str) {
 #[test]
 fn a_value_needs_a_schema_of_the_topics_subject() {
     let check = |topic, bytes, expected| check(topic, values(TopicName, false), value(bytes), expected);
-    [1, 3, 4, 5].into_iter().for_each(|id| check("t", framed(id, b"anything"), ""));
+    for id in [1, 3, 4, 5] {
+        check("t", framed(id, b"anything"), "");
+    }
     check("t", None, "");
     check("aliased", framed(2, b""), "");
     check("t", framed(2, b""), "value: the schema 2 is not registered under the subject 't-value'");
@@ -149,8 +156,10 @@ fn a_header_names_the_schema_and_takes_precedence() {
 
 #[test]
 fn a_shard_judges_what_the_registry_has_accepted_for_that_topic_and_those_rules() {
-    let (mut validator, rules) = (Validator::default(), values(TopicName, true));
-    let (avro, json) = ([value(framed(1, &[1]))], [value(framed(4, b"7"))]);
+    let mut validator = Validator::default();
+    let rules = values(TopicName, true);
+    let avro = [value(framed(1, &[1]))];
+    let json = [value(framed(4, b"7"))];
     for records in [&avro, &json] {
         assert_eq!(validator.validate(&batch("t", rules, records)), Verdict::Unknown);
         assert_eq!(

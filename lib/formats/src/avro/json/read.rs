@@ -203,13 +203,15 @@ impl Walk<'_> {
 
     fn block<T>(
         &mut self,
-        mut items: impl ExactSizeIterator<Item = T>,
+        items: impl ExactSizeIterator<Item = T>,
         mut write: impl FnMut(&mut Self, T) -> Written,
     ) -> Written {
         if items.len() > 0 {
             self.count(items.len());
         }
-        items.try_for_each(|item| write(self, item))?;
+        for item in items {
+            write(self, item)?;
+        }
         self.count(0);
         Ok(())
     }

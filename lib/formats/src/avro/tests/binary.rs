@@ -66,10 +66,13 @@ fn every_type_has_the_bytes_of_the_specification() {
         (&list(), Value::Struct(vec![Value::Struct(vec![Value::Null])]), &[0, 2]),
     ];
     for (text, value, bytes) in cases {
-        let (codec, mut encoded) = (codec(text), Vec::new());
+        let codec = codec(text);
+        let mut encoded = Vec::new();
         codec.encode(&value, &mut encoded).unwrap();
         assert_eq!((encoded.as_slice(), codec.decode(bytes), codec.validate(bytes)), (bytes, Ok(value), Ok(())));
-        (0..bytes.len()).for_each(|end| drop(refusal(text, &bytes[..end])));
+        for end in 0..bytes.len() {
+            refusal(text, &bytes[..end]);
+        }
         assert!(refusal(text, &[bytes, &[0]].concat()).starts_with("the value ends after"));
     }
 }

@@ -16,7 +16,8 @@ fn primitives_are_read_as_themselves_or_promoted() {
     let promotions = "int>long int>float int>double long>float long>double float>double bytes>string string>bytes";
     for (writer, reader) in names.iter().flat_map(|writer| names.map(|reader| (*writer, reader))) {
         let reads = writer == reader || promotions.contains(&format!("{writer}>{reader}"));
-        let (reader, writer) = (format!("'{reader}'"), format!("'{writer}'"));
+        let reader = format!("'{reader}'");
+        let writer = format!("'{writer}'");
         check(&reader, &writer, if reads { &[] } else { &["TYPE_MISMATCH /"] });
         check(&format!("[{reader}]"), &writer, if reads { &[] } else { &["MISSING_UNION_BRANCH /"] });
     }
@@ -30,8 +31,10 @@ fn every_rule_has_a_pair_on_either_side() {
     let fixed = |name: &str, size: u8| format!("{{'type':'fixed','name':'{name}','size':{size}}}");
     let array = |items: &str| format!("{{'type':'array','items':'{items}'}}");
     let map = |values: &str| format!("{{'type':'map','values':'{values}'}}");
-    let (a, b) = ("'name':'a','type':'int'", "'name':'b','type':'int'");
-    let (b_or_0, b_was_a) = (&format!("{b},'default':0"), &format!("{b},'aliases':['a','b']"));
+    let a = "'name':'a','type':'int'";
+    let b = "'name':'b','type':'int'";
+    let b_or_0 = &format!("{b},'default':0");
+    let b_was_a = &format!("{b},'aliases':['a','b']");
     let missing_default = "READER_FIELD_MISSING_DEFAULT_VALUE /fields/0";
     // The writer, a reader that reads it, one that does not, and why.
     let cases: [(&str, &str, &str, &str); 19] = [

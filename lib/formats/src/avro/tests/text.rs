@@ -40,7 +40,8 @@ fn canonical_text_is_what_java_prints() {
 #[test]
 fn names_are_printed_relative_to_their_namespace_and_keep_their_meaning() {
     let fixed = |name: &str| format!("{{'type':'fixed','name':{name},'size':1}}");
-    let (bare, inner) = (fixed("'F','namespace':''"), fixed("'F'"));
+    let bare = fixed("'F','namespace':''");
+    let inner = fixed("'F'");
     let types = |before: &str, after: &str| {
         let fields = [bare.as_str(), before, inner.as_str(), after, "'.F'"];
         let fields = joined(5, |index| format!("{{'name':'f{index}','type':{}}}", fields[index]));

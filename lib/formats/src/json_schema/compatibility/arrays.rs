@@ -5,9 +5,11 @@ use crate::json_schema::graph::{Node, NodeId, Role, Types};
 
 impl Comparison<'_> {
     pub(super) fn compare_arrays(&mut self, reader: NodeId, written: &Written, findings: &mut Findings) -> Bounded<()> {
-        let (node, writers) = (&self.reader[reader], self.writer);
+        let node = &self.reader[reader];
+        let writers = self.writer;
         let prefix = |node: &Node| node.edges(Role::PrefixItems).len();
-        let (read_prefix, written_prefix) = (prefix(node), written.nodes(writers).map(prefix).max().unwrap_or(0));
+        let read_prefix = prefix(node);
+        let written_prefix = written.nodes(writers).map(prefix).max().unwrap_or(0);
         let items_max = scalars::items_max(writers, written);
 
         // The position after both tuples stands for all later ones.
@@ -48,13 +50,15 @@ impl Comparison<'_> {
 
     /// Whether every array of the writer has an allowed number of items that match the reader's `contains`.
     fn contains_holds(&mut self, reader: NodeId, written: &Written) -> Bounded<bool> {
-        let (node, writers) = (&self.reader[reader], self.writer);
+        let node = &self.reader[reader];
+        let writers = self.writer;
         let Some(read) = node.child(Role::Contains) else { return Ok(true) };
         let least = |node: &Node| node.count("minContains").unwrap_or(1);
         let most = |node: &Node| node.count("maxContains").unwrap_or(u64::MAX);
 
         // Each bound may be proved by a different part of the writer.
-        let (mut enough, mut not_too_many) = (least(node) == 0, most(node) == u64::MAX);
+        let mut enough = least(node) == 0;
+        let mut not_too_many = most(node) == u64::MAX;
         for part in written.nodes(writers) {
             let Some(theirs) = part.child(Role::Contains) else { continue };
             if !enough && least(part) >= least(node) {

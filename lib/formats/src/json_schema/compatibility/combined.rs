@@ -122,7 +122,8 @@ impl Comparison<'_> {
         let Some(condition) = node.child(Role::If) else { return Ok(()) };
 
         // Where the writer has the same condition, its own `then` and `else` are known to hold.
-        let (mut if_true, mut if_false) = (Vec::new(), Vec::new());
+        let mut if_true = Vec::new();
+        let mut if_false = Vec::new();
         for part in written.nodes(self.writer) {
             if let Some(theirs) = part.child(Role::If)
                 && self.equal(condition, theirs)?

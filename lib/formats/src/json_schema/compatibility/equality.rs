@@ -9,12 +9,15 @@ use crate::json_schema::graph::{Node, NodeId};
 impl Comparison<'_> {
     /// Decides every pair that this one leads to, so that all calls together visit each pair once.
     pub(super) fn equal(&mut self, reader: NodeId, writer: NodeId) -> Bounded<bool> {
-        let (readers, writers, swapped) = (self.reader, self.writer, self.swapped);
+        let readers = self.reader;
+        let writers = self.writer;
+        let swapped = self.swapped;
         let key = |reader, writer| (swapped, readers.resolve(reader), writers.resolve(writer));
         let first = key(reader, writer);
 
         // A pair counts as equal until a difference is found, which ends cycles.
-        let (mut pending, mut different) = (vec![first], Vec::new());
+        let mut pending = vec![first];
+        let mut different = Vec::new();
         let mut dependents: BTreeMap<_, Vec<_>> = BTreeMap::new();
         while let Some(pair) = pending.pop() {
             self.charge(1)?;

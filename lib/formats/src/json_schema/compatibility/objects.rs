@@ -24,7 +24,8 @@ impl<'a> Comparison<'a> {
         written: &Written,
         findings: &mut Findings,
     ) -> Bounded<()> {
-        let (node, writers) = (&self.reader[reader], self.writer);
+        let node = &self.reader[reader];
+        let writers = self.writer;
         let declared = written.nodes(writers).chain([node]).flat_map(|node| node.edges(Role::Properties));
         for name in declared.map(|edge| edge.name.as_str()).collect::<BTreeSet<_>>() {
             self.compare_property(reader, written, name, findings)?;
@@ -51,11 +52,13 @@ impl<'a> Comparison<'a> {
         name: &str,
         findings: &mut Findings,
     ) -> Bounded<()> {
-        let (node, writers) = (&self.reader[reader], self.writer);
+        let node = &self.reader[reader];
+        let writers = self.writer;
         let values = self.property(written, name)?;
         let Applied { surely, perhaps } = self.applied(node, name)?;
 
-        let (mut inner, mut is_closed) = (Findings::default(), false);
+        let mut inner = Findings::default();
+        let mut is_closed = false;
         for read in surely.into_iter().chain(perhaps) {
             is_closed |= self.reader[read].types == Types::NONE;
             inner.extend(self.compare(read, &values)?);
@@ -97,7 +100,8 @@ impl<'a> Comparison<'a> {
 
     /// The properties that neither side declares, and that match a pattern of the reader.
     fn compare_patterns(&mut self, reader: NodeId, written: &Written, findings: &mut Findings) -> Bounded<()> {
-        let (node, writers) = (&self.reader[reader], self.writer);
+        let node = &self.reader[reader];
+        let writers = self.writer;
         for Edge { name, target, .. } in node.edges(Role::PatternProperties) {
             self.charge(written.size())?;
             let same: Vec<_> =
@@ -148,7 +152,8 @@ impl<'a> Comparison<'a> {
     }
 
     fn compare_required(&mut self, reader: NodeId, written: &Written, findings: &mut Findings) -> Bounded<()> {
-        let (node, theirs) = (&self.reader[reader], written.required(self.writer));
+        let node = &self.reader[reader];
+        let theirs = written.required(self.writer);
         for name in node.required().filter(|name| !theirs.contains(name)) {
             let is_new = self.property(written, name)?.types == Types::NONE;
             let rule =
@@ -159,7 +164,8 @@ impl<'a> Comparison<'a> {
     }
 
     fn compare_dependencies(&mut self, reader: NodeId, written: &Written, findings: &mut Findings) -> Bounded<()> {
-        let (node, writers) = (&self.reader[reader], self.writer);
+        let node = &self.reader[reader];
+        let writers = self.writer;
         let required = written.required(writers);
         let dependencies = node.assertions.get("dependentRequired").and_then(Value::as_object);
         for (name, needed) in dependencies.into_iter().flatten() {

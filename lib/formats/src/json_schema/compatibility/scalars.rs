@@ -29,7 +29,8 @@ const RULES: [Rules; 14] = [
 
 /// `type`, `enum` and `const`.
 pub(super) fn compare_types(readers: &Graph, reader: NodeId, writers: &Graph, written: &Written) -> Findings {
-    let (node, mut findings) = (&readers[reader], Findings::default());
+    let node = &readers[reader];
+    let mut findings = Findings::default();
     let lost = written.types & !node.types;
     match (&node.values, written.values(writers)) {
         (Some(read), Some(values)) => {
@@ -167,7 +168,8 @@ impl Limit {
     /// Whether no number is within both this limit and one of the other side.
     fn ends_before(self, opposite: Self) -> bool {
         let start = opposite.negated();
-        let (end, begin) = ((self.nearest, self.whole), (start.nearest, start.whole));
+        let end = (self.nearest, self.whole);
+        let begin = (start.nearest, start.whole);
         end < begin || (end == begin && !(self.is_inclusive && start.is_inclusive))
     }
 }

@@ -27,7 +27,8 @@ impl Written {
 
     /// Adds parts, and returns how many nodes that has visited.
     pub fn restrict(&mut self, graph: &Graph, nodes: impl IntoIterator<Item = NodeId>) -> usize {
-        let (mut pending, mut visited) = (Vec::from_iter(nodes), 0);
+        let mut pending = Vec::from_iter(nodes);
+        let mut visited = 0;
         while let Some(id) = pending.pop() {
             visited += 1;
             let id = graph.resolve(id);

@@ -76,7 +76,8 @@ impl Generator {
     }
 
     fn applicator(&mut self, depth: usize) -> Value {
-        let (one, list): (_, Vec<Value>) = (self.schema(depth), self.some(1, 3, |it| it.schema(depth)));
+        let one = self.schema(depth);
+        let list: Vec<Value> = self.some(1, 3, |random| random.schema(depth));
         let named: Value = list.iter().map(|schema| (self.pick(&NAMES), schema.clone())).collect();
         let [tuple, rest, needs, implies] = match self.modern {
             true => ["prefixItems", "items", "dependentRequired", "dependentSchemas"],
@@ -135,7 +136,8 @@ impl Generator {
         } else {
             "http://json-schema.org/draft-07/schema#"
         };
-        (old["$schema"], new["$schema"]) = (draft.into(), draft.into());
+        old["$schema"] = draft.into();
+        new["$schema"] = draft.into();
         if self.below(2) == 0 { [old, new] } else { [new, old] }
     }
 }
@@ -145,9 +147,11 @@ fn check(seed: u64) -> Option<(bool, usize)> {
     let random = TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_le_bytes().repeat(4));
     let mut generator = Generator { random, modern: seed.is_multiple_of(2) };
     let [old, new] = generator.pair();
-    let (writer, reader) = (Schema::parse(&old.to_string(), &[]).ok()?, Schema::parse(&new.to_string(), &[]).ok()?);
+    let writer = Schema::parse(&old.to_string(), &[]).ok()?;
+    let reader = Schema::parse(&new.to_string(), &[]).ok()?;
     let judge = |schema| jsonschema::options().offline().build(schema).ok();
-    let (old_judge, new_judge) = (judge(&old)?, judge(&new)?);
+    let old_judge = judge(&old)?;
+    let new_judge = judge(&new)?;
     let compatible = reader.check_reads(&writer).is_empty();
     let ours = Validator::new(&writer.graph, Graph::ROOT).unwrap();
     let mut valid = 0;

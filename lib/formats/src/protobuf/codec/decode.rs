@@ -229,7 +229,8 @@ impl<const BUILD: bool> Decoder<'_, BUILD> {
     /// Of entries with the same key, the last counts.
     fn finish_map(&mut self, index: usize, slot: &mut Value) -> Result<(), CodecError> {
         let Value::Array(entries) = mem::replace(slot, Value::Null) else { unreachable!("a map starts as an array") };
-        let (mut map, mut keys) = (Vec::new(), BTreeSet::new());
+        let mut map = Vec::new();
+        let mut keys = BTreeSet::new();
         for (position, entry) in entries.into_iter().enumerate().rev() {
             let entry = self.finish_struct(index, entry).map_err(|error| error.in_element(position))?;
             let [key, value] = <[Value; 2]>::try_from(entry).expect("an entry has a key and a value");

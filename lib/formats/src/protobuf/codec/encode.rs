@@ -115,5 +115,8 @@ impl Encoder<'_> {
 }
 
 fn each<T>(elements: &[T], mut write: impl FnMut(&T) -> Written) -> Written {
-    elements.iter().enumerate().try_for_each(|(index, element)| write(element).map_err(|error| error.in_element(index)))
+    for (index, element) in elements.iter().enumerate() {
+        write(element).map_err(|error| error.in_element(index))?;
+    }
+    Ok(())
 }

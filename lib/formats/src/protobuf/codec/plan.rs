@@ -87,7 +87,9 @@ impl Compiler {
         let mut oneofs: BTreeMap<String, (usize, Vec<model::Field>)> = BTreeMap::new();
 
         for field in fields_in_struct_order(descriptor) {
-            let (element, mut position, mut shape) = (self.element(&field), columns.len(), shape(&field));
+            let element = self.element(&field);
+            let mut position = columns.len();
+            let mut shape = shape(&field);
             if let Some(oneof) = field.containing_oneof().filter(|oneof| !oneof.is_synthetic()) {
                 // A oneof is one column, at the place of its first field.
                 let (place, branches) = oneofs.entry(oneof.name().to_owned()).or_insert_with(|| {
@@ -95,7 +97,8 @@ impl Compiler {
                     message.blank.push(Value::Null);
                     (position, Vec::new())
                 });
-                (position, shape) = (*place, Shape::Branch(branches.len()));
+                position = *place;
+                shape = Shape::Branch(branches.len());
                 branches.push(model::Field::new(field.name(), self.element_kind(&field)));
             } else {
                 columns.push(model::Field::new(field.name(), self.field_type(&field, shape)));

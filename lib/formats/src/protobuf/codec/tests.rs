@@ -54,7 +54,8 @@ fn fields_have_their_place_and_presence() {
     let (codec, descriptor) = codec(PROTO3, "p.M.Nested");
     let decode = |text| codec.decode(&payload(&descriptor, text)).unwrap();
     assert_eq!(decode(""), Value::Struct(vec![Value::Null, Value::Null, Value::Int64(0)]));
-    let (most, branch) = (Value::Decimal(i128::from(u64::MAX).into()), |value| Value::Union(1, Box::new(value)));
+    let most = Value::Decimal(i128::from(u64::MAX).into());
+    let branch = |value| Value::Union(1, Box::new(value));
     let expected = vec![most, branch(Value::Enum(1)), Value::Int64(u32::MAX.into())];
     assert_eq!(decode("a: 18446744073709551615 e: B z: 4294967295"), Value::Struct(expected));
     assert_eq!(decode("e: 9"), Value::Struct(vec![Value::Null, branch(Value::Int32(9)), Value::Int64(0)]));

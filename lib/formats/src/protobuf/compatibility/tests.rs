@@ -16,7 +16,8 @@ fn every_pair_of_the_table_breaks_just_its_rules() {
         let [head, writer, reader] = pair.lines().collect::<Vec<_>>()[..] else { panic!("not three lines: {pair}") };
         let words: Vec<_> = head.split(' ').collect();
         let parse = |line: &str| Schema::parse(&format!("syntax = '{}';{}", words[0], &line[1..]), &[]).unwrap();
-        let (reader, writer) = (parse(reader), parse(writer));
+        let reader = parse(reader);
+        let writer = parse(writer);
         let rules: Vec<_> = reader.check_reads(&writer).iter().map(|found| found.rule).collect();
         assert_eq!(rules, words[1..], "{pair}");
         assert_eq!(reader.check_reads(&reader), [], "{pair}");

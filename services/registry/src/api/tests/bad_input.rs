@@ -71,8 +71,11 @@ fn a_dependency_that_is_reached_in_many_ways_is_visited_once() {
 #[test]
 fn a_subject_with_thousands_of_versions_is_deleted_or_the_limit_is_named() {
     for (name_bytes, expected) in [(50, 200), (500, 422)] {
-        let (registry, subject) = (&mut Registry::default(), "s".repeat(name_bytes));
-        (1..=2000).for_each(|version| plant(registry, &subject, version, "\"int\"", Vec::new()));
+        let registry = &mut Registry::default();
+        let subject = "s".repeat(name_bytes);
+        for version in 1..=2000 {
+            plant(registry, &subject, version, "\"int\"", Vec::new());
+        }
         assert_eq!(registry.call("DELETE", &format!("/subjects/{subject}"), "").0.records.len(), 1);
         let (status, body) = registry.json("DELETE", &format!("/subjects/{subject}?permanent=true"), &Value::Null);
         assert_eq!(status, expected);

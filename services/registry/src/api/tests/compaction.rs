@@ -26,7 +26,9 @@ impl Random {
 #[test]
 fn compaction_never_changes_the_state_and_no_id_is_given_twice() {
     for seed in 0..SEEDS {
-        let (mut random, mut registry, mut given) = (Random(seed), Registry::default(), BTreeMap::new());
+        let mut random = Random(seed);
+        let mut registry = Registry::default();
+        let mut given = BTreeMap::new();
         registry.json("PUT", "/config", &json!({"compatibility": "NONE"}));
         for step in 0..STEPS {
             if let Some((id, schema)) = act(&mut random, &mut registry) {
@@ -47,8 +49,10 @@ fn compaction_never_changes_the_state_and_no_id_is_given_twice() {
 
 /// Takes one step. Returns the context and id, and the schema, if the registry has chosen an id.
 fn act(random: &mut Random, registry: &mut Registry) -> Option<(String, Value)> {
-    let (subject, permanent) = (random.pick(&SUBJECTS), random.pick(&["true", "false"]));
-    let (versions, version) = (format!("/subjects/{subject}/versions"), random.below(4) + 1);
+    let subject = random.pick(&SUBJECTS);
+    let permanent = random.pick(&["true", "false"]);
+    let versions = format!("/subjects/{subject}/versions");
+    let version = random.below(4) + 1;
     let schema = json!({"type": "fixed", "name": "F", "size": random.below(6) + 1}).to_string();
     match random.below(14) {
         0..5 => {

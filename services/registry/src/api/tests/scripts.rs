@@ -19,10 +19,13 @@ fn every_script_has_its_recorded_output() {
     let paths: BTreeSet<_> = scripts.map(|entry| entry.unwrap().path()).collect();
     assert!(!paths.is_empty());
     for path in paths {
-        let (mut registry, mut output) = (Registry::default(), String::new());
+        let mut registry = Registry::default();
+        let mut output = String::new();
         for line in std::fs::read_to_string(&path).unwrap().lines().filter(|line| !line.starts_with(' ')) {
             writeln!(output, "{line}").unwrap();
-            step(&mut registry, line).iter().for_each(|line| writeln!(output, "  {}", line.trim_end()).unwrap());
+            for line in step(&mut registry, line) {
+                writeln!(output, "  {}", line.trim_end()).unwrap();
+            }
             registry.state.check();
         }
         check_file(&path, &output, "UPDATE_GOLDEN");

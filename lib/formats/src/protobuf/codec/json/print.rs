@@ -148,7 +148,8 @@ impl Walk {
 
     /// Numbers are accepted packed or not, whatever the schema says.
     fn list(&mut self, field: &FieldDescriptor, occurrences: &[Occurrence<'_>]) -> Printed {
-        let (element, mut index) = (Scalar::of(field), 0);
+        let element = Scalar::of(field);
+        let mut index = 0;
 
         self.out.raw("[")?;
         for &(mut occurrence) in occurrences {
@@ -171,7 +172,8 @@ impl Walk {
 
     /// Of entries with the same key, the last counts.
     fn map(&mut self, field: &FieldDescriptor, entry: &MessageDescriptor, occurrences: &[Occurrence<'_>]) -> Printed {
-        let (key_field, value_field) = (entry.map_entry_key_field(), entry.map_entry_value_field());
+        let key_field = entry.map_entry_key_field();
+        let value_field = entry.map_entry_value_field();
         let mut entries = BTreeMap::new();
         for occurrence in occurrences {
             let bytes = contents(field, occurrence)?;
@@ -236,7 +238,8 @@ impl Walk {
     }
 
     fn field_mask(&mut self, message: &MessageDescriptor, fields: &Fields<'_>) -> Printed {
-        let (field, mut paths) = (well_known::field(message, 1), Vec::new());
+        let field = well_known::field(message, 1);
+        let mut paths = Vec::new();
         let unprintable = || CodecError::new("a path of the field mask has no JSON form");
         for occurrence in fields.of(1) {
             let path = str::from_utf8(contents(&field, occurrence)?).map_err(|_| unprintable())?;

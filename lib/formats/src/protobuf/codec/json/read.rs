@@ -95,7 +95,8 @@ impl Walk<'_> {
     }
 
     fn map(&mut self, number: u32, entry: &MessageDescriptor, object: &Object) -> Written {
-        let (key_field, value_field) = (entry.map_entry_key_field(), entry.map_entry_value_field());
+        let key_field = entry.map_entry_key_field();
+        let value_field = entry.map_entry_value_field();
         for (key, json) in object.iter() {
             let write = |walk: &mut Self| {
                 walk.scalar(&key_field, &scalar::parse(&Scalar::of(&key_field).model(), key)?)?;
@@ -191,7 +192,8 @@ fn set_fields<'j>(
     message: &MessageDescriptor,
     members: impl Iterator<Item = (&'j str, &'j Json)>,
 ) -> Result<BTreeMap<u32, (FieldDescriptor, &'j str, &'j Json)>, CodecError> {
-    let (mut set, mut oneofs) = (BTreeMap::new(), BTreeSet::new());
+    let mut set = BTreeMap::new();
+    let mut oneofs = BTreeSet::new();
     for (name, json) in members {
         let fail = |what: &str| Err(CodecError::new(what).in_field(excerpt(name)));
         let Some(field) = message.get_field_by_json_name(name).or_else(|| message.get_field_by_name(name)) else {

@@ -38,7 +38,8 @@ fn encode(mapping: &JsonMapping, text: &str) -> Result<Vec<u8>, String> {
 
 #[test]
 fn each_type_has_the_form_of_the_mapping() {
-    let (all, groups) = (mapping(PROTO3), mapping(PROTO2));
+    let all = mapping(PROTO3);
+    let groups = mapping(PROTO2);
     for (mapping, text_format, text) in [
         (&all, "", "{}"),
         (&all, "small_number: 0 long: -5 count: 4294967295", "{'smallNumber':0,'long':'-5','count':4294967295}"),
@@ -119,7 +120,8 @@ fn json_that_does_not_fit_is_rejected_with_its_place() {
 
 #[test]
 fn bad_payloads_are_rejected_within_the_limits() {
-    let (all, groups) = (mapping(PROTO3), mapping(PROTO2));
+    let all = mapping(PROTO3);
+    let groups = mapping(PROTO2);
     let field = |tag: u8, body: Vec<u8>| [&[tag], &body.encode_to_vec()[1..]].concat();
     let nested = (0..200).fold(vec![0x08, 1], |inner, _| field(0x42, inner));
     let url = field(0x0a, b"/google.protobuf.Any".to_vec());
