@@ -29,7 +29,7 @@ impl JsonSchemaCodec {
     /// A pattern is invalid, or the patterns exceed their limits.
     pub fn new(schema: &Schema) -> Result<Self, SchemaError> {
         let validator = Validator::for_payloads(&schema.graph);
-        let validator = validator.map_err(|message| SchemaError { place: String::new(), message })?;
+        let validator = validator.map_err(|error| SchemaError { place: String::new(), message: error.to_string() })?;
         Ok(Self { validator, model: Mapper::map(&schema.graph, false) })
     }
 }

@@ -36,7 +36,8 @@ fn from_value(value: &Value) -> Schema {
 
 fn validate(schema: &Schema, document: &str) -> Result<(), String> {
     let document = keywords::to_value(&Json::parse(&quoted(document)).unwrap());
-    Validator::for_payloads(&schema.graph)?.validate(&document).map_err(|error| error.to_string())
+    let validator = Validator::for_payloads(&schema.graph).map_err(|error| error.to_string())?;
+    validator.validate(&document).map_err(|error| error.to_string())
 }
 
 /// Definitions `0` to `length`, each made from a reference to the next. The root is the first.

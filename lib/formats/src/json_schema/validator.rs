@@ -30,9 +30,23 @@ pub(super) struct Validator {
     depth_max: usize,
 }
 
+/// Why a schema has no [`Validator`].
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CompileError {
+    #[error("more than {PATTERNS_MAX} patterns, or one of more than {PATTERN_BYTES_MAX} bytes")]
+    PatternLimits,
+    #[error("a pattern that backtracks is too large")]
+    BacktrackingTooLarge,
+    #[error("the pattern {0} is invalid or too large")]
+    Pattern(String),
+    /// Any other error of the `jsonschema` crate.
+    #[error("{0}")]
+    Schema(String),
+}
+
 impl Validator {
-    /// A validator of whole payloads. Fails, with the reason, if a pattern is invalid or the patterns exceed a limit.
-    pub fn for_payloads(graph: &Graph) -> Result<Self, String> {
+    /// A validator of whole payloads. Fails if a pattern is invalid or the patterns exceed a limit.
+    pub fn for_payloads(graph: &Graph) -> Result<Self, CompileError> {
         let patterns = patterns(graph, &graph.reachable(Graph::ROOT));
         check_sizes(&patterns)?;
         let backtracks = patterns.iter().any(|text| pattern::backtracking_parts(text) > 0);
@@ -40,24 +54,24 @@ impl Validator {
             let mut validator = Self::with_engine(graph, Graph::ROOT, engine)?;
             if backtracks {
                 let compiled = Backtracking::new(graph, Graph::ROOT, &patterns, engine.pattern_bytes_max);
-                validator.backtracking = Some(compiled.ok_or("a pattern that backtracks is too large")?);
+                validator.backtracking = Some(compiled.ok_or(CompileError::BacktrackingTooLarge)?);
             }
             Ok(validator)
         };
 
         // An equal share of the memory is too little for one large pattern among many small ones.
         let engine = Engine { backtracks, ..Engine::sharing(patterns.iter().map(|text| automata(text)).sum()) };
-        build(engine).or_else(|_: String| build(engine.fitted_to(&patterns)?))
+        build(engine).or_else(|_: CompileError| build(engine.fitted_to(&patterns)?))
     }
 
-    /// Fails, with the reason, if the patterns that `root` reaches cannot be matched in linear time within the limits.
-    pub fn new(graph: &Graph, root: NodeId) -> Result<Self, String> {
+    /// Fails if the patterns that `root` reaches cannot be matched in linear time within the limits.
+    pub fn new(graph: &Graph, root: NodeId) -> Result<Self, CompileError> {
         let patterns = patterns(graph, &graph.reachable(root));
         check_sizes(&patterns)?;
         Self::with_engine(graph, root, Engine::sharing(patterns.len()))
     }
 
-    fn with_engine(graph: &Graph, root: NodeId, engine: Engine) -> Result<Self, String> {
+    fn with_engine(graph: &Graph, root: NodeId, engine: Engine) -> Result<Self, CompileError> {
         let nodes = graph.reachable(root);
         let apart = nodes.iter().flat_map(|&id| graph[id].edges.iter().filter(move |edge| !is_inline(graph, id, edge)));
         let apart: BTreeSet<NodeId> = apart.map(|edge| edge.target).chain([root]).collect();
@@ -96,9 +110,9 @@ pub(super) fn patterns<'a>(graph: &'a Graph, nodes: &BTreeSet<NodeId>) -> BTreeS
     of_values.chain(of_names.map(|edge| edge.name.as_str())).collect()
 }
 
-fn check_sizes(patterns: &BTreeSet<&str>) -> Result<(), String> {
+fn check_sizes(patterns: &BTreeSet<&str>) -> Result<(), CompileError> {
     if patterns.len() > PATTERNS_MAX || patterns.iter().any(|pattern| pattern.len() > PATTERN_BYTES_MAX) {
-        return Err(format!("more than {PATTERNS_MAX} patterns, or one of more than {PATTERN_BYTES_MAX} bytes"));
+        return Err(CompileError::PatternLimits);
     }
     Ok(())
 }
@@ -124,7 +138,7 @@ impl Engine {
     }
 
     /// Allows the size of the largest of `patterns`, if they fit the memory together.
-    fn fitted_to(mut self, patterns: &BTreeSet<&str>) -> Result<Self, String> {
+    fn fitted_to(mut self, patterns: &BTreeSet<&str>) -> Result<Self, CompileError> {
         let mut bytes_left = COMPILED_PATTERNS_BYTES_MAX;
         for text in patterns {
             let available = bytes_left / automata(text);
@@ -141,11 +155,11 @@ impl Engine {
         Ok(self)
     }
 
-    fn compile_pattern(self, text: &str) -> Result<jsonschema::Validator, String> {
+    fn compile_pattern(self, text: &str) -> Result<jsonschema::Validator, CompileError> {
         self.compile(&json!({"pattern": pattern::strict(text)}))
     }
 
-    fn compile(self, schema: &Value) -> Result<jsonschema::Validator, String> {
+    fn compile(self, schema: &Value) -> Result<jsonschema::Validator, CompileError> {
         let Self { backtracks, pattern_bytes_max, cache_bytes_max } = self;
         let options = jsonschema::options()
             .offline()
@@ -163,10 +177,8 @@ impl Engine {
         };
 
         options.build(schema).map_err(|error| match error.kind() {
-            ValidationErrorKind::Format { .. } => {
-                format!("the pattern {} is invalid or too large", excerpt(&error.instance().to_string()))
-            }
-            _ => excerpt(&error.to_string()),
+            ValidationErrorKind::Format { .. } => CompileError::Pattern(excerpt(&error.instance().to_string())),
+            _ => CompileError::Schema(excerpt(&error.to_string())),
         })
     }
 }
