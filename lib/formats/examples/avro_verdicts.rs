@@ -20,7 +20,7 @@ fn main() -> Result<(), Box<dyn Error>> {
 fn verdict(case: &Json) -> Result<Json, Box<dyn Error>> {
     let dependency = Dependency { name: "dependency", text: case["dependency"].as_str().ok_or("no dependency")? };
     let parse = |role: &str| Schema::parse(case[role].as_str()?, &[dependency]).ok();
-    let (Some(reader), Some(writer)) = (parse("reader"), parse("writer")) else { return Ok(json!({"parses": false})) };
+    let Some((reader, writer)) = parse("reader").zip(parse("writer")) else { return Ok(json!({"parses": false})) };
     let reasons: Vec<_> = reader.check_reads(&writer).iter().map(|found| json!([found.rule, found.path])).collect();
     let mut verdict = json!({
         "parses": true, "compatible": reasons.is_empty(), "reasons": reasons,

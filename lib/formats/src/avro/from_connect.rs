@@ -65,6 +65,7 @@ impl Printer<'_> {
                 return Err(CodecError::new("Avro needs a schema for every value"));
             }
         };
+
         members.extend(self.properties(ty));
         members.extend(logical_type(ty).map(|name| ("logicalType", name.into())));
         Ok(if members.len() == 1 { members.remove(0).1 } else { object(members) })

@@ -15,6 +15,8 @@ const DEFAULTS_SIZE_MAX: usize = SCHEMA_BYTES_MAX;
 pub(super) fn model_schema(graph: &Graph) -> Schema {
     let mut builder = SchemaBuilder::default();
     let mut mapping = Mapping { graph, shared: BTreeMap::new(), size_left: DEFAULTS_SIZE_MAX };
+
+    // Records may refer to each other, so all are declared before any is defined.
     let mut records = Vec::new();
     for (index, node) in graph.nodes.iter().enumerate() {
         let kind = match &node.shape {
@@ -28,6 +30,7 @@ pub(super) fn model_schema(graph: &Graph) -> Schema {
         };
         mapping.shared.insert(NodeId(index), kind);
     }
+
     for (id, record) in records {
         let fields = record.fields.iter().map(|field| {
             let default = field.default.as_ref().and_then(|json| mapping.default(field.ty, json, 0));
@@ -68,6 +71,7 @@ impl Mapping<'_> {
             (Shape::Union(union), _) => return self.union(union),
             (Shape::Record(_) | Shape::Enum { .. }, _) => self.shared[&id].clone(),
         };
+
         let name = if let Some(Logical::Other(name)) = node.logical { Some(name.to_owned()) } else { None };
         Type { name, ..kind.into() }
     }

@@ -287,6 +287,7 @@ fn blank_comments(text: &str) -> String {
                 continue;
             }
         };
+
         for byte in bytes[at..at + comment_bytes].iter_mut().filter(|byte| **byte != b'\n') {
             *byte = b' ';
         }

@@ -142,6 +142,7 @@ impl<'a> Printer<'a> {
         if let Some(Shape::Union(union)) = shape {
             return self.value(json, union.branches.first().copied());
         }
+
         let inner = |key: &str| match shape {
             Some(Shape::Array(inner) | Shape::Map(inner)) => Some(*inner),
             Some(Shape::Record(record)) => record.field(key).map(|field| field.ty),

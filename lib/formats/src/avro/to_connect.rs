@@ -33,6 +33,7 @@ fn annotate(graph: &Graph, id: NodeId, ty: &Type) -> Result<Type, CodecError> {
     let mut metadata =
         Metadata::from_properties(|name| property(&node.properties, name), "connect.name", "connect.doc");
     metadata.name = metadata.name.or_else(|| ty.name.clone());
+
     let kind = match (&node.shape, &ty.kind) {
         (Shape::Union(union), kind) => {
             let mut others = union.branches.iter().enumerate().filter(|&(position, _)| Some(position) != union.null);
@@ -46,7 +47,9 @@ fn annotate(graph: &Graph, id: NodeId, ty: &Type) -> Result<Type, CodecError> {
             }
         }
         (Shape::Array(id), Kind::Array(item)) => {
-            metadata.parameters.extend(is_entry(&graph[*id]).then(|| (MAP_ENTRIES.to_owned(), String::new())));
+            if is_entry(&graph[*id]) {
+                metadata.parameters.push((MAP_ENTRIES.to_owned(), String::new()));
+            }
             Kind::Array(annotate(graph, *id, item)?.into())
         }
         (Shape::Map(id), Kind::Map(key, item)) => Kind::Map(key.clone(), annotate(graph, *id, item)?.into()),

@@ -87,6 +87,8 @@ impl Metadata {
             (_, Kind::Struct(_)) => ty.name = None,
             _ => {}
         }
+
+        // A logical kind implies its name and version 1.
         if ty.name.as_deref() == logical_name(&ty.kind) && ty.name.is_some() && ty.version == Some(1) {
             ty.name = None;
             ty.version = None;

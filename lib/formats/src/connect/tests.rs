@@ -72,7 +72,7 @@ fn an_envelope_keeps_its_names_types_and_values_in_every_language() {
             let (read, read_value) = round_trip(&encoding, &value).unwrap();
             assert_eq!(read_value, value, "{language}");
             assert_eq!(Metadata::of(&read, read.root()), Metadata::of(&schema, schema.root()), "{language}");
-            let row = read.structs().iter().find(|it| it.name() == "my-db.2024.Value").unwrap();
+            let row = read.structs().iter().find(|declared| declared.name() == "my-db.2024.Value").unwrap();
             assert_eq!(row.fields(), schema.structs()[1].fields(), "{language}");
         }
     }

@@ -94,6 +94,7 @@ impl Lowering<'_> {
             }
             _ => {}
         }
+
         let left = self.size_left.checked_sub(1 + lowered.parameters.len());
         self.size_left = left.ok_or_else(|| CodecError::new("the schema is too large in Connect's types"))?;
         Ok(lowered)

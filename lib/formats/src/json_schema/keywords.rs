@@ -78,6 +78,7 @@ pub(super) fn role(keyword: &str, schema: &Json, draft: Draft) -> Option<Role> {
         references.into_iter().chain(["allOf", "anyOf", "oneOf", "if", "dependencies", "dependentSchemas"]).any(has)
     };
     let has_rest = if is_tuple { has("additionalItems") } else { has("items") };
+
     Some(match keyword {
         _ if is_only_reference(schema, draft) => return None,
         "allOf" => Role::AllOf,
@@ -160,12 +161,15 @@ fn assertions(schema: &Json, draft: Draft) -> Map<String, Value> {
     if let Some(Value::Array(names)) = found.get_mut("required") {
         names.sort_by(|a, b| a.as_str().cmp(&b.as_str()));
     }
+
+    // In draft 4, a flag makes the bound beside it exclusive.
     for (flag, bound) in [("exclusiveMaximum", "maximum"), ("exclusiveMinimum", "minimum")] {
         if schema.get(flag) == Some(&Json::Bool(true)) {
             let exclusive = found.remove(bound).map(|bound| (flag.to_owned(), bound));
             found.extend(exclusive);
         }
     }
+
     if let Some(dependencies) = schema.get("dependencies").and_then(Json::as_object)
         && uses_dependencies(schema, draft)
     {

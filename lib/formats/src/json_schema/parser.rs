@@ -114,6 +114,7 @@ impl<'a> Parser<'a> {
                 message: format!("more than {SUBSCHEMAS_MAX} subschemas"),
             });
         }
+
         let resource = self.enter(schema, outer);
         let draft = self.resources[resource].draft;
         let mut node = keywords::node(schema, draft);
@@ -123,12 +124,15 @@ impl<'a> Parser<'a> {
         self.sources.push((schema, resource));
         self.nodes.insert(schema, id);
         self.add_anchors(id);
+
         let members = schema.as_object().into_iter().flat_map(|object| object.iter());
         for (keyword, value) in members.filter(|(keyword, _)| keywords::has_subschemas(keyword, draft)) {
             let role = keywords::role(keyword, schema, draft);
             for (name, step, subschema) in subschemas(keyword, value) {
                 let target = self.add(subschema, resource, Some(id), step)?;
-                self.graph.nodes[id.0].edges.extend(role.map(|role| Edge { role, name: name.to_owned(), target }));
+                if let Some(role) = role {
+                    self.graph.nodes[id.0].edges.push(Edge { role, name: name.to_owned(), target });
+                }
             }
         }
         Ok(id)
@@ -209,7 +213,7 @@ impl<'a> Parser<'a> {
 
     fn look_up(&mut self, from: usize, reference: &str) -> Result<Option<NodeId>, SchemaError> {
         let (address, fragment) = reference.split_once('#').unwrap_or((reference, ""));
-        let (Some(resource), Some(fragment)) = (self.resource(from, address), percent_decode(fragment)) else {
+        let Some((resource, fragment)) = self.resource(from, address).zip(percent_decode(fragment)) else {
             self.lacks_meta_schema = address.contains("://json-schema.org/");
             return Ok(None);
         };
@@ -268,6 +272,7 @@ fn measure(
         let message = format!("references and combinators are nested more than {DEPTH_MAX} levels deep");
         return Err(SchemaError { place: graph.path(id), message });
     }
+
     if measured.insert(id) {
         let in_place = graph[id].edges.iter().filter(|edge| edge.role.is_in_place());
         let targets: Vec<NodeId> = in_place.map(|edge| edge.target).collect();

@@ -70,6 +70,7 @@ impl Linker<'_> {
         if self.exports.contains_key(name) {
             return Ok(());
         }
+
         let fail = |problem: &str| within(importer, invalid("", format!("the import {name:?} {problem}")));
         if self.importers.iter().any(|importer| importer == name) {
             return Err(fail("is circular"));
@@ -77,9 +78,11 @@ impl Linker<'_> {
         if self.importers.len() > DEPTH_MAX {
             return Err(fail(&format!("is more than {DEPTH_MAX} imports deep")));
         }
+
         if let Some(text) = edition::builtin_text(name) {
             return self.link(name, &Source::parse(&text)?);
         }
+
         // The libraries read options with types of their own, and panic if `descriptor.proto` disagrees with those.
         let referenced = self.texts.get(name).filter(|_| name != builtin::DESCRIPTOR).map(|text| (*text).to_owned());
         if let Some(text) = referenced.or_else(|| builtin::text(name)) {
@@ -89,6 +92,7 @@ impl Linker<'_> {
             }
             return self.link(name, &source);
         }
+
         let file = builtin::well_known(name).ok_or_else(|| fail("is neither a reference nor built in"))?;
         for import in &file.dependency {
             self.import(import, name)?;

@@ -43,6 +43,7 @@ impl Guard {
         if !package.is_empty() {
             package.split('.').try_fold(String::new(), |scope, part| declare(&scope, part))?;
         }
+
         let extensions_before = self.extensions.len();
         self.defaults = 0;
         self.admit_scope(package, &file.message_type, &file.enum_type, &file.extension, 0)?;
@@ -52,6 +53,7 @@ impl Guard {
                 declare(&name, method.name())?;
             }
         }
+
         self.spend(self.defaults, self.enum_values, "defaults and enum values")?;
         self.spend(self.extensions.len() - extensions_before, self.ranges, "extensions and ranges")?;
         // A value takes at least two bytes.
@@ -86,9 +88,11 @@ impl Guard {
             self.admit_message(&name, message)?;
             self.admit_scope(&name, &message.nested_type, &message.enum_type, &message.extension, depth + 1)?;
         }
+
         for enumeration in enums {
             self.admit_enum(&declare(scope, enumeration.name())?, enumeration)?;
         }
+
         for extension in extensions {
             let name = self.admit_field(scope, extension)?;
             let extendee = extension.extendee().rsplit('.').next().unwrap_or_default();

@@ -41,12 +41,14 @@ impl Scope<'_> {
             self.extensions
                 .sort_by_cached_key(|field| (field.containing_message().full_name().to_owned(), field.number()));
         }
+
         let members = members(self.name, self.fields, source, form);
         let mut nested: BTreeMap<_, _> =
             self.messages.into_iter().map(|message| (index(&message), Item::Message(message))).collect();
         for implied in members.iter().flat_map(implied_indexes) {
             nested.remove(&implied);
         }
+
         let mut extensions = Vec::new();
         for extension in self.extensions {
             match group_index(&Field::Extension(extension.clone())) {
@@ -54,6 +56,7 @@ impl Scope<'_> {
                 None => extensions.push(extension),
             }
         }
+
         let blocks = extensions.chunk_by(|one, next| one.containing_message() == next.containing_message());
         Ok((interleave(members, nested), blocks.map(|block| Item::Extend(block.to_vec())).collect()))
     }
@@ -144,6 +147,8 @@ fn is_spelled_out(entry: &MessageDescriptor, source: &Source) -> bool {
 fn interleave(members: Vec<Item>, mut nested: BTreeMap<i32, Item>) -> Vec<Item> {
     let maps = members.iter().filter(|member| matches!(member, Item::Map(..)));
     let mut map_indexes: BTreeSet<i32> = maps.flat_map(implied_indexes).collect();
+
+    // A member that implies a nested message leaves its place empty.
     let mut implying = BTreeMap::new();
     let mut places = Vec::new();
     for member in members {
@@ -159,16 +164,18 @@ fn interleave(members: Vec<Item>, mut nested: BTreeMap<i32, Item>) -> Vec<Item> 
             None => places.push(Some(member)),
         }
     }
+
+    // The empty places are filled in the order of the indexes, each after the nested messages that precede it.
     let mut items = Vec::new();
     for place in places {
-        let item = place.or_else(|| {
-            let (index, member) = implying.pop_first()?;
+        if let Some(member) = place {
+            items.push(member);
+        } else if let Some((index, member)) = implying.pop_first() {
             while let Some(before) = nested.first_entry().filter(|entry| *entry.key() < index) {
                 items.push(before.remove());
             }
-            Some(member)
-        });
-        items.extend(item);
+            items.push(member);
+        }
     }
     items.extend(nested.into_values());
     items

@@ -140,12 +140,14 @@ fn write_message(out: &mut Writer, message: &DynamicMessage, owner: &str) -> Res
         let per_line = if field.message().is_some() { 1 } else { elements.len().max(1) };
         elements.chunks(per_line).map(move |elements| (*field, elements))
     });
+
     out.list(["{", "}"], lines, |out, (field, elements)| {
         out.write(&match (field, field.message()) {
             (Field::Extension(extension), _) => format!("[{}]: ", extension.full_name()),
             (Field::Declared(_), Some(group)) if field.is_group() => format!("{}: ", group.name()),
             (Field::Declared(_), _) => format!("{}: ", field.name()),
         });
+
         let write_scalar = |out: &mut Writer, element| {
             out.write(&scalar(&field.kind(), element));
             Ok(())

@@ -58,6 +58,7 @@ impl Printer<'_> {
         let extensions = file.extensions().collect();
         let scope = Scope { name: file.package_name(), fields: Vec::new(), messages, extensions };
         self.scope(out, scope, file.enums().collect())?;
+
         let services = self.sorted(file.services().collect(), |service| service.name().to_owned());
         for service in &services {
             self.service(out, service)?;
@@ -87,10 +88,12 @@ impl Printer<'_> {
         for item in &items {
             self.item(out, item)?;
         }
+
         let enums = self.sorted(enums, |enumeration| enumeration.name().to_owned());
         for enumeration in &enums {
             self.enumeration(out, enumeration)?;
         }
+
         for item in &extends {
             self.item(out, item)?;
         }
@@ -166,6 +169,7 @@ impl Printer<'_> {
         if proto.options.is_some() {
             settings.extend(self.names.settings(&field.options(), field.full_name())?);
         }
+
         out.statement(Section::Fields, &format!("{head} = {}", field.number()));
         options::write_bracketed(out, &settings, field.full_name())?;
         match field.message().filter(|_| field.is_group()) {
@@ -211,6 +215,7 @@ impl Printer<'_> {
                 None => bare.push(bounds),
             }
         }
+
         for range in self.merged(bare) {
             out.statement(Section::ExtensionRanges, &format!("extensions {};", range_text(range, FIELD_NUMBER_MAX)));
         }

@@ -52,11 +52,13 @@ impl<'a> Handler<'a> {
             let mut rules = registration.schema.rule_set.iter().flat_map(|rule_set| rule_set.rules());
             rule_type.is_none_or(|rule_type| rules.any(|rule| rule.executor == rule_type))
         });
+
         let page: Vec<_> = self.page(selected).take(PAGE_SCHEMAS_MAX).collect();
         if page.iter().map(|(_, registration)| registration.schema.text.len()).sum::<usize>() > PAGE_TEXT_BYTES_MAX {
             let limit = PAGE_TEXT_BYTES_MAX;
             return Err(Failure::too_large(format_args!("The schemas exceed {limit} bytes: set a smaller limit")));
         }
+
         let aliases = self.requested_aliases();
         let view = |found: Found<'a>| {
             let mut view = View::new(found);

@@ -61,6 +61,7 @@ impl Key {
         let fields: KeyFields = serde_json::from_slice(bytes).map_err(|error| BadRecord::Key(error.to_string()))?;
         let lacks = |field| BadRecord::Key(format!("a key of type {} needs {field}", fields.keytype));
         let scope = fields.subject.as_deref().map(Subject::parse);
+
         Ok(Some(match fields.keytype.as_str() {
             "SCHEMA" => Self::Schema(SubjectVersion {
                 subject: scope.ok_or_else(|| lacks("a subject"))?,
@@ -74,9 +75,8 @@ impl Key {
             "DELETE_SUBJECT" => Self::DeleteSubject(scope.ok_or_else(|| lacks("a subject"))?),
             "CLEAR_SUBJECT" => Self::ClearSubject(scope.unwrap_or_default()),
             "NOOP" => {
-                return Ok(scope
-                    .filter(|scope| &*scope.name == ID_MAX_SUBJECT)
-                    .map(|scope| Self::IdMax(scope.context)));
+                let marker = scope.filter(|scope| &*scope.name == ID_MAX_SUBJECT);
+                return Ok(marker.map(|marker| Self::IdMax(marker.context)));
             }
             other => return Err(BadRecord::Key(format!("unknown keytype '{other:.64}'"))),
         }))

@@ -119,8 +119,8 @@ impl Walk<'_> {
 
     /// The branch that a value names, or else the only one that it can belong to, and the value without its wrapper.
     fn branch<'j>(&mut self, id: NodeId, union: &Union, json: &'j Json) -> Result<(usize, &'j Json), CodecError> {
-        if let Some((name, inner)) =
-            json.as_object().filter(|object| object.len() == 1).and_then(|object| object.iter().next())
+        if let Some(wrapper) = json.as_object().filter(|object| object.len() == 1)
+            && let Some((name, inner)) = wrapper.iter().next()
             && let Some(position) = self.position(id, name)
         {
             return Ok((position, inner));
@@ -128,6 +128,8 @@ impl Walk<'_> {
         if let Some(position) = union.null.filter(|_| *json == Json::Null) {
             return Ok((position, json));
         }
+
+        // A value without a wrapper must fit exactly one branch.
         let mut found = None;
         for (position, &branch) in union.branches.iter().enumerate() {
             self.spend(json)?;
@@ -139,6 +141,8 @@ impl Walk<'_> {
                 return Err(CodecError::new(format!("the value may be {first} or {second}: {advice}")));
             }
         }
+
+        // The text of a logical type counts only if no branch takes the value as it is.
         let is_logical = |&branch: &NodeId| matches!(logical::read(&self.encoding.graph[branch], json), Some(Ok(_)));
         let found = found.or_else(|| union.branches.iter().position(is_logical));
         found.map(|position| (position, json)).ok_or_else(|| self.mismatch(id, json))

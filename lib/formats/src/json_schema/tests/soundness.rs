@@ -35,10 +35,12 @@ impl Generator {
             1 => self.pick(&[-1, 0, 1, 2, 3, 4]).into(),
             2 => self.pick(&[json!(0.5), json!(1.5), json!(1), json!(2)]),
             3 => self.pick(&["", "a", "ab", "b", "bcd"]).into(),
-            4 | 5 => Value::Array(self.some(0, 3, |it| it.document(depth - 1))),
-            _ => Value::Object(
-                self.some(0, 3, |it| (it.pick(&["a", "ab", "b", "ac", "c"]).into(), it.document(depth - 1))),
-            ),
+            4 | 5 => Value::Array(self.some(0, 3, |random| random.document(depth - 1))),
+            _ => {
+                Value::Object(self.some(0, 3, |random| {
+                    (random.pick(&["a", "ab", "b", "ac", "c"]).into(), random.document(depth - 1))
+                }))
+            }
         }
     }
 
@@ -52,8 +54,9 @@ impl Generator {
     }
 
     fn keywords(&mut self, depth: usize) -> Value {
-        let groups: Vec<Value> = self
-            .some(1, 3, |it| if depth == 0 || it.below(3) == 0 { it.assertion() } else { it.applicator(depth - 1) });
+        let groups: Vec<Value> = self.some(1, 3, |random| {
+            if depth == 0 || random.below(3) == 0 { random.assertion() } else { random.applicator(depth - 1) }
+        });
         groups.iter().flat_map(|group| group.as_object().unwrap().clone()).collect()
     }
 

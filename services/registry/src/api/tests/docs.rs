@@ -19,10 +19,11 @@ fn the_docs_list_every_route() {
     let (before, rest) = page.split_once(head).unwrap();
     let mut table = String::new();
     for route in API.routes {
-        let in_query = route.parameters.iter().filter(|it| !route.path.contains(&format!("{{{}}}", it.name)));
-        let query = in_query.map(|it| it.name).collect::<Vec<_>>().join(", ");
+        let in_query =
+            route.parameters.iter().filter(|parameter| !route.path.contains(&format!("{{{}}}", parameter.name)));
+        let query = in_query.map(|parameter| parameter.name).collect::<Vec<_>>().join(", ");
         let unnamed = if route.operation.is_static() { "none" } else { "filtered" };
-        let acl = route.operation.permission().map_or(unnamed.to_owned(), |it| it.to_string());
+        let acl = route.operation.permission().map_or(unnamed.to_owned(), |operation| operation.to_string());
         writeln!(table, "| `{} {}` | {query} | {acl} | {} |", route.method, route.path, route.summary).unwrap();
     }
     check_file(path, &format!("{before}{head}{table}{}", &rest[rest.find("\n## ").unwrap()..]), "UPDATE_DOCS");
