@@ -7,6 +7,7 @@
 
 mod builtin;
 mod connection;
+mod rows;
 mod values;
 mod wire;
 
@@ -28,7 +29,7 @@ use slog::info;
 use tokio::sync::Semaphore;
 
 use self::connection::Connection;
-use self::wire::Wire;
+use self::wire::{Wire, sqlstate};
 use crate::brokers::Identity;
 use crate::cluster::lock;
 use crate::server::{Admission, Server};
@@ -36,6 +37,8 @@ use crate::server::{Admission, Server};
 /// The connections that have not authenticated yet.
 const STARTING_MAX: usize = 64;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+/// The major version is in the upper 16 bits.
+const PROTOCOL_3_0: i32 = 3 << 16;
 
 type Verdict = Result<Identity, String>;
 
@@ -67,8 +70,9 @@ pub(crate) async fn serve(listener: Listener, server: Arc<Server>, admission: Rc
     else {
         return;
     };
-    let ((checks, mut requests), starting) =
-        (tokio::sync::mpsc::unbounded_channel(), Arc::new(Semaphore::new(STARTING_MAX)));
+
+    let (checks, mut requests) = tokio::sync::mpsc::unbounded_channel();
+    let starting = Arc::new(Semaphore::new(STARTING_MAX));
     let shared =
         Shared { server, checks: admission.listeners.callers.as_ref().map(|_| checks), cancellations: Arc::default() };
     loop {
@@ -78,13 +82,19 @@ pub(crate) async fn serve(listener: Listener, server: Arc<Server>, admission: Rc
                 tokio::task::spawn_local(async move { reply.send(check(&admission, authorization, peer).await) });
             }
             accepted = socket.accept() => {
-                let Ok((stream, permit)) = accepted.and_then(|(it, _)| it.into_std()).map(|it| (it, Arc::clone(&starting).try_acquire_owned())) else {
+                let Ok(stream) = accepted.and_then(|(stream, _)| stream.into_std()) else {
                     tokio::time::sleep(ACCEPT_RETRY).await;
                     continue;
                 };
-                let (shared, tls) = (shared.clone(), admission.listeners.certificate.as_ref().map(|it| it.current()));
-                let thread = std::thread::Builder::new().name("postgres".to_owned()).stack_size(STACK_BYTES);
-                _ = permit.map(|permit| thread.spawn(move || shared.run(stream, tls, permit)));
+                let permit = Arc::clone(&starting).try_acquire_owned();
+                let shared = shared.clone();
+                let tls = admission.listeners.certificate.as_ref().map(|certificate| certificate.current());
+
+                // Without a permit or a thread, the stream is dropped, which closes the connection.
+                if let Ok(permit) = permit {
+                    let thread = std::thread::Builder::new().name("postgres".to_owned()).stack_size(STACK_BYTES);
+                    _ = thread.spawn(move || shared.run(stream, tls, permit));
+                }
             }
         }
     }
@@ -97,43 +107,57 @@ async fn check(admission: &Admission, authorization: Authorization, peer: IpAddr
     admission.identity(&principal).ok_or_else(|| "the authentication has expired".to_owned())
 }
 
+/// Tells a client that it has authenticated, with the server's settings and the key that cancels its statements.
+fn send_greeting(wire: &mut Wire, (process_id, secret): BackendKey) -> std::io::Result<()> {
+    wire.send(Backend::Authentication(Authentication::Ok))?;
+    for (name, value) in builtin::SETTINGS {
+        wire.send(Backend::ParameterStatus(ParameterStatus::new(name.to_owned(), value.to_owned())))?;
+    }
+    wire.send(Backend::BackendKeyData(BackendKeyData::new(process_id, SecretKey::I32(secret))))
+}
+
 impl Shared {
+    /// Serves a connection until it ends. `starting` is its permit among those that have not authenticated yet.
     fn run(
         self,
         socket: TcpStream,
         tls: Option<Arc<rustls::ServerConfig>>,
         starting: impl Sized,
     ) -> std::io::Result<()> {
-        let (peer, mut wire) = (socket.peer_addr()?.ip().to_canonical(), Wire::new(socket)?);
+        let peer = socket.peer_addr()?.ip().to_canonical();
+        let mut wire = Wire::new(socket)?;
         let Some(user) = self.start(&mut wire, tls)? else { return Ok(()) };
+
         let mut authorization = Authorization::None;
         if self.checks.is_some() {
             wire.send(Backend::Authentication(Authentication::CleartextPassword))?;
             let Frontend::PasswordMessageFamily(password) = wire.receive()? else {
-                return wire.end("08P01", "expected a password");
+                return wire.end(sqlstate::PROTOCOL_VIOLATION, "expected a password");
             };
             let password = password.into_password().map_err(std::io::Error::other)?.password;
             authorization = Authorization::Basic { user, password: password.as_str().into() };
         }
-        let (server, login) = (Arc::clone(&self.server), Login { shared: self.clone(), authorization, peer });
+        let server = Arc::clone(&self.server);
+        let login = Login { shared: self.clone(), authorization, peer };
         let identity = match login.check() {
             Ok(identity) => identity,
-            Err(why) => return wire.end("28P01", &why),
+            Err(why) => return wire.end(sqlstate::INVALID_PASSWORD, &why),
         };
+
         let Ok(_permit) = server.permits.try_acquire() else {
-            return wire.end("53300", "too many connections and statements");
+            return wire.end(sqlstate::TOO_MANY_CONNECTIONS, "too many connections and statements");
         };
         if !server.is_ready() {
-            return wire.end("57P03", "the server has not read the command topic yet");
+            return wire.end(sqlstate::CANNOT_CONNECT_NOW, "the server has not read the command topic yet");
         }
         drop(starting);
-        let (random, is_cancelled) = (server.context.services.environment.random(), Arc::<AtomicBool>::default());
+
+        // The process id has 31 bits, so that it is not negative.
+        let random = server.context.services.environment.random();
         let key = ((random >> 33) as i32, random as i32);
-        wire.send(Backend::Authentication(Authentication::Ok))?;
-        for (name, value) in builtin::SETTINGS {
-            wire.send(Backend::ParameterStatus(ParameterStatus::new(name.to_owned(), value.to_owned())))?;
-        }
-        wire.send(Backend::BackendKeyData(BackendKeyData::new(key.0, SecretKey::I32(key.1))))?;
+        send_greeting(&mut wire, key)?;
+
+        let is_cancelled = Arc::<AtomicBool>::default();
         lock(&self.cancellations).insert(key, Arc::clone(&is_cancelled));
         let outcome = wire
             .authenticated()
@@ -142,7 +166,14 @@ impl Shared {
         outcome
     }
 
-    /// The user, unless the connection has ended.
+    fn cancel(&self, key: BackendKey) {
+        let is_cancelled = lock(&self.cancellations).get(&key).cloned();
+        if let Some(is_cancelled) = is_cancelled {
+            is_cancelled.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Negotiates TLS and the protocol's version. Returns the user, unless the connection has ended.
     fn start(&self, wire: &mut Wire, tls: Option<Arc<rustls::ServerConfig>>) -> std::io::Result<Option<String>> {
         loop {
             match wire.receive()? {
@@ -150,21 +181,18 @@ impl Shared {
                 Frontend::SslNegotiation(Negotiation::PostgresGss(_)) => wire.negotiate(None)?,
                 Frontend::SslNegotiation(Negotiation::None) => {}
                 Frontend::CancelRequest(request) => {
-                    let key = request.secret_key.as_i32().map(|secret| (request.pid, secret));
-                    key.and_then(|key| lock(&self.cancellations).get(&key).cloned())
-                        .iter()
-                        .for_each(|it| it.store(true, Ordering::Relaxed));
+                    if let Some(secret) = request.secret_key.as_i32() {
+                        self.cancel((request.pid, secret));
+                    }
                     return Ok(None);
                 }
                 Frontend::Startup(_) if tls.is_some() && !wire.has_tls() => {
-                    return wire.end("28000", "this server needs TLS").map(|()| None);
+                    return wire.end(sqlstate::INVALID_AUTHORIZATION, "this server needs TLS").map(|()| None);
                 }
                 Frontend::Startup(mut startup) => {
                     if startup.protocol_number_minor > 0 {
-                        wire.send(Backend::NegotiateProtocolVersion(NegotiateProtocolVersion::new(
-                            3 << 16,
-                            Vec::new(),
-                        )))?;
+                        let offer = NegotiateProtocolVersion::new(PROTOCOL_3_0, Vec::new());
+                        wire.send(Backend::NegotiateProtocolVersion(offer))?;
                     }
                     return Ok(Some(startup.parameters.remove("user").unwrap_or_default()));
                 }
@@ -176,9 +204,11 @@ impl Shared {
 
 impl Login {
     fn check(&self) -> Verdict {
-        let (Some(checks), (reply, verdict)) = (&self.shared.checks, mpsc::channel()) else {
+        let Some(checks) = &self.shared.checks else {
             return Ok(self.shared.server.context.own.clone());
         };
+
+        let (reply, verdict) = mpsc::channel();
         _ = checks.send((self.authorization.clone(), self.peer, reply));
         verdict.recv().unwrap_or_else(|_| Err("the server is stopping".to_owned()))
     }

@@ -3,8 +3,6 @@
 //! Such a query is not planned. Its first table decides about its rows, and each selected item gets the value of the
 //! column that it mentions. That is enough for `\dt` and `\d`. `information_schema` has real views.
 
-use std::sync::Arc;
-
 use fancy_regex::Regex;
 use highwater_sql_engine::{Catalog, Columns, Source, Type, Value};
 
@@ -40,6 +38,7 @@ const TAGS: [(&str, &str); 10] = [
     ("deallocate", "DEALLOCATE"),
 ];
 const PATTERN_BYTES_MAX: usize = 256;
+const ITEMS_MAX: usize = 100;
 
 pub(super) enum Builtin {
     Tag(&'static str),
@@ -49,17 +48,12 @@ pub(super) enum Builtin {
 pub(super) fn recognize(statement: &str, catalog: &Catalog) -> Option<Builtin> {
     let statement = statement.trim_end_matches(';').split_whitespace().collect::<Vec<_>>().join(" ");
     let text = statement.to_ascii_lowercase().replace("pg_catalog.", "");
+    if let Some(row) = constant_query(&text) {
+        return Some(row);
+    }
+
     let starts_with =
         |words: &str| text.strip_prefix(words).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '));
-    let setting =
-        SETTINGS.iter().find(|(name, _)| text.strip_prefix("show ").is_some_and(|it| it.eq_ignore_ascii_case(name)));
-    if let Some((name, value)) = setting.or(CONSTANTS.iter().find(|(known, _)| text == *known)) {
-        let name = name.rsplit(' ').next().unwrap_or_default().trim_end_matches("()");
-        return Some(Builtin::Rows(
-            vec![(name.to_owned(), Type::String)],
-            vec![vec![Value::String((*value).to_owned())]],
-        ));
-    }
     // Our own SET has its key in quotes.
     if starts_with("set") && !text.starts_with("set '") {
         return Some(Builtin::Tag("SET"));
@@ -68,53 +62,88 @@ pub(super) fn recognize(statement: &str, catalog: &Catalog) -> Option<Builtin> {
     tag.or_else(|| catalog_query(&statement, catalog))
 }
 
+/// The row for a statement, in lower case, that asks for one of [`SETTINGS`] or [`CONSTANTS`].
+fn constant_query(text: &str) -> Option<Builtin> {
+    let shown = text.strip_prefix("show ");
+    let setting = SETTINGS.iter().find(|(name, _)| shown.is_some_and(|shown| shown.eq_ignore_ascii_case(name)));
+    let (name, value) = setting.or(CONSTANTS.iter().find(|(known, _)| text == *known))?;
+
+    let column = name.rsplit(' ').next().unwrap_or_default().trim_end_matches("()");
+    let row = vec![Value::String((*value).to_owned())];
+    Some(Builtin::Rows(vec![(column.to_owned(), Type::String)], vec![row]))
+}
+
 fn catalog_query(statement: &str, catalog: &Catalog) -> Option<Builtin> {
     let (items, from) = select_list(statement.strip_prefix("SELECT ")?)?;
     let table = from.strip_prefix("pg_catalog.")?.split([' ', ',']).next()?;
-    let quoted_after = |mark: &str| from.split_once(mark).and_then(|(_, rest)| rest.split('\'').nth(1));
-    let pattern = quoted_after("c.relname OPERATOR(pg_catalog.~)")
-        .filter(|it| it.len() <= PATTERN_BYTES_MAX)
-        .map(|it| Regex::new(&format!("(?i){it}")).ok());
-    let wanted_oid = quoted_after(" WHERE c.oid =").or(quoted_after(" WHERE a.attrelid ="));
-    let is_wanted = |source: &&Arc<Source>| {
-        pattern.as_ref().is_none_or(|it| it.as_ref().is_some_and(|it| it.is_match(&source.name).unwrap_or(false)))
-            && wanted_oid.is_none_or(|it| it == oid(source))
-            && from.split_once("c.relkind IN (").is_none_or(|(_, kinds)| kinds.starts_with("'r'"))
-    };
-    let (sources, item) = (catalog.sources.values().filter(is_wanted), |value: &dyn Fn(&str) -> String| {
-        items.iter().map(|it| Value::String(value(it))).collect()
-    });
+    let is_wanted = source_filter(from);
+    let sources = catalog.sources.values().filter(|source| is_wanted(source));
+
+    let row = |value_of: &dyn Fn(&str) -> String| items.iter().map(|item| Value::String(value_of(item))).collect();
     let rows = match table {
-        "pg_class" if !from.contains("pg_inherits") => sources.map(|source| item(&|it| of_class(it, source))).collect(),
+        "pg_class" if !from.contains("pg_inherits") => {
+            sources.map(|source| row(&|item| of_class(item, source))).collect()
+        }
         "pg_attribute" => sources
-            .flat_map(|it| it.visible_columns())
-            .map(|(name, ty)| item(&|it| of_attribute(it, &name, &ty)))
+            .flat_map(|source| source.visible_columns())
+            .map(|(name, ty)| row(&|item| of_attribute(item, &name, &ty)))
             .collect(),
         _ => Vec::new(),
     };
-    let name =
-        |item: &&str| (item.rsplit([' ', '.']).next().unwrap_or_default().trim_matches('"').to_owned(), Type::String);
-    Some(Builtin::Rows(items.iter().map(name).collect(), rows))
+
+    let names = items.iter().map(|item| item.rsplit([' ', '.']).next().unwrap_or_default().trim_matches('"'));
+    Some(Builtin::Rows(names.map(|name| (name.to_owned(), Type::String)).collect(), rows))
+}
+
+/// The conditions on a relation's name, id and kind that psql puts after `FROM`. Any others are ignored.
+fn source_filter(from: &str) -> impl Fn(&Source) -> bool {
+    let quoted_after = |mark: &str| from.split_once(mark).and_then(|(_, rest)| rest.split('\'').nth(1));
+    let pattern = quoted_after("c.relname OPERATOR(pg_catalog.~)")
+        .filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX)
+        .map(|pattern| Regex::new(&format!("(?i){pattern}")));
+    let wanted_oid = quoted_after(" WHERE c.oid =").or(quoted_after(" WHERE a.attrelid ="));
+    // Every source appears as an ordinary table, whose kind is `r`.
+    let wants_tables = from.split_once("c.relkind IN (").is_none_or(|(_, kinds)| kinds.starts_with("'r'"));
+
+    move |source| {
+        let name_matches = match &pattern {
+            Some(Ok(regex)) => regex.is_match(&source.name).unwrap_or(false),
+            Some(Err(_)) => false,
+            None => true,
+        };
+        name_matches && wanted_oid.is_none_or(|wanted| wanted == oid(source)) && wants_tables
+    }
 }
 
 /// The items before the outermost `FROM`, and what follows that.
 fn select_list(text: &str) -> Option<(Vec<&str>, &str)> {
-    let (mut items, mut start, mut depth, mut is_quoted) = (Vec::new(), 0, 0, false);
+    let mut items = Vec::new();
+    let mut start = 0;
+    let mut depth = 0;
+    let mut is_quoted = false;
     for (at, next) in text.char_indices() {
-        is_quoted ^= next == '\'';
-        depth += i32::from(!is_quoted) * (i32::from(next == '(') - i32::from(next == ')'));
-        let from = text[at..].strip_prefix(" FROM ");
-        if depth == 0 && !is_quoted && (next == ',' || from.is_some()) {
-            items.push(text[std::mem::replace(&mut start, at + 1)..at].trim());
-            if let Some(from) = from {
-                return Some((items, from)).filter(|(items, _)| items.len() <= 100);
-            }
+        match next {
+            '\'' => is_quoted = !is_quoted,
+            '(' if !is_quoted => depth += 1,
+            ')' if !is_quoted => depth -= 1,
+            _ => {}
+        }
+        if depth != 0 || is_quoted {
+            continue;
+        }
+
+        if next == ',' {
+            items.push(text[start..at].trim());
+            start = at + 1;
+        } else if let Some(from) = text[at..].strip_prefix(" FROM ") {
+            items.push(text[start..at].trim());
+            return (items.len() <= ITEMS_MAX).then_some((items, from));
         }
     }
     None
 }
 
-/// It stays the same when other sources come and go.
+/// A source's object id is a hash of its name, so it stays the same when other sources come and go.
 fn oid(source: &Source) -> String {
     (source.name.bytes().fold(5381_u32, |hash, byte| hash.wrapping_mul(33) ^ u32::from(byte)) | 1 << 30).to_string()
 }

@@ -6,31 +6,29 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use highwater_sql_engine::{
-    Columns, Entity, Error, Outcome, Output, Parameter, Piece, Platform as _, Result, Session, Type, Value,
+    Columns, Entity, Error, Outcome, Output as _, Parameter, Piece, Platform as _, Result, Session, Type, Value,
 };
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, parameter_count, split};
 use pgwire::messages::data::{DataRow, NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{
-    Bind, BindComplete, CloseComplete, Describe, Execute, Parse, ParseComplete, PortalSuspended,
+    Bind, BindComplete, Close, CloseComplete, Describe, Execute, Parse, ParseComplete, PortalSuspended,
 };
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus};
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 
 use super::builtin::{self, Builtin};
-use super::wire::Wire;
+use super::rows::{Rows, SUSPENDED_BYTES_MAX};
+use super::wire::{Wire, sqlstate};
 use super::{Login, values};
 use crate::brokers::Brokers;
 
 /// Prepared statements and portals of a connection, and the bytes of their texts and parameters.
 const NAMED_MAX: usize = 1000;
 const NAMED_BYTES_MAX: usize = 32 << 20;
-/// Of the rows that wait for further `Execute` messages.
-const SUSPENDED_BYTES_MAX: usize = 64 << 20;
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Connection {
     wire: Wire,
@@ -55,55 +53,55 @@ struct Portal {
     bytes: usize,
 }
 
-struct Rows<'a> {
-    wire: &'a mut Wire,
-    login: &'a Login,
-    is_cancelled: &'a AtomicBool,
-    formats: &'a [i16],
-    /// A simple query describes its own rows.
-    describes: bool,
-    /// Where the rows go instead of to the client.
-    held: Option<(&'a mut VecDeque<DataRow>, usize)>,
-    columns: Columns,
-    count: u64,
-    checked_at: Instant,
-}
-
 impl Connection {
     pub fn new(wire: Wire, login: Login, brokers: Brokers, is_cancelled: Arc<AtomicBool>) -> Self {
-        let (session, (statements, portals)) = (Session::new(login.shared.server.settings.clone()), Default::default());
-        Self { wire, login, brokers, session, is_cancelled, statements, portals, transaction: None }
+        let session = Session::new(login.shared.server.settings.clone());
+        Self {
+            wire,
+            login,
+            brokers,
+            session,
+            is_cancelled,
+            statements: BTreeMap::new(),
+            portals: BTreeMap::new(),
+            transaction: None,
+        }
     }
 
     pub fn run(mut self) -> io::Result<()> {
+        // After an error in an extended query, messages are skipped up to the next `Sync`.
         let mut is_failed = false;
         self.ready()?;
         loop {
-            let (message, mut is_over) = (self.wire.receive()?, false);
+            let message = self.wire.receive()?;
+            let ends_query = match message {
+                Frontend::Sync(_) => true,
+                Frontend::Query(_) => !is_failed,
+                _ => false,
+            };
+
             let outcome = match message {
                 Frontend::Terminate(_) => return Ok(()),
-                Frontend::Sync(_) => (is_over = true, Ok(())).1,
+                Frontend::Sync(_) => Ok(()),
                 _ if is_failed => Ok(()),
-                Frontend::Query(query) => (is_over = true, self.simple(&query.query)).1,
+                Frontend::Query(query) => self.simple(&query.query),
                 Frontend::Parse(parse) => self.parse(parse),
                 Frontend::Bind(bind) => self.bind(bind),
                 Frontend::Describe(describe) => self.describe(&describe),
                 Frontend::Execute(execute) => self.execute(&execute),
-                Frontend::Close(close) if close.target_type == b'S' => {
-                    (self.statements.remove(&close.name), self.send(Backend::CloseComplete(CloseComplete::new()))).1
-                }
-                Frontend::Close(close) => {
-                    (self.portals.remove(&close.name), self.send(Backend::CloseComplete(CloseComplete::new()))).1
-                }
+                Frontend::Close(close) => self.close(&close),
                 Frontend::Flush(_) => self.wire.flush().map_err(Error::new),
-                _ => return self.wire.end("08P01", "this server does not take that message"),
+                _ => return self.wire.end(sqlstate::PROTOCOL_VIOLATION, "this server does not take that message"),
             };
+
             if let Err(error) = &outcome {
-                self.wire
-                    .error(if self.is_cancelled.load(Ordering::Relaxed) { "57014" } else { "42000" }, &error.message)?;
+                let is_cancelled = self.is_cancelled.load(Ordering::Relaxed);
+                let code = if is_cancelled { sqlstate::QUERY_CANCELED } else { sqlstate::SYNTAX_OR_ACCESS_ERROR };
+                self.wire.error(code, &error.message)?;
+                is_failed = true;
             }
-            is_failed = (is_failed || outcome.is_err()) && !is_over;
-            if is_over {
+            if ends_query {
+                is_failed = false;
                 self.ready()?;
             }
         }
@@ -130,7 +128,7 @@ impl Connection {
         if split(&query)?.len() > 1 {
             fail!("a prepared statement has only one statement");
         }
-        self.check_room(query.len())?;
+        self.check_limits(query.len())?;
         type_oids.resize(parameter_count(&query).max(type_oids.len()), 0);
         self.statements.insert(name, (query.into(), type_oids));
         self.send(Backend::ParseComplete(ParseComplete::new()))
@@ -143,16 +141,13 @@ impl Connection {
         if types.len() != bind.parameters.len() {
             fail!("the statement has {} parameters, and {} are given", types.len(), bind.parameters.len());
         }
+
         let given = bind.parameters.iter().zip(types).enumerate();
         let parameters = given.map(|(at, (bytes, oid))| {
             values::parameter(bytes.as_deref(), *oid, values::is_binary(&bind.parameter_format_codes, at))
         });
-        let bytes = text.len()
-            + bind
-                .parameters
-                .iter()
-                .map(|it| size_of::<Parameter>() + it.as_ref().map_or(0, |it| it.len()))
-                .sum::<usize>();
+        let value_bytes: usize = bind.parameters.iter().flatten().map(|value| value.len()).sum();
+        let bytes = text.len() + bind.parameters.len() * size_of::<Parameter>() + value_bytes;
         let portal = Portal {
             text: Arc::clone(text),
             parameters: parameters.collect::<Result<_>>()?,
@@ -160,19 +155,27 @@ impl Connection {
             suspended: None,
             bytes,
         };
-        self.check_room(bytes)?;
+
+        self.check_limits(bytes)?;
         self.portals.insert(bind.portal_name, portal);
         self.send(Backend::BindComplete(BindComplete::new()))
     }
 
-    fn check_room(&self, more: usize) -> Result<()> {
-        let bytes = self
-            .statements
-            .values()
-            .map(|(text, types)| text.len() + 4 * types.len())
-            .chain(self.portals.values().map(|it| it.bytes));
+    fn close(&mut self, close: &Close) -> Result<()> {
+        if close.target_type == b'S' {
+            self.statements.remove(&close.name);
+        } else {
+            self.portals.remove(&close.name);
+        }
+        self.send(Backend::CloseComplete(CloseComplete::new()))
+    }
+
+    /// Fails unless the connection can keep another statement or portal of `added_bytes`.
+    fn check_limits(&self, added_bytes: usize) -> Result<()> {
+        let statement_bytes = self.statements.values().map(|(text, types)| text.len() + 4 * types.len());
+        let portal_bytes = self.portals.values().map(|portal| portal.bytes);
         if self.statements.len() + self.portals.len() >= NAMED_MAX
-            || bytes.sum::<usize>() + more > NAMED_BYTES_MAX + SUSPENDED_BYTES_MAX
+            || statement_bytes.chain(portal_bytes).sum::<usize>() + added_bytes > NAMED_BYTES_MAX + SUSPENDED_BYTES_MAX
         {
             fail!("the connection has too many prepared statements and portals");
         }
@@ -183,10 +186,8 @@ impl Connection {
     fn describe(&mut self, Describe { target_type, name, .. }: &Describe) -> Result<()> {
         let (text, parameters, formats) = match (target_type, self.statements.get(name), self.portals.get(name)) {
             (b'S', Some((text, types)), _) => {
-                let (text, nulls) = (
-                    Arc::clone(text),
-                    types.iter().map(|oid| values::parameter(None, *oid, false)).collect::<Result<_>>()?,
-                );
+                let text = Arc::clone(text);
+                let nulls = types.iter().map(|oid| values::parameter(None, *oid, false)).collect::<Result<_>>()?;
                 let types = types.iter().map(|oid| if *oid == 0 { values::TEXT } else { *oid }).collect();
                 self.send(Backend::ParameterDescription(ParameterDescription::new(types)))?;
                 (text, nulls, Vec::new())
@@ -194,12 +195,15 @@ impl Connection {
             (b'P', _, Some(portal)) => (Arc::clone(&portal.text), portal.parameters.clone(), portal.formats.clone()),
             _ => fail!("there is no such prepared statement or portal"),
         };
-        let columns = split(&text)?.first().map(|piece| self.columns(*piece, &parameters)).transpose()?.flatten();
-        self.send(
-            columns.map_or(Backend::NoData(NoData::new()), |it| {
-                Backend::RowDescription(values::description(&it, &formats))
-            }),
-        )
+
+        let columns = match split(&text)?.first() {
+            Some(piece) => self.columns(*piece, &parameters)?,
+            None => None,
+        };
+        self.send(match columns {
+            Some(columns) => Backend::RowDescription(values::description(&columns, &formats)),
+            None => Backend::NoData(NoData::new()),
+        })
     }
 
     fn columns(&mut self, piece: Piece<'_>, parameters: &[Parameter]) -> Result<Option<Columns>> {
@@ -226,6 +230,7 @@ impl Connection {
         }
     }
 
+    /// Sends a portal's next rows. The first call runs the whole statement, and keeps the rows beyond `max_rows`.
     fn execute(&mut self, Execute { name, max_rows, .. }: &Execute) -> Result<()> {
         let Some(mut portal) = self.portals.remove(name) else { fail!("there is no such portal") };
         let (mut rows, tag) = match (portal.suspended.take(), split(&portal.text)?.first()) {
@@ -234,18 +239,22 @@ impl Connection {
             (None, Some(piece)) => {
                 let mut rows = VecDeque::new();
                 let tag = self.statement(*piece, &portal, false, (*max_rows > 0).then_some(&mut rows))?;
-                portal.bytes += rows.iter().map(|it| it.data.len()).sum::<usize>();
+                portal.bytes += rows.iter().map(|row| row.data.len()).sum::<usize>();
                 (rows, tag)
             }
         };
-        let count = usize::try_from(*max_rows).ok().filter(|it| *it > 0).map_or(rows.len(), |it| it.min(rows.len()));
-        rows.drain(..count).try_for_each(|row| self.send(Backend::DataRow(row)))?;
+
+        let count = if *max_rows > 0 { rows.len().min(*max_rows as usize) } else { rows.len() };
+        for row in rows.drain(..count) {
+            self.send(Backend::DataRow(row))?;
+        }
+
         let is_complete = rows.is_empty();
         self.portals.insert(name.clone(), Portal { suspended: Some((rows, tag.clone())), ..portal });
         if is_complete { self.complete(tag) } else { self.send(Backend::PortalSuspended(PortalSuspended::new())) }
     }
 
-    /// Returns its tag.
+    /// Runs a statement, and returns its tag for `CommandComplete`. See [`Rows`] for `describes` and `held`.
     fn statement(
         &mut self,
         piece: Piece<'_>,
@@ -255,19 +264,18 @@ impl Connection {
     ) -> Result<String> {
         self.brokers.identity = self.login.check().map_err(Error::new)?;
         self.is_cancelled.store(false, Ordering::Relaxed);
-        let (wire, login, is_cancelled, held) =
-            (&mut self.wire, &self.login, &*self.is_cancelled, held.map(|it| (it, 0)));
         let mut output = Rows {
-            wire,
-            login,
-            is_cancelled,
+            wire: &mut self.wire,
+            login: &self.login,
+            is_cancelled: &self.is_cancelled,
             formats: &portal.formats,
             describes,
-            held,
+            held: held.map(|rows| (rows, 0)),
             columns: Vec::new(),
             count: 0,
             checked_at: Instant::now(),
         };
+
         let (columns, rows) = match builtin::recognize(piece.text, &self.brokers.catalog()) {
             Some(Builtin::Tag(tag)) => return self.control(tag),
             Some(Builtin::Rows(columns, rows)) => (columns, rows),
@@ -283,23 +291,20 @@ impl Connection {
                 }
                 Outcome::Entity(entity) => {
                     let inserted = entity.0["rows"].as_u64();
-                    self.transaction
-                        .iter_mut()
-                        .for_each(|has_changed| *has_changed |= inserted.is_some() || !entity.is_silent());
-                    let text = entity.text();
-                    for notice in
-                        std::iter::once(text.as_str()).chain(entity.warnings()).filter(|text| !text.is_empty())
-                    {
-                        output.warn(notice);
+                    if let Some(has_changed) = &mut self.transaction {
+                        *has_changed |= inserted.is_some() || !entity.is_silent();
                     }
-                    let verb =
-                        piece.text.split(|it: char| !it.is_alphabetic()).next().unwrap_or_default().to_uppercase();
-                    return Ok(if verb == "INSERT" { format!("INSERT 0 {}", inserted.unwrap_or(0)) } else { verb });
+                    send_as_notices(&entity, &mut output);
+                    return Ok(command_tag(piece.text, inserted));
                 }
             },
         };
+
         output.begin(&columns, false)?;
-        rows.iter().try_for_each(|row| output.row(row, false)).map(|()| format!("SELECT {}", rows.len()))
+        for row in &rows {
+            output.row(row, false)?;
+        }
+        Ok(format!("SELECT {}", rows.len()))
     }
 
     fn control(&mut self, tag: &'static str) -> Result<String> {
@@ -324,9 +329,23 @@ impl Connection {
     }
 }
 
-/// Those have no description in advance, so only a simple query gets their rows.
+fn send_as_notices(entity: &Entity, output: &mut Rows<'_>) {
+    let text = entity.text();
+    let notices = std::iter::once(text.as_str()).chain(entity.warnings());
+    for notice in notices.filter(|notice| !notice.is_empty()) {
+        output.warn(notice);
+    }
+}
+
+/// The tag of a statement that returns no rows: its first word, and for `INSERT` an unused object id and the count.
+fn command_tag(statement: &str, inserted: Option<u64>) -> String {
+    let verb = statement.split(|next: char| !next.is_alphabetic()).next().unwrap_or_default().to_uppercase();
+    if verb == "INSERT" { format!("INSERT 0 {}", inserted.unwrap_or(0)) } else { verb }
+}
+
+/// Results about connectors have no description in advance, so only a simple query gets their rows.
 fn is_about_connectors(entity: &Entity) -> bool {
-    entity.0["@type"].as_str().is_some_and(|it| it.starts_with("connector"))
+    entity.0["@type"].as_str().is_some_and(|kind| kind.starts_with("connector"))
 }
 
 fn table_of(entity: &Entity) -> Option<(Columns, Vec<Vec<Value>>)> {
@@ -334,44 +353,4 @@ fn table_of(entity: &Entity) -> Option<(Columns, Vec<Vec<Value>>)> {
     let (names, rows) = entity.table().or_else(|| (entity.0["@type"] == "queryDescription").then(plan))?;
     let rows = rows.into_iter().map(|row| row.into_iter().map(Value::String).collect());
     Some((names.into_iter().map(|name| (name.to_owned(), Type::String)).collect(), rows.collect()))
-}
-
-impl Output for Rows<'_> {
-    fn begin(&mut self, columns: &[(String, Type)], _: bool) -> Result<()> {
-        self.columns = columns.to_vec();
-        if self.describes {
-            self.wire.send(Backend::RowDescription(values::description(columns, &[]))).map_err(Error::new)
-        } else {
-            Ok(())
-        }
-    }
-
-    fn row(&mut self, row: &[Value], _: bool) -> Result<()> {
-        let row = values::row(&self.columns, row, self.formats);
-        self.count += 1;
-        let Some((held, bytes)) = &mut self.held else {
-            return self.wire.send(Backend::DataRow(row)).map_err(Error::new);
-        };
-        *bytes += size_of::<DataRow>() + row.data.len();
-        held.push_back(row);
-        if *bytes > SUSPENDED_BYTES_MAX {
-            fail!("a result that is fetched in parts has at most {} MiB", SUSPENDED_BYTES_MAX >> 20);
-        }
-        Ok(())
-    }
-
-    fn progress(&mut self, _: u64, _: u64) -> Result<()> {
-        if self.is_cancelled.load(Ordering::Relaxed) || self.wire.is_closed() {
-            fail!("canceling statement due to user request");
-        }
-        if self.checked_at.elapsed() >= CHECK_INTERVAL {
-            self.checked_at = Instant::now();
-            self.login.check().map_err(Error::new)?;
-        }
-        self.wire.flush().map_err(Error::new)
-    }
-
-    fn warn(&mut self, message: &str) {
-        _ = self.wire.notice(message);
-    }
 }

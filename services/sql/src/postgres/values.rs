@@ -9,6 +9,7 @@ use highwater_sql_syntax::fail;
 use pgwire::messages::data::{DataRow, FieldDescription, RowDescription};
 
 pub(super) const TEXT: u32 = 25;
+const VARCHAR: u32 = 1043;
 const JSON: u32 = 114;
 const NUMERIC: u32 = 1700;
 /// PostgreSQL counts from 2000-01-01.
@@ -25,7 +26,7 @@ const TYPES: [(u32, &str, Type); 13] = [
     (701, "double precision", Type::Double),
     (700, "real", Type::Double),
     (TEXT, "text", Type::String),
-    (1043, "character varying", Type::String),
+    (VARCHAR, "character varying", Type::String),
     (17, "bytea", Type::Bytes),
     (1082, "date", Type::Date),
     (1083, "time without time zone", Type::Time),
@@ -37,7 +38,7 @@ pub(super) fn type_of(ty: &Type) -> (u32, &'static str) {
     match ty {
         Type::Decimal(..) => (NUMERIC, "numeric"),
         _ if ty.is_nested() => (JSON, "json"),
-        _ => TYPES.iter().find(|it| it.2 == *ty).map_or((TEXT, "text"), |it| (it.0, it.1)),
+        _ => TYPES.iter().find(|(.., ours)| ours == ty).map_or((TEXT, "text"), |(oid, name, _)| (*oid, *name)),
     }
 }
 
@@ -61,10 +62,13 @@ pub(super) fn description(columns: &[(String, Type)], formats: &[i16]) -> RowDes
 pub(super) fn row(columns: &[(String, Type)], row: &[Value], formats: &[i16]) -> DataRow {
     let mut data = BytesMut::new();
     for (at, (value, (_, ty))) in row.iter().zip(columns).enumerate() {
-        let bytes = (*value != Value::Null)
-            .then(|| binary(value).filter(|_| is_binary(formats, at)).unwrap_or_else(|| text(value, ty).into_bytes()));
-        data.put_i32(bytes.as_ref().map_or(-1, |it| it.len() as i32));
-        data.extend(bytes.unwrap_or_default());
+        if *value == Value::Null {
+            data.put_i32(-1);
+            continue;
+        }
+        let bytes = binary(value).filter(|_| is_binary(formats, at)).unwrap_or_else(|| text(value, ty).into_bytes());
+        data.put_i32(bytes.len() as i32);
+        data.extend(bytes);
     }
     DataRow::new(data, row.len() as i16)
 }
@@ -73,7 +77,7 @@ fn text(value: &Value, ty: &Type) -> String {
     match value {
         Value::Boolean(truth) => if *truth { "t" } else { "f" }.to_owned(),
         Value::Bytes(bytes) => {
-            ["\\x".to_owned()].into_iter().chain(bytes.iter().map(|it| format!("{it:02x}"))).collect()
+            ["\\x".to_owned()].into_iter().chain(bytes.iter().map(|byte| format!("{byte:02x}"))).collect()
         }
         Value::Timestamp(_) => Text(value, ty).to_string().replace('T', " "),
         _ if ty.is_nested() => json::to_string(value, ty, Times::Text),
@@ -81,7 +85,7 @@ fn text(value: &Value, ty: &Type) -> String {
     }
 }
 
-/// `None` if it is the text.
+/// A value's binary format, or `None` if that equals its text format.
 fn binary(value: &Value) -> Option<Vec<u8>> {
     Some(match value {
         Value::Boolean(truth) => vec![u8::from(*truth)],
@@ -101,51 +105,56 @@ fn binary(value: &Value) -> Option<Vec<u8>> {
 fn write_numeric(text: &str) -> Vec<u8> {
     let unsigned = text.trim_start_matches('-');
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+
+    // Four decimal digits make one digit, counted from the point in both directions.
     let padded =
         format!("{whole:0>0$}{fraction:0<1$}", whole.len().next_multiple_of(4), fraction.len().next_multiple_of(4));
-    let all: Vec<u16> = padded
-        .as_bytes()
-        .chunks(4)
-        .map(|it| it.iter().fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0')))
-        .collect();
-    let (first, end) =
-        (all.iter().position(|it| *it != 0).unwrap_or(0), all.iter().rposition(|it| *it != 0).map_or(0, |at| at + 1));
+    let digit_of = |decimals: &[u8]| decimals.iter().fold(0, |sum, decimal| sum * 10 + u16::from(decimal - b'0'));
+    let digits: Vec<u16> = padded.as_bytes().chunks(4).map(digit_of).collect();
+
+    // Zeros at either end are not sent.
+    let first = digits.iter().position(|digit| *digit != 0).unwrap_or(0);
+    let end = digits.iter().rposition(|digit| *digit != 0).map_or(0, |at| at + 1);
+
     let weight = (whole.len().div_ceil(4) as i16 - 1 - first as i16).cast_unsigned();
-    let head = [(end - first) as u16, weight, if text.starts_with('-') { NEGATIVE } else { 0 }, fraction.len() as u16];
-    head.iter().chain(&all[first..end]).flat_map(|it| it.to_be_bytes()).collect()
+    let sign = if text.starts_with('-') { NEGATIVE } else { 0 };
+    let head = [(end - first) as u16, weight, sign, fraction.len() as u16];
+    head.iter().chain(&digits[first..end]).flat_map(|word| word.to_be_bytes()).collect()
 }
 
+/// The reverse of [`write_numeric`], for at most 40 decimal digits on each side of the point.
 fn read_numeric(bytes: &[u8]) -> Option<String> {
-    let words: Vec<_> = bytes.as_chunks().0.iter().map(|it| u16::from_be_bytes(*it)).collect();
+    let words: Vec<_> = bytes.as_chunks().0.iter().map(|pair| u16::from_be_bytes(*pair)).collect();
     let [_, weight, sign @ (0 | NEGATIVE), scale @ ..=40, digits @ ..] = &words[..] else { return None };
-    let weight = Some(i32::from(weight.cast_signed())).filter(|it| *it < 10)?;
+    let weight = Some(i32::from(weight.cast_signed())).filter(|weight| *weight < 10)?;
+
+    // `place` is the power of 10,000.
     let digit =
         |place: i32| format!("{:04}", usize::try_from(weight - place).ok().and_then(|at| digits.get(at)).unwrap_or(&0));
-    let (whole, fraction): (String, String) =
-        ((0..=weight.max(0)).rev().map(digit).collect(), (1..=10).map(|it| digit(-it)).collect());
+    let whole: String = (0..=weight.max(0)).rev().map(digit).collect();
+    let fraction: String = (1..=10).map(|place| digit(-place)).collect();
     Some(format!("{}{whole}.{}", if *sign == 0 { "" } else { "-" }, &fraction[..usize::from(*scale)]))
 }
 
 /// Text of a type that is not given, or that we do not have, is a string.
 pub(super) fn parameter(bytes: Option<&[u8]>, oid: u32, is_binary: bool) -> Result<Parameter> {
-    let ty = TYPES.iter().find(|it| it.0 == oid).map(|it| it.2.clone());
+    let ty = TYPES.iter().find(|(known, ..)| *known == oid).map(|(.., ty)| ty.clone());
     let Some(bytes) = bytes else { return Ok((Value::Null, ty.unwrap_or(Type::Null))) };
-    let (ty, malformed) =
-        (ty.unwrap_or(Type::String), || Error::new(format_args!("a parameter of the type {oid} is malformed")));
+    let ty = ty.unwrap_or(Type::String);
+    let malformed = || Error::new(format_args!("a parameter of the type {oid} is malformed"));
+
+    // A decimal's type depends on its digits, like that of a literal.
     if oid == NUMERIC {
         let text = if is_binary { read_numeric(bytes) } else { String::from_utf8(bytes.to_vec()).ok() };
-        return Expr::number(text.ok_or_else(malformed)?.trim()).map(|it| (it.value().unwrap_or(Value::Null), it.ty));
+        let literal = Expr::number(text.ok_or_else(malformed)?.trim())?;
+        return Ok((literal.value().unwrap_or(Value::Null), literal.ty));
     }
+
     let value = match (is_binary, &ty) {
-        (true, Type::String) if ![0, TEXT, 1043].contains(&oid) => {
+        (true, Type::String) if ![0, TEXT, VARCHAR].contains(&oid) => {
             fail!("a parameter of the type {oid} must be sent as text")
         }
-        (false, Type::Bytes) => {
-            let digits = bytes.strip_prefix(b"\\x").ok_or_else(malformed)?.chunks(2);
-            let bytes: Option<Vec<_>> =
-                digits.map(|it| u8::from_str_radix(str::from_utf8(it).ok()?, 16).ok()).collect();
-            Value::Bytes(bytes.ok_or_else(malformed)?.into())
-        }
+        (false, Type::Bytes) => Value::Bytes(read_hex(bytes).ok_or_else(malformed)?.into()),
         (false, _) | (_, Type::String) => {
             cast(Value::String(String::from_utf8(bytes.to_vec()).map_err(|_| malformed())?), &Type::String, &ty)?
         }
@@ -154,8 +163,15 @@ pub(super) fn parameter(bytes: Option<&[u8]>, oid: u32, is_binary: bool) -> Resu
     Ok((value, ty))
 }
 
+/// Reads the text format of `bytea`, such as `\x01ff`.
+fn read_hex(text: &[u8]) -> Option<Vec<u8>> {
+    let pairs = text.strip_prefix(b"\\x")?.chunks(2);
+    pairs.map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect()
+}
+
 fn read_binary(bytes: &[u8], ty: &Type) -> Option<Value> {
-    let (int, long) = (bytes.try_into().ok().map(i32::from_be_bytes), bytes.try_into().ok().map(i64::from_be_bytes));
+    let int = bytes.try_into().ok().map(i32::from_be_bytes);
+    let long = bytes.try_into().ok().map(i64::from_be_bytes);
     Some(match (ty, bytes) {
         (Type::Boolean, [byte]) => Value::Boolean(*byte != 0),
         (Type::Int, [high, low]) => Value::Int32(i16::from_be_bytes([*high, *low]).into()),

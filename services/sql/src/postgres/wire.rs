@@ -21,6 +21,19 @@ const START_TIMEOUT: Duration = Duration::from_secs(10);
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8 * 3600);
 
+/// The codes of errors and notices, from appendix A of PostgreSQL's manual.
+pub(super) mod sqlstate {
+    pub const SUCCESSFUL_COMPLETION: &str = "00000";
+    pub const PROTOCOL_VIOLATION: &str = "08P01";
+    pub const INVALID_AUTHORIZATION: &str = "28000";
+    pub const INVALID_PASSWORD: &str = "28P01";
+    pub const SYNTAX_OR_ACCESS_ERROR: &str = "42000";
+    pub const TOO_MANY_CONNECTIONS: &str = "53300";
+    pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
+    pub const QUERY_CANCELED: &str = "57014";
+    pub const CANNOT_CONNECT_NOW: &str = "57P03";
+}
+
 pub(super) struct Wire {
     socket: TcpStream,
     tls: Option<ServerConnection>,
@@ -35,8 +48,8 @@ impl Wire {
     pub fn new(socket: TcpStream) -> io::Result<Self> {
         socket.set_nonblocking(false).and(socket.set_nodelay(true))?;
         socket.set_read_timeout(Some(START_TIMEOUT)).and(socket.set_write_timeout(Some(SEND_TIMEOUT)))?;
-        let (context, deadline) =
-            (DecodeContext::new(ProtocolVersion::PROTOCOL3_0), Some(Instant::now() + START_TIMEOUT));
+        let context = DecodeContext::new(ProtocolVersion::PROTOCOL3_0);
+        let deadline = Some(Instant::now() + START_TIMEOUT);
         Ok(Self { socket, tls: None, context, input: BytesMut::new(), output: BytesMut::new(), deadline })
     }
 
@@ -74,19 +87,27 @@ impl Wire {
                 self.context.awaiting_frontend_startup &= !matches!(message, Frontend::Startup(_));
                 return Ok(message);
             }
-            if self.input.len() > MESSAGE_BYTES_MAX || self.deadline.is_some_and(|it| it < Instant::now()) {
-                return self
-                    .end("54000", "the message is too long, or too slow")
-                    .and(Err(io::ErrorKind::InvalidData.into()));
+
+            if self.input.len() > MESSAGE_BYTES_MAX || self.deadline.is_some_and(|deadline| deadline < Instant::now()) {
+                self.end(sqlstate::PROGRAM_LIMIT_EXCEEDED, "the message is too long, or too slow")?;
+                return Err(io::ErrorKind::InvalidData.into());
             }
             self.flush()?;
-            let mut chunk = [0; 16 << 10];
-            let read = match &mut self.tls {
-                Some(tls) => rustls::Stream::new(tls, &mut self.socket).read(&mut chunk),
-                None => self.socket.read(&mut chunk),
-            };
-            self.input.extend(chunk.get(..read?).filter(|it| !it.is_empty()).ok_or(io::ErrorKind::UnexpectedEof)?);
+            self.read_chunk()?;
         }
+    }
+
+    fn read_chunk(&mut self) -> io::Result<()> {
+        let mut chunk = [0; 16 << 10];
+        let len = match &mut self.tls {
+            Some(tls) => rustls::Stream::new(tls, &mut self.socket).read(&mut chunk)?,
+            None => self.socket.read(&mut chunk)?,
+        };
+        if len == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        self.input.extend(&chunk[..len]);
+        Ok(())
     }
 
     pub fn send(&mut self, message: Backend) -> io::Result<()> {
@@ -118,7 +139,11 @@ impl Wire {
     }
 
     pub fn notice(&mut self, message: &str) -> io::Result<()> {
-        self.send(Backend::NoticeResponse(NoticeResponse::new(fields("NOTICE", "00000", message))))
+        self.send(Backend::NoticeResponse(NoticeResponse::new(fields(
+            "NOTICE",
+            sqlstate::SUCCESSFUL_COMPLETION,
+            message,
+        ))))
     }
 
     /// Sends the error that ends the connection.
