@@ -111,7 +111,8 @@ impl Shell {
                     fail!("scripts are nested more than {SCRIPTS_MAX} times")
                 }
                 Statement::RunScript(path) => {
-                    self.script(&config::read(Path::new(&path)).map_err(|it| Error::new(it.message))?, depth + 1)?
+                    let nested = config::read(Path::new(&path)).map_err(|failure| Error::new(failure.message))?;
+                    self.script(&nested, depth + 1)?;
                 }
                 _ => {
                     let mut printer = Printer::new(self.format, Arc::clone(&self.is_interrupted));
@@ -158,17 +159,19 @@ impl Backend {
 /// A thread that serves the sockets of statements, and notes SIGINT.
 fn background(is_interrupted: Arc<AtomicBool>) -> std::io::Result<tokio::runtime::Handle> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (handle, mut interrupts) =
-        (runtime.handle().clone(), runtime.block_on(async { signal(SignalKind::interrupt()) })?);
+    let handle = runtime.handle().clone();
+    let mut interrupts = runtime.block_on(async { signal(SignalKind::interrupt()) })?;
+
     let note = async move {
         while interrupts.recv().await.is_some() {
-            // The statement does not look at the flag: it waits for a broker or a server.
+            // A second SIGINT exits, since a statement that waits for a broker or a server does not check the flag.
             if is_interrupted.swap(true, Ordering::Relaxed) {
                 std::process::exit(130);
             }
         }
     };
-    std::thread::Builder::new().spawn(move || runtime.block_on(note)).map(|_| handle)
+    std::thread::Builder::new().spawn(move || runtime.block_on(note))?;
+    Ok(handle)
 }
 
 fn report(error: &Error) {

@@ -33,13 +33,17 @@ pub(super) fn run(shell: &mut Shell) -> Result<(), Failure> {
         .map_err(Failure::failed)?;
     let mut editor = Editor::<Words, FileHistory>::with_config(config.build()).map_err(Failure::failed)?;
     let history = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".highwater_sql_history"));
-    history.iter().for_each(|path| _ = editor.load_history(path));
+    if let Some(path) = &history {
+        _ = editor.load_history(path);
+    }
+
     match &shell.backend {
         Backend::Remote(remote) => println!("Statements go to {}.", remote.url()),
         Backend::Local(_) => println!("There is no server: queries run here, and declarations last until you leave."),
     }
     println!("A statement ends with ';'. Ctrl-C ends a query, and Ctrl-D the shell.");
     editor.set_helper(Some(Words::of(shell)));
+
     loop {
         let input = match editor.readline("sql> ") {
             Ok(input) if is_exit(&input) => return Ok(()),
@@ -48,14 +52,21 @@ pub(super) fn run(shell: &mut Shell) -> Result<(), Failure> {
             Err(ReadlineError::Eof) => return Ok(()),
             Err(error) => return Err(Failure::failed(error)),
         };
+
         let upper = input.to_uppercase();
         // A connector's configuration has passwords.
-        if !["PASSWORD", "SECRET", "TOKEN", "CONNECTOR"].iter().any(|it| upper.contains(it)) {
+        if !["PASSWORD", "SECRET", "TOKEN", "CONNECTOR"].iter().any(|word| upper.contains(word)) {
             _ = editor.add_history_entry(input.trim());
-            history.iter().for_each(|path| _ = editor.append_history(path));
+            if let Some(path) = &history {
+                _ = editor.append_history(path);
+            }
         }
-        shell.script(&input, 0).unwrap_or_else(|error| report(&error));
-        if ["CREATE", "ALTER", "DROP"].iter().any(|it| upper.contains(it)) {
+
+        if let Err(error) = shell.script(&input, 0) {
+            report(&error);
+        }
+        // These statements change the names that can be completed.
+        if ["CREATE", "ALTER", "DROP"].iter().any(|word| upper.contains(word)) {
             editor.set_helper(Some(Words::of(shell)));
         }
     }
@@ -68,8 +79,10 @@ fn is_exit(input: &str) -> bool {
 impl Words {
     /// Keywords, functions, and the names of topics, sources and columns.
     fn of(shell: &mut Shell) -> Self {
-        let functions = Function::all().map(|it| it.name).chain(AGGREGATES.iter().map(|it| it.name));
+        let aggregates = AGGREGATES.iter().map(|aggregate| aggregate.name);
+        let functions = Function::all().map(|function| function.name).chain(aggregates);
         let mut words: BTreeSet<_> = KEYWORDS.split(' ').chain(functions).map(str::to_owned).collect();
+
         for (text, list) in [
             ("SHOW TOPICS", "topics"),
             ("DESCRIBE STREAMS", "sourceDescriptions"),
@@ -78,12 +91,11 @@ impl Words {
             let Ok(Outcome::Entity(Entity(entity))) = shell.execute(Piece { text, line: 1 }, &mut Discard(None)) else {
                 continue;
             };
-            let named = entity[list]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .flat_map(|it| it["fields"].as_array().into_iter().flatten().chain([it]));
-            words.extend(named.filter_map(|it| it["name"].as_str()).map(str::to_uppercase));
+            for entry in entity[list].as_array().into_iter().flatten() {
+                let columns = entry["fields"].as_array().into_iter().flatten();
+                let names = columns.chain([entry]).filter_map(|named| named["name"].as_str());
+                words.extend(names.map(str::to_uppercase));
+            }
         }
         words.retain(|word| word.chars().all(is_word_part));
         Self(words)
@@ -104,7 +116,8 @@ impl Completer for Words {
         _: &rustyline::Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
         let start = line[..position].trim_end_matches(is_word_part).len();
-        let (typed, prefix) = (&line[start..position], line[start..position].to_uppercase());
+        let typed = &line[start..position];
+        let prefix = line[start..position].to_uppercase();
         let found = self.0.range(prefix.clone()..).take_while(|word| word.starts_with(&prefix));
         Ok((start, found.map(|word| if typed == prefix { word.clone() } else { word.to_lowercase() }).collect()))
     }
