@@ -89,7 +89,12 @@ impl<'a> Parser<'a> {
     }
 
     fn expect(&mut self, words: &'static str) -> Result<()> {
-        words.split(' ').try_for_each(|word| if self.take(word) { Ok(()) } else { Err(self.expected(word)) })
+        for word in words.split(' ') {
+            if !self.take(word) {
+                return Err(self.expected(word));
+            }
+        }
+        Ok(())
     }
 
     /// What follows the keywords, if they are next.
@@ -162,11 +167,15 @@ impl<'a> Parser<'a> {
     }
 
     fn duration(&mut self) -> Result<i64> {
-        let (start, count, unit) = (self.span(), self.count()?, self.word()?);
+        let start = self.span();
+        let count = self.count()?;
+        let unit = self.word()?;
         let Some(unit_ms) = unit_ms(&unit.text) else {
             fail!(unit.span => "expected MILLISECONDS, SECONDS, MINUTES, HOURS or DAYS")
         };
-        let ms = i64::try_from(count).ok().and_then(|it| it.checked_mul(unit_ms)).filter(|it| *it <= DURATION_MS_MAX);
+
+        let ms = i64::try_from(count).ok().and_then(|count| count.checked_mul(unit_ms));
+        let ms = ms.filter(|ms| *ms <= DURATION_MS_MAX);
         ms.ok_or_else(|| Error::new("a duration has at most 1,000 years").at(self.since(start)))
     }
 
@@ -216,14 +225,17 @@ impl<'a> Parser<'a> {
             "BOOLEAN" | "BOOL" => Type::Boolean,
             "INT" | "INTEGER" | "SMALLINT" | "INT2" | "INT4" => Type::Int,
             "BIGINT" | "INT8" => Type::BigInt,
-            "DOUBLE" | "FLOAT8" => (self.take("PRECISION"), Type::Double).1,
+            "DOUBLE" | "FLOAT8" => {
+                self.take("PRECISION");
+                Type::Double
+            }
             "STRING" | "VARCHAR" | "TEXT" => Type::String,
             "BYTES" | "BYTEA" => Type::Bytes,
             "DATE" => Type::Date,
             "TIME" => Type::Time,
             "TIMESTAMP" => Type::Timestamp,
             "DECIMAL" | "NUMERIC" => {
-                match [sizes.first(), sizes.get(1)].map(|it| it.map_or(0, |it| *it.min(&99) as u8)) {
+                match [sizes.first(), sizes.get(1)].map(|size| size.map_or(0, |size| *size.min(&99) as u8)) {
                     [precision @ 1..=DECIMAL_DIGITS_MAX, scale] if scale <= precision => {
                         Type::Decimal(precision, scale)
                     }

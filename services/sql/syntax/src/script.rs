@@ -27,13 +27,20 @@ pub fn split(script: &str) -> Result<Vec<Piece<'_>>> {
     }
     let script = script.trim_start_matches('\u{feff}');
     let tokens = tokenize(script).map_err(|error| Error::new(error.render(script, 1)))?;
-    let (mut pieces, mut line, mut counted) = (Vec::new(), 1, 0);
+
+    let mut pieces = Vec::new();
+    let mut line = 1;
+    let mut counted = 0;
     for tokens in tokens.split_inclusive(|(token, _)| token.is(";")) {
-        let ((first, Span { start, .. }), (_, last)) = (&tokens[0], &tokens[tokens.len() - 1]);
-        if *first != Token::End && !first.is(";") {
-            line += script[std::mem::replace(&mut counted, *start)..*start].matches('\n').count();
-            pieces.push(Piece { text: &script[*start..last.end], line });
+        let (first, Span { start, .. }) = &tokens[0];
+        let (_, last) = &tokens[tokens.len() - 1];
+        if *first == Token::End || first.is(";") {
+            continue;
         }
+
+        line += script[counted..*start].matches('\n').count();
+        counted = *start;
+        pieces.push(Piece { text: &script[*start..last.end], line });
     }
     Ok(pieces)
 }
@@ -56,15 +63,28 @@ pub fn parameter_count(statement: &str) -> usize {
 /// # Errors
 /// The result is too long.
 pub fn substitute(statement: &str, variables: &BTreeMap<String, String>) -> Result<String> {
-    let (mut done, mut rest) = (String::new(), statement);
+    let mut done = String::new();
+    let mut rest = statement;
     while let Some((before, after)) = rest.split_once("${").filter(|_| done.len() <= STATEMENT_BYTES_MAX) {
-        let (name, tail) = after.split_at(after.find(|it: char| !it.is_alphanumeric() && it != '_').unwrap_or(0));
-        match (before.strip_suffix('$'), variables.get(&name.to_uppercase()).zip(tail.strip_prefix('}'))) {
-            (None, Some((value, tail))) => (_, rest) = (done.extend([before, value]), tail),
-            (escaped, _) => (_, rest) = (done.extend([escaped.unwrap_or(before), "${"]), after),
+        let name_len = after.find(|next: char| !next.is_alphanumeric() && next != '_').unwrap_or(0);
+        let (name, tail) = after.split_at(name_len);
+
+        if let Some(before_escape) = before.strip_suffix('$') {
+            done.extend([before_escape, "${"]);
+            rest = after;
+        } else if let Some(value) = variables.get(&name.to_uppercase())
+            && let Some(after_brace) = tail.strip_prefix('}')
+        {
+            done.extend([before, value]);
+            rest = after_brace;
+        } else {
+            done.extend([before, "${"]);
+            rest = after;
         }
     }
-    check_length(done.len() + rest.len()).map(|()| done + rest)
+
+    check_length(done.len() + rest.len())?;
+    Ok(done + rest)
 }
 
 pub(crate) fn check_length(bytes: usize) -> Result<()> {

@@ -17,7 +17,8 @@ impl Parser<'_> {
 
     /// A chain of any length is one level.
     fn chain(&mut self, operator: &'static str, operand: fn(&mut Self) -> Result<Expr>) -> Result<Expr> {
-        let (start, mut operands) = (self.span(), vec![operand(self)?]);
+        let start = self.span();
+        let mut operands = vec![operand(self)?];
         while self.take(operator) {
             operands.push(operand(self)?);
         }
@@ -33,12 +34,16 @@ impl Parser<'_> {
     }
 
     fn predicate(&mut self) -> Result<Expr> {
-        let (start, left) = (self.span(), self.arithmetic(0)?);
+        let start = self.span();
+        let left = self.arithmetic(0)?;
         if let Some(name) = self.choose(COMPARISONS) {
             let right = self.arithmetic(0)?;
             return self.operator(start, name, vec![left, right]);
         }
-        let (is_test, is_negated) = (self.take("IS"), self.take("NOT"));
+
+        // NOT follows IS, and precedes the other operators: `a IS NOT NULL`, `a NOT IN (1)`.
+        let is_test = self.take("IS");
+        let is_negated = self.take("NOT");
         let (name, rest) = if is_test && self.take("DISTINCT FROM") {
             ("IS DISTINCT FROM", vec![self.arithmetic(0)?])
         } else if is_test {
@@ -49,15 +54,16 @@ impl Parser<'_> {
             (name, [self.arithmetic(0)?].into_iter().chain(self.after("ESCAPE", Self::primary)?).collect())
         } else if self.take("IN (") {
             if let Some(query) = self.subquery()? {
-                return self
-                    .node(start, ExprKind::InQuery(left.into(), query))
-                    .and_then(|it| self.negated(it, is_negated));
+                let test = self.node(start, ExprKind::InQuery(left.into(), query));
+                return test.and_then(|test| self.negated(test, is_negated));
             }
             ("IN", self.list_until(")", Self::expr)?)
         } else {
             return if is_negated { Err(self.expected("BETWEEN, IN or LIKE")) } else { Ok(left) };
         };
-        self.operator(start, name, [left].into_iter().chain(rest).collect()).and_then(|it| self.negated(it, is_negated))
+
+        let operands = [left].into_iter().chain(rest).collect();
+        self.operator(start, name, operands).and_then(|test| self.negated(test, is_negated))
     }
 
     fn negated(&self, test: Expr, is_negated: bool) -> Result<Expr> {
@@ -66,7 +72,8 @@ impl Parser<'_> {
 
     fn arithmetic(&mut self, level: usize) -> Result<Expr> {
         let Some(operators) = ARITHMETIC.get(level) else { return self.signed() };
-        let (start, mut left) = (self.span(), self.arithmetic(level + 1)?);
+        let start = self.span();
+        let mut left = self.arithmetic(level + 1)?;
         while let Some(name) = self.choose(operators) {
             let right = self.arithmetic(level + 1)?;
             left = self.operator(start, name, vec![left, right])?;
@@ -89,7 +96,8 @@ impl Parser<'_> {
     }
 
     fn postfix(&mut self) -> Result<Expr> {
-        let (start, mut value) = (self.span(), self.primary()?);
+        let start = self.span();
+        let mut value = self.primary()?;
         loop {
             let kind = if self.take("[") {
                 ExprKind::Operator("[]", vec![value, self.closed("]")?])
@@ -157,7 +165,9 @@ impl Parser<'_> {
         {
             return Ok(ExprKind::Cast(self.primary()?.into(), ty));
         }
-        let (first, second) = (self.name()?, self.after(".", Self::word)?);
+
+        let first = self.name()?;
+        let second = self.after(".", Self::word)?;
         let (qualifier, name) = match second {
             Some(second) => (Some(first), second),
             None => (None, first),
@@ -165,19 +175,18 @@ impl Parser<'_> {
         if !self.take("(") {
             return Ok(ExprKind::Column(qualifier, name));
         }
+
         let is_distinct = self.take("DISTINCT");
         let args = if self.take("* )") { Vec::new() } else { self.list_until(")", Self::argument)? };
         Ok(ExprKind::Call { name, args, is_distinct })
     }
 
+    /// An argument of a call: an expression, or a lambda such as `x => x + 1` or `(x, y) => x + y`.
     fn argument(&mut self) -> Result<Expr> {
         let start = self.span();
         let parameters: Vec<Name> = if self.peek(1).is("=>") {
             vec![self.name()?]
-        } else if self.peek(0).is("(")
-            && (self.peek(2).is(",") || self.peek(2).is(")") && self.peek(3).is("=>"))
-            && self.is_name(1)
-        {
+        } else if self.is_parameter_list() {
             self.skip(1);
             self.list_until(")", Self::name)?
         } else {
@@ -187,10 +196,18 @@ impl Parser<'_> {
         self.node(start, ExprKind::Lambda(parameters, body.into()))
     }
 
+    /// Whether `(x,` or `(x) =>` is next, which no expression starts with.
+    fn is_parameter_list(&self) -> bool {
+        self.peek(0).is("(")
+            && (self.peek(2).is(",") || self.peek(2).is(")") && self.peek(3).is("=>"))
+            && self.is_name(1)
+    }
+
     /// `CASE x WHEN` has `x` as its first operand, and results after the values that it is compared with.
     fn case(&mut self) -> Result<ExprKind> {
         let has_operand = !self.peek(0).is("WHEN");
         let mut operands: Vec<_> = has_operand.then(|| self.expr()).transpose()?.into_iter().collect();
+
         self.expect("WHEN")?;
         loop {
             operands.extend([self.closed("THEN")?, self.expr()?]);
@@ -198,6 +215,7 @@ impl Parser<'_> {
                 break;
             }
         }
+
         let null = Expr { kind: ExprKind::Null, span: self.span(), depth: 1 };
         operands.push(self.after("ELSE", Self::expr)?.unwrap_or(null));
         self.expect("END").map(|()| ExprKind::Operator(if has_operand { "CASE OF" } else { "CASE" }, operands))
@@ -223,7 +241,8 @@ impl Parser<'_> {
     }
 
     fn node(&self, start: Span, kind: ExprKind) -> Result<Expr> {
-        let (span, depth) = (self.since(start), 1 + kind.children().iter().map(|it| it.depth).max().unwrap_or(0));
+        let span = self.since(start);
+        let depth = 1 + kind.children().iter().map(|child| child.depth).max().unwrap_or(0);
         check_depth(self.depth + depth, span).map(|()| Expr { kind, span, depth })
     }
 }

@@ -17,10 +17,13 @@ impl Parser<'_> {
             Ok((name, *parser.subquery()?.ok_or_else(|| parser.expected("SELECT"))?))
         };
         let with = self.after("WITH", |parser| parser.list(named))?.unwrap_or_default();
-        let (first, mut unions) = (self.select()?, Vec::new());
+
+        let first = self.select()?;
+        let mut unions = Vec::new();
         while let Some(is_all) = self.choose(&[("UNION ALL", true), ("UNION", false)]) {
             unions.push((self.select()?, is_all));
         }
+
         Ok(Query {
             with,
             first,
@@ -35,15 +38,19 @@ impl Parser<'_> {
     fn select(&mut self) -> Result<Select> {
         let span = self.span();
         self.expect("SELECT")?;
-        let (is_distinct, items, from) =
-            (self.take("DISTINCT"), self.list(Self::item)?, self.after("FROM", Self::relation)?);
+        let is_distinct = self.take("DISTINCT");
+        let items = self.list(Self::item)?;
+        let from = self.after("FROM", Self::relation)?;
+
         let mut joins = Vec::new();
         while from.is_some()
             && let Some(join) = self.join()?
         {
             joins.push(join);
         }
-        let (window, filter) = (self.after("WINDOW", Self::window)?, self.after("WHERE", Self::expr)?);
+
+        let window = self.after("WINDOW", Self::window)?;
+        let filter = self.after("WHERE", Self::expr)?;
         let group_by = self.after("GROUP BY", |parser| parser.list(Self::expr))?.unwrap_or_default();
         let partition_by = self.after("PARTITION BY", |parser| parser.list(Self::expr))?.unwrap_or_default();
         let having = self.after("HAVING", Self::expr)?;
@@ -85,6 +92,7 @@ impl Parser<'_> {
         if self.take(",") || self.take("CROSS JOIN") {
             return Ok(Some(Join { kind: JoinKind::Inner, right: self.relation()?, within: None, on: None }));
         }
+
         let kind = self.choose(JOINS);
         if kind.is_some() {
             self.take("OUTER");
@@ -92,15 +100,20 @@ impl Parser<'_> {
         } else if !self.take("JOIN") {
             return Ok(None);
         }
-        let (right, within) = (self.relation()?, self.after("WITHIN", Self::within)?);
+
+        let right = self.relation()?;
+        let within = self.after("WITHIN", Self::within)?;
         self.expect("ON")?;
         Ok(Some(Join { kind: kind.unwrap_or(JoinKind::Inner), right, within, on: Some(self.expr()?) }))
     }
 
     fn within(&mut self) -> Result<Within> {
-        let (has_two, before) = (self.take("("), self.duration()?);
-        let after = if has_two { self.expect(",").and_then(|()| self.duration())? } else { before };
+        let has_two = self.take("(");
+        let before = self.duration()?;
+        let mut after = before;
         if has_two {
+            self.expect(",")?;
+            after = self.duration()?;
             self.expect(")")?;
         }
         Ok(Within { before, after, grace: self.after("GRACE PERIOD", Self::duration)? })
@@ -120,6 +133,7 @@ impl Parser<'_> {
         } else {
             return Err(self.expected("TUMBLING, HOPPING or SESSION"));
         };
+
         let retention = self.after(", RETENTION", Self::duration)?;
         let grace = self.after(", GRACE PERIOD", Self::duration)?;
         self.expect(")").map(|()| (Window { shape, retention, grace }, self.since(start)))

@@ -38,7 +38,8 @@ impl<'a> Parser<'a> {
             ("ASSERT", Self::assert),
             ("RUN SCRIPT", |parser| parser.string().map(Statement::RunScript)),
         ];
-        self.choose(&statements).ok_or_else(|| self.expected("a statement"))?(self)
+        let parse = self.choose(&statements).ok_or_else(|| self.expected("a statement"))?;
+        parse(self)
     }
 
     fn assigned(&mut self) -> Result<Option<String>> {
@@ -51,15 +52,23 @@ impl<'a> Parser<'a> {
 
     fn create(&mut self) -> Result<Statement> {
         if self.take("TYPE") {
-            let (if_not_exists, name) = (self.take("IF NOT EXISTS"), self.name()?);
+            let if_not_exists = self.take("IF NOT EXISTS");
+            let name = self.name()?;
             return Ok(Statement::CreateType { name, if_not_exists, ty: self.expect("AS").and_then(|()| self.ty())? });
         }
         if self.take("SOURCE CONNECTOR") || self.take("SINK CONNECTOR") {
-            let (if_not_exists, name, config) = (self.take("IF NOT EXISTS"), self.name()?, self.properties()?);
+            let if_not_exists = self.take("IF NOT EXISTS");
+            let name = self.name()?;
+            let config = self.properties()?;
             return Ok(Statement::Connector(Connector::Create { name, config, if_not_exists }));
         }
-        let (replaces, is_read_only, kind) = (self.take("OR REPLACE"), self.take("SOURCE"), self.kind()?);
-        let (if_not_exists, name) = (self.take("IF NOT EXISTS"), self.name()?);
+
+        let replaces = self.take("OR REPLACE");
+        let is_read_only = self.take("SOURCE");
+        let kind = self.kind()?;
+        let if_not_exists = self.take("IF NOT EXISTS");
+        let name = self.name()?;
+
         let columns = self.after("(", |parser| parser.list_until(")", Self::column))?.unwrap_or_default();
         let properties = self.properties()?;
         let query = if columns.is_empty() && !is_read_only { self.after("AS", Self::query)? } else { None };
@@ -69,7 +78,8 @@ impl<'a> Parser<'a> {
     }
 
     fn column(&mut self) -> Result<Column> {
-        let (name, ty) = (self.word()?, self.ty()?);
+        let name = self.word()?;
+        let ty = self.ty()?;
         let role = match self.after("HEADER (", Self::string)? {
             Some(header) => self.expect(")").map(|()| Role::Header(header))?,
             None => self
@@ -91,7 +101,8 @@ impl<'a> Parser<'a> {
     }
 
     fn alter(&mut self) -> Result<Statement> {
-        let (kind, name) = (self.kind()?, self.name()?);
+        let kind = self.kind()?;
+        let name = self.name()?;
         let added = |parser: &mut Self| {
             parser.expect("ADD")?;
             parser.take("COLUMN");
@@ -107,7 +118,9 @@ impl<'a> Parser<'a> {
         if self.take("CONNECTOR") {
             return Ok(Statement::Connector(Connector::Drop { if_exists: self.take("IF EXISTS"), name: self.name()? }));
         }
-        let (kind, if_exists, name) = (self.kind()?, self.take("IF EXISTS"), self.name()?);
+        let kind = self.kind()?;
+        let if_exists = self.take("IF EXISTS");
+        let name = self.name()?;
         Ok(Statement::Drop { kind, name, if_exists, deletes_topic: self.take("DELETE TOPIC") })
     }
 
@@ -121,6 +134,7 @@ impl<'a> Parser<'a> {
         if let Some(only) = self.choose(&connectors) {
             return Ok(Statement::Connector(Connector::List(only)));
         }
+
         let listings = [
             ("TOPICS", Listing::Topics { all: false }),
             ("ALL TOPICS", Listing::Topics { all: true }),
@@ -142,6 +156,7 @@ impl<'a> Parser<'a> {
 
     /// Every description is the extended one.
     fn describe(&mut self) -> Result<Statement> {
+        // Without a second name, FUNCTION, CONNECTOR or EXTENDED is the name of a source.
         let has_two_names = self.is_name(1) && !self.peek(1).is("EXTENDED");
         let statement = if has_two_names && self.take("FUNCTION") {
             Statement::DescribeFunction(self.word()?)
@@ -150,7 +165,9 @@ impl<'a> Parser<'a> {
         } else if let Some(kind) = self.choose(ALL_OF_KIND) {
             Statement::DescribeAll(kind)
         } else {
-            _ = has_two_names && self.take("EXTENDED");
+            if has_two_names {
+                self.take("EXTENDED");
+            }
             Statement::Describe(self.name()?)
         };
         self.take("EXTENDED");
@@ -168,7 +185,8 @@ impl<'a> Parser<'a> {
     }
 
     fn print(&mut self) -> Result<Statement> {
-        let (topic, from_beginning) = (self.topic()?, self.take("FROM BEGINNING"));
+        let topic = self.topic()?;
+        let from_beginning = self.take("FROM BEGINNING");
         let interval = self.after("INTERVAL", Self::count)?.or(self.after("SAMPLE", Self::count)?).unwrap_or(1).max(1);
         Ok(Statement::Print { topic, from_beginning, interval, limit: self.after("LIMIT", Self::count)? })
     }
@@ -179,7 +197,10 @@ impl<'a> Parser<'a> {
             self.skip(1);
             return Ok(name);
         }
-        let (start, mut end) = (self.span().start, self.span().start);
+
+        // The name is all tokens that follow each other without a space.
+        let start = self.span().start;
+        let mut end = start;
         while self.span().start == end && *self.peek(0) != Token::End && !self.peek(0).is(";") {
             end = self.span().end;
             self.skip(1);
