@@ -119,7 +119,7 @@ const fn new(name: &'static str, signature: &'static str, description: &'static 
 impl Aggregate {
     /// The one of this name.
     pub fn named(name: &str) -> Option<&'static Self> {
-        AGGREGATES.iter().find(|it| it.name == name)
+        AGGREGATES.iter().find(|aggregate| aggregate.name == name)
     }
 
     /// The converted arguments, and the type of the result.
@@ -129,8 +129,9 @@ impl Aggregate {
     pub fn resolve(&self, args: Vec<Expr>) -> Result<(Vec<Expr>, Type)> {
         let args = args.into_iter().map(Some).collect();
         let (args, ty) = signature::resolve(self.name, self.signature, args, &mut |_, _| fail!("there is no lambda"))?;
-        let is_valid =
-            |arg: &Expr| arg.value().is_some_and(|it| value::integer(&it).is_none_or(|it| (1..=1000).contains(&it)));
+
+        let is_in_range = |count: i64| (1..=ELEMENTS_MAX as i64).contains(&count);
+        let is_valid = |arg: &Expr| arg.value().is_some_and(|literal| value::integer(&literal).is_none_or(is_in_range));
         if self.kind != Kind::Correlation && !args.iter().skip(1).all(is_valid) {
             fail!("the further arguments of {} must be literals, and a count from 1 to {ELEMENTS_MAX}", self.name);
         }
@@ -204,18 +205,22 @@ impl Aggregate {
     /// # Errors
     /// A sum overflows.
     pub fn update(&self, state: &mut Value, args: &[Cow<'_, Value>], sign: i64, ty: &Type) -> Result<()> {
-        let first = args.first().map_or(&Value::Boolean(true), |it| it);
+        // COUNT(*) has no argument.
+        let first = args.first().map_or(&Value::Boolean(true), |arg| arg);
         if self.ignores(args) {
             return Ok(());
         }
-        let limit = args.get(1).and_then(|it| value::integer(it)).unwrap_or(1);
+
+        let limit = args.get(1).and_then(|arg| value::integer(arg)).unwrap_or(1);
         match self.kind {
             Kind::Count => *state = Value::Int64(value::integer(state).unwrap_or(0) + sign),
             Kind::Sum | Kind::Average => add_to_sum(state, sign, first, sign < 0, ty)?,
             Kind::Histogram => add_to_histogram(state, first, sign),
             Kind::List if sign < 0 => {
                 let values = elements(state);
-                _ = values.iter().rposition(|it| compare(it, first).is_eq()).map(|at| values.remove(at));
+                if let Some(at) = values.iter().rposition(|element| compare(element, first).is_eq()) {
+                    values.remove(at);
+                }
             }
             Kind::Extreme(_)
             | Kind::CountDistinct
@@ -227,7 +232,8 @@ impl Aggregate {
                 self.collect(state, first, limit);
             }
             Kind::Deviation | Kind::Correlation => {
-                let [x, y] = [first, args.get(1).map_or(first, |it| it)].map(double);
+                let x = double(first);
+                let y = args.get(1).map_or(x, |second| double(second));
                 add_to_moments(state, [sign as f64, x, y, 0.0, 0.0, 0.0]);
             }
         }
@@ -249,14 +255,18 @@ impl Aggregate {
                 add_to_sum(state, *count, sum, false, ty)?;
             }
             (Kind::Histogram, Value::Map(later)) => {
-                later.iter().for_each(|(key, count)| add_to_histogram(state, key, value::integer(count).unwrap_or(0)));
+                for (key, count) in &later {
+                    add_to_histogram(state, key, value::integer(count).unwrap_or(0));
+                }
             }
             (Kind::Deviation | Kind::Correlation, later) => add_to_moments(state, moments(&later)),
             (Kind::Extreme(_), later) => self.collect(state, &later, 1),
             (_, mut later) => {
-                let (later, has_limit) = (elements(&mut later), self.has_limit());
+                let later = elements(&mut later);
                 let limit = later.first().and_then(value::integer).unwrap_or(1);
-                later.iter().skip(has_limit.into()).for_each(|it| self.collect(state, it, limit));
+                for element in later.iter().skip(self.has_limit().into()) {
+                    self.collect(state, element, limit);
+                }
             }
         }
         Ok(())
@@ -277,7 +287,7 @@ impl Aggregate {
             (Kind::Average, [Value::Int64(count), sum]) => Value::Float64(double(sum) / *count as f64),
             (Kind::Histogram, _) if is_null(state) => Value::Map(Vec::new()),
             (Kind::Extreme(_) | Kind::Histogram, _) => state.clone(),
-            (Kind::Earliest | Kind::Latest, _) if args.get(1).is_none_or(|it| it.ty != Type::Int) => {
+            (Kind::Earliest | Kind::Latest, _) if args.get(1).is_none_or(|arg| arg.ty != Type::Int) => {
                 parts.first().cloned().unwrap_or(Value::Null)
             }
             (Kind::List | Kind::Set | Kind::Earliest | Kind::Latest | Kind::Top { .. }, _) => {
@@ -289,10 +299,12 @@ impl Aggregate {
         }
     }
 
+    /// Whether the state's array starts with the call's limit, which `merge` has no arguments to read from.
     fn has_limit(&self) -> bool {
         matches!(self.kind, Kind::Earliest | Kind::Latest | Kind::Top { .. })
     }
 
+    /// Adds a value to a state that keeps values, if it belongs among them.
     fn collect(&self, state: &mut Value, value: &Value, limit: i64) {
         if let Kind::Extreme(wanted) = self.kind {
             if is_null(state) || compare(value, state) == wanted {
@@ -300,22 +312,32 @@ impl Aggregate {
             }
             return;
         }
-        let (values, first) = (elements(state), usize::from(self.has_limit()));
-        if values.len() < first {
+
+        let values = elements(state);
+        if self.has_limit() && values.is_empty() {
             values.push(Value::Int64(limit));
         }
         let end = if self.has_limit() { 1 + limit as usize } else { ELEMENTS_MAX };
+
         let position = match self.kind {
-            Kind::CountDistinct => values.binary_search_by(|it| compare(it, value)).err(),
-            Kind::Top { is_distinct } => values[1..]
-                .binary_search_by(|it| compare(value, it))
-                .map_or_else(Some, |at| (!is_distinct).then_some(at))
-                .map(|at| at + 1),
-            Kind::Set if values.iter().any(|it| compare(it, value).is_eq()) => None,
-            Kind::Latest if values.len() == end => (values.remove(1), Some(end - 1)).1,
-            _ => Some(values.len()).filter(|at| *at < end),
+            Kind::CountDistinct => values.binary_search_by(|element| compare(element, value)).err(),
+            // The values after the limit are in descending order.
+            Kind::Top { is_distinct } => match values[1..].binary_search_by(|element| compare(value, element)) {
+                Ok(_) if is_distinct => None,
+                Ok(at) | Err(at) => Some(at + 1),
+            },
+            Kind::Set if values.iter().any(|element| compare(element, value).is_eq()) => None,
+            Kind::Latest if values.len() == end => {
+                // The oldest value is displaced.
+                values.remove(1);
+                Some(end - 1)
+            }
+            _ => (values.len() < end).then_some(values.len()),
         };
-        position.into_iter().for_each(|at| values.insert(at, value.clone()));
+
+        if let Some(at) = position {
+            values.insert(at, value.clone());
+        }
         if self.kind != Kind::CountDistinct {
             values.truncate(end);
         }
@@ -338,7 +360,9 @@ fn add_to_sum(state: &mut Value, count: i64, amount: &Value, subtracts: bool, ty
     match &mut elements(state)[..] {
         [Value::Int64(own), _] if *own + count == 0 => *state = Value::Null,
         [Value::Int64(own), sum] => {
-            (*sum, *own) = (calculate(if subtracts { '-' } else { '+' }, sum, amount, ty)?, *own + count)
+            // The sum comes first: if it overflows, the count must stay as it was.
+            *sum = calculate(if subtracts { '-' } else { '+' }, sum, amount, ty)?;
+            *own += count;
         }
         _ if subtracts => *state = Value::Null,
         _ => *state = Value::Array(vec![Value::Int64(count), amount.clone()]),
@@ -368,8 +392,12 @@ fn moments(state: &Value) -> [f64; 6] {
 /// The pairwise update of Chan, Golub and LeVeque. With a count of -1 it takes a row out.
 fn add_to_moments(state: &mut Value, [m, other_x, other_y, other_xx, other_yy, other_xy]: [f64; 6]) {
     let [n, x, y, xx, yy, xy] = moments(state);
-    let (count, dx, dy) = (n + m, other_x - x, other_y - y);
-    let (share, weight) = (m / count, n * m / count);
+    let count = n + m;
+    let dx = other_x - x;
+    let dy = other_y - y;
+    let share = m / count;
+    let weight = n * m / count;
+
     let sums = [xx + other_xx + dx * dx * weight, yy + other_yy + dy * dy * weight, xy + other_xy + dx * dy * weight];
     let all = [count, x + dx * share, y + dy * share].into_iter().chain(sums);
     *state = if count < 1.0 { Value::Null } else { Value::Array(all.map(Value::Float64).collect()) };

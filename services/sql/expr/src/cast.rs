@@ -24,7 +24,8 @@ pub fn common_type(one: &Type, other: &Type) -> Option<Type> {
             Type::Struct(a.iter().map(field).collect::<Option<_>>()?)
         }
         _ => {
-            let ((precision, scale), (other_precision, other_scale)) = (decimal::digits(one)?, decimal::digits(other)?);
+            let (precision, scale) = decimal::digits(one)?;
+            let (other_precision, other_scale) = decimal::digits(other)?;
             decimal::ty((precision - scale).max(other_precision - other_scale), scale.max(other_scale))
         }
     })
@@ -55,16 +56,16 @@ pub fn cast(value: Value, from: &Type, to: &Type) -> Result<Value> {
         (value, _, Type::String) => Ok(Value::String(Text(&value, from).to_string())),
         (Value::String(text), ..) => parse(&text, to),
         (Value::Array(parts), Type::Array(from), Type::Array(to)) => {
-            parts.into_iter().map(|it| cast(it, from, to)).collect::<Result<_>>().map(Value::Array)
+            parts.into_iter().map(|part| cast(part, from, to)).collect::<Result<_>>().map(Value::Array)
         }
         (Value::Map(entries), Type::Map(from_keys, from), Type::Map(to_keys, to)) => {
-            let entry = |(key, it)| Ok((cast(key, from_keys, to_keys)?, cast(it, from, to)?));
+            let entry = |(key, value)| Ok((cast(key, from_keys, to_keys)?, cast(value, from, to)?));
             entries.into_iter().map(entry).collect::<Result<_>>().map(value::map)
         }
         (Value::Struct(parts), Type::Struct(from), Type::Struct(to)) => {
             let field = |(name, to): &(String, Type)| {
                 let found = position(from, name).and_then(|at| Some((parts.get(at)?, &from[at].1)));
-                found.map_or(Ok(Value::Null), |(it, from)| cast(it.clone(), from, to))
+                found.map_or(Ok(Value::Null), |(value, from)| cast(value.clone(), from, to))
             };
             to.iter().map(field).collect::<Result<_>>().map(Value::Struct)
         }
@@ -160,7 +161,7 @@ pub(crate) fn parse(text: &str, to: &Type) -> Result<Value> {
 pub(crate) fn parse_number(text: &str, to: &Type) -> Result<Value> {
     let converted = match to {
         Type::Date | Type::Time | Type::Timestamp => {
-            text.parse().ok().map(|it| from_integer(it, to)).transpose()?.flatten()
+            text.parse().ok().map(|number| from_integer(number, to)).transpose()?.flatten()
         }
         Type::Int | Type::BigInt if text.contains(['.', 'e', 'E']) => convert(&parse(text, &Type::Double)?, to)?,
         _ => return parse(text, to),

@@ -29,7 +29,8 @@ pub(crate) fn result_type(
     (precision, scale): (u8, u8),
     (other_precision, other_scale): (u8, u8),
 ) -> Type {
-    let (whole, other_whole) = (precision - scale, other_precision - other_scale);
+    let whole = precision - scale;
+    let other_whole = other_precision - other_scale;
     match operator {
         "*" => ty(whole + other_whole + 1, scale + other_scale),
         "/" => ty(whole + other_scale, (scale + other_precision + 1).clamp(6, QUOTIENT_SCALE_MAX.max(scale))),
@@ -66,7 +67,10 @@ pub(crate) fn parse(text: &str, ty: &Type) -> Result<Value> {
     let number: Decimal = text.parse().map_err(Error::new)?;
     let plain = number.to_string();
     let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
-    let (kept, rest) = fraction.split_at(fraction.len().min(digits(ty).map_or(0, |(_, scale)| scale.into())));
+
+    // The surplus digits are rounded as text, half away from zero, since all digits may not fit an `i128`.
+    let scale = digits(ty).map_or(0, |(_, scale)| scale.into());
+    let (kept, rest) = fraction.split_at(fraction.len().min(scale));
     let unscaled: i128 = [whole, kept].concat().parse().map_err(|_| overflow())?;
     let away = i128::from(rest >= "5") * if plain.starts_with('-') { -1 } else { 1 };
     fit((unscaled.saturating_add(away), kept.len() as i32), ty)
@@ -74,8 +78,11 @@ pub(crate) fn parse(text: &str, ty: &Type) -> Result<Value> {
 
 /// Applies an arithmetic operator to exact numbers. The divisor is not zero.
 pub(crate) fn calculate(operator: char, one: &Value, other: &Value, ty: &Type) -> Result<Value> {
-    let ((a, a_scale), (b, b_scale)) = (parts(one)?, parts(other)?);
-    let (scale, common) = (digits(ty).map_or(0, |(_, scale)| scale.into()), a_scale.max(b_scale));
+    let (a, a_scale) = parts(one)?;
+    let (b, b_scale) = parts(other)?;
+    let scale = digits(ty).map_or(0, |(_, scale)| scale.into());
+    let common = a_scale.max(b_scale);
+
     let aligned = || Ok::<_, Error>((shift(a, common - a_scale)?, shift(b, common - b_scale)?));
     let (unscaled, scale) = match operator {
         '*' => (a.checked_mul(b), a_scale + b_scale),

@@ -106,7 +106,7 @@ impl Expr {
         let Some(at) = cast::position(fields, name) else {
             fail!(
                 "there is no field {name}{}",
-                highwater_sql_syntax::did_you_mean(name, fields.iter().map(|it| &*it.0))
+                highwater_sql_syntax::did_you_mean(name, fields.iter().map(|field| &*field.0))
             )
         };
         Ok(Self::apply("->", fields[at].1.clone(), vec![self, Self::literal(&Value::Int32(at as i32), Type::Int)]))
@@ -153,12 +153,16 @@ impl Expr {
         if let Op::Column(position, _) = &mut self.op {
             visit(position);
         }
-        self.args.iter_mut().for_each(|arg| arg.columns(visit));
+        for arg in &mut self.args {
+            arg.columns(visit);
+        }
     }
 
     fn store(self, out: &mut Vec<Stored>) {
         let count = self.args.len();
-        self.args.into_iter().for_each(|arg| arg.store(out));
+        for arg in self.args {
+            arg.store(out);
+        }
         out.push((self.op, self.ty, count));
     }
 }
@@ -175,13 +179,20 @@ impl TryFrom<Vec<Stored>> for Expr {
     type Error = Error;
 
     fn try_from(stored: Vec<Stored>) -> Result<Self> {
-        let (mut stack, malformed) = (Vec::new(), || Error::new("an expression is malformed"));
+        let malformed = || Error::new("an expression is malformed");
+
+        // The nodes are in postfix order, so the arguments of each are on top of the stack, with their depths.
+        let mut stack = Vec::new();
         for (op, ty, count) in stored {
-            let (args, depths): (Vec<_>, Vec<usize>) =
-                stack.drain(stack.len().checked_sub(count).ok_or_else(malformed)?..).unzip();
+            let first_arg = stack.len().checked_sub(count).ok_or_else(malformed)?;
+            let (args, depths): (Vec<_>, Vec<usize>) = stack.drain(first_arg..).unzip();
+
             // Conversions and the expansion of operators add levels to those of the statement.
-            let depth = Some(1 + depths.into_iter().max().unwrap_or(0)).filter(|it| *it <= 4 * DEPTH_MAX);
-            stack.push((Self { op, ty, args }, depth.ok_or_else(malformed)?));
+            let depth = 1 + depths.into_iter().max().unwrap_or(0);
+            if depth > 4 * DEPTH_MAX {
+                return Err(malformed());
+            }
+            stack.push((Self { op, ty, args }, depth));
         }
         stack.pop().filter(|_| stack.is_empty()).map(|(expr, _)| expr).ok_or_else(malformed)
     }

@@ -91,7 +91,7 @@ fn optional(text: Option<impl Into<String>>) -> Result<Value> {
 }
 
 fn strings(texts: impl IntoIterator<Item = impl Into<String>>) -> Result<Value> {
-    Ok(Value::Array(texts.into_iter().map(|it| Value::String(it.into())).collect()))
+    Ok(Value::Array(texts.into_iter().map(|text| Value::String(text.into())).collect()))
 }
 
 fn count(count: usize) -> Result<Value> {

@@ -53,12 +53,14 @@ pub fn write(value: &Value, ty: &Type, times: Times, out: &mut Vec<u8>) {
         (Value::String(text), _) => write_string(text, out),
         (Value::Float64(number), _) if number.is_finite() => _ = serde_json::to_writer(out, number),
         (Value::Boolean(_) | Value::Decimal(_), _) => out.extend(Text(value, ty).to_string().bytes()),
-        (Value::Array(parts), Type::Array(ty)) => write_list(*b"[]", parts, out, |it, out| write(it, ty, times, out)),
+        (Value::Array(parts), Type::Array(ty)) => {
+            write_list(*b"[]", parts, out, |part, out| write(part, ty, times, out))
+        }
         (Value::Struct(parts), Type::Struct(fields)) => write_object(fields, parts, times, out),
-        (Value::Map(entries), Type::Map(keys, values)) => write_list(*b"{}", entries, out, |(key, it), out| {
+        (Value::Map(entries), Type::Map(keys, values)) => write_list(*b"{}", entries, out, |(key, value), out| {
             write_string(&Text(key, keys).to_string(), out);
             out.push(b':');
-            write(it, values, times, out);
+            write(value, values, times, out);
         }),
         _ if let Some(number) = value::integer(value).filter(|_| times == Times::Numbers || ty.is_number()) => {
             out.extend(itoa::Buffer::new().format(number).as_bytes());
@@ -69,16 +71,16 @@ pub fn write(value: &Value, ty: &Type, times: Times, out: &mut Vec<u8>) {
 
 /// Appends an object with these fields.
 pub fn write_object(fields: &[(String, Type)], values: &[Value], times: Times, out: &mut Vec<u8>) {
-    write_list(*b"{}", fields.iter().zip(values), out, |((name, ty), it), out| {
+    write_list(*b"{}", fields.iter().zip(values), out, |((name, ty), value), out| {
         write_string(name, out);
         out.push(b':');
-        write(it, ty, times, out);
+        write(value, ty, times, out);
     });
 }
 
 /// Appends an array of the values of a row.
 pub fn write_array(columns: &[(String, Type)], values: &[Value], out: &mut Vec<u8>) {
-    write_list(*b"[]", columns.iter().zip(values), out, |((_, ty), it), out| write(it, ty, Times::Text, out));
+    write_list(*b"[]", columns.iter().zip(values), out, |((_, ty), value), out| write(value, ty, Times::Text, out));
 }
 
 /// The text of a value.
@@ -103,7 +105,8 @@ pub(crate) fn compact(text: &str) -> Cow<'_, str> {
     if !text.bytes().any(|byte| byte.is_ascii_whitespace()) {
         return Cow::Borrowed(text);
     }
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let is_kept = |next: &char| {
         is_quoted ^= *next == '"' && !is_escaped;
         is_escaped = *next == '\\' && !is_escaped;

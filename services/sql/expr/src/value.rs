@@ -40,7 +40,7 @@ fn compare_all<'a>(
     other: impl ExactSizeIterator<Item = &'a Value>,
 ) -> Ordering {
     let lengths = one.len().cmp(&other.len());
-    one.zip(other).map(|(a, b)| compare(a, b)).find(|it| it.is_ne()).unwrap_or(lengths)
+    one.zip(other).map(|(a, b)| compare(a, b)).find(|order| order.is_ne()).unwrap_or(lengths)
 }
 
 /// Keys and values in turn.
@@ -98,11 +98,15 @@ pub fn encode(value: &Value, out: &mut Vec<u8>) {
         Value::Timestamp(ms) => put(11, *ms, out),
         Value::Array(parts) | Value::Struct(parts) => {
             put(if matches!(value, Value::Array(_)) { 12 } else { 13 }, parts.len() as i64, out);
-            parts.iter().for_each(|part| encode(part, out));
+            for part in parts {
+                encode(part, out);
+            }
         }
         Value::Map(entries) => {
             put(14, entries.len() as i64, out);
-            by_key(entries).into_iter().for_each(|part| encode(part, out));
+            for part in by_key(entries) {
+                encode(part, out);
+            }
         }
         _ => out.push(0),
     }
@@ -160,10 +164,15 @@ fn take(bytes: &mut &[u8], depth: usize) -> Option<Value> {
     if tag < 3 {
         return Some(if tag == 0 { Value::Null } else { Value::Boolean(tag == 2) });
     }
-    let digits = bytes.split_off(..=bytes.iter().take(10).position(|byte| *byte < 0x80)?)?;
+
+    // A zigzag varint follows every other tag: the value, a length or a scale.
+    let last_digit = bytes.iter().take(10).position(|byte| *byte < 0x80)?;
+    let digits = bytes.split_off(..=last_digit)?;
     let zigzag = digits.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f));
     let number = (zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed();
-    let (small, len) = (i32::try_from(number).ok(), usize::try_from(number).ok().filter(|len| *len <= bytes.len()));
+    let small = i32::try_from(number).ok();
+    let len = usize::try_from(number).ok().filter(|len| *len <= bytes.len());
+
     let mut part = || take(bytes, depth + 1);
     Some(match tag {
         3 => Value::Int32(small?),
@@ -191,14 +200,16 @@ impl fmt::Display for Text<'_> {
         };
         match *self {
             Self(Value::Array(parts), Type::Array(ty)) => {
-                list("[", "]", &mut parts.iter().map(|it| Text(it, ty).to_string()))
+                list("[", "]", &mut parts.iter().map(|part| Text(part, ty).to_string()))
             }
-            Self(Value::Map(entries), Type::Map(keys, values)) => {
-                list("{", "}", &mut entries.iter().map(|(key, it)| format!("{}={}", Text(key, keys), Text(it, values))))
-            }
+            Self(Value::Map(entries), Type::Map(keys, values)) => list(
+                "{",
+                "}",
+                &mut entries.iter().map(|(key, value)| format!("{}={}", Text(key, keys), Text(value, values))),
+            ),
             Self(Value::Struct(parts), Type::Struct(fields)) => {
-                let present = fields.iter().zip(parts).filter(|(_, it)| !is_null(it));
-                list("Struct{", "}", &mut present.map(|((name, ty), it)| format!("{name}={}", Text(it, ty))))
+                let present = fields.iter().zip(parts).filter(|(_, value)| !is_null(value));
+                list("Struct{", "}", &mut present.map(|((name, ty), value)| format!("{name}={}", Text(value, ty))))
             }
             Self(Value::Boolean(truth), _) => truth.fmt(f),
             Self(Value::Int32(number), _) => number.fmt(f),
@@ -222,7 +233,14 @@ fn print_double(number: f64, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         return write!(f, "{number:?}");
     }
     let text = format!("{number:E}");
-    text.chars().try_for_each(|it| if it == 'E' && !text.contains('.') { f.write_str(".0E") } else { f.write_char(it) })
+    for next in text.chars() {
+        if next == 'E' && !text.contains('.') {
+            f.write_str(".0E")?;
+        } else {
+            f.write_char(next)?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -242,7 +260,9 @@ mod tests {
             ]),
         ];
         let mut bytes = Vec::new();
-        values.iter().for_each(|it| encode(it, &mut bytes));
+        for value in &values {
+            encode(value, &mut bytes);
+        }
         let expected = b"\r\n\0\x02\x03\x01\x04\x80\x01\x0e\x02\x06\x04\xc3\xa9\x05\x80\x01\x0c\x08\x08\x02\x07\x02\xf1\t\x02\n\x04\x0b\x06";
         assert_eq!((&bytes[..], decode_all(&bytes).unwrap()), (&expected[..], values.to_vec()));
         assert!((1..18).all(|len| decode_all(&bytes[..len]).is_err()));

@@ -19,7 +19,7 @@ pub(super) const TABLE: &[Function] = &[
         "ARRAY_CONTAINS",
         "ARRAY<T>, T -> BOOLEAN",
         "Whether it has an element.",
-        Lenient(|a| Ok(Value::Boolean(a.array(0).iter().any(|it| compare(it, a.get(1)).is_eq())))),
+        Lenient(|a| Ok(Value::Boolean(a.array(0).iter().any(|element| compare(element, a.get(1)).is_eq())))),
     ),
     strict(
         "ARRAY_SORT",
@@ -52,7 +52,7 @@ pub(super) const TABLE: &[Function] = &[
         let range = usize::try_from(a.long(1) - 1).ok().zip(usize::try_from(a.long(2)).ok());
         Ok(range
             .and_then(|(start, end)| a.array(0).get(start..end))
-            .map_or(Value::Null, |it| Value::Array(it.to_vec())))
+            .map_or(Value::Null, |slice| Value::Array(slice.to_vec())))
     }),
     strict(
         "GENERATE_SERIES",
@@ -65,14 +65,17 @@ pub(super) const TABLE: &[Function] = &[
         "INT, STRING... -> STRING",
         "The nth of the strings.",
         Lenient(|a| {
-            Ok(usize::try_from(a.long(0)).ok().filter(|it| *it > 0).map_or(Value::Null, |it| a.get(it).clone()))
+            Ok(usize::try_from(a.long(0))
+                .ok()
+                .filter(|position| *position > 0)
+                .map_or(Value::Null, |position| a.get(position).clone()))
         }),
     ),
     function(
         "FIELD",
         "STRING, STRING... -> INT",
         "The position of the first among the others, or 0.",
-        Lenient(|a| count(a.from(1).position(|it| !is_null(it) && it == a.get(0)).map_or(0, |at| at + 1))),
+        Lenient(|a| count(a.from(1).position(|arg| !is_null(arg) && arg == a.get(0)).map_or(0, |at| at + 1))),
     ),
     strict("AS_MAP", "ARRAY<K>, ARRAY<V> -> MAP<K, V>", "A map of keys and values.", |a| {
         Ok(value::map(
@@ -80,11 +83,11 @@ pub(super) const TABLE: &[Function] = &[
         ))
     }),
     strict("ENTRIES", "MAP<K, V>, BOOLEAN? -> ARRAY<STRUCT<K K, V V>>", "The entries, sorted by key.", |a| {
-        of_entries(a, |(key, it)| Value::Struct(vec![key.clone(), it.clone()]))
+        of_entries(a, |(key, value)| Value::Struct(vec![key.clone(), value.clone()]))
     }),
     strict("MAP_KEYS", "MAP<K, V> -> ARRAY<K>", "The keys, sorted.", |a| of_entries(a, |(key, _)| key.clone())),
     strict("MAP_VALUES", "MAP<K, V> -> ARRAY<V>", "The values, by their keys.", |a| {
-        of_entries(a, |(_, it)| it.clone())
+        of_entries(a, |(_, value)| value.clone())
     }),
     function(
         "MAP_UNION",
@@ -120,7 +123,8 @@ pub(super) const TABLE: &[Function] = &[
 ];
 
 pub(super) fn extreme<'a>(values: impl IntoIterator<Item = &'a Value>, wanted: Ordering) -> Value {
-    let best = values.into_iter().filter(|it| !is_null(it)).reduce(|a, b| if compare(b, a) == wanted { b } else { a });
+    let best =
+        values.into_iter().filter(|value| !is_null(value)).reduce(|a, b| if compare(b, a) == wanted { b } else { a });
     best.cloned().unwrap_or(Value::Null)
 }
 
@@ -141,23 +145,23 @@ fn identity(value: &Value) -> Vec<u8> {
 
 fn distinct<'a>(values: impl IntoIterator<Item = &'a Value>) -> Result<Value> {
     let mut seen = BTreeSet::new();
-    Ok(Value::Array(values.into_iter().filter(|it| seen.insert(identity(it))).cloned().collect()))
+    Ok(Value::Array(values.into_iter().filter(|value| seen.insert(identity(value))).cloned().collect()))
 }
 
 fn compared(args: &Args<'_>, is_in_second: bool) -> Result<Value> {
     let second: BTreeSet<_> = args.array(1).iter().map(identity).collect();
-    distinct(args.array(0).iter().filter(|it| second.contains(&identity(it)) == is_in_second))
+    distinct(args.array(0).iter().filter(|element| second.contains(&identity(element)) == is_in_second))
 }
 
 fn remove(args: &Args<'_>) -> Result<Value> {
     let Value::Array(parts) = args.get(0) else { return Ok(Value::Null) };
-    Ok(Value::Array(parts.iter().filter(|it| compare(it, args.get(1)).is_ne()).cloned().collect()))
+    Ok(Value::Array(parts.iter().filter(|part| compare(part, args.get(1)).is_ne()).cloned().collect()))
 }
 
 fn sort(args: &Args<'_>) -> Result<Value> {
     let mut parts = args.array(0).to_vec();
     parts.sort_by(compare);
-    let present = parts.partition_point(|it| !is_null(it));
+    let present = parts.partition_point(|part| !is_null(part));
     match args.text(1).to_ascii_uppercase().as_str() {
         "" | "ASC" | "ASCENDING" => {}
         "DESC" | "DESCENDING" => parts[..present].reverse(),
@@ -169,30 +173,36 @@ fn sort(args: &Args<'_>) -> Result<Value> {
 fn join(args: &Args<'_>) -> Result<Value> {
     let Type::Array(ty) = &args.about.arg_types[0] else { return optional(None::<String>) };
     check_size(args.array(0).len() * args.text(1).len())?;
-    let texts: Vec<_> = args.array(0).iter().map(|it| Text(it, ty).to_string()).collect();
+    let texts: Vec<_> = args.array(0).iter().map(|element| Text(element, ty).to_string()).collect();
     string(texts.join(if args.has(1) { args.text(1) } else { "," }))
 }
 
 fn series(args: &Args<'_>) -> Result<Value> {
-    let (first, last) = (i128::from(args.long(0)), i128::from(args.long(1)));
+    let first = i128::from(args.long(0));
+    let last = i128::from(args.long(1));
     let step = i128::from(args.long_or(2, if last < first { -1 } else { 1 }));
     if step == 0 || (last - first) * step < 0 {
         fail!("the step does not lead from the start to the end");
     }
     let steps = (last - first) / step;
     check_size(usize::try_from(steps).unwrap_or(usize::MAX).saturating_mul(size_of::<Value>()))?;
-    let number =
-        |it| if matches!(args.get(0), Value::Int32(_)) { Value::Int32(it as i32) } else { Value::Int64(it as i64) };
+    let number = |number| {
+        if matches!(args.get(0), Value::Int32(_)) { Value::Int32(number as i32) } else { Value::Int64(number as i64) }
+    };
     Ok(Value::Array((0..=steps).map(|index| number(first + index * step)).collect()))
 }
 
 /// The array of all rows, from all NULL to none.
 fn cube(args: &Args<'_>) -> Result<Value> {
-    let (mut rows, weight) = (vec![Vec::new()], value::weight(args.get(0)));
+    let mut rows = vec![Vec::new()];
+    let weight = value::weight(args.get(0));
     for part in args.array(0) {
         check_size(rows.len() * 2 * weight)?;
         let choices = if is_null(part) { &[part][..] } else { &[&Value::Null, part] };
-        rows = rows.iter().flat_map(|row| choices.iter().map(|it| [&row[..], &[(*it).clone()]].concat())).collect();
+        rows = rows
+            .iter()
+            .flat_map(|row| choices.iter().map(|choice| [&row[..], &[(*choice).clone()]].concat()))
+            .collect();
     }
     Ok(Value::Array(rows.into_iter().map(Value::Array).collect()))
 }
@@ -200,15 +210,16 @@ fn cube(args: &Args<'_>) -> Result<Value> {
 fn transform(args: &[Compiled], frame: Frame<'_>) -> Result<Value> {
     match &*args[0].value(frame)? {
         Value::Array(parts) => {
-            parts.iter().map(|it| args[1].applied(frame, &[it])).collect::<Result<_>>().map(Value::Array)
+            parts.iter().map(|part| args[1].applied(frame, &[part])).collect::<Result<_>>().map(Value::Array)
         }
         Value::Map(entries) => {
-            let entry =
-                |(key, it): &(_, _)| Ok((args[1].applied(frame, &[key, it])?, args[2].applied(frame, &[key, it])?));
+            let entry = |(key, value): &(_, _)| {
+                Ok((args[1].applied(frame, &[key, value])?, args[2].applied(frame, &[key, value])?))
+            };
             entries
                 .iter()
                 .map(entry)
-                .filter(|it| !matches!(it, Ok((Value::Null, _))))
+                .filter(|entry| !matches!(entry, Ok((Value::Null, _))))
                 .collect::<Result<_>>()
                 .map(value::map)
         }
@@ -217,14 +228,24 @@ fn transform(args: &[Compiled], frame: Frame<'_>) -> Result<Value> {
 }
 
 fn filter(args: &[Compiled], frame: Frame<'_>) -> Result<Value> {
-    let (mut collection, mut failure) = (args[0].owned(frame)?, None);
+    let mut collection = args[0].owned(frame)?;
+    let mut failure = None;
+    // `retain` cannot stop early, so the elements after a failure are dropped without being evaluated.
     let mut keep = |parameters: &[&Value]| {
-        failure.is_none()
-            && args[1].applied(frame, parameters).map_err(|error| failure = Some(error)) == Ok(Value::Boolean(true))
+        if failure.is_some() {
+            return false;
+        }
+        match args[1].applied(frame, parameters) {
+            Ok(verdict) => verdict == Value::Boolean(true),
+            Err(error) => {
+                failure = Some(error);
+                false
+            }
+        }
     };
     match &mut collection {
-        Value::Array(parts) => parts.retain(|it| keep(&[it])),
-        Value::Map(entries) => entries.retain(|(key, it)| keep(&[key, it])),
+        Value::Array(parts) => parts.retain(|part| keep(&[part])),
+        Value::Map(entries) => entries.retain(|(key, value)| keep(&[key, value])),
         _ => {}
     }
     failure.map_or(Ok(collection), Err)
@@ -234,9 +255,9 @@ fn reduce(args: &[Compiled], frame: Frame<'_>) -> Result<Value> {
     let initial = args[1].owned(frame)?;
     match &*args[0].value(frame)? {
         _ if is_null(&initial) => Ok(initial),
-        Value::Array(parts) => parts.iter().try_fold(initial, |state, it| args[2].applied(frame, &[&state, it])),
+        Value::Array(parts) => parts.iter().try_fold(initial, |state, part| args[2].applied(frame, &[&state, part])),
         Value::Map(entries) => {
-            entries.iter().try_fold(initial, |state, (key, it)| args[2].applied(frame, &[&state, key, it]))
+            entries.iter().try_fold(initial, |state, (key, value)| args[2].applied(frame, &[&state, key, value]))
         }
         _ => Ok(initial),
     }

@@ -33,13 +33,14 @@ pub(super) const TABLE: &[Function] = &[
         items(a.text(0)).map_or(Ok(Value::Null), |items| count(items.len()))
     }),
     strict("JSON_ITEMS", "STRING -> ARRAY<STRING>", "The elements of an array, each as JSON.", |a| {
-        items(a.text(0)).map_or(Ok(Value::Null), |items| strings(items.iter().map(|it| compact(it.get()))))
+        items(a.text(0)).map_or(Ok(Value::Null), |items| strings(items.iter().map(|item| compact(item.get()))))
     }),
     strict("JSON_KEYS", "STRING -> ARRAY<STRING>", "The keys of an object, sorted.", |a| {
         object(a.text(0)).map_or(Ok(Value::Null), |object| strings(object.into_keys()))
     }),
     strict("JSON_RECORDS", "STRING -> MAP<STRING, STRING>", "The entries of an object, each value as JSON.", |a| {
-        let entry = |(key, it): (_, &RawValue)| (Value::String(key), Value::String(compact(it.get()).into_owned()));
+        let entry =
+            |(key, value): (_, &RawValue)| (Value::String(key), Value::String(compact(value.get()).into_owned()));
         Ok(object(a.text(0)).map_or(Value::Null, |object| Value::Map(object.into_iter().map(entry).collect())))
     }),
     strict("JSON_CONCAT", "STRING... -> STRING", "Merges objects. Anything else is joined into one array.", concat),
@@ -57,13 +58,15 @@ fn extract(args: &Args<'_>) -> Result<Value> {
     let Some(mut path) = args.text(1).strip_prefix('$') else { fail!("a path starts with $") };
     let mut found = serde_json::from_str::<&RawValue>(args.text(0)).ok();
     for _ in 0..DEPTH_MAX {
-        let Some(current) = found.filter(|it| it.get() != "null") else { return Ok(Value::Null) };
+        let Some(current) = found.filter(|value| value.get() != "null") else { return Ok(Value::Null) };
         if path.is_empty() {
             return json::text_of(current).and_then(string);
         }
+
         let (step, rest) = first_step(path).ok_or_else(|| Error::new("the path is malformed"))?;
         let by_index = || items(current.get())?.get(step.parse::<usize>().ok()?).copied();
-        (found, path) = (object(current.get()).and_then(|mut object| object.remove(step)).or_else(by_index), rest);
+        found = object(current.get()).and_then(|mut object| object.remove(step)).or_else(by_index);
+        path = rest;
     }
     fail!("a path has at most {DEPTH_MAX} steps")
 }
@@ -82,14 +85,14 @@ fn contains(args: &Args<'_>) -> Result<Value> {
     let wanted = crate::cast(args.get(1).clone(), ty, read_as)?;
     let is_equal = |item: &&RawValue| {
         (item.get() == "null" || item.get().starts_with('"') == (*ty == Type::String))
-            && json::read(item.get().as_bytes(), read_as).is_ok_and(|it| compare(&it, &wanted).is_eq())
+            && json::read(item.get().as_bytes(), read_as).is_ok_and(|element| compare(&element, &wanted).is_eq())
     };
     Ok(Value::Boolean(items(args.text(0)).is_some_and(|items| items.iter().any(is_equal))))
 }
 
 fn concat(args: &Args<'_>) -> Result<Value> {
     let texts = (0..args.values.len()).map(|index| args.text(index));
-    let elements = |text| items(text).or_else(|| serde_json::from_str(text).ok().map(|it| vec![it]));
+    let elements = |text| items(text).or_else(|| serde_json::from_str(text).ok().map(|value| vec![value]));
     let joined = match texts.clone().map(object).collect::<Option<Vec<_>>>() {
         Some(objects) => serde_json::to_string(&objects.into_iter().flatten().collect::<Object<'_>>()),
         None if let Some(arrays) = texts.map(elements).collect::<Option<Vec<_>>>() => {

@@ -49,7 +49,7 @@ pub(super) const TABLE: &[Function] = &[
         |a| Ok(Value::Float64(if a.has(1) { a.double(1).log(a.double(0)) } else { a.double(0).ln() })),
     ),
     strict("POWER", "DOUBLE, DOUBLE -> DOUBLE", "The first to the power of the second.", |a| {
-        real(a, |it| it.powf(a.double(1)))
+        real(a, |base| base.powf(a.double(1)))
     }),
     strict("SQRT", REAL, "The square root.", |a| real(a, f64::sqrt)),
     strict("CBRT", REAL, "The cube root.", |a| real(a, f64::cbrt)),
@@ -60,12 +60,12 @@ pub(super) const TABLE: &[Function] = &[
     strict("SIN", REAL, "The sine of radians.", |a| real(a, f64::sin)),
     strict("COS", REAL, "The cosine.", |a| real(a, f64::cos)),
     strict("TAN", REAL, "The tangent.", |a| real(a, f64::tan)),
-    strict("COT", REAL, "The cotangent.", |a| real(a, |it| it.tan().recip())),
+    strict("COT", REAL, "The cotangent.", |a| real(a, |angle| angle.tan().recip())),
     strict("ASIN", REAL, "The inverse sine.", |a| real(a, f64::asin)),
     strict("ACOS", REAL, "The inverse cosine.", |a| real(a, f64::acos)),
     strict("ATAN", REAL, "The inverse tangent.", |a| real(a, f64::atan)),
     strict("ATAN2", "DOUBLE, DOUBLE -> DOUBLE", "The angle of a point, given y and x.", |a| {
-        real(a, |it| it.atan2(a.double(1)))
+        real(a, |y| y.atan2(a.double(1)))
     }),
     strict("SINH", REAL, "The hyperbolic sine.", |a| real(a, f64::sinh)),
     strict("COSH", REAL, "The hyperbolic cosine.", |a| real(a, f64::cosh)),
@@ -105,7 +105,7 @@ pub(crate) fn calculate(operator: char, one: &Value, other: &Value, ty: &Type) -
         _ => Some(a.wrapping_rem(b)),
     };
     let fitted = if *ty == Type::Int {
-        result.and_then(|it| it.try_into().ok()).map(Value::Int32)
+        result.and_then(|number| number.try_into().ok()).map(Value::Int32)
     } else {
         result.map(Value::Int64)
     };
@@ -137,7 +137,9 @@ fn real(args: &Args<'_>, function: impl Fn(f64) -> f64) -> Result<Value> {
 
 /// A double is rounded as the digits that it prints, so 2.675 becomes 2.68.
 fn round(args: &Args<'_>, rounding: Rounding) -> Result<Value> {
-    let (value, from, to) = (args.get(0), &args.about.arg_types[0], &args.about.ty);
+    let value = args.get(0);
+    let from = &args.about.arg_types[0];
+    let to = &args.about.ty;
     let exact = match value {
         Value::Float64(number) if number.is_finite() => {
             Value::Decimal(format!("{number:e}").parse().map_err(|_| overflow())?)
@@ -145,11 +147,13 @@ fn round(args: &Args<'_>, rounding: Rounding) -> Result<Value> {
         Value::Float64(_) => return cast(value.clone(), from, to),
         exact => exact.clone(),
     };
+
     let (unscaled, scale) = decimal::parts(&exact)?;
     let dropped = (i64::from(scale) - args.long(1).clamp(-400, 400)) as i32;
     if dropped <= 0 {
         return cast(value.clone(), from, to);
     }
+
     let factor = 10_i128.checked_pow(dropped.unsigned_abs()).unwrap_or(i128::MAX);
     let kept = match rounding {
         Rounding::Nearest => decimal::shift(unscaled, -dropped)?,
@@ -172,7 +176,8 @@ fn geo_distance(args: &Args<'_>) -> Result<Value> {
         fail!("a latitude is from -90 to 90, and a longitude from -180 to 180");
     }
     let haversine = |degrees: f64| (degrees.to_radians() / 2.0).sin().powi(2);
-    let (cosine, other_cosine) = (latitude.to_radians().cos(), other_latitude.to_radians().cos());
+    let cosine = latitude.to_radians().cos();
+    let other_cosine = other_latitude.to_radians().cos();
     let sum = haversine(other_latitude - latitude) + haversine(other_longitude - longitude) * cosine * other_cosine;
     Ok(Value::Float64(2.0 * sum.sqrt().asin() * radius))
 }

@@ -103,8 +103,9 @@ fn is_in(args: &[Compiled], frame: Frame<'_>) -> Result<Value> {
 }
 
 fn is_in_sorted(args: &Args<'_>) -> Result<Value> {
-    let (wanted, all) = (args.get(0), args.array(1));
-    let is_found = !is_null(wanted) && all.binary_search_by(|it| compare(it, wanted)).is_ok();
+    let wanted = args.get(0);
+    let all = args.array(1);
+    let is_found = !is_null(wanted) && all.binary_search_by(|candidate| compare(candidate, wanted)).is_ok();
     verdict(is_found, all.last().is_some_and(|last| is_null(last) || is_null(wanted)), true)
 }
 
@@ -139,13 +140,14 @@ fn choose(wanted: &Value, branches: &[Compiled], frame: Frame<'_>) -> Result<Val
 
 fn map(args: &Args<'_>) -> Result<Value> {
     let entries = args.values.as_chunks().0.iter().filter(|[key, _]| !is_null(key));
-    Ok(value::map(entries.map(|[key, it]| (key.clone().into_owned(), it.clone().into_owned())).collect()))
+    Ok(value::map(entries.map(|[key, value]| (key.clone().into_owned(), value.clone().into_owned())).collect()))
 }
 
 fn element(args: &Args<'_>) -> Result<Value> {
-    let (parts, index) = (args.array(0), args.long(1));
+    let parts = args.array(0);
+    let index = args.long(1);
     let position = if index < 0 { index.saturating_add(parts.len() as i64) } else { index - 1 };
-    let by_key = || args.entries(0).iter().find(|(key, _)| compare(key, args.get(1)).is_eq()).map(|(_, it)| it);
+    let by_key = || args.entries(0).iter().find(|(key, _)| compare(key, args.get(1)).is_eq()).map(|(_, value)| value);
     Ok(usize::try_from(position).ok().and_then(|at| parts.get(at)).or_else(by_key).cloned().unwrap_or(Value::Null))
 }
 
@@ -155,7 +157,10 @@ fn field(args: &Args<'_>) -> Result<Value> {
 }
 
 fn coalesce(args: &[Compiled], frame: Frame<'_>) -> Result<Value> {
-    args.iter().map(|arg| arg.owned(frame)).find(|it| !matches!(it, Ok(Value::Null))).unwrap_or(Ok(Value::Null))
+    args.iter()
+        .map(|arg| arg.owned(frame))
+        .find(|outcome| !matches!(outcome, Ok(Value::Null)))
+        .unwrap_or(Ok(Value::Null))
 }
 
 fn null_if(args: &Args<'_>) -> Result<Value> {

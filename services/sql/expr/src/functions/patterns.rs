@@ -35,7 +35,7 @@ pub(super) const TABLE: &[Function] = &[
         Body::Regex(
             &[0],
             |a| compile(a.text(0)),
-            |a, regex| groups(a, regex).map(|it| optional(it?)).collect::<Result<_>>().map(Value::Array),
+            |a, regex| groups(a, regex).map(|group| optional(group?)).collect::<Result<_>>().map(Value::Array),
         ),
     ),
     function(
@@ -62,7 +62,9 @@ fn compile(pattern: &str) -> Result<Regex> {
 }
 
 fn like(args: &Args<'_>, flags: &str) -> Result<Regex> {
-    let (mut rest, escape, mut pattern) = (args.text(1).chars(), args.text(2).chars().next(), format!(r"(?{flags})\A"));
+    let mut rest = args.text(1).chars();
+    let escape = args.text(2).chars().next();
+    let mut pattern = format!(r"(?{flags})\A");
     while let Some(next) = rest.next() {
         match next {
             _ if Some(next) == escape => pattern += &fancy_regex::escape(&rest.next().unwrap_or(next).to_string()),
@@ -80,15 +82,20 @@ fn is_match(args: &Args<'_>, regex: &Regex) -> Result<Value> {
 
 fn groups<'a>(args: &'a Args<'_>, regex: &'a Regex) -> impl Iterator<Item = Result<Option<&'a str>>> {
     let group = usize::try_from(args.long(2)).unwrap_or(usize::MAX);
-    regex.captures_iter(args.text(1)).map(move |it| Ok(it.map_err(Error::new)?.get(group).map(|it| it.as_str())))
+    regex
+        .captures_iter(args.text(1))
+        .map(move |captures| Ok(captures.map_err(Error::new)?.get(group).map(|found| found.as_str())))
 }
 
 fn replace(args: &Args<'_>, regex: &Regex) -> Result<Value> {
-    let (text, mut replaced, mut copied) = (args.text(0), String::new(), 0);
+    let text = args.text(0);
+    let mut replaced = String::new();
+    let mut copied = 0;
     for captures in regex.captures_iter(text) {
         let captures = captures.map_err(Error::new)?;
         let found = captures.get(0).expect("a match has group 0");
-        replaced += &text[std::mem::replace(&mut copied, found.end())..found.start()];
+        replaced += &text[copied..found.start()];
+        copied = found.end();
         expand(args.text(2), &captures, &mut replaced)?;
     }
     string(replaced + &text[copied..])
@@ -99,15 +106,19 @@ fn expand(replacement: &str, captures: &Captures<'_, str>, out: &mut String) -> 
     let mut rest = replacement.chars();
     while let Some(next) = rest.next() {
         let group = match (next, rest.clone().next()) {
-            ('$', Some('{')) => captures.name(&rest.by_ref().skip(1).take_while(|it| *it != '}').collect::<String>()),
-            ('$', _) if let Some(number) = rest.next().and_then(|it| it.to_digit(10)) => captures.get(number as usize),
+            ('$', Some('{')) => {
+                captures.name(&rest.by_ref().skip(1).take_while(|letter| *letter != '}').collect::<String>())
+            }
+            ('$', _) if let Some(number) = rest.next().and_then(|digit| digit.to_digit(10)) => {
+                captures.get(number as usize)
+            }
             ('$', _) => fail!("the replacement has a $ without a group"),
             _ => {
                 out.extend(if next == '\\' { rest.next() } else { Some(next) });
                 None
             }
         };
-        out.extend(group.map(|it| it.as_str()));
+        out.extend(group.map(|found| found.as_str()));
         check_size(out.len())?;
     }
     Ok(())

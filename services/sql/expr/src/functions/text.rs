@@ -129,13 +129,13 @@ pub(super) const TABLE: &[Function] = &[
         "INT_FROM_BYTES",
         "BYTES, STRING? -> INT",
         "Reads 4 bytes, `'BIG_ENDIAN'` by default or `'LITTLE_ENDIAN'`.",
-        |a| big_endian(a).map(|it| Value::Int32(i32::from_be_bytes(it))),
+        |a| big_endian(a).map(|bytes| Value::Int32(i32::from_be_bytes(bytes))),
     ),
     strict("BIGINT_FROM_BYTES", "BYTES, STRING? -> BIGINT", "The same for 8 bytes.", |a| {
-        big_endian(a).map(|it| Value::Int64(i64::from_be_bytes(it)))
+        big_endian(a).map(|bytes| Value::Int64(i64::from_be_bytes(bytes)))
     }),
     strict("DOUBLE_FROM_BYTES", "BYTES, STRING? -> DOUBLE", "The same for a double.", |a| {
-        big_endian(a).map(|it| Value::Float64(f64::from_be_bytes(it)))
+        big_endian(a).map(|bytes| Value::Float64(f64::from_be_bytes(bytes)))
     }),
 ];
 
@@ -154,7 +154,7 @@ fn result(args: &Args<'_>, bytes: Vec<u8>) -> Result<Value> {
 
 fn join(args: &Args<'_>, first: usize, separator: &[u8]) -> Result<Value> {
     let present: Vec<_> =
-        (first..args.values.len()).filter(|it| !is_null(args.get(*it))).map(|it| args.bytes(it)).collect();
+        (first..args.values.len()).filter(|index| !is_null(args.get(*index))).map(|index| args.bytes(index)).collect();
     check_size(present.len() * separator.len())?;
     result(args, present.join(separator))
 }
@@ -168,16 +168,23 @@ fn initcap(args: &Args<'_>) -> Result<Value> {
 }
 
 fn substring(args: &Args<'_>) -> Result<Value> {
-    let (units, position) = (units(args, 0), args.long(1));
+    let units = units(args, 0);
+    let position = args.long(1);
     let len = units.len() as i64;
     let start = if position < 0 { len + position } else { position - 1 }.clamp(0, len);
-    result(args, units[start as usize..(start + args.long_or(2, len)).clamp(start, len) as usize].concat())
+    let end = (start + args.long_or(2, len)).clamp(start, len);
+    result(args, units[start as usize..end as usize].concat())
 }
 
 fn instr(args: &Args<'_>) -> Result<Value> {
-    let (text, part, position, nth) = (args.text(0), args.text(1), args.long_or(2, 1), args.long_or(3, 1));
-    let (skipped, nth) =
-        ((position.unsigned_abs() as usize).saturating_sub(1), usize::try_from(nth - 1).unwrap_or(usize::MAX));
+    let text = args.text(0);
+    let part = args.text(1);
+    let position = args.long_or(2, 1);
+    let nth = args.long_or(3, 1);
+    let skipped = (position.unsigned_abs() as usize).saturating_sub(1);
+    let nth = usize::try_from(nth - 1).unwrap_or(usize::MAX);
+
+    // A negative position counts from the end, and the search then runs backwards.
     let found = match position {
         1.. => text
             .char_indices()
@@ -187,13 +194,14 @@ fn instr(args: &Args<'_>) -> Result<Value> {
         _ => text
             .char_indices()
             .nth_back(skipped)
-            .and_then(|(last, it)| text[..last + it.len_utf8()].rmatch_indices(part).nth(nth).map(|(at, _)| at)),
+            .and_then(|(start, last)| text[..start + last.len_utf8()].rmatch_indices(part).nth(nth).map(|(at, _)| at)),
     };
     count(found.map_or(0, |at| text[..at].chars().count() + 1))
 }
 
 fn pad(args: &Args<'_>, is_left: bool) -> Result<Value> {
-    let (mut own, padding) = (units(args, 0), units(args, 2));
+    let mut own = units(args, 0);
+    let padding = units(args, 2);
     let Some(len) = usize::try_from(args.long(1)).ok().filter(|_| !padding.is_empty()) else { return Ok(Value::Null) };
     check_size(len * size_of::<&[u8]>())?;
     own.truncate(len);
@@ -207,7 +215,9 @@ fn split_to_map(args: &Args<'_>) -> Result<Value> {
         return Ok(Value::Null);
     }
     let entries = args.text(0).split(args.text(1)).filter_map(|entry| entry.split_once(args.text(2)));
-    Ok(value::map(entries.map(|(key, it)| (Value::String(key.to_owned()), Value::String(it.to_owned()))).collect()))
+    Ok(value::map(
+        entries.map(|(key, value)| (Value::String(key.to_owned()), Value::String(value.to_owned()))).collect(),
+    ))
 }
 
 fn chr(args: &Args<'_>) -> Result<Value> {
@@ -238,8 +248,10 @@ fn mask(args: &Args<'_>, first: usize, is_masked: impl Fn(i64, i64) -> bool) -> 
     }
     let len = args.text(0).chars().count() as i64;
     let replace = |(next, at): (char, i64)| {
-        let class =
-            [next.is_uppercase(), next.is_lowercase(), next.is_numeric()].iter().position(|it| *it).unwrap_or(3);
+        let class = [next.is_uppercase(), next.is_lowercase(), next.is_numeric()]
+            .iter()
+            .position(|is_of_class| *is_of_class)
+            .unwrap_or(3);
         let given = args.has(first + class).then(|| args.text(first + class).chars().next());
         given.unwrap_or(Some(['X', 'x', 'n', '-'][class])).filter(|_| is_masked(at, len - at - 1)).unwrap_or(next)
     };
@@ -249,14 +261,16 @@ fn mask(args: &Args<'_>, first: usize, is_masked: impl Fn(i64, i64) -> bool) -> 
 fn decode(text: &str, encoding: &str) -> Result<Vec<u8>> {
     let decoded = match encoding.to_ascii_lowercase().as_str() {
         "utf8" => Some(text.as_bytes().to_vec()),
-        "ascii" => Some(text.chars().map(|it| if it.is_ascii() { it as u8 } else { b'?' }).collect()),
+        "ascii" => {
+            Some(text.chars().map(|character| if character.is_ascii() { character as u8 } else { b'?' }).collect())
+        }
         "base64" => BASE64.decode(text).ok(),
         "hex" => {
-            let digit = |byte: &u8| char::from(*byte).to_digit(16).map(|it| it as u8);
+            let digit = |byte: &u8| char::from(*byte).to_digit(16).map(|digit| digit as u8);
             text.trim_start_matches("0x")
                 .as_bytes()
                 .chunks(2)
-                .map(|it| Some(digit(&it[0])? << 4 | digit(it.get(1)?)?))
+                .map(|pair| Some(digit(&pair[0])? << 4 | digit(pair.get(1)?)?))
                 .collect()
         }
         _ => fail!("the encoding must be hex, utf8, ascii or base64"),
@@ -267,9 +281,10 @@ fn decode(text: &str, encoding: &str) -> Result<Vec<u8>> {
 fn encode(bytes: &[u8], encoding: &str) -> Result<String> {
     Ok(match encoding.to_ascii_lowercase().as_str() {
         "utf8" => String::from_utf8_lossy(bytes).into_owned(),
-        "ascii" => {
-            bytes.iter().map(|it| if it.is_ascii() { char::from(*it) } else { char::REPLACEMENT_CHARACTER }).collect()
-        }
+        "ascii" => bytes
+            .iter()
+            .map(|byte| if byte.is_ascii() { char::from(*byte) } else { char::REPLACEMENT_CHARACTER })
+            .collect(),
         "base64" => BASE64.encode(bytes),
         "hex" => bytes.iter().map(|byte| format!("{byte:02X}")).collect(),
         _ => fail!("the encoding must be hex, utf8, ascii or base64"),

@@ -34,8 +34,11 @@ pub(super) const TABLE: &[Function] = &[
         "STRING, STRING -> STRING",
         "The decoded value of a parameter of the query.",
         |a| {
-            let mut pairs =
-                split(a.text(0)).query.unwrap_or_default().split('&').map(|it| it.split_once('=').unwrap_or((it, "")));
+            let mut pairs = split(a.text(0))
+                .query
+                .unwrap_or_default()
+                .split('&')
+                .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
             decoded(pairs.find(|(name, _)| *name == a.text(1)).map(|(_, value)| value))
         },
     ),
@@ -46,15 +49,20 @@ fn split(text: &str) -> Url<'_> {
         |text, mark: char| str::split_once(text, mark).map_or((text, None), |(before, after)| (before, Some(after)));
     let (text, fragment) = cut(text, '#');
     let (text, query) = cut(text, '?');
-    let (scheme, rest) =
-        text.split_once(':').filter(|(it, _)| !it.contains('/')).map_or((None, text), |(it, rest)| (Some(it), rest));
+
+    let (scheme, rest) = match text.split_once(':') {
+        Some((scheme, rest)) if !scheme.contains('/') => (Some(scheme), rest),
+        _ => (None, text),
+    };
     let Some(rest) = rest.strip_prefix("//") else {
         return Url { scheme, path: rest, query, fragment, ..Url::default() };
     };
+
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let address = authority.rsplit('@').next().unwrap_or_default();
+    // A colon inside the brackets of an IPv6 address does not start a port.
     let (host, port) = address.rsplit_once(':').filter(|(_, port)| !port.contains(']')).unwrap_or((address, ""));
-    Url { scheme, host: Some(host).filter(|it| !it.is_empty()), port: port.parse().ok(), path, query, fragment }
+    Url { scheme, host: Some(host).filter(|host| !host.is_empty()), port: port.parse().ok(), path, query, fragment }
 }
 
 fn decoded(text: Option<&str>) -> Result<Value> {
