@@ -115,13 +115,17 @@ pub(crate) fn reassign(node: &Rc<Node>, jobs: &BTreeSet<Job>, generation: i32, r
     let new: Vec<_> = jobs.iter().filter(|job| !node.read().owned.contains_key(job)).cloned().collect();
     node.change(|shared| {
         for (_, owned) in shared.owned.iter_mut().filter(|(job, _)| !jobs.contains(job)) {
-            owned.revocation = owned.revocation.filter(|earlier| *earlier == Revocation::Lost).or(Some(revocation));
+            if owned.revocation != Some(Revocation::Lost) {
+                owned.revocation = Some(revocation);
+            }
         }
     });
+
     for job in new {
         let status = Status { worker_id: node.settings.worker_id.clone(), generation, ..Status::default() };
         let owned = Owned { status, report: watch::Sender::default(), warnings: Warnings::default(), revocation: None };
         node.change(|shared| shared.owned.insert(job.clone(), owned));
+
         let mut supervisor = Supervisor { node: Rc::clone(node), job, restart_seen: None, version_seen: None };
         supervisor.note_restart();
         node.host.spawn(Box::pin(supervisor.supervise()));
@@ -131,7 +135,8 @@ pub(crate) fn reassign(node: &Rc<Node>, jobs: &BTreeSet<Job>, generation: i32, r
 /// Reports that a job has started successfully.
 fn note_started(node: &Node, job: &Job, state: State) {
     let previous = change_status(node, job, |status| {
-        (status.trace, status.restart_at_ms) = (None, None);
+        status.trace = None;
+        status.restart_at_ms = None;
         std::mem::replace(&mut status.state, state)
     });
     if previous != state {
@@ -145,7 +150,8 @@ fn change_status<T>(node: &Node, job: &Job, change: impl FnOnce(&mut Status) -> 
 
 impl Supervisor {
     async fn supervise(mut self) {
-        let (node, mut backoff) = (Rc::clone(&self.node), RESTART_BACKOFF);
+        let node = Rc::clone(&self.node);
+        let mut backoff = RESTART_BACKOFF;
         loop {
             self.note_reconfiguration();
             let directive = self.directive(&node.read());
@@ -156,8 +162,11 @@ impl Supervisor {
                     node.until(|shared| self.directive(shared) != directive).await;
                 }
                 Directive::Run(..) => {
-                    let (order, progress) = (self.order(), self.last_progress());
+                    let order = self.order();
+                    let progress = self.last_progress();
                     let outcome = self.attempt(directive, order.clone()).await;
+
+                    // The backoff grows only while attempts fail without any progress.
                     if outcome.is_ok() || self.last_progress() != progress {
                         backoff = RESTART_BACKOFF;
                     }
@@ -195,7 +204,9 @@ impl Supervisor {
                 error = planner::plan_forever(node, &self.job, order) => Err(error),
             };
         }
-        let (stop, report) = (watch::Sender::new(false), node.read().owned[&self.job].report.clone());
+
+        let stop = watch::Sender::new(false);
+        let report = node.read().owned[&self.job].report.clone();
         let is_current = |shared: &Shared| self.directive(shared) == directive;
         let mut task = Box::pin(runner::run(node, &self.job, order, report, stop.subscribe(), is_current));
         tokio::select! {
@@ -203,6 +214,8 @@ impl Supervisor {
             () = self.interruption(directive) => {}
             outcome = &mut task => return outcome,
         }
+
+        // The task gets time to finish its work, unless it may have another owner already.
         stop.send_replace(true);
         tokio::select! {
             biased;
@@ -266,9 +279,12 @@ impl Supervisor {
             name,
             format_args!("{} has failed, and restarts in {delay:.1?}: {trace}", self.job),
         );
+
         change_status(&self.node, &self.job, |status| {
-            (status.state, status.failures) = (State::Failed, status.failures.saturating_add(1));
-            (status.trace, status.last_failure) = (Some(trace.clone()), Some(trace));
+            status.state = State::Failed;
+            status.failures = status.failures.saturating_add(1);
+            status.trace = Some(trace.clone());
+            status.last_failure = Some(trace);
             status.restart_at_ms = Some(host.now().wall.0 + delay.as_millis() as i64);
         });
     }

@@ -65,6 +65,8 @@ pub(crate) async fn participate(node: Rc<Node>, session: Session) {
         () = node.until(|shared| shared.is_stopping) => {}
         () = work => {}
     }
+
+    // The jobs stop first, since leaving the group gives them to other workers.
     job::reassign(&node, &BTreeSet::new(), 0, Revocation::Orderly);
     node.until(|shared| shared.owned.is_empty()).await;
     if node.settings.mode == Mode::Distributed && node.read().is_loaded {
@@ -87,7 +89,8 @@ impl Member {
     async fn run(&mut self) {
         self.join();
         loop {
-            let (phase, compared) = (self.phase, self.assigned.as_ref().map(|(_, end)| *end));
+            let phase = self.phase;
+            let compared = self.assigned.as_ref().map(|(_, end)| *end);
             let has_work = |shared: &Shared| match phase {
                 Phase::Joining => false,
                 Phase::Stable => compared.is_some_and(|end| end != shared.stores.configs.end()),
@@ -104,20 +107,29 @@ impl Member {
     fn join(&mut self) {
         let settings = &self.node.settings;
         let mut group = GroupConfig::new(&settings.group);
-        (group.session_timeout, group.heartbeat_interval) = (settings.session_timeout, settings.heartbeat_interval);
+        group.session_timeout = settings.session_timeout;
+        group.heartbeat_interval = settings.heartbeat_interval;
         // As long as a member may need to stop its jobs.
         group.rebalance_timeout = settings.session_timeout + settings.shutdown_timeout + CATCH_UP_TIMEOUT;
-        let (protocol_type, protocol_name) = ("connect".to_owned(), "highwater".to_owned());
+
+        let protocol_type = "connect".to_owned();
+        let protocol_name = "highwater".to_owned();
         self.session.operate(Operation::Join { group, protocol_type, protocol_name, metadata: self.metadata() });
         self.phase = Phase::Joining;
     }
 
     fn maybe_rejoin(&mut self) {
-        let current = jobs_of(&self.node.read());
+        let (jobs, end) = jobs_of(&self.node.read());
         if self.phase == Phase::Due {
             self.session.operate(Operation::Rejoin { metadata: self.metadata() });
             self.phase = Phase::Joining;
-        } else if self.assigned.replace(current.clone()).is_some_and(|(jobs, _)| jobs != current.0) {
+            return;
+        }
+
+        // The leader has read new configurations. Only a different set of jobs needs a rebalance.
+        let has_changed = self.assigned.as_ref().is_some_and(|(assigned, _)| *assigned != jobs);
+        self.assigned = Some((jobs, end));
+        if has_changed {
             self.phase = Phase::Due;
         }
     }
@@ -127,7 +139,9 @@ impl Member {
             Event::RebalanceNeeded => self.phase = Phase::Due,
             Event::Elected { generation, members } => self.handle_elected(generation, members).await,
             Event::Synced { generation, is_leader, assignment } => {
-                self.assigned = self.assigned.take().filter(|_| is_leader);
+                if !is_leader {
+                    self.assigned = None;
+                }
                 self.handle_synced(generation, &serde_json::from_slice(&assignment).unwrap_or_default());
             }
             Event::Lost { reason } => self.handle_lost(format!("expelled from the workers' group: {reason}")),
@@ -145,6 +159,8 @@ impl Member {
     async fn handle_elected(&mut self, generation: i32, members: Vec<(String, Bytes)>) {
         let parse = |(id, bytes): (String, Bytes)| (id, serde_json::from_slice::<Metadata>(&bytes).unwrap_or_default());
         let (ids, metadata): (Vec<_>, Vec<_>) = members.into_iter().map(parse).unzip();
+
+        // A leader that is behind its members would revoke the jobs that it has not read of yet.
         let newest = metadata.iter().map(|member| member.config_end).max().unwrap_or_default();
         let host = &*self.node.host;
         timeout(host, CATCH_UP_TIMEOUT, self.node.until(|shared| shared.stores.configs.end() >= newest)).await;
@@ -159,7 +175,10 @@ impl Member {
 
     fn handle_synced(&mut self, generation: i32, jobs: &BTreeSet<Job>) {
         job::reassign(&self.node, jobs, generation, Revocation::Orderly);
-        self.node.change(|shared| (shared.is_member, shared.obstacle) = (true, None));
+        self.node.change(|shared| {
+            shared.is_member = true;
+            shared.obstacle = None;
+        });
         self.node.log(Level::Info, None, format_args!("has {} jobs in generation {generation}", jobs.len()));
         self.phase = if is_revoking(&self.node.read()) { Phase::Due } else { Phase::Stable };
     }
@@ -168,7 +187,8 @@ impl Member {
         job::reassign(&self.node, &BTreeSet::new(), 0, Revocation::Lost);
         self.node.change(|shared| shared.is_member = false);
         self.node.note_obstacle(reason);
-        (self.phase, self.assigned) = (Phase::Joining, None);
+        self.phase = Phase::Joining;
+        self.assigned = None;
     }
 
     async fn leave(&self) {

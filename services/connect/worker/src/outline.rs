@@ -70,7 +70,8 @@ impl Outline {
         let list = kind.to_ascii_lowercase();
         let names = config.get(&list).into_iter().flat_map(|names| names.split(',')).map(str::trim);
         for name in names.filter(|name| !name.is_empty()).take(STEPS_MAX) {
-            let (group, prefix) = (format!("{kind}: {name}"), format!("{list}.{name}."));
+            let group = format!("{kind}: {name}");
+            let prefix = format!("{list}.{name}.");
             self.add(&group, &prefix, keys);
             self.add_plugin(&group, &prefix, plugins, config.get(&format!("{prefix}type")));
         }

@@ -66,20 +66,26 @@ pub(crate) struct Fault {
 
 impl Pipeline {
     pub fn new(recipe: &Recipe) -> Result<Self, Vec<Problem>> {
-        let (plugins, common) = (&recipe.plugins, &recipe.common);
+        let plugins = &recipe.plugins;
+        let common = &recipe.common;
         let key = converter(recipe, &plugins.converters, "key.converter", Side::Key, DEFAULT_CONVERTER);
         let value = converter(recipe, &plugins.converters, "value.converter", Side::Value, DEFAULT_CONVERTER);
         let header =
             converter(recipe, &plugins.header_converters, "header.converter", Side::Value, DEFAULT_HEADER_CONVERTER);
+
+        // A negative timeout means no limit.
+        let timeout_ms = common.integer::<i64>("errors.retry.timeout").try_into().unwrap_or(u64::MAX);
         let retries = Retries {
-            timeout: Duration::from_millis(
-                common.integer::<i64>("errors.retry.timeout").try_into().unwrap_or(u64::MAX),
-            ),
+            timeout: Duration::from_millis(timeout_ms),
             delay_max: Duration::from_millis(common.integer("errors.retry.delay.max.ms")),
         };
+
         match (steps(recipe), key, value, header) {
             (Ok(steps), Ok(key), Ok(value), Ok(header)) => Ok(Self { steps, key, value, header, retries }),
-            (a, b, c, d) => Err([a.err(), b.err(), c.err(), d.err()].into_iter().flatten().flatten().collect()),
+            (steps, key, value, header) => {
+                let problems = [steps.err(), key.err(), value.err(), header.err()];
+                Err(problems.into_iter().flatten().flatten().collect())
+            }
         }
     }
 
@@ -121,9 +127,10 @@ impl Pipeline {
 
     async fn encode_once(&mut self, record: &Record) -> Result<OutgoingRecord, Fault> {
         let Self { key, value, header, .. } = self;
-        let (key_fault, value_fault) = (key.fault("KEY_CONVERTER"), value.fault("VALUE_CONVERTER"));
+        let key_fault = key.fault("KEY_CONVERTER");
+        let value_fault = value.fault("VALUE_CONVERTER");
         let header_fault = header.fault("HEADER_CONVERTER");
-        let headers = record.headers.iter().map(|it| Ok((it.key.clone(), header.encode(it)?)));
+        let headers = record.headers.iter().map(|entry| Ok((entry.key.clone(), header.encode(entry)?)));
         Ok(OutgoingRecord {
             topic: Arc::clone(&record.topic),
             partition: record.partition.map(PartitionIndex),
@@ -136,7 +143,8 @@ impl Pipeline {
 
     async fn decode_once(&mut self, topic: &Arc<str>, origin: &Origin, raw: &records::Record) -> Result<Record, Fault> {
         let Self { key, value, header, .. } = self;
-        let (key_fault, value_fault) = (key.fault("KEY_CONVERTER"), value.fault("VALUE_CONVERTER"));
+        let key_fault = key.fault("KEY_CONVERTER");
+        let value_fault = value.fault("VALUE_CONVERTER");
         let header_fault = header.fault("HEADER_CONVERTER");
         let headers = raw
             .headers
@@ -242,10 +250,11 @@ fn converter<T: ?Sized>(
 }
 
 fn steps(recipe: &Recipe) -> Result<Vec<Step>, Vec<Problem>> {
-    if let Some(list) = ["transforms", "predicates"].into_iter().find(|it| recipe.common.list(it).len() > STEPS_MAX) {
+    if let Some(list) = ["transforms", "predicates"].into_iter().find(|key| recipe.common.list(key).len() > STEPS_MAX) {
         return Err(vec![Problem::new(list, format_args!("must have at most {STEPS_MAX} names"))]);
     }
-    let (mut steps, mut problems) = (Vec::new(), Vec::new());
+    let mut steps = Vec::new();
+    let mut problems = Vec::new();
     for name in recipe.common.list("transforms") {
         match step(recipe, name) {
             Ok(step) => steps.push(step),
@@ -309,7 +318,7 @@ impl Place<'_> {
             is_trial: context.is_trial,
             warnings: context.warnings.clone(),
         };
-        let named = plugin.description.classes.iter().find(|it| it.ends_with(class.trim()));
+        let named = plugin.description.classes.iter().find(|known| known.ends_with(class.trim()));
         let class = named.copied().unwrap_or(plugin.description.class());
         Ok(Instance { class, plugin: (plugin.create)(&setup).map_err(|error| vec![Problem::new(class_key, error)])? })
     }

@@ -87,14 +87,17 @@ impl Order {
             is_trial: false,
             warnings: self.warnings.clone(),
         };
-        let (plugins, connector) = (Arc::clone(&self.plugins), Arc::clone(connector));
+        let plugins = Arc::clone(&self.plugins);
+        let connector = Arc::clone(connector);
         Ok(Recipe { settings, plugins, connector, context, common, directed, planned: self.planned.clone() })
     }
 
     /// Everything that is wrong with the configuration, as far as it shows without a connection.
     pub fn problems(&self, host: &dyn Host) -> Vec<Problem> {
         let mut problems = self.recipe(host).map_or_else(|problems| problems, |recipe| recipe.problems());
-        problems.iter_mut().for_each(|problem| problem.message = self.redact(host, &problem.message));
+        for problem in &mut problems {
+            problem.message = self.redact(host, &problem.message);
+        }
         problems
     }
 
@@ -194,7 +197,9 @@ impl Recipe {
                 let pattern = Pattern::new(pattern).map_err(|error| Problem::new("topics.regex", error))?;
                 let own = self.settings.storage_topics().into_iter().chain(dead_letters);
                 let excluded: Vec<_> = own.map(str::to_owned).collect();
-                Ok(Topics::Matching(Arc::new(move |it| pattern.matches(it) && !excluded.iter().any(|own| own == it))))
+                Ok(Topics::Matching(Arc::new(move |topic| {
+                    pattern.matches(topic) && !excluded.iter().any(|own| own == topic)
+                })))
             }
             _ => Err(Problem::new("topics.regex", "must not be set together with topics")),
         }

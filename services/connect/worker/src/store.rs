@@ -68,13 +68,20 @@ pub(crate) struct Stores {
     pub statuses: Statuses,
     /// The next offset to read in each partition.
     positions: BTreeMap<TopicPartition, i64>,
-    /// The last record of an update whose commit is under way, and whether it has been read.
-    awaited: Option<(TopicPartition, i64, bool)>,
+    awaited: Option<AwaitedRecord>,
     /// Each topic as it was when it was loaded.
     layouts: BTreeMap<Store, Layout>,
     damage: BTreeMap<Store, Damage>,
     /// While loading, the partition and the timestamp of the record that holds for each key of the offsets topic.
     newest_offsets: BTreeMap<Bytes, (PartitionIndex, i64)>,
+}
+
+/// The last record of an update whose commit is under way.
+struct AwaitedRecord {
+    partition: TopicPartition,
+    offset: i64,
+    /// Only committed records are read, so this shows that the commit has succeeded.
+    is_read: bool,
 }
 
 impl Store {
@@ -113,7 +120,8 @@ impl Entry {
     }
 
     pub fn into_record(self, settings: &Settings) -> OutgoingRecord {
-        let (topic, key) = (self.store.topic(settings).name.as_str().into(), Some(self.key));
+        let topic = self.store.topic(settings).name.as_str().into();
+        let key = Some(self.key);
         // Configurations stay in order even if somebody has added partitions.
         let partition = (self.store == Store::Configs).then_some(PartitionIndex(0));
         OutgoingRecord { topic, partition, timestamp: None, key, value: self.value, headers: Vec::new() }
@@ -189,10 +197,13 @@ async fn load(node: &Node, reader: &Session) -> Result<()> {
     for store in Store::ALL.into_iter().filter(|store| !store.is_in_memory(&node.settings)) {
         topics::ensure(node, store).await?;
     }
+
     // Reading begins last, or a fetch from one empty partition would keep the others waiting until it times out.
     let ends = write_barriers(node, &Store::ALL).await?;
     let positions = node.read().stores.positions.clone();
-    positions.into_iter().for_each(|(partition, next)| read_from(reader, partition, next));
+    for (partition, next) in positions {
+        read_from(reader, partition, next);
+    }
     node.until(|shared| shared.stores.has_reached(&ends)).await;
     Ok(())
 }
@@ -233,9 +244,11 @@ fn apply_fetched(node: &Node, partition: &TopicPartition, offset: i64, wall_ms: 
             return Ok(());
         }
         *position = offset + 1;
-        if let Some((awaited, at, is_read)) = &mut stores.awaited {
-            *is_read |= awaited == partition && *at == offset;
+
+        if let Some(awaited) = &mut stores.awaited {
+            awaited.is_read |= awaited.partition == *partition && awaited.offset == offset;
         }
+
         let is_loading_offsets = !shared.is_loaded && entry.store == Store::Offsets;
         if is_loading_offsets && !stores.note_offset_record(&entry.key, partition.index, wall_ms) {
             return Ok(());
@@ -265,8 +278,11 @@ async fn write_barriers(node: &Node, stores: &[Store]) -> Result<BTreeMap<TopicP
         let barrier = Entry::tombstone(*store, store.barrier_key().to_owned()).into_record(&node.settings);
         let shared = node.read();
         let partitions = shared.stores.positions.keys().filter(|partition| *partition.topic == *barrier.topic);
-        barriers.extend(partitions.map(|it| OutgoingRecord { partition: Some(it.index), ..barrier.clone() }));
+        for partition in partitions {
+            barriers.push(OutgoingRecord { partition: Some(partition.index), ..barrier.clone() });
+        }
     }
+
     let count = barriers.len();
     let ends = node.producer.produce(barriers).await?;
     if ends.len() != count {
@@ -284,7 +300,8 @@ pub(crate) async fn append(node: &Node, entries: Vec<Entry>) -> Result<()> {
 
 /// Applies the entries of stores that are only in memory, and returns the others as records.
 fn keep_in_memory(node: &Node, entries: Vec<Entry>) -> Vec<OutgoingRecord> {
-    let (local, durable): (Vec<_>, Vec<_>) = entries.into_iter().partition(|it| it.store.is_in_memory(&node.settings));
+    let (local, durable): (Vec<_>, Vec<_>) =
+        entries.into_iter().partition(|entry| entry.store.is_in_memory(&node.settings));
     let wall_ms = node.host.now().wall.0;
     node.change(|shared| {
         for entry in local {
@@ -301,15 +318,18 @@ pub(crate) async fn update<T>(
     node: &Node,
     decide: impl Fn(&Stores) -> std::result::Result<(Vec<Entry>, T), Rejection>,
 ) -> std::result::Result<T, Rejection> {
-    let (host, mut last_error) = (&*node.host, None);
+    let host = &*node.host;
+    let mut last_error = None;
     let attempts = async {
         node.until(|shared| shared.is_loaded).await;
         if let Some(damage) = node.read().stores.damage.get(&Store::Configs) {
             return Err(damage.error.clone().into());
         }
+
         let _writing = node.writing.lock().await;
         node.change(|shared| shared.stores.awaited = None);
-        let (mut backoff, mut in_doubt) = (UPDATE_BACKOFF, None);
+        let mut backoff = UPDATE_BACKOFF;
+        let mut in_doubt = None;
         loop {
             match attempt_update(node, &decide, &mut in_doubt).await {
                 Err(Rejection::Failed(error)) if error.kind == ErrorKind::Unavailable => last_error = Some(error.cause),
@@ -318,6 +338,7 @@ pub(crate) async fn update<T>(
             sleep(host, backoff.next(host)).await;
         }
     };
+
     timeout(host, UPDATE_TIMEOUT, attempts).await.unwrap_or_else(|| {
         let reason = node.read().obstacle.clone().or(last_error).or_else(|| node.session.last_failure());
         let reason = reason.unwrap_or_else(|| "the brokers do not respond".to_owned());
@@ -336,19 +357,27 @@ async fn attempt_update<T>(
         append(node, entries).await?;
         return Ok(result);
     }
+
+    // All workers share this transactional id, so the commit below fails if another has begun an update since.
     let producer = fence(node, format!("connect-cluster-{}", node.settings.group)).await?;
     catch_up(node, &[Store::Configs]).await?;
-    let was_committed = node.change(|shared| shared.stores.awaited.take()).is_some_and(|(.., is_read)| is_read);
+
+    let was_committed = node.change(|shared| shared.stores.awaited.take()).is_some_and(|awaited| awaited.is_read);
     if let Some(result) = in_doubt.take().filter(|_| was_committed) {
         return Ok(result);
     }
+
     let (entries, result) = decide(&node.read().stores)?;
     if entries.is_empty() {
         return Ok(result);
     }
     let ends = producer.produce(entries.into_iter().map(|entry| entry.into_record(&node.settings)).collect()).await?;
+
+    // If the commit returns an error, the next attempt learns its outcome from this record.
     let last = ends.iter().find(|(partition, _)| partition.topic == node.settings.config_topic.name);
-    node.change(|shared| shared.stores.awaited = last.map(|(partition, end)| (partition.clone(), end.0 - 1, false)));
+    let awaited =
+        last.map(|(partition, end)| AwaitedRecord { partition: partition.clone(), offset: end.0 - 1, is_read: false });
+    node.change(|shared| shared.stores.awaited = awaited);
     if let Err(error) = producer.transact(TransactionStep::Commit(None)).await {
         *in_doubt = Some(result);
         return Err(error.into());

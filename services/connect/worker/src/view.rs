@@ -107,7 +107,9 @@ pub struct Progress {
 
 impl Progress {
     pub(crate) fn set_lag(&mut self, lag: Lag) {
-        (self.lag_records, self.lag_bytes, self.lag_ms) = (lag.records, lag.bytes, lag.ms);
+        self.lag_records = lag.records;
+        self.lag_bytes = lag.bytes;
+        self.lag_ms = lag.ms;
     }
 }
 

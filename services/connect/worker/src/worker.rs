@@ -122,7 +122,8 @@ impl Worker {
     pub fn info(&self, name: &str) -> Result<ConnectorInfo, Rejection> {
         let shared = self.0.read();
         let stored = existing(&shared.stores, name)?;
-        let (config, tasks) = (stored.config.clone(), stored.tasks.clone());
+        let config = stored.config.clone();
+        let tasks = stored.tasks.clone();
         Ok(ConnectorInfo { name: name.to_owned(), direction: self.direction(stored), config, tasks })
     }
 
@@ -194,7 +195,7 @@ impl Worker {
         self.update(name, |stored| Ok(Entry::deletion(name, stored.tasks.len()))).await?;
         // The worker that has written a status may be gone, and would otherwise never delete it.
         let jobs: Vec<_> =
-            self.0.read().stores.statuses.jobs.keys().filter(|it| it.connector == name).cloned().collect();
+            self.0.read().stores.statuses.jobs.keys().filter(|job| job.connector == name).cloned().collect();
         self.in_time(store::append(&self.0, jobs.iter().map(|job| Entry::status(job, None)).collect())).await?;
         self.reset_topics(name).await
     }
@@ -229,7 +230,8 @@ impl Worker {
         let tasks = status.tasks.iter_mut().zip((0..).map(Some));
         for (status, task) in tasks.chain([(&mut status.connector, None)]) {
             if request.applies_to(task, status.state) {
-                (status.state, status.trace) = (State::Restarting, None);
+                status.state = State::Restarting;
+                status.trace = None;
             }
         }
         Ok(status)

@@ -26,7 +26,8 @@ pub(super) async fn plan_forever(node: &Node, job: &Job, order: Order) -> Error 
             Ok(interval) => {
                 // A former owner may still write its own plan, and vanish before it has fenced.
                 let is_unfenced = |stored: &Stored| stored.generation.is_some() && !stored.is_fenced();
-                let unfenced = node.until(|it| it.stores.configs.connector(&job.connector).is_some_and(is_unfenced));
+                let unfenced =
+                    node.until(|shared| shared.stores.configs.connector(&job.connector).is_some_and(is_unfenced));
                 timeout(&*node.host, interval, unfenced).await;
             }
             Err(error) => return error,
@@ -46,10 +47,11 @@ async fn plan_once(node: &Node, job: &Job, order: &Order) -> Result<Duration> {
             (tasks, interval, State::Running)
         }
     };
-    let is_due =
-        |it: &Stored| (it.version, it.target) == (stored.version, stored.target) && it.target != Target::Paused;
-    let is_outdated = |it: &Stored| is_due(it) && (it.tasks != tasks || !it.has_current_tasks());
-    update_if(node, name, is_outdated, |it| Entry::tasks(name, &tasks, it.tasks.len())).await?;
+    let is_due = |current: &Stored| {
+        (current.version, current.target) == (stored.version, stored.target) && current.target != Target::Paused
+    };
+    let is_outdated = |current: &Stored| is_due(current) && (current.tasks != tasks || !current.has_current_tasks());
+    update_if(node, name, is_outdated, |current| Entry::tasks(name, &tasks, current.tasks.len())).await?;
     fence(node, name).await?;
     note_started(node, job, state);
     Ok(interval)
@@ -79,16 +81,18 @@ async fn plan(node: &Node, job: &Job, order: Order) -> Result<(Vec<Properties>, 
 }
 
 async fn fence(node: &Node, name: &str) -> Result<()> {
-    let stored = node.read().stores.configs.connector(name).filter(|it| !it.is_fenced()).cloned();
+    let stored = node.read().stores.configs.connector(name).filter(|stored| !stored.is_fenced()).cloned();
     let Some(stored) = stored.filter(|stored| stored.generation.is_some()) else { return Ok(()) };
     let previous = stored.fenced.filter(|_| !node.host.is_planted(Bug::OldTasksNotFenced));
     for task in 0..previous.map_or(0, |(count, _)| count) {
         store::fence(node, node.settings.transactional_id(name, task)).await?;
     }
-    let is_source = |class: &String| node.plugins.connector(class).is_none_or(|it| it.direction() == Direction::Source);
+    let is_source = |class: &String| {
+        node.plugins.connector(class).is_none_or(|connector| connector.direction() == Direction::Source)
+    };
     let has_producers = node.settings.is_exactly_once && stored.config.get("connector.class").is_some_and(is_source);
     let count = if has_producers { stored.tasks.len() } else { 0 };
-    let is_due = |it: &Stored| (it.generation, it.fenced) == (stored.generation, stored.fenced);
+    let is_due = |current: &Stored| (current.generation, current.fenced) == (stored.generation, stored.fenced);
     update_if(node, name, is_due, |_| vec![Entry::fencing(name, count)]).await
 }
 
@@ -99,7 +103,7 @@ async fn update_if(
     condition: impl Fn(&Stored) -> bool,
     entries: impl Fn(&Stored) -> Vec<Entry>,
 ) -> Result<()> {
-    let decide = |stores: &Stores| stores.configs.connector(name).filter(|it| condition(it)).map(&entries);
+    let decide = |stores: &Stores| stores.configs.connector(name).filter(|stored| condition(stored)).map(&entries);
     if decide(&node.read().stores).is_none() {
         return Ok(());
     }

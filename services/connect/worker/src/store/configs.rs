@@ -95,7 +95,8 @@ impl Configs {
     }
 
     pub fn has(&self, job: &Job) -> bool {
-        self.connector(&job.connector).is_some_and(|it| job.task.is_none_or(|task| (task as usize) < it.tasks.len()))
+        self.connector(&job.connector)
+            .is_some_and(|stored| job.task.is_none_or(|task| (task as usize) < stored.tasks.len()))
     }
 
     /// The offset after the last record that has changed anything.
@@ -126,7 +127,8 @@ impl Configs {
             let mut config = properties_in(value)?;
             config.insert("name".to_owned(), name.to_owned());
             let stored = self.entry(name);
-            (stored.config, stored.version) = (config, offset);
+            stored.config = config;
+            stored.version = offset;
         } else if let Some((name, task)) = key.strip_prefix("task-").and_then(Job::split_task) {
             self.entry(name).uncommitted.insert(task, properties_in(value)?);
         } else if let Some(name) = key.strip_prefix("commit-") {

@@ -18,7 +18,8 @@ pub(crate) struct Statuses {
 
 impl Statuses {
     pub(super) fn apply(&mut self, key: &str, value: Option<&[u8]>) -> serde_json::Result<()> {
-        if let Some((topic, connector)) = key.strip_prefix("status-topic-").and_then(|it| it.split_once(":connector-"))
+        if let Some((topic, connector)) =
+            key.strip_prefix("status-topic-").and_then(|rest| rest.split_once(":connector-"))
         {
             let topics = self.topics.entry(connector.to_owned()).or_default();
             _ = if value.is_some() { topics.insert(topic.to_owned()) } else { topics.remove(topic) };

@@ -87,7 +87,8 @@ impl<'a> DeadLetters<'a> {
         if self.run.recipe.directed.boolean("errors.deadletterqueue.context.headers.enable") {
             headers.extend(self.context_headers(origin, fault));
         }
-        let (topic, timestamp) = (Arc::clone(topic), (timestamp >= 0).then_some(WallMs(timestamp)));
+        let topic = Arc::clone(topic);
+        let timestamp = (timestamp >= 0).then_some(WallMs(timestamp));
         self.unsent.push(OutgoingRecord { topic, partition: None, timestamp, key, value, headers });
     }
 

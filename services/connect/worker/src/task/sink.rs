@@ -81,6 +81,7 @@ pub(super) async fn run(run: &Run) -> Result<()> {
 async fn consume(run: &Run, mut reader: Reader<'_>) -> Result<BTreeSet<String>> {
     run.request(Request::Started).await;
     let outcome = reader.copy().await;
+
     let Reader { session, sink, recreated, .. } = reader;
     drop(sink);
     session.operate(Operation::Leave);
@@ -92,11 +93,12 @@ async fn start(run: &Run, fresh_topics: BTreeSet<String>) -> Result<Reader<'_>> 
     let recipe = &run.recipe;
     let Task::Sink(sink) = run.start(SourceOffsets::new()).await? else { return Err(wrong_direction()) };
     let dead_letters = DeadLetters::open(run).await?;
+
     // The reader resets positions itself, so that it can report what is lost.
     let fixed = [("allow.auto.create.topics", "false"), ("auto.offset.reset", "none")];
     let session = recipe.session(&run.host, Role::Consumer, &fixed)?;
     session.operate(Operation::Subscribe { group: recipe.group(), topics: recipe.topics()? });
-    let records_max = recipe.client_key(Role::Consumer, "max.poll.records").and_then(|it| it.trim().parse().ok());
+    let records_max = recipe.client_key(Role::Consumer, "max.poll.records").and_then(|text| text.trim().parse().ok());
     Ok(Reader {
         run,
         session,
@@ -138,7 +140,9 @@ impl Reader<'_> {
             Event::Revoking { partitions } => {
                 self.flush(Flush::All).await?;
                 self.sink.close(&partitions);
-                partitions.iter().for_each(|partition| _ = self.partitions.remove(partition));
+                for partition in &partitions {
+                    self.partitions.remove(partition);
+                }
                 self.session.operate(Operation::Release);
                 Ok(())
             }
@@ -149,7 +153,8 @@ impl Reader<'_> {
     }
 
     async fn handle_assigned(&mut self, assigned: Vec<(TopicPartition, Option<Offset>)>) -> Result<()> {
-        let committed: SinkOffsets = assigned.iter().filter_map(|(it, at)| Some((it.clone(), (*at)?.0))).collect();
+        let committed: SinkOffsets =
+            assigned.iter().filter_map(|(partition, offset)| Some((partition.clone(), (*offset)?.0))).collect();
         let partitions: Vec<_> = assigned.into_iter().map(|(partition, _)| partition).collect();
         let topic_ids = self.topic_ids(&partitions).await?;
         let printed: TopicIds = topic_ids.iter().map(|(name, id)| (name.clone(), Uuid(id.0).to_string())).collect();
@@ -162,10 +167,9 @@ impl Reader<'_> {
         for partition in partitions {
             let committed = committed.get(&partition).copied();
             let durable = stored.get(&partition).copied().or(committed);
-            let (id, topic) = (Arc::new(partition.clone()), partition.topic.as_str().into());
             let state = Partition {
-                id,
-                topic,
+                id: Arc::new(partition.clone()),
+                topic: partition.topic.as_str().into(),
                 topic_id: topic_ids.get(&partition.topic).copied(),
                 is_reset: false,
                 backlog: None,
@@ -193,9 +197,10 @@ impl Reader<'_> {
     /// Takes all partitions of a response together, so that the sink gets few, large batches.
     async fn handle_fetched(&mut self, first: Completion) -> Result<()> {
         let mut completions = vec![first];
-        while let Some(Event::Completion(next)) = self.session.take_if(|it| matches!(it, Event::Completion(_))) {
+        while let Some(Event::Completion(next)) = self.session.take_if(|event| matches!(event, Event::Completion(_))) {
             completions.push(next);
         }
+
         for completion in completions {
             match completion {
                 Completion::Fetched { partition, .. } | Completion::ReachedEnd { partition, .. }
@@ -272,17 +277,21 @@ impl Reader<'_> {
 
     async fn add_records(&mut self, partition: &TopicPartition, records: Vec<records::Record>, end: i64) -> Result<()> {
         let Some(state) = self.partitions.get_mut(partition) else { return Ok(()) };
-        let (id, topic) = (Arc::clone(&state.id), Arc::clone(&state.topic));
+        let id = Arc::clone(&state.id);
+        let topic = Arc::clone(&state.topic);
         if let Some(last) = records.last() {
-            (state.position, state.end) = (Some(last.offset + 1), Some(end));
+            state.position = Some(last.offset + 1);
+            state.end = Some(end);
             state.timestamp = Some(last.timestamp).filter(|timestamp| *timestamp >= 0);
         }
         self.run.note_topic(&topic);
+
         let count = records.len();
         for (index, raw) in records.into_iter().enumerate() {
             let origin = Origin { partition: Arc::clone(&id), offset: raw.offset };
             self.add_record(&topic, &origin, raw).await?;
             self.consumed += 1;
+
             let is_full = self.consumed >= self.batch_records_max;
             if is_full || index + 1 == count {
                 self.batch.ends.insert(partition.clone(), origin.offset + 1);
@@ -313,16 +322,19 @@ impl Reader<'_> {
         if state.position.is_some_and(|position| position < end) {
             self.batch.ends.insert(partition.clone(), end);
         }
-        (state.position, state.end) = (Some(end), Some(end));
+        state.position = Some(end);
+        state.end = Some(end);
     }
 
     async fn put(&mut self) -> Result<()> {
         let batch = std::mem::take(&mut self.batch);
-        let (count, ends) = (batch.records.len() as u64, batch.ends.clone());
+        let count = batch.records.len() as u64;
+        let ends = batch.ends.clone();
         self.consumed = 0;
         if ends.is_empty() && self.sink.backlogs().is_empty() {
             return Ok(());
         }
+
         // The sink may make its offsets durable in this call, and the skipped records are below them.
         self.dead_letters.flush().await?;
         self.sink.put(batch, &mut self.dead_letters).await?;
@@ -339,16 +351,30 @@ impl Reader<'_> {
         self.note_backlogs();
         self.note_durable(durable);
         self.run.note(|progress| progress.set_lag(self.lag()));
-        let moved = self.partitions.iter().filter(|(_, state)| state.durable != state.committed);
-        let moved = moved.filter(|(partition, _)| !self.recreated.contains(&partition.topic));
-        let moved: BTreeMap<_, _> = moved.filter_map(|(id, it)| Some((id.clone(), Offset(it.durable?)))).collect();
-        let topic_id =
-            |partition: &TopicPartition| Some((partition.topic.clone(), self.partitions[partition].topic_id?));
-        let topic_ids = moved.keys().filter_map(topic_id).collect();
-        if !moved.is_empty() && self.session.commit_offsets(moved, topic_ids).await.is_ok() {
-            self.partitions.values_mut().for_each(|state| state.committed = state.durable);
-        }
+        self.commit_durable().await;
         Ok(())
+    }
+
+    /// Commits the durable offsets that the group does not have yet, except those of re-created topics.
+    async fn commit_durable(&mut self) {
+        let mut offsets = BTreeMap::new();
+        let mut topic_ids = BTreeMap::new();
+        for (partition, state) in &self.partitions {
+            let Some(durable) = state.durable else { continue };
+            if state.committed == Some(durable) || self.recreated.contains(&partition.topic) {
+                continue;
+            }
+            offsets.insert(partition.clone(), Offset(durable));
+            if let Some(topic_id) = state.topic_id {
+                topic_ids.insert(partition.topic.clone(), topic_id);
+            }
+        }
+
+        if !offsets.is_empty() && self.session.commit_offsets(offsets, topic_ids).await.is_ok() {
+            for state in self.partitions.values_mut() {
+                state.committed = state.durable;
+            }
+        }
     }
 
     fn note_backlogs(&mut self) {
@@ -378,10 +404,22 @@ impl Reader<'_> {
 
     fn lag(&self) -> Lag {
         let now_ms = self.run.host.now().wall.0;
-        let next = |state: &Partition| state.backlog.as_ref().map(|backlog| backlog.offset).or(state.position);
-        let behind = |state: &Partition| u64::try_from(state.end? - next(state)?).ok().filter(|count| *count > 0);
-        let age = |state: &Partition| behind(state).and(u64::try_from(now_ms.saturating_sub(state.timestamp?)).ok());
-        let (records, ms) = (self.partitions.values().filter_map(behind), self.partitions.values().filter_map(age));
-        Lag { records: Some(records.sum()), bytes: None, ms: Some(ms.max().unwrap_or(0)) }
+        let records = self.partitions.values().filter_map(Partition::lag_records).sum();
+        let ms = self.partitions.values().filter_map(|state| state.lag_ms(now_ms)).max().unwrap_or(0);
+        Lag { records: Some(records), bytes: None, ms: Some(ms) }
+    }
+}
+
+impl Partition {
+    /// The number of offsets that are unread or in the sink's backlog, if there are any.
+    fn lag_records(&self) -> Option<u64> {
+        let next = self.backlog.as_ref().map(|backlog| backlog.offset).or(self.position)?;
+        u64::try_from(self.end? - next).ok().filter(|count| *count > 0)
+    }
+
+    /// The age of the last record that was read, if the partition lags.
+    fn lag_ms(&self, now_ms: i64) -> Option<u64> {
+        self.lag_records()?;
+        u64::try_from(now_ms.saturating_sub(self.timestamp?)).ok()
     }
 }

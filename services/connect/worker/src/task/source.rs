@@ -195,12 +195,16 @@ impl Writer<'_> {
             return Ok(());
         }
         self.open.since.get_or_insert(self.run.host.now().mono);
-        let (mut portion, mut bytes, mut topic) = (Vec::new(), 0, None);
+
+        let mut portion = Vec::new();
+        let mut bytes = 0;
+        let mut topic = None;
         for record in batch.records {
             let Some(record) = self.convert(record).await? else { continue };
             if topic.as_ref() != Some(&record.topic) {
                 self.prepare_topic(topic.insert(Arc::clone(&record.topic))).await?;
             }
+
             let size = size_of_record(&record);
             if size >= CHECKED_BYTES_MIN && self.maybe_skip_oversized(&record.topic, size).await? {
                 continue;
@@ -212,7 +216,8 @@ impl Writer<'_> {
                 bytes = 0;
             }
         }
-        self.open.offsets.extend(batch.offsets.into_iter().map(|it| (it.partition, it.offset)));
+
+        self.open.offsets.extend(batch.offsets.into_iter().map(|position| (position.partition, position.offset)));
         self.send(portion).await
     }
 

@@ -55,18 +55,20 @@ impl Group {
             |key: &str, why: &dyn std::fmt::Display| Problem::new(format!("topic.creation.{name}.{key}"), why);
         let mut patterns = |key: &str| {
             let list = keys.remove(key).unwrap_or_default();
-            let patterns = list.split(',').map(str::trim).filter(|it| !it.is_empty()).map(Pattern::new);
+            let patterns = list.split(',').map(str::trim).filter(|pattern| !pattern.is_empty()).map(Pattern::new);
             patterns.collect::<Result<Vec<_>, _>>().map_err(|error| problem(key, &error))
         };
-        let (include, exclude) = (patterns("include")?, patterns("exclude")?);
+        let include = patterns("include")?;
+        let exclude = patterns("exclude")?;
         let mut count = |key: &str| match keys.remove(key).map(|value| value.trim().parse::<i16>()) {
             None => Ok(None),
             Some(Ok(count)) if count == -1 || count > 0 => Ok(Some(count)),
             Some(_) => Err(problem(key, &"must be a positive integer, or -1 for the broker's default")),
         };
-        let partitions = count("partitions")?.map(i32::from).or(default.map(|it| it.partitions)).unwrap_or(-1);
-        let replication_factor = count("replication.factor")?.or(default.map(|it| it.replication_factor)).unwrap_or(-1);
-        let mut configs = default.map(|it| it.configs.clone()).unwrap_or_default();
+        let partitions = count("partitions")?.map(i32::from).or(default.map(|group| group.partitions)).unwrap_or(-1);
+        let replication_factor =
+            count("replication.factor")?.or(default.map(|group| group.replication_factor)).unwrap_or(-1);
+        let mut configs = default.map(|group| group.configs.clone()).unwrap_or_default();
         configs.extend(keys);
         Ok(Self {
             include,

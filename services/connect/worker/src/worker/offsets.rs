@@ -69,7 +69,8 @@ impl Worker {
             }
             // The group comes first, since its coordinator accepts the change only once all tasks have left.
             OffsetChange::Sink(offsets) => {
-                let (admin, group) = (self.admin(recipe)?, recipe.group().group);
+                let admin = self.admin(recipe)?;
+                let group = recipe.group().group;
                 for (partition, offset) in offsets {
                     admin.set_group_offset(&group, partition, *offset).await.map_err(rejection_of)?;
                 }
@@ -80,7 +81,8 @@ impl Worker {
     }
 
     async fn tell_connector(&self, order: Order, change: OffsetChange) -> Result<(), Rejection> {
-        let (host, for_redacting) = (&*self.0.host, order.clone());
+        let host = &*self.0.host;
+        let for_redacting = order.clone();
         let told = isolate(host, "offsets", move |host| async move {
             let recipe = order.recipe(&*host)?.checked()?;
             recipe.connector.alter_offsets(&recipe.context, &change).await
