@@ -35,7 +35,8 @@ enum Write {
 }
 
 pub(crate) fn list(call: &Call) -> Outcome {
-    let (worker, expand) = (call.worker, call.arguments.texts("expand").collect::<BTreeSet<_>>());
+    let worker = call.worker;
+    let expand = call.arguments.texts("expand").collect::<BTreeSet<_>>();
     if expand.is_empty() {
         return ok(&json!(worker.connectors()));
     }
@@ -111,7 +112,9 @@ async fn write(call: &Call<'_>, name: &str, changes: &Changes, write: Write) -> 
         let message = format!("The configuration's name ({other}) is not the connector's name ({name})");
         return Err(Failure::bad_request(message));
     }
-    let (worker, plugins) = (call.worker, call.worker.plugins());
+    let worker = call.worker;
+    let plugins = call.worker.plugins();
+
     // A patch applies to the masked configuration, so it can do nothing that GET and PUT cannot.
     let configure = |stored: Option<&Properties>| {
         let base = match (write, stored) {
@@ -143,24 +146,29 @@ async fn put_if_permitted(
     initial: Target,
     configure: impl Fn(Option<&Properties>) -> Result<Properties, Rejection>,
 ) -> Result<bool, Failure> {
-    let (worker, plugins) = (call.worker, call.worker.plugins());
+    let worker = call.worker;
+    let plugins = call.worker.plugins();
     // Permissions cannot be checked within the update, so they are predicted from this worker's copy.
     let predicted = configure(worker.info(name).ok().map(|info| info.config).as_ref()).ok();
     let unchecked = RefCell::new(predicted.iter().flat_map(|config| needed_for(plugins, config)).collect());
-    let (mut granted, last) = (BTreeSet::new(), RefCell::new(Properties::new()));
+
+    // If an update needs more than was predicted, it rejects itself, and the next attempt checks the rest first.
+    let mut granted = BTreeSet::new();
+    let last_config = RefCell::new(Properties::new());
     for _ in 0..ATTEMPTS_MAX {
         let mut needed: BTreeSet<_> = unchecked.take();
         call.require(&needed).await?;
         granted.append(&mut needed);
+
         let checked = |stored: Option<&Properties>| {
             let config = configure(stored)?;
             unchecked.replace(&needed_for(plugins, &config) - &granted);
-            last.replace(config.clone());
+            last_config.replace(config.clone());
             if unchecked.borrow().is_empty() { Ok(config) } else { Err(Rejection::BadRequest(String::new())) }
         };
         let outcome = worker.put(name, initial, checked).await;
         if unchecked.borrow().is_empty() {
-            return outcome.map_err(|rejection| secrets::redact_failure(plugins, &last.borrow(), rejection));
+            return outcome.map_err(|rejection| secrets::redact_failure(plugins, &last_config.borrow(), rejection));
         }
     }
     Err(Failure::new(409, format_args!("Connector {name} is being changed by another request; try again")))

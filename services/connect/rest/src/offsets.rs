@@ -36,7 +36,7 @@ pub(crate) async fn read(call: &Call<'_>) -> Outcome {
             offsets.iter().map(|(key, offset)| json!({ "partition": key.fields(), "offset": offset })).collect()
         }
         Offsets::Sink(offsets) => {
-            let partition = |it: &TopicPartition| json!({ "kafka_topic": it.topic, "kafka_partition": it.index.0 });
+            let partition = |id: &TopicPartition| json!({ "kafka_topic": id.topic, "kafka_partition": id.index.0 });
             let entry = |(key, offset)| json!({ "partition": partition(key), "offset": { "kafka_offset": offset } });
             offsets.iter().map(entry).collect()
         }
@@ -65,7 +65,8 @@ pub(crate) async fn reset(call: &Call<'_>) -> Outcome {
 }
 
 async fn apply(call: &Call<'_>, change: Option<OffsetChange>) -> Result<(), Failure> {
-    let (plugins, config) = (call.worker.plugins(), call.worker.info(call.connector())?.config);
+    let plugins = call.worker.plugins();
+    let config = call.worker.info(call.connector())?.config;
     call.require(&needed_for(plugins, &config)).await?;
     let outcome = call.worker.alter_offsets(call.connector(), change).await;
     outcome.map_err(|rejection| secrets::redact_failure(plugins, &config, rejection))

@@ -61,7 +61,8 @@ pub(crate) fn needed_for(plugins: &Plugins, config: &Properties) -> BTreeSet<Per
     let value = |key: &str| config.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
     // A provider's value can change after the check.
     let is_literal = |value: &str| !value.contains("${");
-    let direction = value("connector.class").and_then(|class| plugins.connector(class)).map(|it| it.direction());
+    let direction =
+        value("connector.class").and_then(|class| plugins.connector(class)).map(|connector| connector.direction());
     let mut needed = BTreeSet::new();
     if direction != Some(Direction::Sink) {
         needed.insert(Permission::WriteAllTopics);

@@ -40,7 +40,8 @@ pub(crate) fn list(call: &Call) -> Outcome {
 }
 
 pub(crate) fn describe(call: &Call) -> Outcome {
-    let (class, catalog) = (call.segment("plugin"), catalog(call.worker.plugins()));
+    let class = call.segment("plugin");
+    let catalog = catalog(call.worker.plugins());
     let Some((_, description)) = find_plugin(&catalog, class, |(_, description)| description) else {
         return Err(Failure::new(404, format_args!("Plug-in {class} not found")));
     };
@@ -57,7 +58,8 @@ pub(crate) fn describe(call: &Call) -> Outcome {
 }
 
 pub(crate) fn validate(call: &Call) -> Outcome {
-    let (worker, plugins) = (call.worker, call.worker.plugins());
+    let worker = call.worker;
+    let plugins = call.worker.plugins();
     let sent = parse::<Changes>(call.body)?.applied_to(Properties::new());
     let outline = Outline::of(plugins, &sent);
     let is_named = |own| plugins.connector(call.segment("plugin")).is_some_and(|named| Arc::ptr_eq(named, own));
@@ -65,14 +67,17 @@ pub(crate) fn validate(call: &Call) -> Outcome {
         let message = "connector.class and the path must name the same connector of /connector-plugins";
         return Err(Failure::bad_request(message));
     }
+
     let stored = sent.get("name").and_then(|name| worker.info(name).ok()).map(|info| info.config);
     let problems = match secrets::restore(plugins, sent.clone(), stored.as_ref()) {
         Ok(config) => {
-            let redact = |it: Problem| Problem { message: secrets::redact(plugins, &config, &it.message), ..it };
+            let redact =
+                |problem: Problem| Problem { message: secrets::redact(plugins, &config, &problem.message), ..problem };
             worker.validate(&config).into_iter().map(redact).collect()
         }
         Err(problems) => problems,
     };
+
     let mut body = validation_json(plugins, &outline, &secrets::mask(plugins, &sent), &problems);
     warnings::add_to(&mut body, plugins, &sent);
     ok(&body)
@@ -80,7 +85,10 @@ pub(crate) fn validate(call: &Call) -> Outcome {
 
 fn validation_json(plugins: &Plugins, outline: &Outline, masked: &Properties, problems: &[Problem]) -> Value {
     let mut errors = BTreeMap::<_, Vec<_>>::new();
-    problems.iter().for_each(|problem| errors.entry(problem.key.as_str()).or_default().push(&problem.message));
+    for problem in problems {
+        errors.entry(problem.key.as_str()).or_default().push(&problem.message);
+    }
+
     let entry = |field: &Field, errors: Vec<&String>| {
         let value = json!({
             "name": field.name,
@@ -92,7 +100,10 @@ fn validation_json(plugins: &Plugins, outline: &Outline, masked: &Properties, pr
         json!({ "definition": field.definition(), "value": value })
     };
     let fields = fields(outline, masked);
-    let mut configs: Vec<_> = fields.iter().map(|it| entry(it, errors.remove(&*it.name).unwrap_or_default())).collect();
+    let mut configs: Vec<_> =
+        fields.iter().map(|field| entry(field, errors.remove(&*field.name).unwrap_or_default())).collect();
+
+    // The remaining errors are about keys that have no field.
     for (name, errors) in errors {
         let key = outline.key(name).unwrap_or(&UNKNOWN_KEY);
         configs.push(entry(&Field { name: name.to_owned(), key, group: "Common", order: configs.len() + 1 }, errors));
@@ -104,12 +115,13 @@ fn validation_json(plugins: &Plugins, outline: &Outline, masked: &Properties, pr
 
 /// Every plug-in, with Java's name for its kind.
 fn catalog(plugins: &Plugins) -> Vec<(&'static str, Description)> {
-    let connectors = plugins.connectors.iter().map(|it| (type_name(Some(it.direction())), *it.description()));
+    let connectors =
+        plugins.connectors.iter().map(|connector| (type_name(Some(connector.direction())), *connector.description()));
     connectors
-        .chain(plugins.converters.iter().map(|it| ("converter", it.description)))
-        .chain(plugins.header_converters.iter().map(|it| ("header_converter", it.description)))
-        .chain(plugins.transforms.iter().map(|it| ("transformation", it.description)))
-        .chain(plugins.predicates.iter().map(|it| ("predicate", it.description)))
+        .chain(plugins.converters.iter().map(|plugin| ("converter", plugin.description)))
+        .chain(plugins.header_converters.iter().map(|plugin| ("header_converter", plugin.description)))
+        .chain(plugins.transforms.iter().map(|plugin| ("transformation", plugin.description)))
+        .chain(plugins.predicates.iter().map(|plugin| ("predicate", plugin.description)))
         .collect()
 }
 

@@ -40,35 +40,47 @@ pub(crate) fn restore(
     stored: Option<&Properties>,
 ) -> Result<Properties, Vec<Problem>> {
     let stored = stored.cloned().unwrap_or_default();
-    let (outline, shown) = (Outline::of(plugins, &sent), mask(plugins, &stored));
+    let outline = Outline::of(plugins, &sent);
+    let shown = mask(plugins, &stored);
+
+    // A secret is kept if its key is sent back exactly as it was shown.
     let is_kept = |key: &&String| sent.get(*key) == shown.get(*key) && shown.get(*key) != stored.get(*key);
     let kept: BTreeSet<_> = stored.keys().filter(is_kept).collect();
     let moved = moved_destinations(&shown, &sent, &stored);
-    let problem = |(key, value): (&String, &String)| {
-        let why = if kept.contains(key) {
-            match moved.iter().find(|moved| client_of(moved) == client_of(key)) {
-                Some(moved) => format!("{moved} changes where it goes"),
-                None if text::hide(&stored[key], &spans(&outline, key, &stored[key])) == *value => return None,
-                None => "it would no longer be masked".to_owned(),
-            }
-        } else if stored.get(key) != Some(value)
-            && spans(&outline, key, value).into_iter().any(|it| &value[it] == HIDDEN)
-        {
-            if stored.contains_key(key) { "the rest of the value changes" } else { "none is stored" }.to_owned()
-        } else {
-            return None;
+
+    let mut problems = Vec::new();
+    for (key, value) in &sent {
+        let has_mask = || spans(&outline, key, value).into_iter().any(|span| &value[span] == HIDDEN);
+        let obstacle = match stored.get(key) {
+            Some(secret) if kept.contains(key) => exposure(&outline, key, secret, value, &moved),
+            Some(old) if old != value && has_mask() => Some("the rest of the value changes".to_owned()),
+            None if has_mask() => Some("none is stored".to_owned()),
+            Some(_) | None => None,
         };
-        Some(Problem::new(key, format_args!("send the secret itself, because {why}")))
-    };
-    let problems: Vec<_> = sent.iter().filter_map(problem).collect();
+        if let Some(why) = obstacle {
+            problems.push(Problem::new(key, format_args!("send the secret itself, because {why}")));
+        }
+    }
+
     sent.extend(kept.into_iter().map(|key| (key.clone(), stored[key].clone())));
     if problems.is_empty() { Ok(sent) } else { Err(problems) }
+}
+
+/// How keeping a stored value could expose it to a caller who knows only its `masked` form, if it could. `outline` is
+/// that of the new configuration, and `moved` are the keys of its changed destinations.
+fn exposure(outline: &Outline, key: &str, stored: &str, masked: &str, moved: &[String]) -> Option<String> {
+    if let Some(destination) = moved.iter().find(|destination| client_of(destination) == client_of(key)) {
+        return Some(format!("{destination} changes where it goes"));
+    }
+    let newly_masked = text::hide(stored, &spans(outline, key, stored));
+    (newly_masked != masked).then(|| "it would no longer be masked".to_owned())
 }
 
 /// A message without the secrets of `config`, and without passwords in URLs. Plug-ins must not put any there, but a
 /// program or a Java worker may have.
 pub(crate) fn redact(plugins: &Plugins, config: &Properties, message: &str) -> String {
-    let (outline, shown) = (Outline::of(plugins, config), mask(plugins, config));
+    let outline = Outline::of(plugins, config);
+    let shown = mask(plugins, config);
     let mut message = text::hide(message, &text::embedded_secrets(message));
     for (key, value) in config {
         for secret in spans(&outline, key, value).into_iter().map(|span| &value[span]) {
@@ -105,8 +117,10 @@ fn spans(outline: &Outline, name: &str, value: &str) -> Vec<Range<usize>> {
 /// The keys that say where secrets go, and whose values differ from the stored ones.
 fn moved_destinations(shown: &Properties, sent: &Properties, stored: &Properties) -> Vec<String> {
     let is_moved = |key: &&String| {
-        let (old, new) = (stored.get(*key), sent.get(*key));
-        let is_destination = text::is_destination_name(key) || new.into_iter().chain(old).any(|it| it.contains("://"));
+        let old = stored.get(*key);
+        let new = sent.get(*key);
+        let is_destination =
+            text::is_destination_name(key) || new.into_iter().chain(old).any(|value| value.contains("://"));
         is_destination && new != old && new != shown.get(*key)
     };
     stored.keys().chain(sent.keys()).filter(is_moved).cloned().collect()

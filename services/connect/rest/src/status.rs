@@ -26,7 +26,8 @@ pub(crate) async fn set_target(call: &Call<'_>, target: Target) -> Outcome {
 }
 
 pub(crate) async fn restart(call: &Call<'_>) -> Outcome {
-    let (include_tasks, only_failed) = (call.arguments.flag("includeTasks"), call.arguments.flag("onlyFailed"));
+    let include_tasks = call.arguments.flag("includeTasks");
+    let only_failed = call.arguments.flag("onlyFailed");
     let status = call.worker.restart(call.connector(), Restart::Connector { include_tasks, only_failed }).await?;
     if !include_tasks && !only_failed {
         return Ok(Response::empty(204));
@@ -43,7 +44,8 @@ pub(crate) fn status_json(worker: &Worker, name: &str, status: &ConnectorStatus)
     let config = worker.info(name)?.config;
     let redact = |message: &str| secrets::redact(worker.plugins(), &config, message);
     let task = |(id, status): (usize, &Status)| {
-        let (mut task, progress) = (job_json(status, redact), status.progress);
+        let mut task = job_json(status, redact);
+        let progress = status.progress;
         task["id"] = json!(id);
         task["last_progress_ms"] = json!(progress.last_progress_ms);
         task["lag"] = json!({ "records": progress.lag_records, "bytes": progress.lag_bytes, "ms": progress.lag_ms });

@@ -74,7 +74,8 @@ pub(super) fn is_destination_name(name: &str) -> bool {
 
 /// The text with [`HIDDEN`] in the place of each span. The spans are ordered by their starts, and may overlap.
 pub(super) fn hide(text: &str, spans: &[Range<usize>]) -> String {
-    let (mut hidden, mut done) = (String::new(), 0);
+    let mut hidden = String::new();
+    let mut done = 0;
     for span in spans {
         if span.start >= done {
             hidden.extend([&text[done..span.start], HIDDEN]);
@@ -153,26 +154,33 @@ fn parameters(text: &str) -> Vec<Range<usize>> {
     for (at, _) in text.match_indices('=') {
         let spaced = text[..at].trim_end_matches(' ');
         let before = spaced.trim_end_matches(is_name_character);
-        let (name, is_in_query) = (&spaced[before.len()..], before.ends_with(['?', '&']));
+        let name = &spaced[before.len()..];
+        let is_in_query = before.ends_with(['?', '&']);
         let is_secret = is_secret_name(name) || (is_in_query && ["key", "code"].contains(&name));
         if !is_secret || spans.last().is_some_and(|last| at < last.end) {
             continue;
         }
-        let value = text[at + 1..].trim_start_matches(' ');
-        let (opening, ends): (usize, &[char]) = match value.chars().next() {
-            _ if is_in_query => (0, &['&', '\n']),
-            Some('"') => (1, &['"']),
-            Some('\'') => (1, &['\'']),
-            Some('{') => (1, &['}']),
-            _ if before.ends_with(';') => (0, &[';', '\n']),
-            _ => (0, &[' ', '\n']),
-        };
-        let start = text.len() - value.len() + opening;
-        let is_unescaped = |end: &usize| opening == 0 || !text[..*end].ends_with('\\');
-        let end = text[start..].match_indices(ends).map(|(end, _)| start + end).find(is_unescaped);
-        spans.push(start..end.unwrap_or(text.len()));
+        spans.push(parameter_value(text, at + 1, before, is_in_query));
     }
     spans
+}
+
+/// The span of the value that follows `from`, without its quotes. `before` is the text before the parameter's name.
+fn parameter_value(text: &str, from: usize, before: &str, is_in_query: bool) -> Range<usize> {
+    let value = text[from..].trim_start_matches(' ');
+    let (opening, ends): (usize, &[char]) = match value.chars().next() {
+        _ if is_in_query => (0, &['&', '\n']),
+        Some('"') => (1, &['"']),
+        Some('\'') => (1, &['\'']),
+        Some('{') => (1, &['}']),
+        _ if before.ends_with(';') => (0, &[';', '\n']),
+        _ => (0, &[' ', '\n']),
+    };
+
+    let start = text.len() - value.len() + opening;
+    let is_unescaped = |end: &usize| opening == 0 || !text[..*end].ends_with('\\');
+    let end = text[start..].match_indices(ends).map(|(end, _)| start + end).find(is_unescaped);
+    start..end.unwrap_or(text.len())
 }
 
 fn is_name_character(character: char) -> bool {
