@@ -3,6 +3,7 @@
 #   build BINARY...            builds them into $BIN with the cargo profile $PROFILE (default dev). If $HIGHWATER is set,
 #                              nothing is built, and $BIN is the directory of that binary
 #   need PROGRAM PACKAGE       installs a Debian package if the program is missing
+#   conda_tool NAME VERSION    puts that version of a program from conda-forge on PATH
 #   python_env                 a virtual environment with the clients of requirements.txt; sets PYTHON
 #   free_port                  prints a TCP port that nobody listens on
 #   broker_start DIR ARG...    `highwater serve` over DIR; sets BROKER_PID and BOOTSTRAP once it answers. The binary is
@@ -31,6 +32,19 @@ need() {
   local sudo=; [ "$(id -u)" = 0 ] || sudo=sudo
   echo "installing $2 for $1" >&2
   { $sudo apt-get update -qq && DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq "$2"; } > /dev/null
+}
+
+conda_tool() {
+  local home=$CACHE/$1-$2
+  if [ ! -e "$home/.complete" ]; then
+    # The right version from any other source will do.
+    [[ $("$1" --version 2> /dev/null) != *"$2"* ]] || return 0
+    command -v micromamba > /dev/null || { echo "install $1 $2, or micromamba to fetch it" >&2; return 1; }
+    rm -rf "$home"
+    micromamba create -q -y -p "$home" -c conda-forge "$1==$2" >&2 || return
+    touch "$home/.complete"
+  fi
+  PATH=$home/bin:$PATH
 }
 
 # cached NAME FILE: a directory for what FILE (with its pinned versions) asks for. It is complete once it holds .complete.
