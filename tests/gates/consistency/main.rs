@@ -4,10 +4,12 @@
 #![allow(clippy::unwrap_used)]
 
 mod admin_requests;
+mod crates;
 mod differences;
 mod disk;
 mod docs;
 mod manual;
 mod planted;
 mod released;
+mod repository;
 mod timeline;

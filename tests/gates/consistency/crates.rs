@@ -1,0 +1,162 @@
+//! The crate graph follows the layers of `ARCHITECTURE.md`, and that page's table describes it.
+//!
+//! A crate is identified by its directory. Dev-dependencies are no part of the graph, since tests may use any layer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::repository::{files_ending_with, root};
+
+/// The top-level folders. A crate may use its own and those before it.
+const LAYERS: [&str; 9] = ["lib", "client", "core", "services", "node", "jepsen", "sim", "tests", "bench"];
+
+/// The services that run in the broker's process. The others are plain Kafka clients.
+const BROKER_SERVICES: [&str; 3] = ["services/console", "services/registry", "services/rest"];
+
+#[test]
+fn no_crate_uses_a_later_layer() {
+    let found = Graph::of_workspace().backward_dependencies();
+    assert!(found.is_empty(), "move what these share to an earlier layer: {found:#?}");
+}
+
+#[test]
+fn only_the_services_inside_the_broker_use_core() {
+    let graph = Graph::of_workspace();
+    let found = graph.outside_services_using_core();
+    assert!(found.is_empty(), "these depend on core, and `cargo tree` shows how: {found:#?}");
+}
+
+#[test]
+fn violations_of_the_layers_are_found() {
+    let mut graph = Graph::of_workspace();
+    graph.crates.get_mut("services/sql").unwrap().uses.insert("services/registry".to_owned());
+    assert!(graph.outside_services_using_core().contains(&"services/sql"), "it uses core through the registry");
+
+    graph.crates.get_mut("client").unwrap().uses.insert("core/storage".to_owned());
+    assert!(graph.backward_dependencies().contains(&"client uses core/storage".to_owned()));
+}
+
+/// Otherwise a crate that nothing depends on would be neither linted nor tested.
+#[test]
+fn every_crate_is_a_member_of_the_workspace() {
+    let graph = Graph::of_workspace();
+    for manifest in files_ending_with("Cargo.toml") {
+        let directory = relative(manifest.parent().unwrap());
+        let is_workspace_root = directory.is_empty() || directory == "fuzz";
+        assert!(
+            is_workspace_root || graph.crates.contains_key(&directory),
+            "add {directory} to the workspace's members"
+        );
+    }
+}
+
+#[test]
+fn the_table_of_crates_is_what_the_manifests_say() {
+    let graph = Graph::of_workspace();
+    let mut directories: Vec<_> = graph.crates.keys().collect();
+    directories.retain(|directory| layer_of(directory) < layer_of("tests"));
+    directories.sort_by_key(|directory| layer_of(directory));
+
+    let rows: String = directories.into_iter().map(|directory| graph.table_row(directory)).collect();
+    crate::docs::check("../ARCHITECTURE.md", "| Directory | Crate | Contents | Uses |\n|---|---|---|---|\n", &rows);
+}
+
+/// The members of the workspace, by directory.
+struct Graph {
+    crates: BTreeMap<String, Crate>,
+}
+
+impl Graph {
+    fn of_workspace() -> Self {
+        let arguments = ["metadata", "--format-version=1", "--no-deps", "--offline"];
+        let output = Command::new(env!("CARGO")).args(arguments).current_dir(root()).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
+
+        let mut crates = BTreeMap::new();
+        for package in metadata["packages"].as_array().unwrap() {
+            let manifest = Path::new(package["manifest_path"].as_str().unwrap());
+            crates.insert(relative(manifest.parent().unwrap()), Crate::of_package(package));
+        }
+        Self { crates }
+    }
+
+    fn backward_dependencies(&self) -> Vec<String> {
+        let mut found = Vec::new();
+        for (directory, member) in &self.crates {
+            let later = member.uses.iter().filter(|used| layer_of(used) > layer_of(directory));
+            found.extend(later.map(|used| format!("{directory} uses {used}")));
+        }
+        found
+    }
+
+    fn outside_services_using_core(&self) -> Vec<&str> {
+        self.crates
+            .keys()
+            .map(String::as_str)
+            .filter(|directory| is_within(directory, "services"))
+            .filter(|service| !BROKER_SERVICES.iter().any(|folder| is_within(service, folder)))
+            .filter(|service| self.reachable_from(service).iter().any(|used| is_within(used, "core")))
+            .collect()
+    }
+
+    /// A crate's row. To stay short, it omits each dependency that another one implies.
+    fn table_row(&self, directory: &str) -> String {
+        let Crate { name, description, uses } = &self.crates[directory];
+        let implied: BTreeSet<_> = uses.iter().flat_map(|used| self.reachable_from(used)).collect();
+        let shown = uses.iter().filter(|used| !implied.contains(used));
+        let quoted: Vec<_> = shown.map(|used| format!("`{used}`")).collect();
+        format!("| `{directory}` | `{name}` | {description} | {} |\n", quoted.join(", "))
+    }
+
+    /// A crate's direct and indirect dependencies.
+    fn reachable_from(&self, directory: &str) -> BTreeSet<&String> {
+        let mut reached = BTreeSet::new();
+        let mut pending: Vec<_> = self.crates[directory].uses.iter().collect();
+        while let Some(used) = pending.pop() {
+            if reached.insert(used) {
+                pending.extend(&self.crates[used].uses);
+            }
+        }
+        reached
+    }
+}
+
+struct Crate {
+    name: String,
+    description: String,
+    /// The directories of its direct dependencies in the workspace.
+    uses: BTreeSet<String>,
+}
+
+impl Crate {
+    fn of_package(package: &Value) -> Self {
+        let name = package["name"].as_str().unwrap();
+        let description = package["description"].as_str().unwrap_or_else(|| panic!("{name} needs a description"));
+
+        let dependencies = package["dependencies"].as_array().unwrap();
+        let uses = dependencies
+            .iter()
+            .filter(|dependency| dependency["kind"] != "dev")
+            .filter_map(|dependency| dependency["path"].as_str())
+            .map(|path| relative(Path::new(path)))
+            .collect();
+        Self { name: name.to_owned(), description: description.to_owned(), uses }
+    }
+}
+
+fn layer_of(directory: &str) -> usize {
+    let layer = LAYERS.iter().position(|layer| is_within(directory, layer));
+    layer.unwrap_or_else(|| panic!("{directory} is in none of the layers {LAYERS:?}"))
+}
+
+fn is_within(directory: &str, folder: &str) -> bool {
+    Path::new(directory).starts_with(folder)
+}
+
+fn relative(path: &Path) -> String {
+    path.strip_prefix(root()).unwrap().display().to_string()
+}
