@@ -4,6 +4,8 @@ use std::path::Path;
 
 use highwater_tests::words::retired_in;
 
+use crate::repository::{files_ending_with, root};
+
 #[test]
 fn no_page_uses_a_retired_term() {
     check_pages(|_, text| retired_in(text));
@@ -32,19 +34,25 @@ fn every_link_leads_to_a_file_and_a_heading() {
 fn every_path_in_the_repository_that_a_page_names_exists() {
     check_pages(|_, text| {
         let spans = text.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2));
-        let paths = spans.filter_map(|span| span.split(' ').next()).filter(|path| is_in_repository(path));
+        let paths = spans.filter_map(|span| span.split_whitespace().next()).filter(|path| is_in_repository(path));
         paths.filter(|path| !root().join(path).exists()).map(str::to_owned).collect()
     });
 }
 
-fn check_pages(faults_of: impl Fn(&Path, &str) -> Vec<String>) {
-    let mut pages = vec![root().join("README.md"), root().join("ARCHITECTURE.md"), root().join("tests/README.md")];
-    for folder in ["docs", "docs/contributing"] {
-        let entries = std::fs::read_dir(root().join(folder)).unwrap().map(|entry| entry.unwrap().path());
-        pages.extend(entries.filter(|path| path.extension().is_some_and(|extension| extension == "md")));
+#[test]
+fn every_page_of_the_manual_is_a_chapter_of_the_book() {
+    let docs = root().join("docs");
+    let summary = std::fs::read_to_string(docs.join("SUMMARY.md")).unwrap();
+    for page in files_ending_with(".md") {
+        let Ok(name) = page.strip_prefix(&docs) else { continue };
+        let is_listed = summary.contains(&format!("]({})", name.display()));
+        assert!(is_listed || name == Path::new("SUMMARY.md"), "docs/SUMMARY.md lacks {}", name.display());
     }
+}
+
+fn check_pages(faults_of: impl Fn(&Path, &str) -> Vec<String>) {
     let mut faults = Vec::new();
-    for page in pages {
+    for page in files_ending_with(".md") {
         let name = page.strip_prefix(root()).unwrap().display();
         let text = std::fs::read_to_string(&page).unwrap();
         faults.extend(faults_of(&page, &text).into_iter().map(|fault| format!("{name}: {fault}")));
@@ -72,8 +80,4 @@ fn is_in_repository(path: &str) -> bool {
     let is_pattern = path.contains(['*', '<', '{']);
     let top = path.split_once('/').map(|(top, _)| top).filter(|top| !matches!(*top, "" | "." | ".." | "target"));
     !is_pattern && top.is_some_and(|top| root().join(top).is_dir() && !top.starts_with("highwater-"))
-}
-
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
