@@ -149,10 +149,10 @@ impl FetchSessions {
     ) -> Result<(SessionUse, Vec<(PartitionKey, Wanted)>), ErrorCode> {
         let id = request.id;
         let session = self.sessions.get_mut(&id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
-        if refuses("a fetch session at another epoch", request.epoch != session.next_epoch) {
+        if refuses("Fetch with a wrong session epoch", request.epoch != session.next_epoch) {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
-        if refuses("a fetch session that names topics otherwise", request.by_topic_id != session.by_topic_id) {
+        if refuses("Fetch session mixing topic names and ids", request.by_topic_id != session.by_topic_id) {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
         session.next_epoch = if session.next_epoch == i32::MAX { 1 } else { session.next_epoch + 1 };

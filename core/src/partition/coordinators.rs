@@ -278,7 +278,7 @@ impl HostedCoordinators {
         let error = match known {
             None => Some(ErrorCode::NotCoordinator),
             Some(_) if is_ending => Some(ErrorCode::NotCoordinator),
-            Some(hosting) if refuses("a group that is being loaded", !hosting.is_live()) => {
+            Some(hosting) if refuses("Request to a loading coordinator", !hosting.is_live()) => {
                 Some(ErrorCode::CoordinatorLoadInProgress)
             }
             Some(hosting) if hosting.pending.len() >= COORDINATOR_REQUESTS_MAX => {

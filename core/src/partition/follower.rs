@@ -177,7 +177,7 @@ impl Follower {
         }
         let (high_watermark, end) = (self.replica.high_watermark, self.replica.log.end_offset());
         // The leader may already have exposed this offset, so it is not out of range.
-        if refuses("a follower asked ahead of it", target.offset > high_watermark && target.offset <= end) {
+        if refuses("Fetch above a follower's high watermark", target.offset > high_watermark && target.offset <= end) {
             return Err(ErrorCode::OffsetNotAvailable);
         }
         Ok(())

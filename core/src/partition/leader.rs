@@ -171,7 +171,7 @@ impl Leader {
         now: Now,
     ) -> Result<Acceptance, AppendRejection> {
         let acks = self.effective_acks(acks);
-        if refuses("too few replicas in sync", acks == Acks::All && self.is_under_minimum()) {
+        if refuses("Produce below the minimum ISR", acks == Acks::All && self.is_under_minimum()) {
             return Err(AppendRejection::NotEnoughReplicas);
         }
         let epoch = self.state().leader_epoch;
@@ -511,7 +511,7 @@ impl Leader {
     ) -> Result<(), DeleteRecordsError> {
         let high_watermark = self.high_watermark();
         let offset = offset.unwrap_or(high_watermark);
-        if refuses("a deletion beyond the high watermark", offset > high_watermark || offset < Offset(0)) {
+        if refuses("DeleteRecords above the high watermark", offset > high_watermark || offset < Offset(0)) {
             return Err(DeleteRecordsError::OutOfRange { end: high_watermark });
         }
         self.replica.log.delete_records_before(disk, offset)

@@ -23,7 +23,7 @@ use crate::error::ApiError;
 pub(super) fn decide_alter(draft: &mut Draft, request: &AlterPartitionRequest) -> AlterPartitionResponse {
     let leader = BrokerId(request.broker_id);
     let is_current = draft.image().broker(leader).is_some_and(|broker| broker.epoch == request.broker_epoch);
-    if refuses("an ISR from an earlier life of its leader", !is_current) {
+    if refuses("AlterPartition with a stale broker epoch", !is_current) {
         return reject_alter(&ErrorCode::StaleBrokerEpoch.into());
     }
     let mut topics = Vec::new();
@@ -101,10 +101,10 @@ fn check_epochs(partition: &Partition, leader: BrokerId, proposal: &PartitionDat
         // The leader has seen newer metadata than this controller, so another controller is active.
         return Err(ErrorCode::NotController);
     }
-    if refuses("an ISR of an earlier leader epoch", proposal.leader_epoch < partition.leader_epoch.0) {
+    if refuses("AlterPartition with a stale leader epoch", proposal.leader_epoch < partition.leader_epoch.0) {
         return Err(ErrorCode::FencedLeaderEpoch);
     }
-    if refuses("an ISR of somebody who does not lead", partition.leader != Some(leader)) {
+    if refuses("AlterPartition from a non-leader", partition.leader != Some(leader)) {
         return Err(ErrorCode::InvalidRequest);
     }
     if proposal.partition_epoch < partition.partition_epoch.0 && !planted::is(Bug::StalePartitionEpoch) {

@@ -128,7 +128,7 @@ fn check_remaining(partition: &Partition, replicas: &[BrokerId]) -> Result<(), A
     };
     let whole = [&partition.isr[..], &partition.elr].concat();
     let is_enough = keeps_enough(&partition.isr) && keeps_enough(&whole);
-    if !refuses("a move that leaves too few in sync", !is_enough) {
+    if !refuses("Reassignment leaving too small an ISR", !is_enough) {
         return Ok(());
     }
     let message = "too few in-sync replicas would remain without those that the earlier reassignment added";

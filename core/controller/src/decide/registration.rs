@@ -364,7 +364,7 @@ pub(super) fn reject_producer_ids(error: ErrorCode) -> AllocateProducerIdsRespon
 
 fn allocate(draft: &mut Draft, id: BrokerId, epoch: i64) -> Result<i64, ErrorCode> {
     let broker = draft.image().broker(id).ok_or(ErrorCode::BrokerIdNotRegistered)?;
-    if refuses("producer ids for an earlier life", broker.epoch != epoch) {
+    if refuses("AllocateProducerIds with a stale broker epoch", broker.epoch != epoch) {
         return Err(ErrorCode::StaleBrokerEpoch);
     }
     let first = draft.image().next_producer_id();

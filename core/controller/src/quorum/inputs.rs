@@ -279,7 +279,7 @@ impl Quorum {
         for change in changes {
             let MemberChange::Promote(id) = change else { continue };
             let has_nothing = self.progress().any(|(known, matched)| known == *id && matched == 0);
-            if refuses("a vote for who has nothing yet", has_nothing) {
+            if refuses("Promotion of a learner with an empty log", has_nothing) {
                 return Err(MemberChangeError::NotCaughtUp(*id));
             }
         }

@@ -103,7 +103,8 @@ impl Followers {
     ) -> bool {
         let broker = image.broker(replica.broker);
         let Some(progress) = self.by_id.get_mut(&replica.broker) else { return false };
-        if refuses("a fetch of another incarnation", broker.is_none_or(|broker| broker.epoch != replica.broker_epoch)) {
+        if refuses("Fetch with a wrong broker epoch", broker.is_none_or(|broker| broker.epoch != replica.broker_epoch))
+        {
             return false;
         }
         if end >= leader_end {

@@ -324,7 +324,7 @@ impl Replica {
         // A follower's log begins with a whole batch.
         let is_follower = target.replica.is_some();
         let start = if is_follower { self.log.start_batch_offset() } else { self.log.start_offset() };
-        if refuses("an offset out of range", target.offset < start || target.offset > self.log.end_offset()) {
+        if refuses("Fetch offset out of range", target.offset < start || target.offset > self.log.end_offset()) {
             return Err(InvalidPosition::OUT_OF_RANGE);
         }
         Ok(())

@@ -133,7 +133,7 @@ impl Log {
         for batch in SoundBatches(records.clone()) {
             let (header, bytes) = batch.map_err(|error| AppendError::CorruptMessage(error.to_string()))?;
             let is_behind = Offset(header.base_offset) < self.end_offset() || header.last_offset_delta < 0;
-            if refuses("a fetched batch that does not follow", is_behind) {
+            if refuses("Replicated batch below the log end offset", is_behind) {
                 let (end, base) = (self.end_offset(), header.base_offset);
                 let message = format!("a batch at offset {base} cannot follow a log that ends at {end}");
                 return Err(AppendError::CorruptMessage(message));

@@ -111,7 +111,7 @@ impl Producers {
             )));
         }
         let Some(state) = self.states.get(&ProducerId(id)) else { return Ok(()) };
-        if refuses("an older epoch of a producer", epoch < state.epoch.0) {
+        if refuses("Produce with a stale producer epoch", epoch < state.epoch.0) {
             return Err(AppendError::InvalidProducerEpoch(format!(
                 "producer {id} has epoch {}, the batch has the older epoch {epoch}",
                 state.epoch
@@ -124,7 +124,7 @@ impl Producers {
             // Known in this epoch from a transaction's marker only.
             None => 0,
         };
-        if !refuses("a gap in a producer's sequence", header.base_sequence != expected)
+        if !refuses("Produce with an out-of-order sequence", header.base_sequence != expected)
             || header.base_sequence > expected && planted::is(Bug::SequenceGapAccepted)
         {
             return state.admit_kind(header);

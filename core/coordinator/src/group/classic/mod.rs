@@ -200,7 +200,7 @@ impl ClassicGroup {
     pub fn validate_member(&self, id: &str, instance_id: Option<&str>) -> Result<&Arc<Member>, ErrorCode> {
         if let Some(instance_id) = instance_id {
             let current = self.static_members.get(instance_id).ok_or(ErrorCode::UnknownMemberId)?;
-            if refuses("a static member that was replaced", **current != *id) {
+            if refuses("Request of a fenced static member", **current != *id) {
                 return Err(ErrorCode::FencedInstanceId);
             }
         }

@@ -102,7 +102,7 @@ impl ClassicGroup {
         let differs = |theirs: &Option<String>, ours: Option<&str>| {
             theirs.as_deref().zip(ours).is_some_and(|(theirs, ours)| theirs != ours)
         };
-        if refuses("a sync of another generation", request.generation_id != self.generation) {
+        if refuses("SyncGroup with a wrong generation", request.generation_id != self.generation) {
             return Err(ErrorCode::IllegalGeneration);
         }
         if differs(&request.protocol_type, self.protocol_type.as_deref())
@@ -115,7 +115,7 @@ impl ClassicGroup {
 
     fn validate_heartbeat(&self, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
         self.validate_member(&request.member_id, request.group_instance_id.as_deref())?;
-        if refuses("a heartbeat of another generation", request.generation_id != self.generation) {
+        if refuses("Heartbeat with a wrong generation", request.generation_id != self.generation) {
             return Err(ErrorCode::IllegalGeneration);
         }
         match self.state {

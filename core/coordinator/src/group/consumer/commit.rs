@@ -34,7 +34,7 @@ impl ConsumerGroup {
             })
         };
         let may_commit = epoch == member.epoch || epoch < member.epoch && request.topics.iter().all(owns);
-        if !refuses("a commit at another epoch", !may_commit) { Ok(()) } else { Err(member.stale()) }
+        if !refuses("OffsetCommit with a wrong member epoch", !may_commit) { Ok(()) } else { Err(member.stale()) }
     }
 
     /// Checks that the sender may fetch offsets: it is a member at its current epoch, or does not claim to be a member.

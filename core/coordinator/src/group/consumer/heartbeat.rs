@@ -288,7 +288,7 @@ fn check_epoch(member: &ConsumerMember, reported: &ReportedState<'_>) -> Result<
         || reported.epoch == member.previous_epoch && owns_no_more(reported.owned, &member.assigned);
     let is_known =
         reported.epoch == 0 || reported.epoch == member.epoch || reported.epoch < member.epoch && missed_a_response();
-    if !refuses("a heartbeat at another epoch", !is_known) { Ok(()) } else { Err(ErrorCode::FencedMemberEpoch) }
+    if !refuses("Heartbeat with a wrong member epoch", !is_known) { Ok(()) } else { Err(ErrorCode::FencedMemberEpoch) }
 }
 
 fn owns_no_more(owned: Option<&[TopicPartitions]>, assigned: &Owned) -> bool {

@@ -128,7 +128,7 @@ fn validate_classic_commit(group: &ClassicGroup, request: &OffsetCommitRequest) 
         _ => {}
     }
     group.validate_member(&request.member_id, request.group_instance_id.as_deref())?;
-    if refuses("a commit of another generation", generation != group.generation) {
+    if refuses("OffsetCommit with a wrong generation", generation != group.generation) {
         return Err(ErrorCode::IllegalGeneration);
     }
     match group.state {
