@@ -11,8 +11,6 @@ mod size;
 mod tests;
 mod tree;
 
-pub use highwater_calendar::iso::{parse_timestamp, print_timestamp};
-
 pub(crate) use self::decode::decode;
 pub(crate) use self::encode::encode;
 pub(crate) use self::printer::{Budget, Printer};

@@ -21,7 +21,7 @@ use highwater_sql_syntax::fail;
 use highwater_streams_engine::{Query, RawRecord, Rows};
 
 pub(crate) use self::context::Context;
-pub(crate) use self::identity::{Identity, authorization};
+pub(crate) use self::identity::Identity;
 use self::session::SessionCache;
 use crate::cluster::{Cluster, lock};
 

@@ -6,11 +6,11 @@
 mod callers;
 mod listener;
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{Target, admin};
+use highwater_keys::{Properties, with_prefix};
 use highwater_program::failure::{Failure, invalid};
 use slog::Logger;
 
@@ -25,8 +25,6 @@ pub const READ: i32 = 1 << 3;
 pub const WRITE: i32 = 1 << 4;
 /// The bit of `Delete`.
 pub const DELETE: i32 = 1 << 6;
-
-type Properties = BTreeMap<String, String>;
 
 /// The bound listeners of a service.
 pub struct Listeners {
@@ -94,11 +92,6 @@ pub async fn may_use(session: &mut Session, names: Vec<String>, operation: i32) 
 
     let topics = session.call(Target::Any, request).await?.topics;
     Ok(topics.len() == count && topics.iter().all(|topic| topic.topic_authorized_operations & operation != 0))
-}
-
-/// The keys that start with a prefix, without it.
-pub fn with_prefix(keys: &Properties, prefix: &str) -> Properties {
-    keys.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone()))).collect()
 }
 
 /// Why a listener must not be served, if that is so.

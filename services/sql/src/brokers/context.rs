@@ -54,7 +54,7 @@ impl Context {
     /// The services for one caller's statements, which reach the registry as that caller if it is so configured.
     pub(super) fn services_of(&self, identity: &Identity) -> Services {
         match (&self.callers_registry, &identity.authorization) {
-            (Some(registry), Some(header)) => services::of(registry.with_authorization(header)),
+            (Some(registry), Some(header)) => services::of(registry.with_authorization(header.expose())),
             _ => self.services.clone(),
         }
     }

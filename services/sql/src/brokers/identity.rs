@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use highwater_client::Connector;
 use highwater_client_machine::ClientConfig;
 use highwater_http_access::Callers;
-use highwater_http_client::Endpoint;
-use highwater_security::sasl::{Login, Mechanism};
+use highwater_http_client::{Credentials, Endpoint};
 use highwater_sql_engine::{Error, Result};
 use highwater_sql_syntax::fail;
 
@@ -20,7 +17,7 @@ use super::Context;
 pub(crate) struct Identity {
     client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync>,
     /// The `Authorization` header with a user's Kafka credentials, for other services.
-    pub(super) authorization: Option<String>,
+    pub(super) authorization: Option<Credentials>,
     /// For a server's caller: the topics that lookups have lately been permitted to read.
     pub(super) lookup_permissions: Option<Permissions>,
 }
@@ -32,7 +29,7 @@ impl Identity {
     pub fn of(callers: &Callers, caller: &highwater_http_access::Caller) -> Self {
         Self {
             client: Arc::new(callers.client(&caller.login)),
-            authorization: Some(authorization(&caller.login)),
+            authorization: Some(Credentials::of(&caller.login)),
             lookup_permissions: Some(Arc::clone(&caller.verdicts)),
         }
     }
@@ -40,7 +37,7 @@ impl Identity {
     /// The user of a shell, whose Kafka credentials also go to the registry and to Connect.
     pub fn of_shell(context: &Context) -> Result<Self> {
         let (client, _) = context.own.client()?;
-        Ok(Self { authorization: client.login.as_ref().map(authorization), ..context.own.clone() })
+        Ok(Self { authorization: client.login.as_ref().map(Credentials::of), ..context.own.clone() })
     }
 
     /// The process itself, with the credentials in its client keys.
@@ -72,18 +69,9 @@ impl Identity {
         if to.is_private()
             && let Some(header) = &self.authorization
         {
-            headers.push(("Authorization", header));
+            headers.push(("Authorization", header.expose()));
         }
         to.send(method, path, &headers, body.as_deref())
             .map_err(|error| Error::new(format_args!("cannot reach {}: {error}", to.url())))
     }
-}
-
-/// The `Authorization` header with Kafka credentials.
-pub(crate) fn authorization(login: &Login) -> String {
-    let secret = login.secret.expose();
-    if login.mechanism == Mechanism::OAuthBearer {
-        return format!("Bearer {secret}");
-    }
-    format!("Basic {}", BASE64.encode(format!("{}:{secret}", login.user)))
 }
