@@ -10,12 +10,11 @@ mod hunt;
 mod measure;
 #[cfg(planted)]
 mod planted;
-#[cfg(not(planted))]
-mod planted_build;
 mod progress;
 mod replay;
 mod run;
 mod shrink;
+#[cfg(planted)]
 mod sources;
 
 use std::process::ExitCode;

@@ -187,11 +187,11 @@ mod tests {
         }
     }
 
-    /// `tests/run connect-sim` searches for the other planted bugs.
+    /// `tests/run connect-sim` searches for the planted bugs in a build that has them.
     #[test]
-    fn a_job_that_is_assigned_before_it_is_revoked_has_two_owners() {
+    fn a_job_has_two_owners_only_in_a_build_with_planted_bugs() {
         let run = |seed| violated(&ServiceCase::of_seed(Service::Connect, seed, Some(Bug::AssignedBeforeRevoked)));
-        assert!((0..10).any(|seed| run(seed) == Some("OneOwner")));
+        assert_eq!((0..10).any(|seed| run(seed) == Some("OneOwner")), cfg!(planted));
     }
 
     /// `tests/run streams-sim` runs more, and searches for the planted bugs.

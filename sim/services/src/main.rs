@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use highwater_sim::case::{Subject, load};
 use highwater_sim::options::Variation;
+use highwater_sim::plant::exec_planted_build;
 use highwater_sim::report::{Outcome, command_of};
 use highwater_sim::runner::{Plan, run_many_by};
 use highwater_sim::trace::{EventLog, print_line};
@@ -38,6 +39,9 @@ struct Choice {
     #[arg(long, global = true)]
     service: Option<Service>,
     /// Plant a bug, to see whether the checks find it. It takes precedence over the `plant` line of a case file.
+    ///
+    /// A bug of Connect, Streams or SQL first builds a simulator with planted bugs, with the profile in the environment
+    /// variable PROFILE (default: dev).
     #[arg(long, global = true, value_name = "NAME")]
     plant: Option<Bug>,
 }
@@ -82,7 +86,7 @@ impl Choice {
 fn main() -> ExitCode {
     let Args { command, choice } = Args::parse();
     let result = match command {
-        Command::Run { seeds, from } => Ok(run(from, seeds, choice)),
+        Command::Run { seeds, from } => ensure_build_has(choice.plant).map(|()| run(from, seeds, choice)),
         Command::Replay { subject, html } => replay(&subject, choice, html.as_deref()),
         Command::Shrink { subject, out } => shrink(&subject, choice, out),
     };
@@ -159,7 +163,18 @@ fn case_of(subject: &Subject, choice: Choice) -> Result<ServiceCase, String> {
         Subject::Seed(seed) => ServiceCase::of_seed(choice.service(), *seed, None),
         Subject::File(path) => load(path, ServiceCase::parse)?,
     };
-    Ok(ServiceCase { plant: choice.plant.or(case.plant), ..case })
+
+    let plant = choice.plant.or(case.plant);
+    ensure_build_has(plant)?;
+    Ok(ServiceCase { plant, ..case })
+}
+
+/// Hands the command over to a build with planted bugs, if this one lacks the bug.
+fn ensure_build_has(plant: Option<Bug>) -> Result<(), String> {
+    if plant.is_none_or(Bug::is_compiled_in) {
+        return Ok(());
+    }
+    Err(exec_planted_build("sim-services", "dev").to_string())
 }
 
 /// Prints the violation, if there is one, and the commands of these `verbs` for it.

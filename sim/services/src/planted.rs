@@ -1,5 +1,7 @@
-//! Bugs that show whether the checks work. They need no special build: a registry's are planted by rewriting its
-//! requests or their responses, a worker asks its host, and Streams and SQL have a setting.
+//! Bugs that show whether the checks work.
+//!
+//! A registry's are planted by rewriting its requests or their responses. The others are guards in the services' own
+//! code, which exist only in a build with `--cfg planted`.
 
 use std::fmt;
 
@@ -130,6 +132,11 @@ impl Bug {
             (.., Some(_)) => Service::Sql,
             (None, None, None) => Service::Registry,
         }
+    }
+
+    /// Whether this build can plant it.
+    pub fn is_compiled_in(self) -> bool {
+        cfg!(planted) || self.service() == Service::Registry
     }
 
     pub(crate) fn of_worker(self) -> Option<worker::Bug> {

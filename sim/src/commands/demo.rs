@@ -28,7 +28,7 @@ pub struct Demo {
 impl Demo {
     #[cfg(not(planted))]
     pub fn run(&self) -> ExitCode {
-        super::planted_build::exec("dev")
+        super::usage_error(&highwater_sim::plant::exec_planted_build("sim", "dev").to_string())
     }
 
     #[cfg(planted)]

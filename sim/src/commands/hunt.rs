@@ -40,7 +40,7 @@ const SEEDS_MAX: u64 = 1_000_000;
 #[cfg(not(planted))]
 impl Hunt {
     pub fn run(&self) -> ExitCode {
-        super::planted_build::exec("release")
+        super::usage_error(&highwater_sim::plant::exec_planted_build("sim", "release").to_string())
     }
 }
 

@@ -8,7 +8,6 @@ pub fn in_project(path: &str) -> PathBuf {
 }
 
 /// Collects what `find` returns for every file under a directory.
-#[cfg(planted)]
 pub fn quoted_in(folder: &Path, find: impl Fn(&str) -> Vec<String> + Copy) -> Vec<String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     entries

@@ -33,9 +33,16 @@ pub trait Host: Runtime {
     /// Writes a line to the log.
     fn log(&self, level: Level, message: &str);
 
-    /// Whether the simulator has planted this bug, to see it found.
-    fn is_planted(&self, _bug: Bug) -> bool {
-        false
+    /// The bug that the simulator has planted, to see it found.
+    fn planted_bug(&self) -> Option<Bug> {
+        None
+    }
+}
+
+impl dyn Host + '_ {
+    /// Whether `bug` is planted. Without `--cfg planted` it is constantly false, so no bug is compiled in.
+    pub(crate) fn is_planted(&self, bug: Bug) -> bool {
+        cfg!(planted) && self.planted_bug() == Some(bug)
     }
 }
 

@@ -132,7 +132,7 @@ impl CommandLog {
     }
 
     pub fn catalog(&self) -> Option<&Arc<Catalog>> {
-        (self.start.is_none() || self.bug == Some(Bug::StaleCatalog)).then_some(&self.catalog)
+        (self.start.is_none() || Bug::StaleCatalog.is(self.bug)).then_some(&self.catalog)
     }
 
     pub fn submit(&mut self, sequence: u64, changes: &[Change]) -> u64 {
@@ -245,7 +245,7 @@ impl CommandLog {
             if let Some(partition) = partition {
                 commands.push(produce(&partition.topic, pending.value.clone()));
             }
-            if is_statement && self.bug == Some(Bug::DecidedEarly) {
+            if is_statement && Bug::DecidedEarly.is(self.bug) {
                 decided.push((*id, Decision::Applied));
             }
         }
@@ -335,7 +335,7 @@ impl CommandLog {
             Err(error) => return skip("the record", error),
         };
 
-        let is_unconditional = self.bug == Some(Bug::UnconditionalCommand);
+        let is_unconditional = Bug::UnconditionalCommand.is(self.bug);
         let applies = command.sequence.is_some_and(|sequence| sequence == self.catalog.sequence || is_unconditional);
         if applies {
             let mut changes = Vec::new();

@@ -243,7 +243,7 @@ impl Node {
         let share = (self.config.memory_bytes / 2 / catalog.queries.len().max(2)).max(MEMORY_BYTES_MIN);
         for (id, runner) in &mut self.runners {
             let wanted = catalog.queries.get(id).filter(|query| !query.is_paused && !self.is_stopping);
-            if wanted.is_some() || self.is_stopping || self.config.bug != Some(Bug::TerminatedRunsOn) {
+            if wanted.is_some() || self.is_stopping || !Bug::TerminatedRunsOn.is(self.config.bug) {
                 runner.want(wanted, share);
             }
         }

@@ -12,3 +12,10 @@ pub enum Bug {
     /// A query that is terminated keeps running.
     TerminatedRunsOn,
 }
+
+impl Bug {
+    /// Whether this is the `chosen` bug. Without `--cfg planted` it is constantly false, so no bug is compiled in.
+    pub(crate) fn is(self, chosen: Option<Self>) -> bool {
+        cfg!(planted) && chosen == Some(self)
+    }
+}

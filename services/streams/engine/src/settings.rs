@@ -96,6 +96,7 @@ pub struct Settings {
     /// tasks down with these.
     pub slice: (usize, Duration),
     pub driver: Arc<dyn Driver>,
+    /// The planted bug. It has an effect only in a build with `--cfg planted`.
     pub bug: Option<Bug>,
 }
 
@@ -179,7 +180,7 @@ impl Settings {
 
     #[inline]
     pub(crate) fn has(&self, bug: Bug) -> bool {
-        self.bug == Some(bug)
+        cfg!(planted) && self.bug == Some(bug)
     }
 }
 

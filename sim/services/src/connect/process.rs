@@ -213,8 +213,8 @@ impl Host for Thread {
         self.process.lines.borrow_mut().push(message.to_owned());
     }
 
-    fn is_planted(&self, bug: Bug) -> bool {
-        self.process.plant == Some(bug)
+    fn planted_bug(&self) -> Option<Bug> {
+        self.process.plant
     }
 }
 
