@@ -1,7 +1,7 @@
 apiVersion: v2
 name: highwater
 description: A cluster of Highwater brokers, with the schema registry, the REST proxy and the console
-version: 0.1.0
-appVersion: 0.1.0
+version: 0.1.1
+appVersion: 0.1.1
 # For the label with a pod's index.
 kubeVersion: ">=1.28.0-0"
