@@ -29,7 +29,7 @@ pub struct Transaction {
 /// Writes the records of one change.
 pub struct Writer<'a> {
     pub shared: &'a mut Shared,
-    /// A logical message may be outside any.
+    /// `None` for a logical message outside any transaction.
     pub transaction: Option<&'a mut Transaction>,
     pub progress: Option<&'a Progress>,
     pub lsn: Lsn,
@@ -38,27 +38,35 @@ pub struct Writer<'a> {
 }
 
 impl<'w> Writer<'w> {
+    /// Appends the records of a change, unless the settings skip it or the snapshot includes it.
     pub async fn write(&mut self, change: Change<'_>, tables: &mut Tables) -> Result<()> {
         let (oid, old, new, op) = match change {
             Change::Insert { table, new } => (table, None, Some(new), "c"),
             Change::Update { table, old, new } => (table, old, Some(new), "u"),
             Change::Delete { table, old } => (table, Some(old), None, "d"),
-            Change::Truncate { tables: oids } => return oids.iter().try_for_each(|oid| self.truncate(*oid, tables)),
-            Change::Message { prefix, content } => {
-                if self.shared.settings.messages.allows(prefix) && !prefix.starts_with(MESSAGE_PREFIX) {
-                    let block = self.count(|| "message".to_owned());
-                    self.out.push(self.shared.envelopes.message(prefix, content, &self.provenance(), block));
+            Change::Truncate { tables: oids } => {
+                for oid in oids {
+                    self.truncate(oid, tables)?;
                 }
                 return Ok(());
             }
+            Change::Message { prefix, content } => {
+                self.message(prefix, content);
+                return Ok(());
+            }
         };
+
         let Some(table) = find(tables, oid)?.filter(|_| !self.skips(op)) else { return Ok(()) };
-        old.iter().chain(&new).try_for_each(|row| table.check_width(row))?;
+        for row in old.iter().chain(&new) {
+            table.check_width(row)?;
+        }
+
         match (old, new) {
             (Some(old), Some(new)) => self.update(table, &old, new).await?,
             (None, Some(new)) if self.is_sent(table, &new).await? => {
                 let (key, after) = table.new_row(&new)?;
-                self.push(table, op, key, [Value::Null, after]).headers.extend(table.row_headers(&new));
+                let record = self.push(table, op, key, [Value::Null, after]);
+                record.headers.extend(table.row_headers(&new));
             }
             (Some(old), None) if self.is_sent(table, &old).await? => self.delete(table, &old, None)?,
             _ => {}
@@ -66,13 +74,27 @@ impl<'w> Writer<'w> {
         Ok(())
     }
 
-    /// During the snapshot the old and the new row may be on different sides of the cursor.
-    async fn update<'a>(&mut self, table: &mut Table, old: &[Cell<'a>], mut new: Vec<Cell<'a>>) -> Result<()> {
-        for (cell, old) in new.iter_mut().zip(old).filter(|(new, old)| **new == Cell::Unchanged && **old != Cell::Null)
-        {
-            *cell = *old;
+    /// Writes a logical message, unless it is filtered out or comes from an event trigger.
+    fn message(&mut self, prefix: &str, content: &[u8]) {
+        if self.shared.settings.messages.allows(prefix) && !prefix.starts_with(MESSAGE_PREFIX) {
+            let block = self.count(|| "message".to_owned());
+            self.out.push(self.shared.envelopes.message(prefix, content, &self.provenance(), block));
         }
-        match (self.is_sent(table, old).await?, self.is_sent(table, &new).await?) {
+    }
+
+    /// Writes an update that has its old row. A change of the key becomes a delete and an insert.
+    async fn update<'a>(&mut self, table: &mut Table, old: &[Cell<'a>], mut new: Vec<Cell<'a>>) -> Result<()> {
+        // The old row may have the TOAST values that the new one leaves out.
+        for (cell, old_cell) in new.iter_mut().zip(old) {
+            if *cell == Cell::Unchanged && *old_cell != Cell::Null {
+                *cell = *old_cell;
+            }
+        }
+
+        // During the snapshot the old and the new row may be on different sides of the cursor.
+        let is_old_sent = self.is_sent(table, old).await?;
+        let is_new_sent = self.is_sent(table, &new).await?;
+        match (is_old_sent, is_new_sent) {
             (true, true) if table.changes_key(old, &new) => {
                 let (key, _) = table.new_row(&new)?;
                 let (old_key, _) = table.old_row(old)?;
@@ -84,8 +106,10 @@ impl<'w> Writer<'w> {
                 created.headers.push(Header { key: "__debezium.oldkey".to_owned(), data: old_key });
             }
             (true, true) => {
-                let ((key, after), (_, before)) = (table.new_row(&new)?, table.old_row(old)?);
-                self.push(table, "u", key, [before, after]).headers.extend(table.row_headers(&new));
+                let (key, after) = table.new_row(&new)?;
+                let (_, before) = table.old_row(old)?;
+                let record = self.push(table, "u", key, [before, after]);
+                record.headers.extend(table.row_headers(&new));
             }
             (true, false) => self.delete(table, old, None)?,
             (false, true) => {
@@ -96,7 +120,7 @@ impl<'w> Writer<'w> {
         Ok(())
     }
 
-    /// Unless an earlier record has the row's unchanged TOAST values, they are read from the table.
+    /// Writes an insert. Unchanged TOAST values are read from the table, unless an earlier record has them.
     async fn create(&mut self, table: &mut Table, row: &[Cell<'_>], is_known: bool) -> Result<&mut Record> {
         let is_missing = |index: &usize| !is_known && row[*index] == Cell::Unchanged && table.uses(*index);
         let missing: Vec<_> = (0..row.len()).filter(is_missing).collect();
@@ -152,6 +176,7 @@ impl<'w> Writer<'w> {
         let deleted = self.push(table, "d", key, [before, Value::Null]);
         deleted.headers.extend(table.key_headers(old));
         deleted.headers.extend(header);
+
         if has_tombstones {
             let tombstone = Record::new(table.topic.clone(), deleted.key.clone(), Data::NULL);
             let headers = deleted.headers.clone();
@@ -172,10 +197,11 @@ impl<'w> Writer<'w> {
         Ok(())
     }
 
-    /// False if the snapshot has sent the row with this change, or will.
+    /// Whether a row's change is sent. It is not if the snapshot has sent the row with this change, or will.
     async fn is_sent(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<bool> {
         let Some((progress, begin)) = self.snapshot_of(table) else { return Ok(true) };
         let (bounded, rest) = progress.verdicts(table.relation.oid, &begin);
+
         for (bound, is_sent) in bounded {
             // A change that cannot be placed is repeated rather than lost.
             let Some(order) = Order::of_bound(table, bound).filter(|order| order.places_changes_of(table)) else {
@@ -209,10 +235,10 @@ impl<'w> Writer<'w> {
         Provenance {
             lsn: self.lsn,
             last_commit: Some(self.last_commit),
-            xid: transaction.map(|it| it.begin.xid),
-            time_us: transaction.map_or_else(|| now_ns() / 1000, |it| it.begin.time_us),
+            xid: transaction.map(|transaction| transaction.begin.xid),
+            time_us: transaction.map_or_else(|| now_ns() / 1000, |transaction| transaction.begin.time_us),
             snapshot: None,
-            origin: transaction.and_then(|it| it.origin.as_ref()),
+            origin: transaction.and_then(|transaction| transaction.origin.as_ref()),
         }
     }
 

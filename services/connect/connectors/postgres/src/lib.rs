@@ -11,6 +11,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod batch;
 mod catalog;
 mod changes;
 mod connection;
@@ -80,7 +81,9 @@ impl Connector for PostgresConnector {
             let OffsetChange::Source(offsets) = change else { return Ok(()) };
             let settings = Settings::new(&context.config, &context.access)?;
             let own = settings.partition();
-            for (partition, offset) in offsets.iter().filter_map(|it| Some((&it.partition, it.offset.as_ref()?))) {
+            for altered in offsets {
+                let Some(offset) = &altered.offset else { continue };
+                let partition = &altered.partition;
                 if History::owns(&settings.prefix, partition) {
                     Entry::parse(offset)?;
                     continue;

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::pgoutput::Lsn;
 use crate::snapshot::Progress;
 
+/// How far the stream and the snapshot are delivered.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Offset {
     /// Every transaction that has committed before this position is delivered.
@@ -30,11 +31,12 @@ pub enum Partial {
 }
 
 impl Offset {
-    /// `resume` is zero if Debezium had not seen a commit yet. The slot then has the position.
+    /// Reads our offset or Debezium's. `resume` is zero if Debezium had seen no commit; the slot then has the position.
     pub fn parse(fields: &Object) -> Result<Self> {
         let invalid = |name: &str| Error::config(format_args!("the offset has no valid '{name}'"));
         let number = |name: &str| fields.get(name).and_then(Value::as_u64);
         let text = |name: &str| fields.get(name).and_then(Value::as_str);
+
         let lsn = Lsn(number("lsn").ok_or_else(|| invalid("lsn"))?);
         let mut offset = Self { resume: lsn, filters: text("table_filters").map(str::to_owned), ..Self::default() };
         if let Some(commit) = number("partial_commit_lsn") {
@@ -44,6 +46,8 @@ impl Offset {
         if let Some(progress) = text("snapshot_progress") {
             offset.snapshot = Some(serde_json::from_str(progress).map_err(|_| invalid("snapshot_progress"))?);
         }
+
+        // Debezium has its own fields for a position in its snapshot, and for one inside a transaction.
         let is = |name: &str, value: bool| fields.get(name) == Some(&Value::Bool(value));
         if fields.contains_key("snapshot") && !is("snapshot", false) {
             let is_complete = is("snapshot_completed", true) || is("last_snapshot_record", true);
@@ -60,13 +64,21 @@ impl Offset {
     /// Notes that every transaction that has committed before `lsn` is delivered.
     pub fn advance(&mut self, lsn: Lsn) {
         self.resume = self.resume.max(lsn);
-        self.partial.take_if(|partial| matches!(partial, Partial::Counted { commit, .. } if *commit < lsn));
-        self.snapshot.iter_mut().for_each(|progress| progress.pass(lsn));
-        self.snapshot.take_if(|progress| progress.is_read() && progress.open_slices() == 0);
+        if matches!(self.partial, Some(Partial::Counted { commit, .. }) if commit < lsn) {
+            self.partial = None;
+        }
+
+        if let Some(progress) = &mut self.snapshot {
+            progress.pass(lsn);
+            if progress.is_read() && progress.open_slices() == 0 {
+                self.snapshot = None;
+            }
+        }
     }
 
     pub fn print(&self) -> Object {
-        let mut fields = Object::from_iter(["lsn", "lsn_proc", "lsn_commit"].map(|it| (it.into(), json!(self.resume))));
+        let mut fields =
+            Object::from_iter(["lsn", "lsn_proc", "lsn_commit"].map(|name| (name.into(), json!(self.resume))));
         let partial = match self.partial {
             Some(Partial::Counted { commit, changes }) => {
                 json!({"partial_commit_lsn": commit, "partial_changes": changes})
@@ -77,6 +89,7 @@ impl Offset {
             None => json!({}),
         };
         fields.extend(partial.as_object().cloned().unwrap_or_default());
+
         if let Some(progress) = &self.snapshot {
             fields.insert("snapshot_progress".into(), json!(progress).to_string().into());
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_connect_api::{Context, Error, Result};
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -20,6 +20,7 @@ const STATUS_INTERVAL_MAX: Duration = Duration::from_secs(10);
 const RELEASE_CHECKS_MAX: u32 = 50;
 const RELEASE_PAUSE: Duration = Duration::from_millis(100);
 
+/// The state of the connector's slot on the server.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Slot {
     Missing,
@@ -48,9 +49,9 @@ pub async fn check_server(connection: &mut Connection) -> Result<()> {
 }
 
 impl Slot {
-    /// Ends an earlier task of this connector that still reads the slot, and no other reader.
+    /// Returns the slot's state once it is free. Ends an earlier task of this connector, but no other reader.
     pub async fn acquire(connection: &mut Connection, settings: &Settings, context: &Context) -> Result<Self> {
-        let (name, mut reader) = (&settings.slot, String::new());
+        let name = &settings.slot;
         let sql = format!(
             "SELECT plugin = 'pgoutput' AND database = current_database(), to_jsonb(s) ->> 'wal_status', \
                confirmed_flush_lsn, active_pid, application_name, \
@@ -59,18 +60,24 @@ impl Slot {
              WHERE slot_name = '{name}'",
             escape_literal(&application_name(context))
         );
+
+        let mut reader = String::new();
         for _ in 0..RELEASE_CHECKS_MAX {
             let Some(slot) = connection.query(&sql).await?.pop() else { return Ok(Self::Missing) };
-            if !slot.is_true(0) {
+            let is_compatible = slot.is_true(0);
+            if !is_compatible {
                 return Err(Error::config(format_args!("slot {name} is for another database or output plug-in"))
                     .with_remedy("Choose another slot.name."));
             }
-            if slot.text(3).is_empty() {
+
+            let reader_pid = slot.text(3);
+            if reader_pid.is_empty() {
                 return Ok(if slot.text(1) == "lost" { Self::Invalidated } else { Self::Confirmed(slot.parse(2)?) });
             }
-            reader = format!("process {} ({})", slot.text(3), slot.text(4));
+            reader = format!("process {reader_pid} ({})", slot.text(4));
             sleep(RELEASE_PAUSE).await;
         }
+
         Err(Error::unavailable(format_args!("slot {name} is in use by {reader}"))
             .with_remedy("Stop that reader, or give each connector its own slot.name."))
     }
@@ -80,9 +87,12 @@ impl Slot {
         let name = &settings.slot;
         match self {
             Self::Confirmed(lsn) => return Ok(lsn),
-            Self::Invalidated => _ = connection.query(&format!("SELECT pg_drop_replication_slot('{name}')")).await?,
+            Self::Invalidated => {
+                connection.query(&format!("SELECT pg_drop_replication_slot('{name}')")).await?;
+            }
             Self::Missing => {}
         }
+
         let has_failover = settings.config.boolean("slot.failover") && connection.version >= 17;
         let options = if has_failover { "(SNAPSHOT 'nothing', FAILOVER)" } else { "NOEXPORT_SNAPSHOT" };
         let command = format!("CREATE_REPLICATION_SLOT \"{name}\" LOGICAL pgoutput {options}");
@@ -100,6 +110,7 @@ impl Slot {
             Self::Confirmed(lsn) if lsn > resume && resume != Lsn(0) && !trusts_slot => format!("is already at {lsn}"),
             Self::Confirmed(_) => return Ok(()),
         };
+
         let name = &settings.slot;
         Err(Error::config(format_args!("slot {name} {problem}, so the changes after the offset {resume} are lost"))
             .with_remedy("Stop the connector, reset its offsets and resume it, which takes a new snapshot."))
@@ -107,7 +118,7 @@ impl Slot {
 }
 
 impl Replication {
-    /// `resume` must be committed, or the slot's own position.
+    /// Starts the stream at `resume`, which must be committed or the slot's own position.
     pub async fn start(
         mut connection: Connection,
         settings: &Settings,
@@ -117,25 +128,16 @@ impl Replication {
         let names = publications.iter().map(|name| quote(name)).collect::<Vec<_>>().join(",").replace('\'', "''");
         let messages = if connection.version >= 14 { ", messages 'true'" } else { "" };
         let options = format!("proto_version '1', publication_names '{names}'{messages}");
-        connection
-            .submit(&format!("START_REPLICATION SLOT \"{}\" LOGICAL {resume} ({options})", settings.slot))
-            .await?;
+        let command = format!("START_REPLICATION SLOT \"{}\" LOGICAL {resume} ({options})", settings.slot);
+        connection.submit(&command).await?;
+
+        // The stream begins after CopyBothResponse.
         while connection.input.next().await?.0 != b'W' {}
-        let Connection { input, mut output, .. } = connection;
-        let (confirmed, mut latest) = watch::channel(resume);
+
+        let Connection { input, output, .. } = connection;
+        let (confirmed, latest) = watch::channel(resume);
         let interval = settings.status_interval.min(STATUS_INTERVAL_MAX);
-        tokio::spawn(async move {
-            let mut is_periodic = true;
-            loop {
-                let update = status_update(*latest.borrow_and_update(), now_ns() / 1000, is_periodic);
-                // The reader reports a broken connection.
-                _ = output.write_all(&update).await.and(output.flush().await);
-                is_periodic = match timeout(interval, latest.changed()).await {
-                    Ok(Err(_)) => return,
-                    changed => changed.is_err(),
-                };
-            }
-        });
+        tokio::spawn(send_status_updates(output, latest, interval));
         Ok(Self { input, confirmed })
     }
 
@@ -147,5 +149,26 @@ impl Replication {
     /// Repeats the last confirmation.
     pub fn reply(&self) {
         self.confirmed.send_modify(|_| {});
+    }
+}
+
+/// Reports the confirmed position when it is set and after each `interval`, until the [`Replication`] is dropped.
+async fn send_status_updates(
+    mut output: impl AsyncWrite + Unpin,
+    mut latest: watch::Receiver<Lsn>,
+    interval: Duration,
+) {
+    let mut is_periodic = true;
+    loop {
+        let update = status_update(*latest.borrow_and_update(), now_ns() / 1000, is_periodic);
+        // The reader reports a broken connection.
+        _ = output.write_all(&update).await;
+        _ = output.flush().await;
+
+        is_periodic = match timeout(interval, latest.changed()).await {
+            Ok(Ok(())) => false,
+            Ok(Err(_closed)) => return,
+            Err(_elapsed) => true,
+        };
     }
 }

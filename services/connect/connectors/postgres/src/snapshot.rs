@@ -14,13 +14,14 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 pub use self::order::Order;
 pub use self::progress::{Bound, Cursor, Progress, View};
+use crate::batch::Batch;
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, LOCK_TIMEOUT, malformed};
 use crate::envelope::{Provenance, now_ns};
 use crate::pgoutput::{Fields, Lsn};
 use crate::shape::Shape;
 use crate::table::{Description, Table};
-use crate::task::{Batch, Shared};
+use crate::task::Shared;
 
 /// The rows of one query by an index. A slice can end only between queries.
 const CHUNK_ROWS: u64 = 50_000;
@@ -71,12 +72,14 @@ pub enum Stop {
 }
 
 impl Slice {
+    /// Locks the unread tables, and takes a view in which they are complete.
     pub async fn open(shared: &mut Shared, progress: &mut Progress) -> Result<Self> {
         let mut connection = Connection::open(&shared.settings.server, &shared.context, false).await?;
         if progress.cursor().is_none() {
             let tables = unread(shared, &mut connection, progress).await?;
             progress.set_large(catalog::larger_than(&mut connection, &tables, SMALL_TABLE_BYTES_MAX).await?);
         }
+
         for _ in 0..OPEN_ATTEMPTS_MAX {
             let tables = unread(shared, &mut connection, progress).await?;
             let begin = format!(
@@ -89,16 +92,19 @@ impl Slice {
                 row => row?.parse(0)?,
             };
 
+            // A migration may have committed between the listing and the locks.
             let is_current = unread(shared, &mut connection, progress).await? == tables;
             if is_current && !catalog::is_rewritten(&mut connection, &tables).await? {
                 if shared.streams() {
                     view.lsn = flushed_position(&mut shared.connection).await?;
                 }
-                let (time_us, is_first) = (now_ns() / 1000, progress.cursor().is_none());
+                let time_us = now_ns() / 1000;
+                let is_first = progress.cursor().is_none();
                 return Ok(Self { view, connection, time_us, tables, scan: None, reading_since: None, is_first });
             }
             connection.query("ROLLBACK").await?;
         }
+
         Err(Error::unavailable("the tables are locked, or change too often to begin a snapshot")
             .with_remedy("Look for a migration in pg_stat_activity."))
     }
@@ -116,12 +122,16 @@ impl Slice {
                 self.scan = Some(self.start(listed, shared, progress, batch).await?);
                 continue;
             };
+
             if !self.receive(&mut scan, shared, progress, batch).await? {
                 self.scan = Some(scan);
                 return Ok(Stop::Batch);
             }
+
+            // Without a stream the view has no position, and one slice reads everything.
             let is_over = self.view.lsn != Lsn(0) && since.elapsed() >= limit;
-            if scan.order.is_hashed || scan.rows < CHUNK_ROWS {
+            let is_table_read = scan.order.is_hashed || scan.rows < CHUNK_ROWS;
+            if is_table_read {
                 self.finish(scan, shared, progress, batch).await?;
             } else if !is_over {
                 let bound = scan.held.as_ref().map(|row| scan.bound(row)).transpose()?;
@@ -179,6 +189,7 @@ impl Slice {
         batch.records.push(shared.envelopes.change(table, "t", Data::NULL, rows, &provenance, Value::Null));
     }
 
+    /// Submits the first query for a table, which continues after the cursor if that is in the table.
     async fn start(
         &mut self,
         listed: Listed,
@@ -187,22 +198,27 @@ impl Slice {
         batch: &mut Batch,
     ) -> Result<Scan> {
         let rank = progress.rank(listed.oid);
-        let mut bound = progress.cursor().filter(|it| it.table == rank).and_then(|it| it.key.clone());
+        let mut bound = progress.cursor().filter(|cursor| cursor.table == rank).and_then(|cursor| cursor.key.clone());
         let (table, condition) = self.load(&listed, bound.is_some(), shared, progress, batch).await?;
+
         let mut order = Order::of(&table);
         if let Some(old) = &bound {
-            match Order::of_bound(&table, old).filter(|it| it.is_hashed || it.sql() == order.sql()) {
+            match Order::of_bound(&table, old).filter(|earlier| earlier.is_hashed || earlier.sql() == order.sql()) {
                 Some(same) => order = same,
                 // The key has changed since the last slice, so the table is read again.
-                None => (bound, progress.is_repeat) = (None, true),
+                None => {
+                    bound = None;
+                    progress.is_repeat = true;
+                }
             }
         }
+
         let scan = Scan { listed, rank, table, order, condition, held: None, rows: 0, is_first: bound.is_none() };
         self.connection.submit(&scan.query(bound.as_ref())).await?;
         Ok(scan)
     }
 
-    /// Returns whether the query has ended.
+    /// Adds the rows of the current query to the batch. Returns whether the query has ended.
     async fn receive(
         &mut self,
         scan: &mut Scan,
@@ -230,18 +246,25 @@ impl Slice {
                 Some((b'Z', _)) => break true,
                 Some(_) => {}
                 None => match timeout_at(batch.deadline(), self.connection.input.fill()).await {
-                    Ok(filled) => _ = filled?,
+                    Ok(filled) => {
+                        filled?;
+                    }
                     Err(_) if batch.records.is_empty() || !scan.order.is_hashed => break false,
-                    Err(_) => _ = self.connection.input.fill().await?,
+                    // To end the batch here could separate equal rows.
+                    Err(_) => {
+                        self.connection.input.fill().await?;
+                    }
                 },
             }
         };
+
         if let Some(row) = sent {
             progress.advance(&self.view, Cursor { table: scan.rank, key: Some(scan.bound(&row)?) });
         }
         Ok(has_ended)
     }
 
+    /// Sends the last row of a table, and moves the cursor past the table.
     async fn finish(
         &mut self,
         mut scan: Scan,
@@ -253,20 +276,30 @@ impl Slice {
             progress.advance(&self.view, Cursor { table: scan.rank, key: None });
             return Ok(());
         };
-        while let Some(next) = self.tables.front().cloned() {
-            let restriction = shared.publications.restriction(&mut self.connection, &next.schema, &next.name).await?;
-            let sql =
-                format!("SELECT FROM {} WHERE {} LIMIT 1", next.sql(), restriction.rows.as_deref().unwrap_or("true"));
-            if !self.connection.query_patiently(&sql).await?.is_empty() {
-                break;
-            }
-            self.load(&next, false, shared, progress, batch).await?;
-            self.tables.pop_front();
-        }
+
+        // The row is the last of the snapshot if only empty tables follow.
+        self.skip_empty_tables(shared, progress, batch).await?;
+
         let is_last = self.tables.is_empty();
         let mark = if is_last { "last" } else { self.mark(&scan).unwrap_or("last_in_data_collection") };
         self.send(&mut scan, &row, mark, shared, batch)?;
         progress.advance(&self.view, if is_last { Cursor::END } else { Cursor { table: scan.rank, key: None } });
+        Ok(())
+    }
+
+    /// Completes the unread tables up to the first that has a published row.
+    async fn skip_empty_tables(&mut self, shared: &mut Shared, progress: &Progress, batch: &mut Batch) -> Result<()> {
+        while let Some(next) = self.tables.front().cloned() {
+            let restriction = shared.publications.restriction(&mut self.connection, &next.schema, &next.name).await?;
+            let condition = restriction.rows.as_deref().unwrap_or("true");
+            let sql = format!("SELECT FROM {} WHERE {condition} LIMIT 1", next.sql());
+            if !self.connection.query_patiently(&sql).await?.is_empty() {
+                break;
+            }
+
+            self.load(&next, false, shared, progress, batch).await?;
+            self.tables.pop_front();
+        }
         Ok(())
     }
 
@@ -287,6 +320,7 @@ impl Slice {
         let cells = cells.get(scan.order.width()..).unwrap_or_default();
         scan.table.check_width(cells)?;
         batch.bytes += row.len();
+
         let (key, after) = match scan.table.new_row(cells) {
             Ok(row) => row,
             Err(error) => return batch.reject(error),
@@ -315,20 +349,21 @@ impl Slice {
 }
 
 impl Scan {
-    /// Each row has its place, and then its columns. Those that no record has are not read.
+    /// The query for the rows after a bound. Each has its place, then its columns, with NULL for those in no record.
     fn query(&self, after: Option<&Bound>) -> String {
-        let columns = self.table.relation.columns.iter().enumerate();
-        let columns: String = columns
-            .map(
-                |(index, it)| {
-                    if self.table.uses(index) { format!(", {}", quote(&it.name)) } else { ", NULL".to_owned() }
-                },
-            )
-            .collect();
+        let mut columns = String::new();
+        for (index, column) in self.table.relation.columns.iter().enumerate() {
+            if self.table.uses(index) {
+                columns += &format!(", {}", quote(&column.name));
+            } else {
+                columns += ", NULL";
+            }
+        }
+
         let order = self.order.sql();
         let rest = after.map_or(String::new(), |bound| format!("AND ({order}) > ({})", self.order.literals(bound)));
         let filter = format!("WHERE ({}) {rest}", self.condition.as_deref().unwrap_or("true"));
-        let positions = (1..=self.order.width()).map(|it| it.to_string()).collect::<Vec<_>>().join(", ");
+        let positions = (1..=self.order.width()).map(|position| position.to_string()).collect::<Vec<_>>().join(", ");
         let limit = if self.order.is_hashed { String::new() } else { format!("LIMIT {CHUNK_ROWS}") };
         format!("SELECT {order}{columns} FROM {} {filter} ORDER BY {positions} {limit}", self.listed.sql())
     }
@@ -339,14 +374,19 @@ impl Scan {
     }
 }
 
+/// The tables that the snapshot has yet to complete, in the order in which it reads them.
 async fn unread(shared: &Shared, connection: &mut Connection, progress: &Progress) -> Result<VecDeque<Listed>> {
     let publications = &shared.publications;
     let scope = if shared.streams() { Scope::Published(&publications.names) } else { publications.candidates() };
     let mut tables = catalog::tables(connection, &shared.settings, scope).await?;
-    tables.retain(|table| progress.covers(table.oid));
-    let is_unread = |rank| progress.cursor().is_none_or(|it| rank > it.table || rank == it.table && it.key.is_some());
-    tables.retain(|it| is_unread(progress.rank(it.oid)) && shared.settings.snapshot_tables.allows(&it.to_string()));
-    tables.sort_by_key(|it| progress.rank(it.oid));
+
+    let is_unread = |rank| match progress.cursor() {
+        Some(cursor) => rank > cursor.table || (rank == cursor.table && cursor.key.is_some()),
+        None => true,
+    };
+    tables.retain(|table| progress.covers(table.oid) && is_unread(progress.rank(table.oid)));
+    tables.retain(|table| shared.settings.snapshot_tables.allows(&table.to_string()));
+    tables.sort_by_key(|table| progress.rank(table.oid));
     Ok(tables.into())
 }
 

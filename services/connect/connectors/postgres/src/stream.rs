@@ -6,19 +6,21 @@ use bytes::Bytes;
 use highwater_connect_api::{Error, Result};
 use tokio::time::{Instant, timeout_at};
 
+use crate::batch::Batch;
 use crate::changes::{Tables, Transaction, Writer};
 use crate::envelope::Counts;
 use crate::offset::{Offset, Partial};
-use crate::pgoutput::{Begin, Change, Event, Lsn};
+use crate::pgoutput::{Begin, Change, Event, Lsn, Relation};
 use crate::slot::Replication;
 use crate::snapshot::View;
 use crate::table::{Description, Table};
-use crate::task::{Batch, Shared};
+use crate::task::Shared;
 use crate::trigger;
 
 /// How long a batch that has records waits for another message.
 const LINGER: Duration = Duration::from_millis(5);
 
+/// The reader of the replication stream.
 pub struct Stream {
     pub replication: Replication,
     /// When the last transaction has committed; `None` once the server has nothing more to send.
@@ -79,6 +81,7 @@ impl Stream {
             if view.is_some_and(|view| offset.resume >= view.lsn) {
                 return Ok(Stop::View);
             }
+
             let Some(message) = self.next(batch).await? else { return Ok(Stop::Idle) };
             batch.bytes += message.len();
             match Event::parse(&message)? {
@@ -92,10 +95,12 @@ impl Stream {
         Ok(Stop::Full)
     }
 
+    /// The next message of the stream, or `None` if none arrives in time for this batch.
     async fn next(&mut self, batch: &mut Batch) -> Result<Option<Bytes>> {
         if let Some(message) = self.held.take() {
             return Ok(Some(message));
         }
+
         loop {
             match self.replication.input.buffered()? {
                 Some((b'd', message)) => return Ok(Some(message)),
@@ -105,13 +110,15 @@ impl Stream {
                 }
                 Some(_) => {}
                 None => {
-                    let (now, mut deadline) = (Instant::now(), batch.deadline());
+                    let now = Instant::now();
+                    let mut deadline = batch.deadline();
                     if !batch.records.is_empty() {
                         deadline = deadline.min(now + LINGER);
                     }
                     if now >= deadline {
                         return Ok(None);
                     }
+
                     let Ok(filled) = timeout_at(deadline, self.replication.input.fill()).await else { return Ok(None) };
                     filled?;
                 }
@@ -138,31 +145,47 @@ impl Stream {
                 }
             }
             Event::Begin(begin) => {
-                (self.changes, self.time_us) = (0, Some(begin.time_us));
+                self.changes = 0;
+                self.time_us = Some(begin.time_us);
                 self.transaction = Some(Transaction { begin, origin: None, counts: Counts::default() });
             }
             Event::Origin { lsn, name } => {
-                self.transaction.iter_mut().for_each(|it| it.origin = Some((name.to_owned(), lsn)));
-            }
-            Event::Commit { end } => {
-                let ended = self.transaction.take().filter(|it| it.counts.total > 0);
-                offset.partial.take_if(|_| self.changes > 0);
-                batch.records.extend(ended.map(|it| shared.envelopes.transaction(&it.begin, Some(&it.counts))));
-                offset.advance(end);
-            }
-            Event::Relation(relation) => {
-                let (oid, mut table) = (relation.oid, None);
-                if shared.settings.captures(&relation.schema, &relation.name) {
-                    // It fails if one publication would reveal what the other hides.
-                    shared.publications.restriction(&mut shared.connection, &relation.schema, &relation.name).await?;
-                    let description = Description::read(&mut shared.connection, &relation).await?;
-                    table = Some(Table::new(&relation, description, shared));
+                if let Some(transaction) = &mut self.transaction {
+                    transaction.origin = Some((name.to_owned(), lsn));
                 }
-                self.tables.insert(oid, table);
             }
+            Event::Commit { end } => self.handle_commit(end, shared, offset, batch),
+            Event::Relation(relation) => self.handle_relation(&relation, shared).await?,
             Event::Change(lsn, change) => self.handle_change(lsn, change, shared, offset, batch).await?,
             Event::Type => {}
         }
+        Ok(())
+    }
+
+    fn handle_commit(&mut self, end: Lsn, shared: &Shared, offset: &mut Offset, batch: &mut Batch) {
+        if let Some(ended) = self.transaction.take()
+            && ended.counts.total > 0
+        {
+            batch.records.push(shared.envelopes.transaction(&ended.begin, Some(&ended.counts)));
+        }
+
+        if self.changes > 0 {
+            offset.partial = None;
+        }
+        offset.advance(end);
+    }
+
+    async fn handle_relation(&mut self, relation: &Relation, shared: &mut Shared) -> Result<()> {
+        if !shared.settings.captures(&relation.schema, &relation.name) {
+            self.tables.insert(relation.oid, None);
+            return Ok(());
+        }
+
+        // It fails if one publication would reveal what the other hides.
+        shared.publications.restriction(&mut shared.connection, &relation.schema, &relation.name).await?;
+
+        let description = Description::read(&mut shared.connection, relation).await?;
+        self.tables.insert(relation.oid, Some(Table::new(relation, description, shared)));
         Ok(())
     }
 
@@ -177,27 +200,22 @@ impl Stream {
     ) -> Result<()> {
         let before = batch.records.len();
         let effect = self.effect(&change, shared);
-        let (transaction, progress) = (self.transaction.as_mut(), offset.snapshot.as_ref());
-        let mut writer =
-            Writer { shared, transaction, progress, lsn, last_commit: offset.resume, out: &mut batch.records };
+        let mut writer = Writer {
+            shared,
+            transaction: self.transaction.as_mut(),
+            progress: offset.snapshot.as_ref(),
+            lsn,
+            last_commit: offset.resume,
+            out: &mut batch.records,
+        };
         let written = writer.write(change, &mut self.tables).await;
         let Some(Transaction { begin, .. }) = self.transaction else {
             offset.advance(lsn);
             return written;
         };
+
         self.changes += 1;
-        let is_delivered = match &mut self.delivered {
-            Some(Partial::Counted { commit, changes }) => begin.commit == *commit && self.changes <= *changes,
-            Some(Partial::Inherited { xid, lsn: last, changes })
-                if *xid == begin.xid && lsn == *last && *changes > 0 =>
-            {
-                *changes -= 1;
-                // Debezium gives all records of a change the same offset, and may have written only the first.
-                *changes > 0 || batch.records.len() - before <= 1
-            }
-            Some(Partial::Inherited { xid, lsn: last, .. }) => *xid == begin.xid && lsn < *last,
-            None => false,
-        };
+        let is_delivered = self.pass_delivered(&begin, lsn, batch.records.len() - before);
         if is_delivered || written.is_err() {
             batch.records.truncate(before);
         }
@@ -205,12 +223,30 @@ impl Stream {
             return Ok(());
         }
 
-        written.or_else(|error| batch.reject(error))?;
+        if let Err(error) = written {
+            batch.reject(error)?;
+        }
         offset.partial = Some(Partial::Counted { commit: begin.commit, changes: self.changes });
         if let Some(effect) = effect {
             effect.apply(&begin, batch.records.len() > before, shared).await?;
         }
         Ok(())
+    }
+
+    /// Counts the current change against what an earlier task has delivered, and returns whether it is part of that.
+    fn pass_delivered(&mut self, begin: &Begin, lsn: Lsn, record_count: usize) -> bool {
+        match &mut self.delivered {
+            Some(Partial::Counted { commit, changes }) => begin.commit == *commit && self.changes <= *changes,
+            Some(Partial::Inherited { xid, lsn: last, changes })
+                if *xid == begin.xid && lsn == *last && *changes > 0 =>
+            {
+                *changes -= 1;
+                // Debezium gives all records of a change the same offset, and may have written only the first.
+                *changes > 0 || record_count <= 1
+            }
+            Some(Partial::Inherited { xid, lsn: last, .. }) => *xid == begin.xid && lsn < *last,
+            None => false,
+        }
     }
 
     fn effect<'a>(&self, change: &Change<'a>, shared: &Shared) -> Option<Effect<'a>> {
@@ -233,8 +269,8 @@ impl Effect<'_> {
         match self {
             Self::Migration(message) => {
                 let verified = trigger::verify(connection, message, begin.xid).await?;
-                if let Some((shape, migration)) =
-                    verified.filter(|(shape, _)| settings.captures(&shape.schema, &shape.name))
+                if let Some((shape, migration)) = verified
+                    && settings.captures(&shape.schema, &shape.name)
                 {
                     history.observe(shape, begin.commit, Some(&migration), &settings.columns);
                 }

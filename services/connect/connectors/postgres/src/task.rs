@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_connect_api::{
-    Committed, Context, Error, ErrorKind, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffset,
-    SourceOffsets, WarningKind,
+    Committed, Context, Error, ErrorKind, Lag, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
+    WarningKind,
 };
 use highwater_connect_net::warn_while_stalled;
 use tokio::time::{Instant, sleep};
 
+use crate::batch::Batch;
 use crate::connection::Connection;
 use crate::envelope::{Envelopes, now_ns};
 use crate::history::History;
@@ -22,16 +23,12 @@ use crate::stream::{self, Stream};
 use crate::survey::{self, Problems, Survey};
 use crate::{catalog, exclusions};
 
-const BATCH_RECORDS_MAX: usize = 1024;
-const BATCH_BYTES_MAX: usize = 1 << 20;
-/// How many times its limits a batch may have, so that equal rows of a table without a key are committed together.
-const OVERFULL_FACTOR: usize = 16;
-/// How long a poll waits for the first record, and how long for more.
+/// How long a poll waits for the first record.
 const POLL_WAIT: Duration = Duration::from_secs(1);
-const BATCH_AGE_MAX: Duration = Duration::from_millis(50);
 /// The most slices whose views the offset holds.
 const SLICES_MAX: usize = 64;
 
+/// The running task.
 pub struct Capture {
     shared: Shared,
     offset: Offset,
@@ -63,15 +60,6 @@ pub struct Shared {
     pub history: History,
     /// The tables whose publication the task has changed, until a survey has noted that in the history.
     pub newly_published: BTreeSet<u32>,
-}
-
-/// The records of one poll.
-pub struct Batch {
-    pub records: Vec<Record>,
-    /// What was received for them.
-    pub bytes: usize,
-    unreadable: Vec<Error>,
-    deadline: Instant,
 }
 
 impl Capture {
@@ -121,13 +109,17 @@ impl Capture {
         Ok(capture)
     }
 
-    /// Returns whether there is more to read at once.
+    /// Fills the batch from the snapshot or the stream. Returns whether there is more to read at once.
     async fn read(&mut self, batch: &mut Batch) -> Result<bool> {
         if self.slice.is_none() {
             self.maybe_open_slice().await?;
         }
+
         let Self { shared, offset, .. } = self;
-        if let (Some(slice), Some(progress), true) = (&mut self.slice, &mut offset.snapshot, self.is_caught_up) {
+        if self.is_caught_up
+            && let Some(slice) = &mut self.slice
+            && let Some(progress) = &mut offset.snapshot
+        {
             if slice.read(shared, progress, batch).await? == snapshot::Stop::Slice {
                 self.slice = None;
                 offset.advance(offset.resume);
@@ -136,6 +128,7 @@ impl Capture {
             }
             return Ok(!batch.records.is_empty());
         }
+
         let Some(stream) = &mut self.stream else {
             sleep(POLL_WAIT).await;
             return Ok(false);
@@ -146,7 +139,9 @@ impl Capture {
     }
 
     async fn maybe_open_slice(&mut self) -> Result<()> {
-        let Some(progress) = self.offset.snapshot.as_mut().filter(|it| !it.is_read()) else { return Ok(()) };
+        let Some(progress) = self.offset.snapshot.as_mut().filter(|progress| !progress.is_read()) else {
+            return Ok(());
+        };
         self.slice = Some(Slice::open(&mut self.shared, progress).await?);
         self.is_caught_up = self.stream.is_none();
         Ok(())
@@ -154,21 +149,18 @@ impl Capture {
 
     async fn next_batch(&mut self) -> Result<SourceBatch> {
         let now = Instant::now();
-        let mut batch = Batch { records: Vec::new(), bytes: 0, unreadable: Vec::new(), deadline: now + POLL_WAIT };
+        let mut batch = Batch::new(now + POLL_WAIT);
         let was_caught_up = self.is_caught_up;
         let has_more = self.read(&mut batch).await?;
-        let is_stuck = self.offset.snapshot.as_ref().is_some_and(|it| it.open_slices() >= SLICES_MAX);
+
+        let is_stuck = self.offset.snapshot.as_ref().is_some_and(|progress| progress.open_slices() >= SLICES_MAX);
         if is_stuck && self.is_caught_up && !was_caught_up {
             return Err(Error::unavailable("a transaction has committed, but does not become visible")
                 .with_remedy("Check the server's synchronous standbys."));
         }
+
         self.maybe_add_heartbeat(now, &mut batch).await?;
-        let is_awaited = self.stream.as_mut().is_some_and(|stream| std::mem::take(&mut stream.is_awaited));
-        let is_due = now >= self.next_status || is_awaited;
-        if is_due {
-            self.next_status = now + self.shared.settings.status_interval;
-            self.measure_slot().await?;
-        }
+        let is_due = self.maybe_update_status(now).await?;
 
         self.maybe_survey(now).await;
         let mut offsets = self.shared.history.take_offsets();
@@ -179,17 +171,31 @@ impl Capture {
         self.maybe_repeat_snapshot();
 
         let has_content = !batch.records.is_empty() || !batch.unreadable.is_empty() || !offsets.is_empty();
-        let has_moved = self.reported.as_ref().is_none_or(|it| it.snapshot != self.offset.snapshot);
+        let has_moved = self.reported.as_ref().is_none_or(|reported| reported.snapshot != self.offset.snapshot);
         if (is_due || has_moved || has_content) && self.reported.as_ref() != Some(&self.offset) {
             self.reported = Some(self.offset.clone());
-            offsets
-                .push(SourceOffset { partition: self.shared.settings.partition(), offset: Some(self.offset.print()) });
+            let partition = self.shared.settings.partition();
+            offsets.push(SourceOffset { partition, offset: Some(self.offset.print()) });
         }
+
         let is_partial = matches!(self.offset.partial, Some(Partial::Counted { .. }));
         let lag = Lag { records: None, bytes: self.retained_bytes, ms: self.lag_ms() };
         Ok(SourceBatch { records: batch.records, unreadable: batch.unreadable, offsets, has_more, is_partial, lag })
     }
 
+    /// Measures the slot if the status interval is over or the server awaits a confirmation.
+    /// Returns whether either holds.
+    async fn maybe_update_status(&mut self, now: Instant) -> Result<bool> {
+        let is_awaited = self.stream.as_mut().is_some_and(|stream| std::mem::take(&mut stream.is_awaited));
+        let is_due = now >= self.next_status || is_awaited;
+        if is_due {
+            self.next_status = now + self.shared.settings.status_interval;
+            self.measure_slot().await?;
+        }
+        Ok(is_due)
+    }
+
+    /// Applies the last survey once the stream has reached it, and takes another when that is due.
     async fn maybe_survey(&mut self, now: Instant) {
         let shared = &mut self.shared;
         if let Some(survey) = self.survey.take_if(|survey| survey.end <= self.offset.resume) {
@@ -224,9 +230,10 @@ impl Capture {
     /// Begins a snapshot of the tables that need one, as far as the mode allows.
     fn maybe_repeat_snapshot(&mut self) {
         let is_busy = self.offset.snapshot.is_some() || self.offset.partial.is_some();
-        if self.stream.is_none() || is_busy || !std::mem::take(&mut self.has_gaps_to_check) {
+        if self.stream.is_none() || is_busy || !self.has_gaps_to_check {
             return;
         }
+        self.has_gaps_to_check = false;
 
         let Shared { history, settings, .. } = &self.shared;
         let unread = history.unread(settings.snapshot_mode == SnapshotMode::WhenNeeded);
@@ -242,6 +249,7 @@ impl Capture {
         if self.stream.is_none() || settings.heartbeat_interval.is_zero() || now < self.next_heartbeat {
             return Ok(());
         }
+
         self.next_heartbeat = now + settings.heartbeat_interval;
         if let Some(sql) = settings.config.optional("heartbeat.action.query") {
             connection.query(sql).await.map_err(|error| error.about("heartbeat.action.query"))?;
@@ -261,7 +269,9 @@ impl Capture {
 
     fn lag_ms(&self) -> Option<u64> {
         let stream = self.stream.as_ref().filter(|_| self.slice.is_none())?;
-        Some(stream.time_us.map_or(0, |time| (now_ns() / 1000).saturating_sub(time).max(0).cast_unsigned() / 1000))
+        let Some(commit_us) = stream.time_us else { return Some(0) };
+        let lag_us = (now_ns() / 1000).saturating_sub(commit_us).max(0);
+        Some(lag_us.cast_unsigned() / 1000)
     }
 }
 
@@ -272,8 +282,8 @@ impl Source for Capture {
 
     fn confirm<'a>(&'a mut self, committed: &'a Committed) -> Pending<'a, Result<()>> {
         Box::pin(async move {
-            if let (Some(stream), Some(offset)) =
-                (&self.stream, committed.offsets.get(&self.shared.settings.partition()))
+            if let Some(stream) = &self.stream
+                && let Some(offset) = committed.offsets.get(&self.shared.settings.partition())
             {
                 stream.replication.confirm(Offset::parse(offset)?.resume);
             }
@@ -331,23 +341,10 @@ impl Shared {
             Error { remedy: error.remedy.or_else(|| Some(remedy.to_owned())), ..error }
         })?;
         let slot = Slot::acquire(connection, settings, context).await?;
-        let mode = settings.snapshot_mode;
-        let mut offset = stored.cloned().unwrap_or_default();
-        if stored.is_none() {
-            offset.snapshot = (mode != SnapshotMode::NoData).then(Progress::default);
-        } else if let Err(lost) = slot.check_reaches(offset.resume, connection, settings).await {
-            let may_start_over = matches!(mode, SnapshotMode::WhenNeeded | SnapshotMode::Always);
-            if !may_start_over || lost.kind != ErrorKind::Config {
-                return Err(lost);
-            }
-            let remedy = "A new snapshot is taken, which has no records for rows that were deleted meanwhile.";
-            context.warnings.raise(WarningKind::LostInput, &settings.slot, lost.with_remedy(remedy));
-            offset = Offset { snapshot: Some(Progress::repeating()), ..Offset::default() };
-        } else if mode == SnapshotMode::Always && offset.snapshot.as_ref().is_none_or(Progress::is_read) {
-            offset.snapshot = Some(Progress::repeating());
-        }
+        let mut offset = self.starting_offset(stored, slot).await?;
+
         let is_first = stored.is_none() || !matches!(slot, Slot::Confirmed(_));
-        self.publications.prepare(connection, settings, is_first).await?;
+        self.publications.prepare(&mut self.connection, &self.settings, is_first).await?;
         let mut problems = survey::publish(self).await?;
         if is_first {
             self.newly_published.clear();
@@ -367,35 +364,34 @@ impl Shared {
         let created = slot.ensure(&mut replication, settings);
         let confirmed = warn_while_stalled(&self.context.warnings, &settings.slot, message, created).await?;
         offset.resume = offset.resume.max(confirmed);
+
         let replication = Replication::start(replication, settings, &self.publications.names, offset.resume).await?;
         let stream = Stream::new(replication, &offset);
         Ok((offset, stream, problems))
     }
-}
 
-impl Batch {
-    /// Leaves a row that has no record to `errors.tolerance`. Any other error is returned.
-    pub fn reject(&mut self, error: Error) -> Result<()> {
-        if error.kind != ErrorKind::Data {
-            return Err(error);
+    /// The stored offset, with a new snapshot if `snapshot.mode` and the state of the slot call for one.
+    async fn starting_offset(&mut self, stored: Option<&Offset>, slot: Slot) -> Result<Offset> {
+        let Self { context, settings, connection, .. } = self;
+        let mode = settings.snapshot_mode;
+        let Some(mut offset) = stored.cloned() else {
+            let snapshot = (mode != SnapshotMode::NoData).then(Progress::default);
+            return Ok(Offset { snapshot, ..Offset::default() });
+        };
+
+        if let Err(lost) = slot.check_reaches(offset.resume, connection, settings).await {
+            let may_start_over = matches!(mode, SnapshotMode::WhenNeeded | SnapshotMode::Always);
+            if !may_start_over || lost.kind != ErrorKind::Config {
+                return Err(lost);
+            }
+            let remedy = "A new snapshot is taken, which has no records for rows that were deleted meanwhile.";
+            context.warnings.raise(WarningKind::LostInput, &settings.slot, lost.with_remedy(remedy));
+            return Ok(Offset { snapshot: Some(Progress::repeating()), ..Offset::default() });
         }
-        self.unreadable.push(error);
-        Ok(())
-    }
 
-    pub fn is_full(&self) -> bool {
-        self.records.len() >= BATCH_RECORDS_MAX || self.bytes >= BATCH_BYTES_MAX
-    }
-
-    pub fn is_overfull(&self) -> bool {
-        self.records.len() >= OVERFULL_FACTOR * BATCH_RECORDS_MAX || self.bytes >= OVERFULL_FACTOR * BATCH_BYTES_MAX
-    }
-
-    /// Until when to wait for more. It comes nearer once there is a record.
-    pub fn deadline(&mut self) -> Instant {
-        if !self.records.is_empty() {
-            self.deadline = self.deadline.min(Instant::now() + BATCH_AGE_MAX);
+        if mode == SnapshotMode::Always && offset.snapshot.as_ref().is_none_or(Progress::is_read) {
+            offset.snapshot = Some(Progress::repeating());
         }
-        self.deadline
+        Ok(offset)
     }
 }

@@ -15,6 +15,7 @@ use crate::connection::Connection;
 use crate::pgoutput::Cell;
 use crate::table::Table;
 
+/// The columns by which a table is sorted, directly or by their hash.
 pub struct Order {
     /// Each with its place in a row.
     columns: Vec<(usize, Definition)>,
@@ -22,19 +23,21 @@ pub struct Order {
 }
 
 impl Order {
-    /// `table` must be as the catalog has it.
+    /// Chooses the order of a table, which must be as the catalog has it.
     pub fn of(table: &Table) -> Self {
         let all = || {
             let published =
                 (0..table.relation.columns.len()).filter_map(|index| Some((index, table.definition(index)?.clone())));
             published.filter(|(_, column)| column.is_readable)
         };
+
         let mut columns: Vec<_> = all().filter(|(_, column)| column.order_position.is_some()).collect();
         // A part of an index is not unique.
         if columns.len() < table.definitions.iter().filter(|column| column.order_position.is_some()).count() {
             columns.clear();
         }
         columns.sort_by_key(|(_, column)| column.order_position);
+
         let is_hashed = columns.is_empty() || columns.iter().any(|(_, column)| !column.is_builtin);
         Self { columns: if columns.is_empty() { all().collect() } else { columns }, is_hashed }
     }
@@ -42,10 +45,11 @@ impl Order {
     /// The order that `bound` is a place in, if the table still has its columns with their collations.
     pub fn of_bound(table: &Table, bound: &Bound) -> Option<Self> {
         let column = |name: &String| {
-            let index = table.relation.columns.iter().position(|it| it.name == *name)?;
+            let index = table.relation.columns.iter().position(|attribute| attribute.name == *name)?;
             Some((index, table.definition(index)?.clone()))
         };
         let columns: Vec<_> = bound.columns.iter().map(column).collect::<Option<_>>()?;
+
         let sorts_alike = columns.iter().zip(&bound.collations).all(|((_, column), old)| column.collation == *old);
         sorts_alike.then_some(Self { columns, is_hashed: bound.is_hashed })
     }
@@ -95,6 +99,7 @@ impl Order {
         if let Some(ordering) = self.compare_numbers(row, bound) {
             return Ok(ordering.is_le());
         }
+
         let value = |(index, column): &(usize, Definition)| {
             let literal = row[*index].text().map_or("NULL".to_owned(), escape_literal);
             format!("{literal}::{}{}", column.cast, column.collation)
@@ -104,6 +109,7 @@ impl Order {
         Ok(connection.query_one(&sql).await?.is_true(0))
     }
 
+    /// Compares a row with a bound without a query, if all columns are integers or UUIDs.
     fn compare_numbers(&self, row: &[Cell], bound: &Bound) -> Option<Ordering> {
         let mut ordering = Ordering::Equal;
         for ((index, column), limit) in self.columns.iter().zip(&bound.values) {

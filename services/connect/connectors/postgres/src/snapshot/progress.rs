@@ -120,27 +120,35 @@ impl Progress {
     /// Forgets the views that include no transaction after `lsn`.
     pub fn pass(&mut self, lsn: Lsn) {
         let count = self.slices.iter().take_while(|slice| slice.view.lsn <= lsn).count();
-        self.passed = self.slices.drain(..count).next_back().map(|slice| slice.end).or(self.passed.take());
+        if let Some(last_passed) = self.slices.drain(..count).next_back() {
+            self.passed = Some(last_passed.end);
+        }
     }
 
     /// Whether a change of `table` in this transaction is sent: up to each bound in turn, and after the last.
     pub fn verdicts(&self, table: u32, begin: &Begin) -> (Vec<(&Bound, bool)>, bool) {
-        let (table, mut bounded) = (self.rank(table), Vec::new());
         if self.is_repeat {
-            return (bounded, true);
+            return (Vec::new(), true);
         }
-        let slices = self.slices.iter().map(|slice| (&slice.end, !slice.view.includes(begin)));
+
+        let rank = self.rank(table);
+        let passed = self.passed.iter().map(|end| (end, true));
+        let open = self.slices.iter().map(|slice| (&slice.end, !slice.view.includes(begin)));
+
+        let mut bounded = Vec::new();
         let mut rest = false;
-        for (end, is_sent) in self.passed.iter().map(|end| (end, true)).chain(slices) {
+        for (end, is_sent) in passed.chain(open) {
             match &end.key {
-                _ if end.table < table => {}
-                Some(bound) if end.table == table => bounded.push((bound, is_sent)),
+                _ if end.table < rank => {}
+                Some(bound) if end.table == rank => bounded.push((bound, is_sent)),
                 _ => {
                     rest = is_sent;
                     break;
                 }
             }
         }
+
+        // A comparison may cost a query, so the last bounds are dropped if they make no difference.
         while bounded.pop_if(|(_, is_sent)| *is_sent == rest).is_some() {}
         (bounded, rest)
     }
@@ -160,8 +168,13 @@ impl FromStr for View {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let xids = text.split([':', ',']).filter(|xid| !xid.is_empty()).map(|xid| Ok(xid.parse::<u64>()? as u32));
-        match &xids.collect::<std::result::Result<Vec<_>, std::num::ParseIntError>>().map_err(malformed)?[..] {
+        let mut xids = Vec::new();
+        for xid in text.split([':', ',']).filter(|xid| !xid.is_empty()) {
+            // The stream's ids lack the epoch in the upper half.
+            xids.push(xid.parse::<u64>().map_err(malformed)? as u32);
+        }
+
+        match &xids[..] {
             [_, xmax, running @ ..] => Ok(Self { lsn: Lsn(0), xmax: *xmax, running: running.to_vec() }),
             _ => Err(malformed("a snapshot has no bounds")),
         }
