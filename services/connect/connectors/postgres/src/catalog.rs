@@ -101,17 +101,18 @@ pub async fn tables(connection: &mut Connection, settings: &Settings, scope: Sco
          JOIN pg_namespace n ON n.oid = c.relnamespace WHERE {USER_TABLE} AND {scope} ORDER BY 1",
         has_identity()
     );
+
     let listed = |row: &Row| {
-        let (schema, name) = (row.text(1).to_owned(), row.text(2).to_owned());
         Ok(Listed {
             oid: row.parse(0)?,
-            schema,
-            name,
+            schema: row.text(1).to_owned(),
+            name: row.text(2).to_owned(),
             has_identity: row.is_true(3),
             is_partitioned: row.is_true(4),
             is_lockable: row.is_true(5),
         })
     };
+
     let rows = connection.query(&sql).await?;
     rows.iter().filter(|row| settings.captures(row.text(1), row.text(2))).map(listed).collect()
 }
@@ -190,6 +191,7 @@ pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Defi
          FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum \
          WHERE a.attrelid = {table} AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '' ORDER BY a.attnum",
     );
+
     let definition = |row: &Row| {
         let name = row.text(0).to_owned();
         Ok(Definition {
@@ -216,25 +218,43 @@ pub async fn types(connection: &mut Connection, relation: &Relation) -> Result<V
            (SELECT string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid) \
          FROM pg_type t JOIN used USING (oid)"
     );
+
     let rows = connection.query(&sql).await?;
     let rows: BTreeMap<_, _> = rows.iter().map(|row| (row.text(0), row)).collect();
-    let resolve = |column: &Attribute| {
-        let mut ty = SqlType { modifier: column.modifier, ..SqlType::default() };
-        let mut next = rows.get(column.type_oid.to_string().as_str());
-        for _ in 0..TYPE_DEPTH_MAX {
-            let Some(row) = next.take() else { break };
-            match (row.text(2), row.text(3)) {
-                ("d", _) => (ty.modifier, next) = (ty.modifier.max(row.parse(6)?), rows.get(row.text(4))),
-                (_, "A") if row.text(1).starts_with('_') => (ty.is_array, next) = (true, rows.get(row.text(5))),
-                ("e", _) => (ty.name, ty.labels) = ("enum".to_owned(), row.text(7).to_owned()),
-                ("r" | "m", _) => ty.name = "range".to_owned(),
-                ("b", _) => ty.name = row.text(1).to_owned(),
-                _ => ty.name = "record".to_owned(),
+    relation.columns.iter().map(|column| resolve_type(column, &rows)).collect()
+}
+
+/// Follows a column's domains and arrays to the type of its values. `rows` are those that [`types`] selects, by OID.
+fn resolve_type(column: &Attribute, rows: &BTreeMap<&str, &Row>) -> Result<SqlType> {
+    let mut ty = SqlType { modifier: column.modifier, ..SqlType::default() };
+    let mut next = rows.get(column.type_oid.to_string().as_str());
+    for _ in 0..TYPE_DEPTH_MAX {
+        let Some(row) = next.take() else { break };
+        let name = row.text(1);
+        let kind = row.text(2);
+        let category = row.text(3);
+
+        match (kind, category) {
+            // A domain leads to its base type.
+            ("d", _) => {
+                ty.modifier = ty.modifier.max(row.parse(6)?);
+                next = rows.get(row.text(4));
             }
+            // An array leads to the type of its elements.
+            (_, "A") if name.starts_with('_') => {
+                ty.is_array = true;
+                next = rows.get(row.text(5));
+            }
+            ("e", _) => {
+                ty.name = "enum".to_owned();
+                ty.labels = row.text(7).to_owned();
+            }
+            ("r" | "m", _) => ty.name = "range".to_owned(),
+            ("b", _) => ty.name = name.to_owned(),
+            _ => ty.name = "record".to_owned(),
         }
-        Ok(ty)
-    };
-    relation.columns.iter().map(resolve).collect()
+    }
+    Ok(ty)
 }
 
 impl Listed {

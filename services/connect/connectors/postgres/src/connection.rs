@@ -22,15 +22,24 @@ const READ_BYTES: usize = 256 << 10;
 /// The most bytes of a result that is held in memory.
 const RESULT_BYTES_MAX: usize = 64 << 20;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// They fix how values are printed.
+/// The session settings that fix how values are printed.
 pub const FORMATS: [&str; 5] =
     ["DateStyle = ISO", "TimeZone = 'UTC'", "IntervalStyle = iso_8601", "extra_float_digits = 3", "bytea_output = hex"];
-/// The first turns rows that a policy would hide into an error.
+/// The other session settings. `row_security = off` turns rows that a policy would hide into an error.
 const SETTINGS: [&str; 4] =
     ["row_security = off", "jit = off", "statement_timeout = 0", "idle_in_transaction_session_timeout = 0"];
-/// It is below the default `deadlock_timeout`, so the connector gives way before the application is aborted.
+/// A lock timeout below the default `deadlock_timeout`, so the connector gives way before the application is aborted.
 pub const LOCK_TIMEOUT: &str = "lock_timeout = 500";
 
+// The codes of the server's authentication requests.
+const AUTH_OK: u32 = 0;
+const AUTH_CLEARTEXT: u32 = 3;
+const AUTH_MD5: u32 = 5;
+const AUTH_SASL: u32 = 10;
+const AUTH_SASL_CONTINUE: u32 = 11;
+const AUTH_SASL_FINAL: u32 = 12;
+
+/// A session with the server, for queries or for replication.
 pub struct Connection {
     pub input: Input,
     pub output: WriteHalf<Box<dyn Stream>>,
@@ -60,6 +69,7 @@ impl Connection {
         let input = Input { socket, buffer: BytesMut::new(), server: server.to_string() };
         let mut connection =
             Self { input, output, version: 0, has_lock_timeout: false, preamble: String::new(), is_broken: false };
+
         let name = application_name(context);
         let own = [("user", &*server.user), ("database", &server.database), ("application_name", &name)];
         let parameters = own
@@ -67,8 +77,11 @@ impl Connection {
             .chain([("client_encoding", "UTF8")])
             .chain(is_replication.then_some(("replication", "database")));
         connection.send(|out| frontend::startup_message(parameters, out)).await?;
+
         let login = timeout(LOGIN_TIMEOUT, connection.log_in(server)).await;
-        login.unwrap_or_else(|_| Err(Error::unavailable("the login timed out"))).map_err(|it| it.about(server))?;
+        login
+            .unwrap_or_else(|_| Err(Error::unavailable("the login timed out")))
+            .map_err(|error| error.about(server))?;
 
         // A replication command must stand alone, and its session is never shared.
         let settings = [&FORMATS[..], &SETTINGS].concat();
@@ -88,7 +101,7 @@ impl Connection {
             match tag {
                 b'R' => self.authenticate(server, fields, &mut scram).await?,
                 b'S' if fields.string()? == "server_version" => {
-                    let major = fields.string()?.split(|it: char| !it.is_ascii_digit()).next();
+                    let major = fields.string()?.split(|character: char| !character.is_ascii_digit()).next();
                     self.version = major.unwrap_or_default().parse().map_err(malformed)?;
                 }
                 b'Z' if scram.is_some() => return Err(malformed("the server has not proved its identity")),
@@ -98,6 +111,7 @@ impl Connection {
         }
     }
 
+    /// Responds to one authentication request. `scram` holds a SCRAM exchange between its steps.
     async fn authenticate(
         &mut self,
         server: &Server,
@@ -106,21 +120,21 @@ impl Connection {
     ) -> Result<()> {
         let password = server.password.as_bytes();
         match (request.u32()?, scram.take()) {
-            (0, None) => Ok(()),
-            (3, None) => self.send(|out| frontend::password_message(password, out)).await,
-            (5, None) => {
+            (AUTH_OK, None) => Ok(()),
+            (AUTH_CLEARTEXT, None) => self.send(|out| frontend::password_message(password, out)).await,
+            (AUTH_MD5, None) => {
                 let hash = md5_hash(server.user.as_bytes(), password, request.u32()?.to_be_bytes());
                 self.send(|out| frontend::password_message(hash.as_bytes(), out)).await
             }
-            (10, None) => {
+            (AUTH_SASL, None) => {
                 let first = scram.insert(ScramSha256::new(password, ChannelBinding::unsupported())).message();
                 self.send(|out| frontend::sasl_initial_response(SCRAM_SHA_256, first, out)).await
             }
-            (11, Some(mut exchange)) => {
+            (AUTH_SASL_CONTINUE, Some(mut exchange)) => {
                 exchange.update(request.0).map_err(malformed)?;
                 self.send(|out| frontend::sasl_response(scram.insert(exchange).message(), out)).await
             }
-            (12, Some(mut exchange)) => exchange.finish(request.0).map_err(malformed),
+            (AUTH_SASL_FINAL, Some(mut exchange)) => exchange.finish(request.0).map_err(malformed),
             (method, _) => Err(Error::config(format_args!("authentication method {method} is not supported"))
                 .with_remedy("Use scram-sha-256, md5, password or cert in pg_hba.conf.")),
         }
@@ -138,6 +152,7 @@ impl Connection {
         if self.is_broken {
             return Err(self.input.lost("a query was abandoned"));
         }
+
         let limit = if self.has_lock_timeout { format!("SET LOCAL {LOCK_TIMEOUT};") } else { String::new() };
         let sql = format!("{}{limit}{sql}", self.preamble);
         self.send(|out| frontend::query(&sql, out)).await
@@ -151,9 +166,11 @@ impl Connection {
         })
     }
 
-    /// The same without a timeout.
+    /// Like [`Self::query`], without a timeout.
     pub async fn query_patiently(&mut self, sql: &str) -> Result<Vec<Row>> {
         self.submit(sql).await?;
+
+        // The flag stays set if this future is dropped before all responses are read.
         self.is_broken = true;
         let rows = self.read_rows().await;
         self.is_broken = rows.is_err() && self.recover().await.is_err();
@@ -206,6 +223,7 @@ impl Input {
         if self.buffer.len() <= length {
             return Ok(None);
         }
+
         self.buffer.advance(5);
         let body = self.buffer.split_to(length - 4).freeze();
         if tag == b'E' { Err(server_error(&body)) } else { Ok(Some((tag, body))) }
@@ -262,7 +280,7 @@ pub fn malformed(what: impl Display) -> Error {
 }
 
 fn server_error(body: &[u8]) -> Error {
-    let field = |code| body.split(|byte| *byte == 0).find_map(|it| it.strip_prefix(&[code])).unwrap_or_default();
+    let field = |code| body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code])).unwrap_or_default();
     let [state, message, detail] = [b'C', b'M', b'D'].map(|code| String::from_utf8_lossy(field(code)));
     explain_state(&state, format!("{message} {detail}").trim_end())
 }

@@ -53,13 +53,15 @@ pub struct Counts {
 
 impl Envelopes {
     pub fn new(settings: &Settings) -> Self {
-        let (config, prefix) = (&settings.config, settings.prefix.as_str());
+        let config = &settings.config;
+        let prefix = settings.prefix.as_str();
         let form = Form::new(config);
         let topic = |parts: [&str; 2], key_name: &str, key: Field, value| Topic {
             name: settings.topic(&parts).into(),
             key: record_schema(key_name, |_| vec![key]),
             value,
         };
+
         Self {
             prefix: prefix.to_owned(),
             database: settings.server.database.clone(),
@@ -85,7 +87,7 @@ impl Envelopes {
         }
     }
 
-    /// `rows` are the row before and the row after, and `block` is the place in a transaction, or null.
+    /// A change event. `rows` are the row before and the row after, and `block` is the place in a transaction, or null.
     pub fn change(
         &self,
         table: &Table,
@@ -95,10 +97,12 @@ impl Envelopes {
         at: &Provenance,
         block: Value,
     ) -> Record {
-        let ([before, after], now) = (rows, now_ns());
+        let [before, after] = rows;
+        let now = now_ns();
         let source = self.source(&table.relation.schema, &table.relation.name, at);
         let [ms, us, ns] = [now / 1_000_000, now / 1000, now].map(Value::Int64);
         let value = Value::Struct(vec![before, after, source, block, string(op), ms, us, ns]);
+
         let record = Record::new(Arc::clone(&table.topic), key, Data::new(&table.envelope, value));
         Record { headers: table.columns_header.iter().cloned().collect(), ..record }
     }
@@ -109,13 +113,15 @@ impl Envelopes {
         self.messages.record(prefix, vec![string("m"), now, self.source("", "", at), block, message])
     }
 
-    /// BEGIN, or END if there are counts.
+    /// The record of a transaction's BEGIN, or of its END if there are counts.
     pub fn transaction(&self, begin: &Begin, counts: Option<&Counts>) -> Record {
         let count = |(table, count): (&String, &i64)| Value::Struct(vec![string(table), Value::Int64(*count)]);
         let (status, total, tables) = counts.map_or(("BEGIN", Value::Null, Value::Null), |counts| {
             ("END", Value::Int64(counts.total), Value::Array(counts.tables.iter().map(count).collect()))
         });
-        let (id, time) = (transaction_id(begin), Value::Int64(begin.time_us / 1000));
+
+        let id = transaction_id(begin);
+        let time = Value::Int64(begin.time_us / 1000);
         self.transactions.record(&id, vec![string(status), string(&id), total, tables, time])
     }
 
@@ -129,6 +135,7 @@ impl Envelopes {
             Some(commit) => format!(r#"["{}","{}"]"#, commit.0, at.lsn.0),
             None => format!(r#"[null,"{}"]"#, at.lsn.0),
         };
+
         Value::Struct(vec![
             string(FORMAT_VERSION),
             string("postgresql"),
@@ -161,7 +168,8 @@ impl Counts {
     /// Counts an event, and returns its `transaction` block.
     pub fn add(&mut self, begin: &Begin, table: String) -> Value {
         let of_table = self.tables.entry(table).or_default();
-        (self.total, *of_table) = (self.total + 1, *of_table + 1);
+        *of_table += 1;
+        self.total += 1;
         Value::Struct(vec![Value::String(transaction_id(begin)), Value::Int64(self.total), Value::Int64(*of_table)])
     }
 }

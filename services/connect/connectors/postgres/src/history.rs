@@ -18,6 +18,7 @@ use crate::shape::{Column, Partition, Shape};
 /// The most former names that a table remembers, of its own and of its columns.
 const FORMER_NAMES_MAX: usize = 256;
 
+/// The state of all captured tables, by OID.
 pub struct History {
     prefix: String,
     entries: BTreeMap<u32, Entry>,
@@ -25,6 +26,7 @@ pub struct History {
     changed: BTreeSet<u32>,
 }
 
+/// The state of one table, as its offset stores it.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
     pub shape: Shape,
@@ -103,12 +105,16 @@ impl History {
         if let Some(entry) = known {
             shape.inherit(&entry.shape);
         }
+
         // The offsets must not have a value of an excluded column.
         let excluded = known.unwrap_or(&Entry::default()).excluded_columns(&shape, columns);
         for column in shape.columns.iter_mut().filter(|column| excluded.contains(&column.number)) {
             column.missing = None;
         }
-        if known.is_some_and(|entry| lsn < entry.since || migration.is_none() && entry.shape == shape) {
+
+        let is_stale = known.is_some_and(|entry| lsn < entry.since);
+        let is_unchanged = migration.is_none() && known.is_some_and(|entry| entry.shape == shape);
+        if is_stale || is_unchanged {
             return;
         }
 
@@ -138,6 +144,7 @@ impl History {
         if entry.selection.as_ref() == Some(&selection) {
             return;
         }
+
         self.changed.insert(oid);
         let Some(earlier) = entry.selection.replace(selection.clone()) else { return };
 
@@ -179,7 +186,9 @@ impl History {
     /// Removes the tables that were no longer captured at `lsn`.
     pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn) {
         let is_gone = |oid: &u32, entry: &mut Entry| entry.since < lsn && !captured.contains(oid);
-        self.changed.extend(self.entries.extract_if(.., is_gone).map(|(oid, _)| oid));
+        for (oid, _) in self.entries.extract_if(.., is_gone) {
+            self.changed.insert(oid);
+        }
     }
 
     /// Makes every shape older than the stream, which starts anew and perhaps on another server.
@@ -221,6 +230,7 @@ impl History {
         changed.into_iter().map(offset).collect()
     }
 
+    /// Stores a table's new shape, and remembers the names that it replaces.
     fn replace(&mut self, shape: Shape, lsn: Lsn) -> &mut Entry {
         self.changed.insert(shape.oid);
         let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry { shape: shape.clone(), ..Entry::default() });
@@ -285,6 +295,7 @@ impl Entry {
         Object::from_iter([("state".to_owned(), json!(self).to_string().into())])
     }
 
+    /// How the way to `next` has changed rows without a trace in the stream, if it has.
     fn unlogged_change(&self, next: &Shape, migration: Option<&Migration>, columns: &Filter) -> Option<String> {
         let writes = migration.and_then(|migration| migration.writes.as_ref());
         let is_untouched = writes.is_some() && writes == self.writes.as_ref();

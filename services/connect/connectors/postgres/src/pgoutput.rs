@@ -110,10 +110,13 @@ pub struct Fields<'a>(pub &'a [u8]);
 impl<'a> Event<'a> {
     pub fn parse(message: &'a [u8]) -> Result<Self> {
         let mut fields = Fields(message);
-        let (kind, lsn) = (fields.u8()?, fields.lsn()?);
+        let kind = fields.u8()?;
+        let lsn = fields.lsn()?;
         if kind == b'k' {
             return Ok(Self::Keepalive { sent: lsn, wants_reply: fields.skip(8)?.u8()? != 0 });
         }
+
+        // The end of the server's WAL and its clock precede the message of pgoutput.
         Ok(match fields.skip(16)?.u8()? {
             b'B' => Self::Begin(Begin { commit: fields.lsn()?, time_us: fields.time_us()?, xid: fields.u32()? }),
             b'O' => Self::Origin { lsn: fields.lsn()?, name: fields.string()? },
@@ -133,14 +136,18 @@ impl<'a> Cell<'a> {
 
 impl<'a> Fields<'a> {
     fn relation(&mut self) -> Result<Relation> {
-        let (oid, schema, name) = (self.u32()?, self.string()?.to_owned(), self.string()?.to_owned());
+        let oid = self.u32()?;
+        let schema = self.string()?.to_owned();
+        let name = self.string()?.to_owned();
         let identity = match self.u8()? {
             b'f' => ReplicaIdentity::Full,
             b'i' => ReplicaIdentity::Index,
             _ => ReplicaIdentity::Default,
         };
+
         let columns = self.list(|fields| {
-            let (is_identity, name) = (fields.u8()? & 1 != 0, fields.string()?.to_owned());
+            let is_identity = fields.u8()? & 1 != 0;
+            let name = fields.string()?.to_owned();
             Ok(Attribute { is_identity, name, type_oid: fields.u32()?, modifier: fields.u32()?.cast_signed() })
         })?;
         Ok(Relation { oid, schema, name, identity, columns })
@@ -176,7 +183,14 @@ impl<'a> Fields<'a> {
 
     /// The body of a DataRow message.
     pub fn data_row(&mut self) -> Result<Vec<Cell<'a>>> {
-        self.list(|it| if it.0.starts_with(&[0xff; 4]) { it.skip(4).map(|_| Cell::Null) } else { it.text() })
+        self.list(|fields| {
+            // NULL has the length -1.
+            if fields.0.starts_with(&[0xff; 4]) {
+                fields.skip(4)?;
+                return Ok(Cell::Null);
+            }
+            fields.text()
+        })
     }
 
     fn list<T>(&mut self, item: impl Fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
@@ -262,7 +276,8 @@ mod tests {
     fn an_update_is_read_and_no_damage_to_it_causes_a_panic() {
         let update = b"U\0\0\0\x07K\0\x02t\0\0\0\x011nN\0\x02t\0\0\0\x012u";
         let message = [&b"w"[..], &9_u64.to_be_bytes(), &[0; 16], update].concat();
-        let (old, new) = (Some(vec![Cell::Text("1"), Cell::Null]), vec![Cell::Text("2"), Cell::Unchanged]);
+        let old = Some(vec![Cell::Text("1"), Cell::Null]);
+        let new = vec![Cell::Text("2"), Cell::Unchanged];
         assert_eq!(Event::parse(&message), Ok(Event::Change(Lsn(9), Change::Update { table: 7, old, new })));
         for at in 0..message.len() {
             assert!(Event::parse(&message[..at]).is_err());

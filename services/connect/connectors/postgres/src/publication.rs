@@ -89,7 +89,9 @@ impl Publications {
             let listed = listed(connection, name).await?;
             for table in tables {
                 let alter = |action| Ok(format!("ALTER PUBLICATION {} {action} TABLE {}", quote(name), table.sql()));
-                let update = match (listed.contains_key(&table.oid), table.has_identity || index > 0) {
+                // The second publication has no updates or deletes, so it needs no replica identity.
+                let is_publishable = table.has_identity || index > 0;
+                let update = match (listed.contains_key(&table.oid), is_publishable) {
                     (false, true) => alter("ADD"),
                     (true, false) if self.names.len() == 2 => alter("DROP"),
                     (false, false) if self.names.len() == 1 => {
@@ -110,6 +112,7 @@ impl Publications {
         if self.names.is_empty() || connection.version < 15 {
             return Ok(Restriction::default());
         }
+
         let sql = format!(
             "SELECT DISTINCT coalesce(to_jsonb(attnames), 'null'), rowfilter FROM pg_publication_tables \
              WHERE pubname IN ({names}) AND schemaname = {} AND tablename = {} \
@@ -119,6 +122,7 @@ impl Publications {
             escape_literal(table),
             names = catalog::literals(&self.names),
         );
+
         match &connection.query(&sql).await?[..] {
             [] => Ok(Restriction::default()),
             [row] => Ok(Restriction {
@@ -198,6 +202,7 @@ async fn create(connection: &mut Connection, settings: &Settings, is_first: bool
         "CREATE PUBLICATION {main} WITH (publish = 'insert, update, delete, truncate'{root}); \
          CREATE PUBLICATION {inserts} {scope} WITH (publish = 'insert, truncate'{root});"
     );
+
     connection.query(&sql).await.map(drop).map_err(|error| {
         let remedy = "Only a superuser can publish all tables: set publication.autocreate.mode=filtered, or create \
                       the publication. The user needs CREATE on the database and must own the tables.";
@@ -205,7 +210,7 @@ async fn create(connection: &mut Connection, settings: &Settings, is_first: bool
     })
 }
 
-/// PostgreSQL rejects some statements on a listed table, such as SET UNLOGGED.
+/// Unlists the tables that are not captured. PostgreSQL rejects some statements on a listed one, such as SET UNLOGGED.
 async fn remove_uncaptured(connection: &mut Connection, settings: &Settings) -> Result<()> {
     for (schema, table) in listed(connection, &settings.publication).await?.values() {
         if !settings.captures(schema, table) {

@@ -268,7 +268,7 @@ impl Settings {
 
     /// Joins the parts, and replaces the characters that a topic's name cannot have.
     pub fn topic(&self, parts: &[&str]) -> String {
-        parts.join(self.config.string("topic.delimiter")).replace(|it| !is_topic_character(it), "_")
+        parts.join(self.config.string("topic.delimiter")).replace(|character| !is_topic_character(character), "_")
     }
 }
 
@@ -303,13 +303,16 @@ fn check(config: &Config) -> Result<(), Problem> {
     if !config.string("topic.prefix").chars().all(is_topic_character) {
         return Err(Problem::new("topic.prefix", "may have only letters, digits, '.', '_' and '-'"));
     }
+
     let slot = config.string("slot.name");
-    if !(1..=NAME_BYTES_MAX).contains(&slot.len()) || slot.contains(|it| !matches!(it, 'a'..='z' | '0'..='9' | '_')) {
+    let is_slot_character = |character| matches!(character, 'a'..='z' | '0'..='9' | '_');
+    if !(1..=NAME_BYTES_MAX).contains(&slot.len()) || !slot.chars().all(is_slot_character) {
         return Err(Problem::new("slot.name", "must have 1 to 63 lower-case letters, digits and underscores"));
     }
     if !(1..=NAME_BYTES_MAX - INSERTS_SUFFIX.len()).contains(&config.string("publication.name").len()) {
         return Err(Problem::new("publication.name", "must have 1 to 55 bytes"));
     }
+
     let is_operation = |word: &&str| ["c", "u", "d", "t", "none"].contains(&word.to_lowercase().as_str());
     if !config.list("skipped.operations").iter().all(is_operation) {
         return Err(Problem::new("skipped.operations", "must list some of c, u, d and t, or be none"));
@@ -320,6 +323,7 @@ fn check(config: &Config) -> Result<(), Problem> {
 fn server(config: &Config, access: &Access) -> Result<Server, Problem> {
     let host = config.string("database.hostname");
     access.check_host(host).map_err(|error| Problem::new("database.hostname", error))?;
+
     let given = with_prefix(config.properties(), "database.ssl");
     let mut ssl_keys = Properties::new();
     for (name, key) in [
@@ -328,8 +332,11 @@ fn server(config: &Config, access: &Access) -> Result<Server, Problem> {
         ("key", "ssl.key.location"),
         ("password", "ssl.key.password"),
     ] {
-        ssl_keys.extend(given.get(name).filter(|it| !it.is_empty()).map(|value| (key.to_owned(), value.clone())));
+        if let Some(value) = given.get(name).filter(|value| !value.is_empty()) {
+            ssl_keys.insert(key.to_owned(), value.clone());
+        }
     }
+
     Ok(Server {
         host: host.to_owned(),
         port: config.integer("database.port"),
@@ -342,7 +349,10 @@ fn server(config: &Config, access: &Access) -> Result<Server, Problem> {
 }
 
 fn patterns<'a>(key: &str, texts: impl IntoIterator<Item = &'a str>) -> Result<Vec<Pattern>, Problem> {
-    texts.into_iter().map(|text| Pattern::ignoring_case(text.trim()).map_err(|it| Problem::new(key, it))).collect()
+    texts
+        .into_iter()
+        .map(|text| Pattern::ignoring_case(text.trim()).map_err(|error| Problem::new(key, error)))
+        .collect()
 }
 
 fn identities(config: &Config) -> Result<Vec<(Pattern, Identity)>, Problem> {

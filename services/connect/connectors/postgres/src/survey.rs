@@ -39,6 +39,7 @@ impl Survey {
         let wanted = catalog::tables(connection, settings, publications.candidates()).await?;
         let published = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
         let shapes = Shape::read(connection, published.iter().map(|table| table.oid)).await?;
+
         let names = catalog::literals(&publications.names);
         let sql = format!(
             "SELECT prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname IN ({names}) \
@@ -62,6 +63,7 @@ impl Survey {
             };
             problems.entry(table.to_string()).or_insert(problem);
         }
+
         exclusions::report(connection, settings, &published, &context.warnings).await?;
         problems.extend(catalog::missing(settings, &[wanted, published].concat())?);
         problems.extend(catalog::unlogged(connection, settings).await?);
@@ -121,8 +123,11 @@ pub async fn publish(shared: &mut Shared) -> Result<Problems> {
     connection.query("COMMIT").await?;
 
     for (table, update) in updates {
-        let outcome = async { connection.query(&update?).await };
-        if let Err(error) = outcome.await {
+        let outcome = match update {
+            Ok(statement) => connection.query(&statement).await,
+            Err(error) => Err(error),
+        };
+        if let Err(error) = outcome {
             problems.insert(table.to_string(), error.about(format_args!("cannot publish {table}")));
         } else {
             newly_published.insert(table.oid);

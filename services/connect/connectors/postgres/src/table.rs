@@ -17,6 +17,7 @@ use crate::shape::Shape;
 use crate::task::Shared;
 use crate::types::{Mapping, SqlType};
 
+/// A captured table, as of one description in the stream or the snapshot.
 pub struct Table {
     pub relation: Relation,
     pub topic: Arc<str>,
@@ -60,6 +61,7 @@ impl Table {
         let topic = settings.topic(&[&settings.prefix, &relation.schema, &relation.name]);
         let parts = topic.split('.').map(|part| adjusted(part, settings.config.string("schema.name.adjustment.mode")));
         let layout = Layout::new(relation, history.entry(relation.oid), description.shape.as_ref(), settings);
+
         let mut table = Self {
             relation: relation.clone(),
             stem: parts.collect::<Vec<_>>().join("."),
@@ -103,7 +105,9 @@ impl Table {
             let is_key = key.contains(&index);
             let is_captured = layout.is_captured(index);
             let Some(mapping) = Mapping::new(ty, config).or(is_key.then_some(Mapping::Text(""))) else {
-                omitted.extend(is_captured.then(|| format!("{} (needs include.unknown.datatypes)", attribute.name)));
+                if is_captured {
+                    omitted.push(format!("{} (needs include.unknown.datatypes)", attribute.name));
+                }
                 continue;
             };
 
@@ -117,11 +121,18 @@ impl Table {
                 placeholder: mapping.placeholder(config.string("unavailable.value.placeholder")),
                 mapping,
             };
-            self.key.extend(is_key.then(|| column.clone()));
-            self.value.extend(is_captured.then_some(column));
+            if is_key {
+                self.key.push(column.clone());
+            }
+            if is_captured {
+                self.value.push(column);
+            }
         }
         self.key.sort_by_key(|column| key.iter().position(|index| *index == column.index));
+        self.report_omitted(&omitted);
+    }
 
+    fn report_omitted(&self, omitted: &[String]) {
         let name = self.name();
         if omitted.is_empty() {
             self.warnings.clear(WarningKind::OmittedColumn, &name);
@@ -140,7 +151,9 @@ impl Table {
             structs.define(id, fields);
             (structs, Kind::Struct(id))
         };
-        let ((key_structs, key), (value_structs, value)) = (row(&self.key, "Key"), row(&self.value, "Value"));
+        let (key_structs, key) = row(&self.key, "Key");
+        let (value_structs, value) = row(&self.value, "Value");
+
         self.key_schema = (!self.key.is_empty()).then(|| Arc::new(key_structs.finish(key)));
         self.envelope = Arc::new(envelope::schema(value_structs, value, &self.stem));
     }
@@ -172,14 +185,14 @@ impl Table {
         value_headers(self.columns(), row)
     }
 
-    /// The same for the key alone. A tombstone has them too, and must not keep the values of a deleted row.
+    /// [`Self::row_headers`] for the key alone. A tombstone has them too, and must not keep a deleted row's values.
     pub fn key_headers(&self, row: &[Cell]) -> Vec<Header> {
         value_headers(self.key.iter(), row)
     }
 
     /// Whether an update changes the record's key. An old row has only the columns of the replica identity.
     pub fn changes_key(&self, old: &[Cell], new: &[Cell]) -> bool {
-        self.has_key(old) && self.key.iter().any(|it| old[it.index] != new[it.index])
+        self.has_key(old) && self.key.iter().any(|column| old[column.index] != new[column.index])
     }
 
     pub fn check_width(&self, row: &[Cell]) -> Result<()> {
@@ -191,17 +204,14 @@ impl Table {
     /// A required column that is null becomes optional. The row is then older than the constraint, or the value has no
     /// representation.
     pub fn new_row(&mut self, row: &[Cell]) -> Result<(Data, Value)> {
-        let mut values = [self.values(&self.key, row)?, self.values(&self.value, row)?];
-        let mut is_widened = false;
-        for (columns, values) in [&mut self.key, &mut self.value].into_iter().zip(&mut values) {
-            for (column, _) in columns.iter_mut().zip(values).filter(|(_, value)| matches!(value, Value::Null)) {
-                is_widened |= std::mem::take(&mut column.is_required);
-            }
-        }
-        if is_widened {
+        let key = self.values(&self.key, row)?;
+        let value = self.values(&self.value, row)?;
+
+        let is_key_widened = allow_nulls(&mut self.key, &key);
+        let is_value_widened = allow_nulls(&mut self.value, &value);
+        if is_key_widened || is_value_widened {
             self.build_schemas();
         }
-        let [key, value] = values;
         Ok((self.key_of(key), Value::Struct(value)))
     }
 
@@ -214,6 +224,7 @@ impl Table {
             };
             Ok::<_, Error>(self.values(columns, row)?.into_iter().zip(columns).map(complete).collect())
         };
+
         let key = if self.has_key(row) { self.key_of(completed(&self.key)?) } else { Data::NULL };
         Ok((key, Value::Struct(completed(&self.value)?)))
     }
@@ -245,7 +256,7 @@ impl Table {
         Ok(values)
     }
 
-    /// Consumers that ignore the headers take such a field for NULL.
+    /// Warns of a field that is null in place of a value. Consumers that ignore the headers take it for NULL.
     fn report_null(&self, column: &Column, cell: Cell) {
         let (what, remedy) = if cell == Cell::Unchanged {
             ("an unchanged large value", "__highwater.unchanged, set the table's REPLICA IDENTITY to FULL")
@@ -276,6 +287,18 @@ impl Column {
     }
 }
 
+/// Makes the required columns optional whose values are null. Returns whether there were any.
+fn allow_nulls(columns: &mut [Column], values: &[Value]) -> bool {
+    let mut is_widened = false;
+    for (column, value) in columns.iter_mut().zip(values) {
+        if column.is_required && matches!(value, Value::Null) {
+            column.is_required = false;
+            is_widened = true;
+        }
+    }
+    is_widened
+}
+
 fn value_headers<'a>(columns: impl Iterator<Item = &'a Column>, row: &[Cell]) -> Vec<Header> {
     let mut unchanged = Vec::new();
     let mut exact = Object::new();
@@ -298,10 +321,11 @@ fn header(name: &str, content: &serde_json::Value) -> Header {
     Header { key: format!("__highwater.{name}"), data: Data::schemaless(Value::String(content.to_string())) }
 }
 
+/// A name that is valid in Avro, unless the adjustment mode is `none`.
 fn adjusted(name: &str, mode: &str) -> String {
     if mode == "none" {
         return name.to_owned();
     }
-    let lead = if name.starts_with(|it: char| it.is_ascii_digit()) { "_" } else { "" };
-    format!("{lead}{}", name.replace(|it: char| !it.is_ascii_alphanumeric(), "_"))
+    let lead = if name.starts_with(|first: char| first.is_ascii_digit()) { "_" } else { "" };
+    format!("{lead}{}", name.replace(|character: char| !character.is_ascii_alphanumeric(), "_"))
 }

@@ -36,6 +36,7 @@ const SETUP: &str = "SELECT pg_advisory_xact_lock(hashtextextended('highwater.tr
 pub async fn install(connection: &mut Connection, settings: &Settings) -> Result<bool> {
     let hash = md5_hash(settings.slot.as_bytes(), b"", [0; 4]);
     let name = format!("highwater_{:.36}_{}", settings.slot, &hash[3..11]);
+
     let shared_name = escape_literal(&settings.publication);
     let functions = "SELECT FROM pg_proc WHERE pronamespace = to_regnamespace('highwater') AND proname";
     let sql = format!(
@@ -44,15 +45,16 @@ pub async fn install(connection: &mut Connection, settings: &Settings) -> Result
         settings.slot
     );
     let found = connection.query_one(&sql).await?;
+    let has_shared_trigger = found.is_true(0);
     let is_alone = !found.is_true(1);
 
     let mut sql = format!("{SETUP}{}", function(&name, settings, &settings.slot, &filter(settings)));
     sql += &triggers(&name);
 
     // Earlier releases have one trigger for all connectors of a publication. Other connectors may still rely on it.
-    if found.is_true(0) && is_alone {
+    if has_shared_trigger && is_alone {
         sql += &format!("DROP FUNCTION IF EXISTS highwater.{}() CASCADE;", quote(&settings.publication));
-    } else if found.is_true(0) {
+    } else if has_shared_trigger {
         sql += &function(&settings.publication, settings, "", "true");
     }
     connection.query(&sql).await.map_err(|error| error.about("cannot create the event trigger"))?;
@@ -71,10 +73,12 @@ pub async fn verify(connection: &mut Connection, message: &[u8], xid: u32) -> Re
     Ok((connection.query_one(&sql).await?.text(0) == claimed).then_some(parsed))
 }
 
+/// An SQL expression that signs the expressions `bytes` and `xid` with the secret.
 fn signature(bytes: &str, xid: &str) -> String {
     format!("(SELECT encode(sha256({bytes} || int8send({xid}) || int8send(last_value)), 'hex') FROM highwater.secret)")
 }
 
+/// The statement that defines the trigger function for the tables that meet the condition `filter`.
 fn function(name: &str, settings: &Settings, slot: &str, filter: &str) -> String {
     let [main, inserts] = settings.publications().map(|name| escape_literal(&name));
     let kind = "CASE WHEN to_jsonb(p) ->> 'pubviaroot' = 'true' THEN NOT c.relispartition ELSE c.relkind = 'r' END";
@@ -92,6 +96,7 @@ fn function(name: &str, settings: &Settings, slot: &str, filter: &str) -> String
         signature = signature("convert_to(item.content, 'UTF8')", "txid_current() % 4294967296"),
         slot = format_args!("'{slot}'"),
     );
+
     format!(
         "CREATE OR REPLACE FUNCTION highwater.{}() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER \
            SET search_path = pg_catalog, pg_temp SET jit = off SET {LOCK_TIMEOUT} SET {} AS {};",
@@ -101,6 +106,7 @@ fn function(name: &str, settings: &Settings, slot: &str, filter: &str) -> String
     )
 }
 
+/// The statements that bind the function `name` to each of the [`EVENTS`].
 fn triggers(name: &str) -> String {
     let trigger = |(suffix, event)| {
         format!(

@@ -72,7 +72,7 @@ pub enum Form {
 }
 
 impl Mapping {
-    /// `None` if the column is left out.
+    /// The mapping for a type, or `None` if its columns are left out.
     pub fn new(ty: &SqlType, config: &Config) -> Option<Self> {
         let decimal = |precise| match (config.string("decimal.handling.mode"), precise) {
             ("double", _) => Self::Float64,
@@ -80,6 +80,7 @@ impl Mapping {
             ("string", _) => Self::DecimalText(0),
             (_, precise) => precise,
         };
+
         let element = match (ty.name.as_str(), ty.modifier) {
             ("bool", _) | ("bit" | "varbit", 1) => Self::Boolean,
             ("int2", _) => Self::Int16,
@@ -142,7 +143,8 @@ impl Mapping {
             Self::Temporal(temporal) => temporal.ty(),
             Self::Point => {
                 let [x, y] = ["x", "y"].map(|name| Field::new(name, Kind::Float64));
-                let (wkb, srid) = (Type::optional(Kind::Bytes), Type::optional(Kind::Int32));
+                let wkb = Type::optional(Kind::Bytes);
+                let srid = Type::optional(Kind::Int32);
                 let fields = vec![x, y, Field::new("wkb", wkb), Field::new("srid", srid)];
                 let ty = versioned(structs, "io.debezium.data.geometry.Point", fields);
                 Type { doc: Some("Geometry (POINT)".to_owned()), ..ty }
@@ -175,31 +177,18 @@ impl Mapping {
                 let decimal: Decimal = trimmed.parse().ok()?;
                 Value::Struct(vec![Value::Int32(decimal.scale()), Value::Bytes(decimal.to_be_bytes().into())])
             }
-            Self::DecimalText(digits) => Value::String(match text {
-                "NaN" => "NAN".to_owned(),
-                "Infinity" => "POSITIVE_INFINITY".to_owned(),
-                "-Infinity" => "NEGATIVE_INFINITY".to_owned(),
-                number if *digits == 0 => number.to_owned(),
-                number => {
-                    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-                    format!("{whole}.{fraction:0<digits$}")
-                }
-            }),
+            Self::DecimalText(digits) => Value::String(decimal_text(text, *digits)),
             Self::Money { scale, of } => of.value(&syntax::money(text, *scale)?)?,
             Self::Bits(_) => Value::Bytes(syntax::bits(text).into()),
             Self::Binary { is_bytea: true, form } => form.value(syntax::bytea(text)?),
             Self::Binary { is_bytea: false, form } => form.value(text.into()),
             Self::Temporal(temporal) => temporal.value(text)?,
-            Self::Point => {
-                let (x, y) = text.strip_prefix('(')?.strip_suffix(')')?.split_once(',')?;
-                let (x, y): (f64, f64) = (x.parse().ok()?, y.parse().ok()?);
-                let wkb = [&[1, 1, 0, 0, 0][..], &x.to_le_bytes(), &y.to_le_bytes()].concat();
-                Value::Struct(vec![Value::Float64(x), Value::Float64(y), Value::Bytes(wkb.into()), Value::Null])
-            }
+            Self::Point => point(text)?,
             Self::Hstore { is_map } => hstore(&syntax::items(text)?, *is_map)?,
             Self::Array(element) => {
-                let value = |item: &Option<String>| item.as_ref().map_or(Some(Value::Null), |it| element.value(it));
-                Value::Array(syntax::items(&text[text.find('{')?..])?.iter().map(value).collect::<Option<_>>()?)
+                let value = |item: &Option<String>| item.as_ref().map_or(Some(Value::Null), |text| element.value(text));
+                let without_bounds = &text[text.find('{')?..];
+                Value::Array(syntax::items(without_bounds)?.iter().map(value).collect::<Option<_>>()?)
             }
         })
     }
@@ -315,6 +304,30 @@ pub fn versioned(structs: &mut SchemaBuilder, name: &str, fields: Vec<Field>) ->
 
 fn is_too_long(number: &str) -> bool {
     number.len() > DECIMAL_DIGITS_MAX as usize && number.parse::<Decimal>().is_err()
+}
+
+/// Debezium's text for a decimal, with at least `digits` after the point.
+fn decimal_text(text: &str, digits: usize) -> String {
+    match text {
+        "NaN" => "NAN".to_owned(),
+        "Infinity" => "POSITIVE_INFINITY".to_owned(),
+        "-Infinity" => "NEGATIVE_INFINITY".to_owned(),
+        number if digits == 0 => number.to_owned(),
+        number => {
+            let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+            format!("{whole}.{fraction:0<digits$}")
+        }
+    }
+}
+
+fn point(text: &str) -> Option<Value> {
+    let (x, y) = text.strip_prefix('(')?.strip_suffix(')')?.split_once(',')?;
+    let x: f64 = x.parse().ok()?;
+    let y: f64 = y.parse().ok()?;
+
+    // Well-known binary starts with the byte order (little-endian) and the type (point).
+    let wkb = [&[1, 1, 0, 0, 0][..], &x.to_le_bytes(), &y.to_le_bytes()].concat();
+    Some(Value::Struct(vec![Value::Float64(x), Value::Float64(y), Value::Bytes(wkb.into()), Value::Null]))
 }
 
 fn hstore(items: &[Option<String>], is_map: bool) -> Option<Value> {

@@ -15,14 +15,14 @@ pub struct Layout<'a> {
     pub relation: &'a Relation,
     /// The number of each column, if the relation could be matched with a shape.
     pub numbers: Option<Vec<i16>>,
-    /// That shape, or else the nearest.
+    /// The matched shape, or else the nearest.
     shape: Option<&'a Shape>,
     entry: Option<&'a Entry>,
     settings: &'a Settings,
     name: String,
     /// `name`, and then the other names that the table has had.
     table_names: Vec<String>,
-    /// The same, and the names of the tables that it is a partition of.
+    /// `table_names`, and the names of the tables that it is a partition of.
     filtered_names: Vec<String>,
 }
 
@@ -35,6 +35,7 @@ impl<'a> Layout<'a> {
     ) -> Self {
         let known = entry.map(|entry| &entry.shape);
         let (shape, numbers) = Shape::resolve(relation, known, current).unzip();
+
         let name = format!("{}.{}", relation.schema, relation.name);
         let mut table_names = vec![name.clone()];
         table_names.extend(entry.into_iter().flat_map(Entry::table_names).filter(|other| *other != name));
@@ -111,6 +112,7 @@ impl<'a> Layout<'a> {
             .filter(|name| self.settings.columns.allows_column(&self.filtered_names, [*name]))
     }
 
+    /// The key that `message.key.columns` names, in the order of its patterns.
     fn custom_key(&self, patterns: &[Pattern]) -> (Vec<usize>, Option<KeyProblem>) {
         let position = |index| patterns.iter().position(|pattern| self.names(index).any(|name| pattern.matches(name)));
         let mut key: Vec<_> = self.indexes().filter(|index| position(*index).is_some()).collect();
@@ -121,11 +123,13 @@ impl<'a> Layout<'a> {
             let problem = "lacks a column of message.key.columns, so its records have no key";
             return (Vec::new(), Some((problem, "Correct that key.")));
         }
+
         let is_logged = key.iter().all(|index| self.relation.columns[*index].is_identity);
         let problem = "does not log the columns of message.key.columns for old rows, so its deletes have no key";
         (key, (!is_logged).then_some((problem, "Set its REPLICA IDENTITY to FULL.")))
     }
 
+    /// The key from the table's primary key or replica identity.
     fn own_key(&self) -> (Vec<usize>, Option<KeyProblem>) {
         let mut marked: Vec<_> = self.indexes().filter(|index| self.is_marked(*index)).collect();
         let Some(shape) = self.shape else { return (marked, None) };
@@ -148,6 +152,7 @@ impl<'a> Layout<'a> {
                 Some(marked)
             }
         };
+
         let problem = "has a key column that is not captured, so its records have no key";
         let missing = key.is_none().then_some((problem, "Capture that column, or set message.key.columns."));
         let problem = "has a deferrable primary key, so a sink loses rows if a transaction swaps or shifts keys";

@@ -4,12 +4,14 @@ use highwater_connect_api::model::Decimal;
 
 /// The elements of an array, of all its dimensions in a row; or the keys and values of an `hstore`, in turn.
 pub fn items(text: &str) -> Option<Vec<Option<String>>> {
-    let (mut items, mut rest) = (Vec::new(), text);
+    let mut items = Vec::new();
+    let mut rest = text;
     while let Some(first) = rest.chars().next() {
         if "{}, ".contains(first) {
             rest = &rest[1..];
         } else if first == '"' {
-            let (mut item, mut characters) = (String::new(), rest[1..].chars());
+            let mut item = String::new();
+            let mut characters = rest[1..].chars();
             loop {
                 match characters.next()? {
                     '"' => break,
@@ -52,12 +54,16 @@ pub fn constant(expression: &str) -> Option<String> {
     let expression = expression.trim_start_matches('(');
     let is_only_casts =
         |rest: &str| (rest.is_empty() || rest.starts_with([':', ')'])) && !rest.contains(['\'', '+', '|', '*']);
+
     if let Some(quoted) = expression.strip_prefix('\'') {
         let (text, rest) = quoted.rsplit_once('\'')?;
-        return (is_only_casts(rest) && !text.replace("''", "").contains('\'')).then(|| text.replace("''", "'"));
+        let is_one_literal = !text.replace("''", "").contains('\'');
+        return (is_only_casts(rest) && is_one_literal).then(|| text.replace("''", "'"));
     }
+
     let (word, rest) = expression.split_at(expression.find([':', ')', ' ']).unwrap_or(expression.len()));
-    (is_only_casts(rest) && (matches!(word, "true" | "false") || word.parse::<f64>().is_ok())).then(|| word.to_owned())
+    let is_literal = matches!(word, "true" | "false") || word.parse::<f64>().is_ok();
+    (is_only_casts(rest) && is_literal).then(|| word.to_owned())
 }
 
 #[cfg(test)]
