@@ -12,6 +12,19 @@ use highwater_connect_net::postgres::SSL_MODES;
 use crate::dialect::Dialect;
 use crate::keys;
 
+/// A parameter whose name contains one of these words asks for security, and so cannot be ignored.
+const SECURITY_WORDS: [&str; 9] = [
+    "ssl",
+    "keystore",
+    "truststore",
+    "socketfactory",
+    "channelbinding",
+    "gssenc",
+    "requireauth",
+    "unixsocket",
+    "localsocket",
+];
+
 /// A database, and how to log in to it.
 pub struct Url {
     pub dialect: Dialect,
@@ -37,19 +50,37 @@ pub struct Tls {
     pub key_password: Option<String>,
 }
 
-/// By their names in lower case.
+/// Why a URL is rejected. Each message follows the name of the key.
+#[derive(Debug, thiserror::Error)]
+enum UrlError {
+    #[error("must start with jdbc:postgresql://, jdbc:mysql:// or jdbc:mariadb://")]
+    UnknownScheme,
+    #[error("must name one host; for failover, use a name or a proxy that follows the primary")]
+    SeveralHosts,
+    #[error("has an invalid port")]
+    InvalidPort,
+    #[error("has an @ or a ; in the database's name; percent-encode it")]
+    UnencodedDatabase,
+    #[error("the parameter {0} is not supported; use sslmode, and PEM files in sslrootcert, sslcert and sslkey")]
+    UnsupportedParameter(String),
+    #[error("sslmode must be one of: {}", SSL_MODES.join(", "))]
+    UnknownSslMode,
+}
+
+/// A URL's parameters, by their names in lower case.
 type Parameters = BTreeMap<String, String>;
 
 impl Url {
     /// Reads `connection.url`, `connection.user` and `connection.password`, and checks the host and the files.
     pub fn of(config: &Config, access: &Access) -> Result<Self, Problem> {
         let problem = |message: String| Problem::new(keys::URL.name, message);
-        let mut url = Self::parse(config.string(keys::URL.name)).map_err(problem)?;
+        let mut url = Self::parse(config.string(keys::URL.name)).map_err(|error| problem(error.to_string()))?;
         for (field, key) in [(&mut url.user, keys::USER), (&mut url.password, keys::PASSWORD)] {
             if field.is_empty() {
                 config.optional(key.name).unwrap_or_default().clone_into(field);
             }
         }
+
         access.check_host(&url.host).map_err(|error| problem(error.to_string()))?;
         for file in [&url.tls.ca, &url.tls.certificate, &url.tls.key].into_iter().flatten() {
             allowed_path(access, file).map_err(|error| problem(error.to_string()))?;
@@ -57,12 +88,13 @@ impl Url {
         Ok(url)
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
+    fn parse(text: &str) -> Result<Self, UrlError> {
         let (dialect, default_port, rest) = match text.split_once("://") {
             Some(("jdbc:postgresql", rest)) => (Dialect::Postgres, 5432, rest),
             Some(("jdbc:mysql" | "jdbc:mariadb", rest)) => (Dialect::MySql, 3306, rest),
-            _ => return Err("must start with jdbc:postgresql://, jdbc:mysql:// or jdbc:mariadb://".to_owned()),
+            _ => return Err(UrlError::UnknownScheme),
         };
+
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
         let (login, address) = authority.rsplit_once('@').unwrap_or(("", authority));
@@ -70,8 +102,9 @@ impl Url {
         let (host, port) = parse_address(address, default_port)?;
         // A slash in a password would otherwise move the rest of it into the database's name, which errors repeat.
         if database.contains(['@', ';']) {
-            return Err("has an @ or a ; in the database's name; percent-encode it".to_owned());
+            return Err(UrlError::UnencodedDatabase);
         }
+
         let mut parameters: Parameters =
             form_urlencoded::parse(query.as_bytes()).map(|(name, value)| (name.to_lowercase(), value.into())).collect();
         Ok(Self {
@@ -89,7 +122,7 @@ impl Url {
 }
 
 impl Tls {
-    fn parse(dialect: Dialect, mut parameters: Parameters) -> Result<Self, String> {
+    fn parse(dialect: Dialect, mut parameters: Parameters) -> Result<Self, UrlError> {
         let tls = Self {
             mode: ssl_mode(dialect, &mut parameters)?,
             ca: parameters.remove("sslrootcert").or(parameters.remove("serversslcert")),
@@ -97,39 +130,28 @@ impl Tls {
             key: parameters.remove("sslkey"),
             key_password: parameters.remove("sslpassword"),
         };
-        let is_about_security = |name: &&String| {
-            [
-                "ssl",
-                "keystore",
-                "truststore",
-                "socketfactory",
-                "channelbinding",
-                "gssenc",
-                "requireauth",
-                "unixsocket",
-                "localsocket",
-            ]
-            .iter()
-            .any(|word| name.contains(word))
-        };
-        match parameters.keys().find(is_about_security) {
-            Some(name) => Err(format!(
-                "the parameter {name} is not supported; use sslmode, and PEM files in sslrootcert, sslcert and sslkey"
-            )),
+
+        let is_about_security = |name: &String| SECURITY_WORDS.iter().any(|word| name.contains(word));
+        match parameters.into_keys().find(is_about_security) {
+            Some(name) => Err(UrlError::UnsupportedParameter(name)),
             None => Ok(tls),
         }
     }
 }
 
 /// Takes `sslmode`, and the older parameters that it overrides.
-fn ssl_mode(dialect: Dialect, parameters: &mut Parameters) -> Result<&'static str, String> {
+fn ssl_mode(dialect: Dialect, parameters: &mut Parameters) -> Result<&'static str, UrlError> {
     let mut flag = |name| parameters.remove(name).map(|value| !value.eq_ignore_ascii_case("false") && value != "0");
-    let (ssl, use_ssl, requires) = (flag("ssl"), flag("usessl"), flag("requiressl"));
-    let (verifies, trusts) = (flag("verifyservercertificate"), flag("trustservercertificate"));
+    let ssl = flag("ssl");
+    let use_ssl = flag("usessl");
+    let requires = flag("requiressl");
+    let verifies = flag("verifyservercertificate");
+    let trusts = flag("trustservercertificate");
     let skips_validation = parameters.get("sslfactory").is_some_and(|class| class.ends_with(".NonValidatingFactory"));
     if skips_validation {
         parameters.remove("sslfactory");
     }
+
     let Some(mode) = parameters.remove("sslmode") else {
         return Ok(match (dialect, ssl.or(use_ssl)) {
             (Dialect::Postgres, Some(true)) if !skips_validation => "verify-full",
@@ -140,6 +162,8 @@ fn ssl_mode(dialect: Dialect, parameters: &mut Parameters) -> Result<&'static st
             _ => "prefer",
         });
     };
+
+    // MySQL and MariaDB have their own names for the modes.
     let mode = mode.to_lowercase().replace('_', "-");
     let mode = match mode.as_str() {
         "disabled" => "disable",
@@ -149,18 +173,20 @@ fn ssl_mode(dialect: Dialect, parameters: &mut Parameters) -> Result<&'static st
         other => other,
     };
     let known = SSL_MODES.iter().copied().find(|known| *known == mode);
-    known.ok_or_else(|| format!("sslmode must be one of: {}", SSL_MODES.join(", ")))
+    known.ok_or(UrlError::UnknownSslMode)
 }
 
-fn parse_address(address: &str, default_port: u16) -> Result<(String, u16), String> {
+fn parse_address(address: &str, default_port: u16) -> Result<(String, u16), UrlError> {
     if address.contains([',', '(']) {
-        return Err("must name one host; for failover, use a name or a proxy that follows the primary".to_owned());
+        return Err(UrlError::SeveralHosts);
     }
+
     let (host, port) = match address.rsplit_once(':') {
-        Some((host, port)) if !address.ends_with(']') => (host, port.parse().map_err(|_| "has an invalid port")?),
+        Some((host, port)) if !address.ends_with(']') => (host, port.parse().map_err(|_| UrlError::InvalidPort)?),
         _ => (address, default_port),
     };
-    Ok((if host.is_empty() { "localhost" } else { host.trim_matches(['[', ']']) }.to_owned(), port))
+    let host = if host.is_empty() { "localhost" } else { host.trim_matches(['[', ']']) };
+    Ok((host.to_owned(), port))
 }
 
 /// Undoes percent-encoding.
