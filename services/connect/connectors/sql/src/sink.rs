@@ -6,6 +6,7 @@
 mod change;
 mod column_type;
 mod datum;
+mod definition;
 mod hints;
 mod isolation;
 mod literal;

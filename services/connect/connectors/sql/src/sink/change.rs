@@ -55,7 +55,8 @@ impl<'a> Change<'a> {
     pub fn new(record: &'a Record, extras: &'a Extras, settings: &'a Settings) -> Result<Option<Self>> {
         let Some(event) = Event::new(record, settings) else { return Ok(None) };
         let table = settings.table(&record.topic, event.source)?;
-        let (action, is_envelope) = (event.action, event.source.is_some());
+        let action = event.action;
+        let is_envelope = event.source.is_some();
         let lsn = event.source.and_then(|source| source.field("lsn")?.integer()).map_or(0, i64::cast_unsigned);
         let lineage = extras.hints.lineage.as_ref().filter(|_| settings.evolves);
         let mut change = Self {
@@ -72,6 +73,7 @@ impl<'a> Change<'a> {
         if action == Action::Truncate {
             return Ok(Some(change));
         }
+
         let row = event.row.and_then(Datum::fields);
         if row.is_none() && action != Action::Delete {
             return Err(Error::data("the value has no fields")
@@ -82,6 +84,7 @@ impl<'a> Change<'a> {
         if change.values.len() + change.key.len() > FIELDS_MAX {
             return Err(Error::data(format_args!("the record has more than {FIELDS_MAX} fields")));
         }
+
         let is_in_key = |name: &str| change.key.iter().any(|(own, _)| *own == name);
         change.values.retain(|(name, _)| action != Action::Delete && !is_in_key(name));
         change.values.retain(|(name, _)| settings.includes(&record.topic, name));
@@ -100,6 +103,7 @@ impl<'a> Change<'a> {
         if !is_captured || !self.selects_rows() {
             return None;
         }
+
         let source_key = Datum::of(&record.key).branch().fields()?;
         let has = |fields: &Fields<'_>, name: &str| fields.iter().any(|(own, _)| *own == name);
         let is_part = self.key.iter().all(|(name, _)| has(&source_key, name));
@@ -129,7 +133,9 @@ impl Extras {
             let topic = Value::String(origin.partition.topic.to_string());
             [topic, Value::Int32(origin.partition.index.0), Value::Int64(origin.offset)]
         });
-        let header = record.headers.iter().find(|it| matches!(&*it.key, "__debezium.newkey" | "__debezium.oldkey"));
+
+        let header =
+            record.headers.iter().find(|header| matches!(&*header.key, "__debezium.newkey" | "__debezium.oldkey"));
         let parse = |json: &[u8]| JsonCodec::new(Schema::new(Kind::Any)).decode(json).ok().map(Data::schemaless);
         let other_key = header.and_then(|header| match &header.data.value {
             Value::String(json) => parse(json.as_bytes()),
@@ -147,13 +153,12 @@ impl<'a> Event<'a> {
         if value.is_null() {
             // Where a tombstone cannot tell its table or its key, the delete event before it has done so.
             let is_complete = settings.key_mode != KeyMode::Value && !settings.needs_source(&record.topic);
-            return (settings.deletes && is_complete).then_some(Self {
-                action: Action::Delete,
-                row: None,
-                source: None,
-            });
+            let delete = Self { action: Action::Delete, row: None, source: None };
+            return (settings.deletes && is_complete).then_some(delete);
         }
-        let source = value.field("source").filter(|it| matches!(it.value, Value::Struct(_) | Value::Map(_)));
+
+        // A plain row may have fields called `source` and `op`, so an envelope needs the fields of its operation too.
+        let source = value.field("source").filter(|source| matches!(source.value, Value::Struct(_) | Value::Map(_)));
         let event = |action, row| Self { action, row: value.field(row), source };
         let has = |name| value.field(name).is_some();
         match source.and(value.field("op")).and_then(Datum::text) {
@@ -166,6 +171,7 @@ impl<'a> Event<'a> {
     }
 }
 
+/// The fields of the primary key, as `pk.mode` and `pk.fields` choose them.
 fn key<'a>(record: &'a Record, extras: &'a Extras, row: &Fields<'a>, settings: &'a Settings) -> Result<Fields<'a>> {
     let names = settings.key_fields.iter().map(String::as_str);
     let (part, candidates) = match settings.key_mode {
@@ -173,8 +179,11 @@ fn key<'a>(record: &'a Record, extras: &'a Extras, row: &Fields<'a>, settings: &
         KeyMode::Kafka => return Ok(names.zip(extras.coordinates.iter().map(Datum::schemaless)).collect()),
         KeyMode::Key => ("key", key_fields(Datum::of(&record.key).branch(), settings)?),
         KeyMode::Value => ("value", row.clone()),
-        KeyMode::Header => ("headers", record.headers.iter().map(|it| (&*it.key, Datum::of(&it.data))).collect()),
+        KeyMode::Header => {
+            ("headers", record.headers.iter().map(|header| (&*header.key, Datum::of(&header.data))).collect())
+        }
     };
+
     let missing = |what: &str| {
         Error::data(format_args!("the record's {part} has no {what} for the primary key"))
             .with_remedy("Check pk.mode and pk.fields.")
@@ -182,6 +191,7 @@ fn key<'a>(record: &'a Record, extras: &'a Extras, row: &Fields<'a>, settings: &
     let find = |name| candidates.iter().copied().rfind(|(own, _)| *own == name).ok_or_else(|| missing(name));
     let key =
         if settings.key_fields.is_empty() { candidates.clone() } else { names.map(find).collect::<Result<_>>()? };
+
     match key.iter().find(|(_, datum)| datum.is_null() || datum.is_placeholder(&settings.placeholder)) {
         Some((name, _)) => Err(missing(&format!("value in {name}"))),
         None if key.is_empty() => Err(missing("field")),

@@ -55,26 +55,26 @@ pub fn widened(dialect: Dialect, column: &Class, datum: Datum<'_>) -> Option<Str
         (_, None, Kind::String) => !matches!(column, Class::Text | Class::Bytes),
         _ => false,
     };
-    is_wider.then(|| column_type(dialect, datum))?
+    if is_wider { column_type(dialect, datum) } else { None }
 }
 
 fn widened_decimal(dialect: Dialect, column: &Class, field: &Kind) -> Option<String> {
-    // Both are the digits before and after the point.
-    let held = match *column {
+    // The digits before and after the point, of the column and of the field.
+    let (held_whole, held_scale) = match *column {
         Class::Decimal(Some((precision, scale))) => (i64::from(precision) - i64::from(scale), scale),
         Class::Integer(bits) => (i64::from(bits) * 3 / 10 + 1, 0),
         _ => return None,
     };
-    let needed = match *field {
+    let (needed_whole, needed_scale) = match *field {
         Kind::Decimal { precision, scale } => (i64::from(precision.unwrap_or(u32::MAX)) - i64::from(scale), scale),
         Kind::Int16 => (5, 0),
         Kind::Int32 => (10, 0),
         _ => (19, 0),
     };
 
-    let scale = held.1.max(needed.1);
-    let precision = u32::try_from(held.0.max(needed.0) + i64::from(scale)).ok();
-    let is_wider = matches!(column, Class::Integer(_)) || needed.0 > held.0 || needed.1 > held.1;
+    let scale = held_scale.max(needed_scale);
+    let precision = u32::try_from(held_whole.max(needed_whole) + i64::from(scale)).ok();
+    let is_wider = matches!(column, Class::Integer(_)) || needed_whole > held_whole || needed_scale > held_scale;
     is_wider.then(|| decimal(dialect, precision, scale))
 }
 
@@ -93,6 +93,7 @@ pub fn overflows(column: &Class, datum: Datum<'_>) -> bool {
         (Class::Integer(_), Value::Float64(number)) => number.fract() != 0.0,
         (Class::Integer(bits), _) => exact().is_some_and(|number| {
             let whole = number.fit(None, 0).ok().and_then(|whole| whole.unscaled());
+            // A number fits if only copies of its sign remain after the shift.
             whole.is_none_or(|whole| !matches!(whole >> (bits - 1), -1 | 0))
         }),
         (Class::Decimal(Some((precision, scale))), _) => {
@@ -149,7 +150,7 @@ pub fn make_indexable(types: &mut [String]) {
     }
 }
 
-/// For PostgreSQL and for MySQL.
+/// The name of a type in PostgreSQL and in MySQL.
 type Names = (&'static str, &'static str);
 
 const TEXT: Names = ("text", "longtext");

@@ -164,6 +164,7 @@ impl<'a> Datum<'a> {
     /// Whether this stands for a large value that the source did not send because it has not changed.
     pub fn is_placeholder(self, placeholder: &str) -> bool {
         match self.value {
+            // Without a schema, bytes arrive as base64.
             Value::String(text) if self.typed.is_none() && text.len() == placeholder.len().div_ceil(3) * 4 => {
                 *text == BASE64_STANDARD.encode(placeholder)
             }
@@ -173,7 +174,9 @@ impl<'a> Datum<'a> {
                 [Value::String(text)] if text == UUID_PLACEHOLDER => true,
                 [only] => self.inner(only).is_placeholder(placeholder),
                 _ => {
-                    elements.iter().map(|it| self.inner(it).integer()).eq(placeholder.bytes().map(|it| Some(it.into())))
+                    // An array of integers has one element for each byte of the placeholder.
+                    let integers = elements.iter().map(|element| self.inner(element).integer());
+                    integers.eq(placeholder.bytes().map(|byte| Some(byte.into())))
                 }
             },
             Value::Map(entries) => matches!(entries.as_slice(), [(Value::String(key), _)] if key == placeholder),

@@ -32,17 +32,16 @@ impl Hints {
     pub fn of(record: &Record) -> Result<Self> {
         let mut hints = Self::default();
         for header in &record.headers {
-            let (Some(name), Value::String(json)) = (header.key.strip_prefix("__highwater."), &header.data.value)
-            else {
-                continue;
-            };
-            hints
-                .read(name, json)
-                .ok_or_else(|| Error::data(format_args!("the header {} is malformed", header.key)))?;
+            let Some(name) = header.key.strip_prefix("__highwater.") else { continue };
+            let Value::String(json) = &header.data.value else { continue };
+            if hints.read(name, json).is_none() {
+                return Err(Error::data(format_args!("the header {} is malformed", header.key)));
+            }
         }
         Ok(hints)
     }
 
+    /// Takes in one header. Returns `None` if it is malformed.
     fn read(&mut self, name: &str, json: &str) -> Option<()> {
         match name {
             "unchanged" => self.unchanged = serde_json::from_str(json).ok()?,

@@ -14,7 +14,7 @@ use super::write::Write;
 use crate::database::Connection;
 use crate::dialect::Dialect;
 
-/// Each failure costs round trips. After this many, a pass defers the rest of their partition without trying it.
+/// The most deferred writes of a partition. Each failure costs round trips, so a pass defers the rest untried.
 const DEFERRED_MAX: usize = 64;
 
 /// A write, and the record that it comes from.
@@ -67,12 +67,15 @@ async fn pass(connection: &mut Connection, entries: &[Entry], positions: Vec<usi
     let mut failures = Failures::default();
     let mut parts = vec![positions.as_slice()];
     while let Some(part) = parts.pop() {
+        // Take the entries before the first that has to wait, or that entry alone if it comes first.
         let ready = part.iter().take_while(|position| !failures.must_follow(entries, **position)).count();
         let (part, rest) = part.split_at(ready.max(1).min(part.len()));
         if !rest.is_empty() {
             parts.push(rest);
         }
-        if let (0, &[position]) = (ready, part) {
+        if ready == 0
+            && let &[position] = part
+        {
             failures.defer(entries, position);
             continue;
         }
@@ -121,6 +124,7 @@ impl Failures {
         self.deferred.entry(TopicPartition::clone(&entries[position].origin.partition)).or_default().push(position);
     }
 
+    /// Whether an entry has to wait for one that is deferred.
     fn must_follow(&self, entries: &[Entry], position: usize) -> bool {
         let Entry { write, origin } = &entries[position];
         let Some(deferred) = self.deferred.get(&origin.partition) else { return false };

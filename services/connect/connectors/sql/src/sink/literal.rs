@@ -99,6 +99,7 @@ impl Encoder<'_> {
         if let Some(integer) = datum.integer() {
             return Ok(Plain::Number(integer.to_string()));
         }
+
         let text = match *datum.value {
             Value::Boolean(flag) => u8::from(flag).to_string(),
             // MySQL reads a double, and the shortest digits of the largest float are beyond its range.
@@ -106,6 +107,7 @@ impl Encoder<'_> {
             Value::Map(_) | Value::Struct(_) => variable_decimal(datum)?.to_string(),
             _ => self.text(datum, class)?,
         };
+
         let is_float = matches!(datum.value, Value::Float32(_) | Value::Float64(_));
         let is_special = || text.parse::<f64>().is_ok_and(|number| !number.is_finite());
         match (text.trim().parse::<Decimal>(), class) {
@@ -146,12 +148,14 @@ impl Encoder<'_> {
             Value::String(text) if self.dialect == Dialect::Postgres => return Ok(Plain::Text(text.clone())),
             _ => return self.number(datum, &Class::Integer(64)),
         };
+
         if datum.logical() == Some(Logical::Bits) {
             bytes.reverse();
         }
         if self.dialect == Dialect::MySql {
             return Ok(Plain::Bytes(bytes));
         }
+
         let digits: String = bytes.iter().map(|byte| format!("{byte:08b}")).collect();
         let declared = datum.ty().and_then(|ty| ty.parameters.get("length")?.parse().ok());
         let digits = digits.trim_start_matches('0');
@@ -163,6 +167,7 @@ impl Encoder<'_> {
         if let Some(text) = datum.text() {
             return Ok(self.adapt(text, class));
         }
+
         if let Some(number) = datum.integer() {
             return match datum.logical().or_else(|| self.assumed_logical(number, class)) {
                 Some(logical) => self.temporal(number, logical, class),
@@ -173,6 +178,7 @@ impl Encoder<'_> {
                 None => Ok(number.to_string()),
             };
         }
+
         match (datum.value, datum.logical()) {
             (Value::Boolean(flag), _) => Ok(flag.to_string()),
             (Value::Float32(number), _) => Ok(format!("{number:?}")),
@@ -230,6 +236,7 @@ impl Encoder<'_> {
             fitting.ok_or_else(|| not_a("time that a database can store", &number.to_string()))
         };
         let infinity = || if number < 0 { "-infinity" } else { "infinity" }.to_owned();
+
         Ok(match logical {
             Logical::Date if number.unsigned_abs() >= INFINITE_DATE => infinity(),
             Logical::Local(_) | Logical::Instant(_) if number.unsigned_abs() >= INFINITE_TIMESTAMP => infinity(),

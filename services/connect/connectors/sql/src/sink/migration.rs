@@ -12,9 +12,10 @@ use highwater_connect_api::{Error, Result};
 use super::change::Change;
 use super::column_type::{column_type, is_too_long, make_indexable, overflows, widened};
 use super::datum::Datum;
+use super::definition::{default_clause, definition};
 use super::hints::SourceType;
 use super::settings::Settings;
-use super::tables::{Table, default_clause, definition};
+use super::tables::Table;
 use crate::dialect::Dialect;
 
 const MARK_PREFIX: &str = "highwater:";
@@ -74,6 +75,7 @@ impl Migration<'_> {
         Ok(self.mark().map(Step::Mark).or_else(constraints))
     }
 
+    /// The next statement that follows a rename in the source. A record older than any mark renames nothing.
     fn rename(&self) -> Result<Option<String>> {
         let Some(lineage) = self.table.lineage_of(self.change) else { return Ok(None) };
         if self.table.marks.iter().flatten().any(|mark| mark.lsn > self.change.lsn) {
@@ -93,6 +95,7 @@ impl Migration<'_> {
         Ok(None)
     }
 
+    /// The statement that frees a column's name and keeps its values.
     fn set_aside(&self, column: usize) -> String {
         self.relabel(column, &self.spare_name(column), self.table.marks[column])
     }
@@ -123,12 +126,13 @@ impl Migration<'_> {
         }
     }
 
-    /// A null without a schema tells no type and needs no column.
+    /// The next step towards a column for a field. A null without a schema has no type and needs no column.
     fn add(&self, name: &str, datum: Datum<'_>) -> Result<Option<Step>> {
         let Self { settings, table, change } = self;
         let is_followed = table.lineage_of(change).is_some();
         let mark = Mark::of(change, name).filter(|_| is_followed);
         let Some(definition) = definition(settings, change, name, datum, mark)? else { return Ok(None) };
+
         let missing = format!("the table {} has no column {}", table.name, settings.dialect.name(name));
         if !settings.evolves {
             return Err(Error::data(missing)
@@ -146,6 +150,8 @@ impl Migration<'_> {
         }))
     }
 
+    /// The statement that adapts a column to its field's type.
+    ///
     /// A column may be narrower than its field on purpose. It changes only with its source, or for a value's sake.
     fn retype(&self, column: usize, field: &str, datum: Datum<'_>) -> Result<Option<String>> {
         let Self { settings, table, change } = self;
@@ -194,6 +200,8 @@ impl Migration<'_> {
         Ok(format!("ALTER TABLE {table} MODIFY {name} {}", self.redefinition(column, &ty, &comment)))
     }
 
+    /// The statements that mark the columns which have no comment yet.
+    ///
     /// MySQL takes a comment only with a column's definition, so there the sink marks only the columns that it creates.
     fn mark(&self) -> Option<String> {
         let Self { table, change, .. } = self;
@@ -213,16 +221,26 @@ impl Migration<'_> {
     /// Replaces a primary key that came from the source, if no unique index matches the record's key.
     fn change_key(&self) -> Option<String> {
         let Self { settings, table, change } = self;
-        table.lineage_of(change).filter(|_| settings.has_source_key() && !change.key.is_empty())?;
+        table.lineage_of(change)?;
+        if !settings.has_source_key() || change.key.is_empty() {
+            return None;
+        }
+
         let key: Vec<_> = change.key.iter().filter_map(|(name, _)| table.column_of(change, name)).collect();
         if table.unique_keys.contains(&key.iter().copied().collect::<BTreeSet<_>>()) {
             return None;
         }
+
         let primary: Vec<_> = table.columns.iter().zip(&table.marks).filter(|(column, _)| column.is_primary).collect();
         if primary.is_empty() || primary.iter().any(|(_, mark)| mark.is_none()) {
             return None;
         }
+        Some(self.replace_primary_key(key))
+    }
 
+    /// The statement that makes the columns at these positions the primary key.
+    fn replace_primary_key(&self, key: Vec<usize>) -> String {
+        let Self { settings, table, .. } = self;
         let names: Vec<_> = key.iter().map(|column| table.quoted[*column].as_str()).collect();
         let add = format!("ADD PRIMARY KEY ({})", names.join(", "));
         if settings.dialect == Dialect::Postgres {
@@ -231,7 +249,7 @@ impl Migration<'_> {
                  FROM pg_constraint WHERE contype = 'p' AND conrelid = {}::regclass); END",
                 settings.dialect.text(&table.name)
             );
-            return Some(format!("DO {}; ALTER TABLE {} {add}", settings.dialect.text(&drop), table.name));
+            return format!("DO {}; ALTER TABLE {} {add}", settings.dialect.text(&drop), table.name);
         }
 
         let mut statement = format!("ALTER TABLE {} DROP PRIMARY KEY, {add}", table.name);
@@ -241,7 +259,7 @@ impl Migration<'_> {
             let definition = self.redefinition(column, &ty, &table.columns[column].comment);
             statement += &format!(", MODIFY {} {definition}", table.quoted[column]);
         }
-        Some(statement)
+        statement
     }
 
     /// Drops NOT NULL from a column that the source has dropped, or in which it has a null.

@@ -25,9 +25,11 @@ pub struct Move<'a> {
 
 /// Creates the table, and deletes the values whose insert never came.
 pub async fn prepare(connection: &mut Connection, settings: &Settings) -> Result<()> {
-    let (name, bytes) = (table_name(settings), if settings.dialect == Dialect::Postgres { "text" } else { "longblob" });
+    let name = table_name(settings);
+    let bytes = if settings.dialect == Dialect::Postgres { "text" } else { "longblob" };
     let definition = format!("id char(64) PRIMARY KEY, content {bytes}, saved_on date NOT NULL");
     tables::ensure(connection, &name, &definition).await?;
+
     let table = settings.dialect.table(&name);
     connection.execute(&format!("DELETE FROM {table} WHERE saved_on < CURRENT_DATE - INTERVAL '7' DAY")).await
 }
@@ -79,15 +81,17 @@ impl Move<'_> {
         if ids.is_empty() { Vec::new() } else { vec![statement] }
     }
 
+    /// The columns outside the key whose values may be too large for the source to repeat.
     fn large_columns(&self, key: &[usize]) -> impl Iterator<Item = usize> {
         (0..self.table.columns.len()).filter(move |column| {
             let class = &self.table.columns[*column].class;
-            !key.contains(column)
-                && (self.settings.dialect == Dialect::Postgres && matches!(class, Class::Bits | Class::Decimal(_))
-                    || matches!(
-                        class,
-                        Class::Text | Class::Bytes | Class::Json | Class::Hstore | Class::Array(_) | Class::Other
-                    ))
+            let is_unbounded = matches!(
+                class,
+                Class::Text | Class::Bytes | Class::Json | Class::Hstore | Class::Array(_) | Class::Other
+            );
+            let is_unbounded_in_postgres = matches!(class, Class::Bits | Class::Decimal(_));
+            let may_be_large = is_unbounded || (is_unbounded_in_postgres && self.settings.dialect == Dialect::Postgres);
+            may_be_large && !key.contains(column)
         })
     }
 

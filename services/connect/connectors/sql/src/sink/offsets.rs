@@ -41,7 +41,8 @@ type Stored = BTreeMap<TopicPartition, (i64, Option<i64>)>;
 
 impl OffsetTable {
     pub fn new(context: &Context, settings: &Settings) -> Self {
-        let (dialect, name) = (settings.dialect, settings.offsets_table.clone());
+        let dialect = settings.dialect;
+        let name = settings.offsets_table.clone();
         let owner = [&context.group, &context.connector].map(|text| dialect.text(text));
         Self {
             dialect,
@@ -63,6 +64,7 @@ impl OffsetTable {
         if partitions.is_empty() {
             return Ok(SinkOffsets::new());
         }
+
         let has_topic_ids = self.create(connection).await?;
         self.begin(connection).await?;
         if has_topic_ids {
@@ -70,18 +72,23 @@ impl OffsetTable {
         }
 
         let mut statements = vec![self.fence(partitions.iter())];
-        for partition in partitions.iter().filter(|_| has_topic_ids) {
-            statements.extend(topic_ids.get(&partition.topic).map(|id| self.bind(partition, Some(id))));
+        for partition in partitions {
+            if has_topic_ids && let Some(id) = topic_ids.get(&partition.topic) {
+                statements.push(self.bind(partition, Some(id)));
+            }
         }
         connection.execute(&statements.join("; ")).await?;
         let stored = self.lock(connection, partitions.iter()).await?;
         self.end(connection, "COMMIT").await?;
+
         self.epochs.extend(stored.iter().map(|(partition, (epoch, _))| (partition.clone(), *epoch)));
         Ok(stored.into_iter().filter_map(|(partition, (_, offset))| Some((partition, offset?))).collect())
     }
 
     pub fn release(&mut self, partitions: &[TopicPartition]) {
-        partitions.iter().for_each(|partition| _ = self.epochs.remove(partition));
+        for partition in partitions {
+            self.epochs.remove(partition);
+        }
     }
 
     /// Begins a transaction that writes records of these partitions, if the task still owns them.
@@ -91,6 +98,7 @@ impl OffsetTable {
         let is_owned =
             |partition| stored.get(partition).is_some_and(|(epoch, _)| self.epochs.get(partition) == Some(epoch));
         let Some(lost) = ends.keys().find(|partition| !is_owned(partition)) else { return Ok(()) };
+
         self.roll_back(connection).await?;
         Err(Error::failed(format_args!("fenced: another task has taken over {}-{}", lost.topic, lost.index))
             .with_remedy("If this repeats, give each cluster of workers that writes here its own group.id."))
@@ -118,13 +126,15 @@ impl OffsetTable {
             }
             OffsetChange::Sink(_) | OffsetChange::Source(_) => return Ok(()),
         };
+
         let has_topic_ids = self.create(connection).await?;
-        if let (true, OffsetChange::Sink(offsets)) = (has_topic_ids, change) {
+        if has_topic_ids && let OffsetChange::Sink(offsets) = change {
             // The user means the topic that has the name now.
             for (partition, _) in offsets {
                 statements += &format!("; {}", self.bind(partition, None));
             }
         }
+
         self.begin(connection).await?;
         self.end(connection, &format!("{statements}; COMMIT")).await
     }
@@ -137,6 +147,7 @@ impl OffsetTable {
     ) -> Result<()> {
         let names = partitions.iter().map(|partition| (partition.topic.as_str(), i64::from(partition.index.0)));
         let opened: BTreeSet<_> = names.collect();
+
         let query = format!("SELECT topic, topic_id, partition_id FROM {} WHERE {}", self.table, self.is_own());
         for row in connection.query(&query).await? {
             let Some((topic, stored_id)) = row.text(0).zip(row.text(1)) else { continue };
@@ -196,13 +207,17 @@ impl OffsetTable {
         }
     }
 
+    /// Reads the rows of these partitions, and locks them until the transaction ends.
     async fn lock(
         &self,
         connection: &mut Connection,
         partitions: impl Iterator<Item = &TopicPartition>,
     ) -> Result<Stored> {
         let mut by_topic: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        partitions.for_each(|it| by_topic.entry(&it.topic).or_default().push(it.index.to_string()));
+        for partition in partitions {
+            by_topic.entry(&partition.topic).or_default().push(partition.index.to_string());
+        }
+
         let condition = |(topic, indexes): (&str, Vec<String>)| {
             format!("(topic = {} AND partition_id IN ({}))", self.dialect.text(topic), indexes.join(", "))
         };
@@ -212,6 +227,7 @@ impl OffsetTable {
             self.is_own(),
             by_topic.into_iter().map(condition).collect::<Vec<_>>().join(" OR ")
         );
+
         let rows = connection.query(&query).await?;
         let stored = rows.iter().filter_map(|row| {
             let partition = TopicPartition::new(row.text(0)?, PartitionIndex(row.integer(1)?.try_into().ok()?));
@@ -249,7 +265,7 @@ impl OffsetTable {
         self.insert(offsets) + &self.dialect.on_conflict(&KEY, &["next_offset"], false)
     }
 
-    /// Its rows are sorted, so that tasks take their locks in one order.
+    /// An INSERT of these offsets. Its rows are sorted, so that tasks take their locks in one order.
     fn insert<'a>(&self, offsets: impl Iterator<Item = (&'a TopicPartition, Option<i64>)>) -> String {
         let [group, connector] = &self.owner;
         let row = |(partition, offset): (&TopicPartition, Option<i64>)| {
@@ -260,6 +276,7 @@ impl OffsetTable {
         format!("INSERT INTO {} ({}, next_offset, epoch) VALUES {}", self.table, KEY.join(", "), rows.join(", "))
     }
 
+    /// The SQL condition that selects this connector's rows.
     fn is_own(&self) -> String {
         format!("group_id = {} AND connector = {}", self.owner[0], self.owner[1])
     }

@@ -11,7 +11,7 @@ const RECORDS_MAX: usize = 10_000;
 /// The memory that the waiting partitions share equally. One is paused once it has used its share.
 const BYTES_MAX: usize = 64 << 20;
 
-/// See the [module](self).
+/// The records that are neither committed nor rejected, by partition.
 #[derive(Default)]
 pub struct Queue(BTreeMap<TopicPartition, Partition>);
 
@@ -95,7 +95,7 @@ fn record_bytes(record: &Record) -> usize {
     headers.chain([&record.key, &record.value]).map(|data| value_bytes(&data.value)).sum()
 }
 
-/// The converters have bounded the depth.
+/// Estimates the memory of a value. The converters have bounded its depth.
 fn value_bytes(value: &Value) -> usize {
     let content = match value {
         Value::String(text) => text.len(),

@@ -20,8 +20,9 @@ pub fn scripts(dialect: Dialect, writes: &[&Write]) -> Vec<String> {
     let mut scripts: Vec<String> = Vec::new();
     let mut rest = writes;
     while let Some(first) = rest.first() {
-        let run;
-        (run, rest) = rest.split_at(run_length(rest));
+        let (run, later) = rest.split_at(run_length(rest));
+        rest = later;
+
         let statements = first.before.iter().cloned().chain(statement(dialect, run)).chain(first.after.iter().cloned());
         for statement in statements {
             match scripts.last_mut().filter(|script| script.len() + statement.len() < SCRIPT_BYTES) {
@@ -45,17 +46,18 @@ fn run_length(writes: &[&Write]) -> usize {
     if !can_share || !is_plain(first) {
         return 1;
     }
+
     let mut bytes = first.bytes();
     let joins = |write: &&Write| {
         bytes += write.bytes();
         let is_alike =
-            (write.action, write.key_length, &write.columns) == (first.action, first.key_length, &first.columns);
+            write.action == first.action && write.key_length == first.key_length && write.columns == first.columns;
         bytes < SCRIPT_BYTES && Rc::ptr_eq(&write.table, &first.table) && is_alike && is_plain(write)
     };
     1 + writes[1..].iter().copied().take_while(joins).count()
 }
 
-/// None for an update that has nothing but a key.
+/// The statement for a run of writes. An update that has nothing but a key needs none.
 fn statement(dialect: Dialect, run: &[&Write]) -> Option<String> {
     let first = &run[0];
     let table = &first.table.name;
@@ -84,10 +86,12 @@ fn insert(dialect: Dialect, run: &[&Write]) -> String {
     let names: Vec<_> = first.columns.iter().map(|column| first.table.quoted[*column].as_str()).collect();
     let overriding = if dialect == Dialect::Postgres { " OVERRIDING SYSTEM VALUE" } else { "" };
     let mut statement = format!("INSERT INTO {} ({}){overriding} VALUES ", first.table.name, names.join(", "));
+
     let rows = if is_upsert && dialect == Dialect::Postgres { last_of_each_key(run) } else { run.to_vec() };
     for (index, write) in rows.into_iter().enumerate() {
         statement.extend([if index == 0 { "(" } else { ",(" }, &write.values.join(","), ")"]);
     }
+
     if is_upsert {
         let (keys, others) = names.split_at(first.key_length);
         let lacks_key_column = |index: &BTreeSet<usize>| first.key_columns().iter().any(|key| !index.contains(key));
@@ -96,8 +100,10 @@ fn insert(dialect: Dialect, run: &[&Write]) -> String {
     statement
 }
 
+/// The last write of each key, in the place of that key's first write.
 fn last_of_each_key<'a>(run: &[&'a Write]) -> Vec<&'a Write> {
-    let (mut rows, mut places) = (Vec::with_capacity(run.len()), BTreeMap::new());
+    let mut rows = Vec::with_capacity(run.len());
+    let mut places = BTreeMap::new();
     for &write in run {
         match places.entry(write.key()) {
             Entry::Occupied(place) => rows[*place.get()] = write,

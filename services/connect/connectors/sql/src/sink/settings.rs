@@ -170,7 +170,8 @@ impl Settings {
         let is_basic = config.string("schema.evolution") == "basic";
         let is_quoted = config
             .optional(keys::QUOTING.name)
-            .map_or(class == SqlSink::Confluent, |it| matches!(it, "always" | "true"));
+            .map_or(class == SqlSink::Confluent, |quoting| matches!(quoting, "always" | "true"));
+
         let mut settings = Self {
             dialect,
             action: action(config),
@@ -193,10 +194,12 @@ impl Settings {
             included: list("fields.whitelist"),
             excluded: list("field.exclude.list"),
         };
+
         if settings.key_mode == KeyMode::Kafka && settings.key_fields.is_empty() {
             settings.key_fields = COORDINATES.map(str::to_owned).into();
         }
-        settings.check(config).map(|()| settings)
+        settings.check(config)?;
+        Ok(settings)
     }
 
     fn check(&self, config: &Config) -> Result<(), Problem> {
@@ -212,6 +215,7 @@ impl Settings {
         if self.placeholder.is_empty() {
             return Err(Problem::new("unavailable.value.placeholder", "must not be empty"));
         }
+
         let is_custom = |class: &str| !(class.starts_with("io.debezium.") && class.contains(".Default"));
         let strategies = ["collection.naming.strategy", "column.naming.strategy"];
         match strategies.into_iter().find(|key| config.optional(key).is_some_and(is_custom)) {
@@ -234,17 +238,23 @@ impl Settings {
     pub fn table(&self, topic: &str, source: Option<Datum<'_>>) -> Result<TableName, Error> {
         let fill = |piece: &Piece| match piece {
             Piece::Text(text) => Ok(text.clone()),
-            Piece::Topic if self.normalizes => Ok(topic.replace(|it: char| !it.is_ascii_alphanumeric(), "_")),
+            Piece::Topic if self.normalizes => {
+                Ok(topic.replace(|character: char| !character.is_ascii_alphanumeric(), "_"))
+            }
             Piece::Topic if self.class == SqlSink::Debezium => Ok(topic.replace('.', "_")),
             Piece::Topic => Ok(topic.to_owned()),
-            Piece::Source(field) => source.and_then(|it| it.field(field)?.text()).map(str::to_owned).ok_or_else(|| {
-                Error::data(format_args!("the record has no source.{field} for its table's name"))
-                    .with_remedy("Send whole envelopes, or name the table after the topic.")
-            }),
+            Piece::Source(field) => {
+                source.and_then(|source| source.field(field)?.text()).map(str::to_owned).ok_or_else(|| {
+                    Error::data(format_args!("the record has no source.{field} for its table's name"))
+                        .with_remedy("Send whole envelopes, or name the table after the topic.")
+                })
+            }
         };
+
         let part = |pieces: &Vec<Piece>| self.new_name(&pieces.iter().map(fill).collect::<Result<String, _>>()?);
         let mut parts = self.format_of(topic).0.iter().map(part).collect::<Result<Vec<_>, _>>()?;
-        Ok(TableName { name: parts.pop().expect("a format has a part"), schema: parts.pop() })
+        let name = parts.pop().expect("a format has a part");
+        Ok(TableName { name, schema: parts.pop() })
     }
 
     /// What a table or a new column is called in the database.
@@ -268,9 +278,11 @@ impl Settings {
 
 impl Format {
     fn parse(key: &str, mut rest: &str) -> Result<Self, Problem> {
-        let (mut parts, mut pieces, mut quote) = (Vec::new(), Vec::new(), None);
+        let mut parts = Vec::new();
+        let mut pieces = Vec::new();
+        let mut quote = None;
         while let Some(first) = rest.chars().next() {
-            if let Some((reference, after)) = rest.strip_prefix("${").and_then(|it| it.split_once('}')) {
+            if let Some((reference, after)) = rest.strip_prefix("${").and_then(|inner| inner.split_once('}')) {
                 pieces.push(match reference.strip_prefix("source.") {
                     Some(field) => Piece::Source(field.to_owned()),
                     None if reference == "topic" => Piece::Topic,
@@ -279,6 +291,7 @@ impl Format {
                 rest = after;
                 continue;
             }
+
             rest = &rest[first.len_utf8()..];
             match (first, quote) {
                 ('"' | '`', None) => quote = Some(first),
@@ -293,6 +306,7 @@ impl Format {
             }
         }
         parts.push(pieces);
+
         if quote.is_some() || parts.len() > 3 || parts.iter().any(Vec::is_empty) {
             return Err(Problem::new(key, "must have the form NAME or SCHEMA.NAME"));
         }
@@ -345,10 +359,11 @@ fn formats_by_topic(config: &Config) -> Result<BTreeMap<String, Format>, Problem
 fn offsets_table(config: &Config, dialect: Dialect) -> Result<TableName, Problem> {
     let text = config.string("offsets.table.name");
     let (schema, name) = text.split_once('.').map_or((None, text), |(schema, name)| (Some(schema), name));
+
     // The table of moved values has this name with a suffix.
-    let names = [name, &format!("{name}{}", super::moved::SUFFIX)].map(str::to_owned);
-    match schema.into_iter().chain(names.iter().map(String::as_str)).try_for_each(|part| dialect.check_name(part)) {
-        Ok(()) => Ok(TableName { schema: schema.map(str::to_owned), name: name.to_owned() }),
-        Err(error) => Err(Problem::new("offsets.table.name", error.cause)),
+    let moved_name = format!("{name}{}", super::moved::SUFFIX);
+    for part in schema.into_iter().chain([name, moved_name.as_str()]) {
+        dialect.check_name(part).map_err(|error| Problem::new("offsets.table.name", error.cause))?;
     }
+    Ok(TableName { schema: schema.map(str::to_owned), name: name.to_owned() })
 }

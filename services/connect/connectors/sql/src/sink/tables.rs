@@ -6,17 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, ErrorKind, Result, WarningKind, Warnings};
 
 use super::change::{Change, ROUTER_FIELD};
-use super::column_type::{column_type, make_indexable};
-use super::datum::Datum;
+use super::definition::create_statement;
 use super::hints::Lineage;
-use super::literal::{Encoder, is_json};
-use super::migration::{Mark, Migration, Step, comment_clause};
+use super::migration::{Mark, Migration, Step};
 use super::settings::{Action, Settings};
-use crate::database::{Class, Column, Connection, find_column};
+use crate::database::{Column, Connection, find_column};
 use crate::dialect::{Dialect, TableName};
 
 /// The most descriptions that are kept. Records can name any number of tables.
@@ -99,6 +96,7 @@ impl Tables {
                 self.create(connection, &change.table, &statement).await?
             }
         };
+
         for key in [&mut change.key].into_iter().chain(&mut change.other_key) {
             key.retain(|(name, _)| *name != ROUTER_FIELD || table.position(name).is_some());
         }
@@ -110,6 +108,7 @@ impl Tables {
         }
     }
 
+    /// Alters a table step by step until it can take the change, and describes it anew before each step.
     async fn migrate(
         &mut self,
         connection: &mut Connection,
@@ -130,10 +129,12 @@ impl Tables {
                 previous = Some((step, outcome));
                 continue;
             };
+
+            // The same step is due again, so neither this task nor another has made it.
             let error = outcome.err().unwrap_or_else(|| without_effect(step.statement()));
             match step {
                 Step::Mark(_) if error.kind != ErrorKind::Unavailable => {
-                    _ = self.unmarkable.insert(change.table.clone())
+                    self.unmarkable.insert(change.table.clone());
                 }
                 Step::Alter(statement) if error.kind != ErrorKind::Unavailable => {
                     let remedy = if error.kind == ErrorKind::Data {
@@ -156,6 +157,7 @@ impl Tables {
         let is_abandoned =
             |column: &usize| !(written.contains(column) || is_followed && table.marks[*column].is_some());
         let Some(old) = (0..table.columns.len()).find(is_abandoned).filter(|_| change.is_envelope) else { return };
+
         let message = format!(
             "{} gets a new column, and its records lack {}. If the source has renamed that, copy its values.",
             table.name, table.quoted[old]
@@ -178,6 +180,7 @@ impl Tables {
         let dialect = connection.dialect();
         let is_markable = dialect == Dialect::Postgres && !self.unmarkable.contains(name);
         let table = columns.map(|columns| Rc::new(Table { is_markable, ..Table::new(dialect, name, columns) }));
+
         if self.described.len() >= TABLES_MAX {
             self.clear();
         }
@@ -242,98 +245,11 @@ pub async fn ensure(connection: &mut Connection, name: &TableName, definition: &
     if let Some(table) = tables.describe(connection, name).await? {
         return Ok(table);
     }
+
     let table = connection.dialect().table(name);
     let statement = format!("CREATE TABLE IF NOT EXISTS {table} ({definition}){}", connection.table_options());
     let created = tables.create(connection, name, &statement).await;
     created.map_err(|error| error.about(format_args!("cannot create the sink's table {table}")))
-}
-
-/// Columns outside the key are nullable, so that the source may drop a field or make it optional.
-pub fn create_statement(settings: &Settings, change: &Change<'_>, options: &str) -> Result<String> {
-    let dialect = settings.dialect;
-    let mut key_types: Vec<_> = change.key.iter().filter_map(|(_, datum)| column_type(dialect, *datum)).collect();
-    if dialect == Dialect::MySql {
-        make_indexable(&mut key_types);
-    }
-    let key = change.key.iter().map(|(name, _)| Ok(dialect.name(&settings.new_name(name)?)));
-    let key = key.collect::<Result<Vec<_>>>()?;
-    let mut parts = Vec::new();
-    for ((name, ty), (field, _)) in key.iter().zip(key_types).zip(&change.key) {
-        parts.push(format!("{name} {ty} NOT NULL{}", mark_clause(dialect, Mark::of(change, field))));
-    }
-    for (name, datum) in &change.values {
-        parts.extend(definition(settings, change, name, *datum, Mark::of(change, name))?);
-    }
-    let mut names: Vec<_> = change.fields().map(|(name, _)| name.to_lowercase()).collect();
-    names.sort_unstable();
-    let tells_case = dialect == Dialect::Postgres && settings.new_name("A")? == "A";
-    if let Some(pair) = names.windows(2).find(|pair| pair[0] == pair[1] && !tells_case) {
-        return Err(Error::data(format_args!("two fields would share the column {}", pair[0])));
-    }
-    if parts.is_empty() {
-        return Err(Error::data("the record has no field from which to create a table"));
-    }
-    parts.extend((!key.is_empty()).then(|| format!("PRIMARY KEY ({})", key.join(", "))));
-    Ok(format!("CREATE TABLE IF NOT EXISTS {} ({}){options}", dialect.table(&change.table), parts.join(", ")))
-}
-
-/// The definition of a column outside the key. A null without a schema has none.
-pub fn definition(
-    settings: &Settings,
-    change: &Change<'_>,
-    name: &str,
-    datum: Datum<'_>,
-    mark: Option<Mark>,
-) -> Result<Option<String>> {
-    let dialect = settings.dialect;
-    let Some(ty) = column_type(dialect, datum) else { return Ok(None) };
-
-    // The schema has the default of today, which older rows need not have.
-    let default = match change.lineage.map(|lineage| lineage.missing.get(name)) {
-        Some(None) => String::new(),
-        Some(Some(text)) if dialect == Dialect::Postgres && is_notation_of(&ty, text) => {
-            format!(" DEFAULT {}", dialect.text(text))
-        }
-        Some(Some(_)) | None => default_clause(settings, &ty, datum)?,
-    };
-    let name = dialect.name(&settings.new_name(name)?);
-    Ok(Some(format!("{name} {ty}{default}{}", mark_clause(dialect, mark))))
-}
-
-/// Whether a column reads the source's text. It does not where `hstore` has become JSON, or `money` a number.
-fn is_notation_of(ty: &str, text: &str) -> bool {
-    match ty {
-        "jsonb" => is_json(text),
-        "numeric" | "double precision" => text.parse::<f64>().is_ok(),
-        "numeric[]" | "double precision[]" => {
-            text.split(['{', ',', '}']).all(|item| matches!(item, "" | "NULL") || item.parse::<f64>().is_ok())
-        }
-        _ => ty != "jsonb[]",
-    }
-}
-
-/// PostgreSQL's columns are marked by a statement of their own.
-fn mark_clause(dialect: Dialect, mark: Option<Mark>) -> String {
-    mark.filter(|_| dialect == Dialect::MySql).map(|mark| comment_clause(&mark.to_string())).unwrap_or_default()
-}
-
-/// The field's default, which the rows that the source had before the field got without an event.
-pub fn default_clause(settings: &Settings, ty: &str, datum: Datum<'_>) -> Result<String> {
-    let default = datum.ty().and_then(|ty| ty.default.as_ref()).unwrap_or(&Value::Null);
-    let class = match (default, ty) {
-        (Value::Null, _) => return Ok(String::new()),
-        (Value::Array(_), ty) if ty.ends_with("[]") => Class::Array(Box::new(Class::Other)),
-        (_, "bytea" | "longblob") => Class::Bytes,
-        (_, "varbit") => Class::Bits,
-        (_, "boolean" | "bigint") => Class::Integer(64),
-        (_, "json" | "jsonb") => Class::Json,
-        (_, "datetime(6)") => Class::Timestamp { digits: 6, is_zoned: false },
-        (_, "timestamptz") => Class::Timestamp { digits: 6, is_zoned: true },
-        (_, "time(6)") => Class::Time(6),
-        _ => Class::Other,
-    };
-    let encoder = Encoder { dialect: settings.dialect, zone: &settings.zone, is_envelope: false };
-    Ok(format!(" DEFAULT ({})", encoder.literal(datum.with_value(default), &class)?))
 }
 
 fn without_effect(statement: &str) -> Error {

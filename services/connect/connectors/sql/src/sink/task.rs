@@ -31,6 +31,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// After this long, the wait for a foreign key is reported.
 const WAIT_WARNING: Duration = Duration::from_secs(5);
 
+/// Writes the records of its partitions, each batch in one transaction with its offsets.
 pub struct SinkTask {
     writer: Writer,
     offsets: OffsetTable,
@@ -107,6 +108,8 @@ impl SinkTask {
         }
     }
 
+    /// Commits as much of `prepared` as the database accepts, and leaves in it what was committed.
+    ///
     /// Each attempt commits, rejects a record, or ends a partition before a record that has to wait.
     async fn commit(&mut self, prepared: &mut Prepared, rejections: &mut dyn Rejections) -> Result<()> {
         let mut is_shortened = false;
@@ -115,6 +118,7 @@ impl SinkTask {
                 rejections.reject(&origin, error).await?;
                 self.queue.remove(&origin);
             }
+
             let failures = self.attempt(prepared).await?;
             if failures.is_empty() {
                 return Ok(());
@@ -131,8 +135,11 @@ impl SinkTask {
                 self.postpone(prepared, &violations);
                 is_shortened = true;
             }
+
+            // Removal from the back keeps the other positions valid.
             for (position, error) in refused.into_iter().rev() {
-                prepared.rejected.push((prepared.entries.remove(position).origin, error));
+                let entry = prepared.entries.remove(position);
+                prepared.rejected.push((entry.origin, error));
             }
             prepared.rejected.reverse();
         }
@@ -164,6 +171,7 @@ impl SinkTask {
             other => return other.map(|()| Failures::default()),
         }
 
+        // Some record is at fault. A second transaction finds it with savepoints.
         self.offsets.begin_for(connection, ends).await?;
         let failures = isolation::isolate(connection, entries).await?;
         if failures.is_empty() {
@@ -202,7 +210,7 @@ impl Writer {
         Ok(prepared)
     }
 
-    /// Returns false if the record has to wait for the next transaction.
+    /// Adds a record's write to `prepared`. Returns false if the record has to wait for the next transaction.
     async fn prepare_record(&mut self, record: &Record, prepared: &mut Prepared) -> Result<bool> {
         let Self { connection, settings, tables, .. } = self;
         let extras = Extras::new(record, settings)?;
@@ -210,6 +218,7 @@ impl Writer {
             prepared.skipped.push(origin(record).clone());
             return Ok(true);
         };
+
         let is_in_use = prepared.tables.contains(&change.table);
         let write = match tables.prepare(connection, settings, &mut change, is_in_use).await? {
             Target::Ready(table) => Write::new(table, &change, settings)?,

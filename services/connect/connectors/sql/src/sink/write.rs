@@ -35,35 +35,17 @@ impl Write {
         let encoder = Encoder { dialect: settings.dialect, zone: &settings.zone, is_envelope: change.is_envelope };
         let mut write = Self::of_key(table, change, &change.key, encoder)?;
         write.use_exact_key(change, encoder);
+
         // A header that does not fit the key only loses the values that the source did not send.
         let other = change.other_key.as_ref().filter(|_| change.action != Action::Truncate);
         let other = other.and_then(|key| Self::of_key(Rc::clone(&write.table), change, key, encoder).ok());
         let other = other.map(|other| other.condition()).filter(|other| *other != write.condition());
-        if let (Action::Delete, Some(new)) = (change.action, &other) {
-            write.before =
-                Move { settings, table: &write.table, old: &write.condition(), new }.save(write.key_columns());
-        }
-        for (name, datum) in &change.values {
-            let position = write.table.column_of(change, name);
-            let Some(column) = position.filter(|column| !write.table.columns[*column].is_generated) else { continue };
-            if change.keeps(name) || datum.is_placeholder(&settings.placeholder) {
-                write.keep(column, other.as_deref(), settings)?;
-                continue;
-            }
 
-            let class = &write.table.columns[column].class;
-            let text = change.hints.exact.get(*name);
-            let exact = text.and_then(|text| encoder.exact(text, *datum, class));
-            if text.is_some() && exact.is_none() || is_rounded(&write.table.columns[column], *datum) {
-                write.approximated.push(column);
-            }
-            let literal = exact.map_or_else(|| encoder.literal(*datum, class), Ok);
-            write.push(column, literal)?;
+        write.push_values(change, other.as_deref(), encoder, settings)?;
+        if let Some(other) = &other {
+            write.add_move_statements(other, settings);
         }
-        if let (Some(old), false) = (&other, change.action == Action::Delete) {
-            write.after =
-                Move { settings, table: &write.table, old, new: &write.condition() }.discard(write.key_columns());
-        }
+
         write.check()?;
         if change.selects_rows() {
             write.check_whole_key()?;
@@ -71,6 +53,51 @@ impl Write {
         Ok(write)
     }
 
+    /// Adds the columns outside the key. If the row's key has changed, `old` is the condition for its former key.
+    fn push_values(
+        &mut self,
+        change: &Change<'_>,
+        old: Option<&str>,
+        encoder: Encoder<'_>,
+        settings: &Settings,
+    ) -> Result<()> {
+        for (name, datum) in &change.values {
+            let Some(column) = self.table.column_of(change, name) else { continue };
+            let described = &self.table.columns[column];
+            if described.is_generated {
+                continue;
+            }
+            if change.keeps(name) || datum.is_placeholder(&settings.placeholder) {
+                self.keep(column, old, settings)?;
+                continue;
+            }
+
+            let text = change.hints.exact.get(*name);
+            let exact = text.and_then(|text| encoder.exact(text, *datum, &described.class));
+            let loses_exact_value = text.is_some() && exact.is_none();
+            if loses_exact_value || is_rounded(described, *datum) {
+                self.approximated.push(column);
+            }
+
+            let literal = exact.map_or_else(|| encoder.literal(*datum, &described.class), Ok);
+            self.push(column, literal)?;
+        }
+        Ok(())
+    }
+
+    /// Carries large values across a change of the key: the delete saves them, and the insert discards them after use.
+    /// `other` is the condition that selects the row under its other key.
+    fn add_move_statements(&mut self, other: &str, settings: &Settings) {
+        let own = self.condition();
+        let table = &self.table;
+        if self.action == Action::Delete {
+            self.before = Move { settings, table, old: &own, new: other }.save(self.key_columns());
+        } else {
+            self.after = Move { settings, table, old: other, new: &own }.discard(self.key_columns());
+        }
+    }
+
+    /// A write that has only the columns of `key`.
     fn of_key(table: Rc<Table>, change: &Change<'_>, key: &Fields<'_>, encoder: Encoder<'_>) -> Result<Self> {
         let mut write = Self {
             table,
@@ -137,7 +164,7 @@ impl Write {
         Ok(())
     }
 
-    /// A part of a unique key would select other rows too.
+    /// Fails if the key is only a part of a unique key, since it would select other rows too.
     fn check_whole_key(&self) -> Result<()> {
         let is_plain_upsert = self.action == Action::Upsert && !self.reads;
         let known = if is_plain_upsert { &self.columns } else { self.key_columns() };
