@@ -195,6 +195,7 @@ impl Connection {
                 self.query(&query).await?.pop()
             }
         };
+
         let offsets = row.and_then(|row| Some([row.text(0)?.parse::<i32>().ok()?, row.text(1)?.parse().ok()?]));
         Ok(offsets.ok_or_else(|| Error::failed("the server did not return its time zone"))?.map(i64::from))
     }
@@ -208,7 +209,8 @@ impl Connection {
     pub async fn query(&mut self, query: &str) -> Result<Vec<Row>> {
         let server = self.server.clone();
         let collect = async {
-            let (mut rows, mut all) = (self.stream(query).await?, Vec::new());
+            let mut rows = self.stream(query).await?;
+            let mut all = Vec::new();
             while let Some(row) = rows.next().await? {
                 all.push(row);
             }
@@ -316,6 +318,7 @@ impl Row {
 }
 
 impl Server {
+    /// Awaits a response with a timeout, and names the server in its error.
     async fn respond<T>(&self, response: impl Future<Output = Result<T>>) -> Result<T> {
         self.wait_for(response).await?.map_err(|error| locate(&self.name, error))
     }
@@ -327,6 +330,7 @@ impl Server {
         self.watch(bounded).await.map_err(timed_out)
     }
 
+    /// Awaits a response without a timeout, and raises a warning while it is overdue.
     async fn watch<T>(&self, response: impl Future<Output = T>) -> T {
         let message = "a statement has no response yet. Look for a session that holds a lock on its table.";
         warn_while_stalled(&self.warnings, &self.name, message, response).await

@@ -50,7 +50,9 @@ impl Connector for SqlSource {
     /// A bulk copy has no offsets. Elsewhere no row repeats, but only PostgreSQL shows every open transaction.
     fn delivery(&self, config: &Config) -> Delivery {
         match Settings::new(config, &Access::OPERATOR) {
-            Ok(it) if it.dialect == Dialect::Postgres && it.awaits_transactions && !it.is_bulk() => {
+            Ok(settings)
+                if settings.dialect == Dialect::Postgres && settings.awaits_transactions && !settings.is_bulk() =>
+            {
                 Delivery::ExactlyOnce
             }
             _ => Delivery::AtLeastOnce,
@@ -68,7 +70,8 @@ impl Connector for SqlSource {
                 return Ok(vec![Properties::new()]);
             }
             let mut connection = Connection::open(context, Purpose::Read).await?;
-            Ok(tables::split(&tables::select(&mut connection, &settings, &context.warnings).await?, tasks_max))
+            let selected = tables::select(&mut connection, &settings, &context.warnings).await?;
+            Ok(tables::split(&selected, tasks_max))
         })
     }
 
@@ -83,7 +86,9 @@ impl Connector for SqlSource {
     fn alter_offsets<'a>(&'a self, _: &'a Context, change: &'a OffsetChange) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             let OffsetChange::Source(offsets) = change else { return Ok(()) };
-            for (partition, offset) in offsets.iter().filter_map(|it| Some((&it.partition, it.offset.as_ref()?))) {
+            for altered in offsets {
+                let Some(offset) = &altered.offset else { continue };
+                let partition = &altered.partition;
                 if !["table", "query"].iter().any(|name| partition.fields().contains_key(*name)) {
                     return Err(Error::config(format_args!(
                         "the partition {partition} names neither a table nor a query"

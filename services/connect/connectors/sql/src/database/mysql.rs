@@ -40,7 +40,8 @@ pub type Rows<'a> = QueryResult<'a, 'static, TextProtocol>;
 
 impl MySql {
     pub async fn open(url: &Url, access: &Access, purpose: Purpose) -> Result<Self> {
-        let addresses: Vec<IpAddr> = resolve(access, &url.host, url.port).await?.iter().map(|it| it.ip()).collect();
+        let addresses: Vec<IpAddr> =
+            resolve(access, &url.host, url.port).await?.iter().map(|address| address.ip()).collect();
         let options = OptsBuilder::default()
             .ip_or_hostname(&url.host)
             .resolved_ips(Some(addresses))
@@ -51,8 +52,12 @@ impl MySql {
             .pass(Some(&url.password))
             .db_name(Some(&url.database).filter(|name| !name.is_empty()))
             .ssl_opts(ssl_options(&url.tls, access)?);
+
         let login = tokio::time::timeout(LOGIN_TIMEOUT, Self::log_in(options, url.tls.mode, purpose)).await;
-        let login = login.map_or_else(|_| Err(Error::unavailable("the login timed out")), |it| it.map_err(explain));
+        let login = match login {
+            Ok(outcome) => outcome.map_err(explain),
+            Err(_elapsed) => Err(Error::unavailable("the login timed out")),
+        };
         login.map_err(|error| super::locate(&format!("MySQL at {}:{}", url.host, url.port), error))
     }
 
@@ -65,8 +70,10 @@ impl MySql {
             }
             other => other?,
         };
+
         let own_setup = if purpose == Purpose::Read { READER_SETUP } else { WRITER_SETUP };
         connection.query_drop(format!("{SETUP}; {own_setup}")).await?;
+
         let facts: Option<mysql_async::Row> = connection.query_first("SELECT @@max_allowed_packet, @@version").await?;
         let facts = facts.map(Row::MySql);
         let packet_bytes = facts.as_ref().and_then(|row| usize::try_from(row.integer(0)?).ok()).unwrap_or(4 << 20);
@@ -75,6 +82,7 @@ impl MySql {
             version if version.starts_with("5.") => " ENGINE = InnoDB COLLATE = utf8mb4_bin",
             _ => " ENGINE = InnoDB COLLATE = utf8mb4_0900_bin",
         };
+
         Ok(Self {
             connection,
             statement_bytes_max: packet_bytes.saturating_sub(16),
@@ -101,6 +109,7 @@ impl MySql {
             other => other.map_err(explain)?,
         };
         let indexes = self.query(format!("SHOW INDEX FROM {quoted} WHERE Non_unique = 0")).await.map_err(explain)?;
+
         let mut columns = self.describe(&quoted).await?;
         for column in &mut columns {
             let name = Some(column.name.as_str());
@@ -120,7 +129,8 @@ impl MySql {
 
     pub async fn describe(&mut self, relation: &str) -> Result<Vec<Column>> {
         let rows = self.stream(&format!("SELECT * FROM {relation} LIMIT 0")).await?;
-        let columns = rows.columns_ref().iter().map(|it| Column::new(&it.name_str(), class_of(it))).collect();
+        let columns =
+            rows.columns_ref().iter().map(|column| Column::new(&column.name_str(), class_of(column))).collect();
         rows.drop_result().await.map_err(explain)?;
         Ok(columns)
     }
@@ -133,6 +143,7 @@ impl MySql {
             table.schema.as_deref().map_or("DATABASE()".to_owned(), text),
             text(&table.name)
         );
+
         let rows = self.query(query).await.map_err(explain)?;
         let Some(engine) = rows.first().and_then(|row| row.text(0)) else { return Ok(()) };
         let table = Dialect::MySql.table(table);
@@ -153,6 +164,7 @@ fn ssl_options(tls: &Tls, access: &Access) -> Result<Option<SslOpts>> {
     if tls.mode == "disable" {
         return Ok(None);
     }
+
     let file = |path: &Option<String>| path.as_ref().map(|path| allowed_path(access, path)).transpose();
     let ca = file(&tls.ca)?;
     let identity = file(&tls.certificate)?.zip(file(&tls.key)?);
@@ -195,6 +207,7 @@ fn class_of(column: &mysql_async::Column) -> Class {
     }
 }
 
+/// Gives a driver's error its kind and its remedy.
 fn explain(error: mysql_async::Error) -> Error {
     let error = match error {
         mysql_async::Error::Server(error) => error,
@@ -209,6 +222,7 @@ fn explain(error: mysql_async::Error) -> Error {
         mysql_async::Error::Io(IoError::Io(error)) => return Error::unavailable(error),
         other => return Error::unavailable(other),
     };
+
     let cause = format!("{} (error {})", excerpt(&error.message), error.code);
     match (error.code, error.state.get(..2).unwrap_or_default()) {
         (1045 | 1698, _) => Error::config(cause).with_remedy("Check the user and the password."),

@@ -62,6 +62,7 @@ impl Postgres {
             ssl_mode: url.tls.mode.to_owned(),
             ssl_keys: ssl_keys(&url.tls),
         };
+
         let (name, own_setup) = match purpose {
             Purpose::Read => (READER_NAME, READER_SETUP),
             Purpose::Write => ("highwater-connect-sql-sink", WRITER_SETUP),
@@ -71,6 +72,7 @@ impl Postgres {
             setup +=
                 &format!("; SELECT WHERE set_config('search_path', {}, true) IS NULL", Dialect::Postgres.text(path));
         }
+
         let client = server.connect(access, name, &url.options).await?;
         let mut session = Self { client, setup, is_in_transaction: false, has_violated_foreign_key: false };
 
@@ -103,8 +105,9 @@ impl Postgres {
         Ok(Some(columns).filter(|columns| !columns.is_empty()))
     }
 
-    /// The driver would prepare a named statement to look up a type that is not built in, so it must not meet one.
+    /// The columns of a relation. The driver must meet only built-in types: it looks others up with a named statement.
     pub async fn describe(&mut self, relation: &str) -> Result<Vec<Column>> {
+        // The outer join yields one row of nulls without reading the relation.
         let nulls = format!("(SELECT) one LEFT JOIN (SELECT * FROM {relation} LIMIT 0) described");
         let named = self.single_row(&format!("SELECT * FROM {nulls} ON true")).await?;
         let aliases: Vec<_> = (0..named.len()).map(|index| format!("c{index}")).collect();
@@ -205,10 +208,7 @@ fn class_of(ty: &Type, modifier: i32) -> Class {
         Type::INT8 | Type::OID => Class::Integer(64),
         Type::FLOAT4 => Class::Float32,
         Type::FLOAT8 => Class::Float64,
-        // After a header of 4, the precision is in the upper half, and the scale is a signed number of 11 bits.
-        Type::NUMERIC => Class::Decimal(
-            (modifier >= 4).then(|| ((modifier - 4) as u32 >> 16, (((modifier - 4) & 0x7ff) ^ 0x400) - 0x400)),
-        ),
+        Type::NUMERIC => Class::Decimal(precision_and_scale(modifier)),
         Type::TEXT | Type::VARCHAR | Type::BPCHAR | Type::XML => Class::Text,
         Type::BYTEA => Class::Bytes,
         Type::BIT | Type::VARBIT => Class::Bits,
@@ -220,6 +220,20 @@ fn class_of(ty: &Type, modifier: i32) -> Class {
     }
 }
 
+/// Decodes the modifier of a `numeric`, if it has one.
+fn precision_and_scale(modifier: i32) -> Option<(u32, i32)> {
+    if modifier < 4 {
+        return None;
+    }
+
+    // After a header of 4, the precision is in the upper half, and the scale is a signed number of 11 bits.
+    let packed = modifier - 4;
+    let precision = packed as u32 >> 16;
+    let scale = ((packed & 0x7ff) ^ 0x400) - 0x400;
+    Some((precision, scale))
+}
+
+/// Gives a driver's error its kind and its remedy.
 fn explain(error: tokio_postgres::Error) -> Error {
     let Some(server) = error.as_db_error() else { return postgres::explain(&error) };
     let state = server.code().code();

@@ -22,7 +22,7 @@ pub struct Place {
     /// Microseconds since the epoch.
     pub timestamp: Option<i64>,
     pub counter: Option<i64>,
-    /// With the number of columns that went into it.
+    /// The number of columns that went into the digest, and its value.
     pub digest: Option<(usize, String)>,
 }
 
@@ -37,7 +37,7 @@ pub struct Position {
 /// The SQL expressions by which a table is sorted. Its alias is `t`.
 pub struct Order {
     dialect: Dialect,
-    /// With the zone of its values.
+    /// The timestamp's expression, and the zone of its values.
     timestamp: Option<(String, TimeZone)>,
     /// Whether the timestamp's columns have no time zone.
     is_local: bool,
@@ -55,6 +55,7 @@ impl Position {
             let value = offset.get(name).filter(|value| !value.is_null());
             value.map(|value| value.as_i64().ok_or_else(|| invalid(name))).transpose()
         };
+
         // The nanoseconds are those of the second, so they include the milliseconds.
         let micros = match (integer("timestamp")?, integer("timestamp_nanos")?) {
             (None, _) => None,
@@ -63,6 +64,7 @@ impl Position {
             (Some(millis), Some(nanos @ 0..1_000_000_000)) => Some(millis.div_euclid(1000) * SECOND_US + nanos / 1000),
             (Some(_), Some(_)) => return Err(invalid("timestamp_nanos")),
         };
+
         let digest = offset.get("row_digest").and_then(|digest| digest.as_str()?.split_once(':'));
         let digest = digest.and_then(|(columns, digest)| Some((columns.parse().ok()?, digest.to_owned())));
         let rows_read = integer("rows_read")?.map(i64::unsigned_abs);
@@ -83,26 +85,21 @@ impl Position {
 }
 
 impl Order {
-    /// `names` are the table's qualified names; a query has none.
+    /// Chooses and checks the columns to sort by. `names` are the table's qualified names; a query has none.
     pub fn new(settings: &Settings, names: &[String], columns: &[Column]) -> Result<Self> {
         let dialect = settings.dialect;
         let primary: Vec<_> = columns.iter().filter(|column| column.is_primary).collect();
-        let integer_key =
-            primary.first().filter(|key| primary.len() == 1 && matches!(key.class, Class::Integer(..=64)));
-        let counter = match (settings.uses_counter, settings.counter_column.of(names).first()) {
-            (true, Some(name)) => Some(find(columns, name)?),
-            (true, None) => Some(*integer_key.ok_or_else(|| {
-                Error::config("it has no primary key of one integer").with_remedy("Set incrementing.column.name.")
-            })?),
-            (false, _) => integer_key.copied().filter(|_| settings.uses_timestamp),
-        };
+        let counter = counter_column(settings, names, columns, &primary)?;
         let is_checked = settings.requires_not_null && settings.query.is_none();
         if let Some(column) = counter {
             check(&[column], "an integer", matches!(column.class, Class::Integer(_) | Class::Decimal(_)), is_checked)?;
         }
         let timestamp = settings.uses_timestamp.then(|| timestamp(settings, names, columns, is_checked)).transpose()?;
+
+        // Without a counter, a digest orders the rows of one timestamp.
         let identity = if primary.is_empty() { columns.iter().collect() } else { primary.clone() };
         let digest = (timestamp.is_some() && counter.is_none()).then(|| (identity.len(), digest(dialect, &identity)));
+
         let first = settings.timestamp_columns.of(names).first().and_then(|name| find(columns, name).ok());
         let is_local = first.is_some_and(|column| matches!(column.class, Class::Timestamp { is_zoned: false, .. }));
         Ok(Self { dialect, timestamp, is_local, counter: counter.map(|column| reference(dialect, column)), digest })
@@ -120,6 +117,7 @@ impl Order {
         if order.is_empty() {
             return format!("SELECT {} FROM {relation}", list.join(", "));
         }
+
         let conditions: Vec<_> = self.below(bound).into_iter().chain(self.after(position)).collect();
         // By number, since a name could be that of two selected columns.
         let numbers: Vec<_> = self.expressions().zip(list.len() + 1..).map(|(_, number)| number.to_string()).collect();
@@ -136,6 +134,7 @@ impl Order {
             Error::config(format_args!("the value {text:?} cannot be stored in an offset"))
                 .with_remedy("Correct the row, or exclude it with a view or a query.")
         };
+
         let mut place = Place::default();
         if let Some((_, zone)) = &self.timestamp {
             let text = next();
@@ -154,11 +153,13 @@ impl Order {
         timestamp.chain(&self.counter).chain(self.digest.iter().map(|(_, expression)| expression)).map(String::as_str)
     }
 
+    /// The conditions for the rows within `bound`.
     fn below(&self, bound: Bound) -> Vec<String> {
         let Some((timestamp, zone)) = &self.timestamp else {
             let limit = bound.counter.map_or("NULL".to_owned(), |limit| limit.to_string());
             return self.counter.iter().map(|counter| format!("{counter} <= {limit}")).collect();
         };
+
         // Before clocks are set back, rows are yet to come for the hour that will repeat.
         let ahead = wall_clock_us(bound.timestamp + 2 * HOUR_US, zone) - 2 * HOUR_US;
         let limit = sql::print_timestamp(wall_clock_us(bound.timestamp, zone).min(ahead));
@@ -166,6 +167,7 @@ impl Order {
         [format!("{timestamp} < '{limit}'")].into_iter().chain(counted).collect()
     }
 
+    /// The condition for the rows that are unread at `position`, unless all are.
     fn after(&self, position: &Position) -> Option<String> {
         let place = &position.place;
         let operator = if position.rows_read.is_some() { ">=" } else { ">" };
@@ -174,9 +176,14 @@ impl Order {
         let Some((timestamp, zone)) = &self.timestamp else { return counter };
         // Infinity and MySQL's zero date have no place.
         let Some(instant) = place.timestamp else { return Some(format!("{timestamp} >= '0001-01-01'")) };
+
         let time = sql::print_timestamp(wall_clock_us(instant, zone));
-        let digest = self.digest.as_ref().zip(place.digest.as_ref()).filter(|(own, stored)| own.0 == stored.0);
-        let digest = digest.map(|(own, stored)| format!("{} {operator} {}", own.1, self.dialect.text(&stored.1)));
+        let digest = match (&self.digest, &place.digest) {
+            (Some((width, expression)), Some((stored_width, value))) if width == stored_width => {
+                Some(format!("{expression} {operator} {}", self.dialect.text(value)))
+            }
+            _ => None,
+        };
         Some(match counter.or(digest) {
             Some(tie) => format!("{timestamp} >= '{time}' AND ({timestamp} > '{time}' OR {tie})"),
             None if place.counter.is_none() && place.digest.is_none() => format!("{timestamp} > '{time}'"),
@@ -186,6 +193,29 @@ impl Order {
     }
 }
 
+/// The incrementing column or, in timestamp mode, a primary key of one integer that breaks ties.
+fn counter_column<'a>(
+    settings: &Settings,
+    names: &[String],
+    columns: &'a [Column],
+    primary: &[&'a Column],
+) -> Result<Option<&'a Column>> {
+    let integer_key = match *primary {
+        [key] if matches!(key.class, Class::Integer(..=64)) => Some(key),
+        _ => None,
+    };
+    if !settings.uses_counter {
+        return Ok(integer_key.filter(|_| settings.uses_timestamp));
+    }
+
+    match settings.counter_column.of(names).first() {
+        Some(name) => find(columns, name).map(Some),
+        None if integer_key.is_some() => Ok(integer_key),
+        None => Err(Error::config("it has no primary key of one integer").with_remedy("Set incrementing.column.name.")),
+    }
+}
+
+/// The expression of a row's timestamp, and the zone of its values.
 fn timestamp(
     settings: &Settings,
     names: &[String],
@@ -201,6 +231,7 @@ fn timestamp(
         return Err(Error::config("it has no timestamp column").with_remedy("Add it to timestamp.columns.mapping."));
     }
     check(&chosen, "a timestamp, with or without a zone in all of them", are_all(true) || are_all(false), is_checked)?;
+
     let references: Vec<_> = chosen.iter().map(|column| reference(settings.dialect, column)).collect();
     let expression = match references.as_slice() {
         [only] => only.clone(),
@@ -233,7 +264,7 @@ fn reference(dialect: Dialect, column: &Column) -> String {
     format!("t.{}", dialect.name(&column.name))
 }
 
-/// MySQL prints only six digits of a float, but all those of a double.
+/// The expression that selects a column. MySQL prints only six digits of a float, but all those of a double.
 fn selection(dialect: Dialect, column: &Column) -> String {
     let is_rounded = dialect == Dialect::MySql && column.class == Class::Float32;
     reference(dialect, column) + if is_rounded { " + 0e0" } else { "" }

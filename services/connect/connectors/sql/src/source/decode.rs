@@ -31,10 +31,12 @@ impl Decoder {
             return Err(Error::config(format_args!("it has two columns called {}", column.name))
                 .with_remedy("Give one of them an alias."));
         }
+
         let kinds: Vec<_> = columns.iter().map(|column| kind_of(&column.class, settings)).collect();
         let field = |(column, kind): (&Column, &Kind)| {
             Field::new(&column.name, Type { optional: column.is_nullable, ..kind.clone().into() })
         };
+
         let mut builder = SchemaBuilder::default();
         let id = builder.declare(name);
         builder.define(id, columns.iter().zip(&kinds).map(field).collect());
@@ -48,6 +50,7 @@ impl Decoder {
         for (index, (column, kind)) in self.columns.iter().zip(&self.kinds).enumerate() {
             let bytes = row.bytes(index);
             size += size_of::<Value>() + bytes.map_or(0, <[u8]>::len);
+
             let value = bytes.map_or(Some(Value::Null), |bytes| value_of(bytes, &column.class, kind, settings));
             if bytes.is_some() && value == Some(Value::Null) {
                 let subject = format!("{}.{}", self.name, column.name);
@@ -57,11 +60,13 @@ impl Decoder {
                 );
                 warnings.raise(WarningKind::OmittedColumn, &subject, message);
             }
-            values.push(value.ok_or_else(|| {
+
+            let value = value.ok_or_else(|| {
                 let text = String::from_utf8_lossy(bytes.unwrap_or_default());
                 Error::failed(format_args!("cannot read {:?} in the column {}", excerpt(&text), column.name))
                     .with_remedy("Cast the column to text in a view or a query.")
-            })?);
+            })?;
+            values.push(value);
         }
         Ok((Data::new(&self.schema, Value::Struct(values)), size))
     }
@@ -116,6 +121,7 @@ fn value_of(bytes: &[u8], class: &Class, kind: &Kind, settings: &Settings) -> Op
             if settings.dialect == Dialect::MySql { bytes.to_vec() } else { from_hex(bytes.strip_prefix(br"\x")?)? };
         return Some(Value::Bytes(bytes.into()));
     }
+
     let text = std::str::from_utf8(bytes).ok()?;
     if let Class::Timestamp { is_zoned, .. } = class {
         return Some(timestamp(text, *is_zoned, settings).unwrap_or(Value::Null));

@@ -77,12 +77,15 @@ impl Horizon {
             has_prepared: true,
             primary_xid_end: None,
         };
+
         if !settings.awaits_transactions {
             return Ok(horizon);
         }
         if is_standby(connection).await? {
             return horizon.on_standby(connection).await;
         }
+
+        // If every start is known, timestamps before the oldest are safe. Otherwise all transactions have to end.
         let open = open_transactions(connection, !settings.uses_timestamp).await?;
         match open.iter().map(|(_, start)| *start).collect::<Option<Vec<_>>>() {
             Some(starts) if settings.uses_timestamp => {
@@ -129,7 +132,8 @@ impl Horizon {
 
         let open: BTreeSet<_> = open_transactions(connection, false).await?.into_iter().map(|(name, _)| name).collect();
         self.pending.retain(|name| open.contains(name));
-        if self.pending.is_empty() && !std::mem::replace(&mut self.has_prepared, true) {
+        if self.pending.is_empty() && !self.has_prepared {
+            self.has_prepared = true;
             self.pending = open.into_iter().filter(|name| name.starts_with(PREPARED)).collect();
         }
         Ok(())
@@ -142,8 +146,8 @@ impl Horizon {
     }
 }
 
-/// The name of each, and its start if that is known. A transaction that has not written yet has drawn no counter, but it
-/// may have read the clock.
+/// The name of each open transaction, and its start if that is known. One that has not written yet has drawn no
+/// counter, but it may have read the clock.
 async fn open_transactions(connection: &mut Connection, only_writers: bool) -> Result<Vec<(String, Option<i64>)>> {
     let query = match connection.dialect() {
         Dialect::Postgres => {
@@ -165,7 +169,12 @@ async fn open_transactions(connection: &mut Connection, only_writers: bool) -> R
                 .to_owned()
         }
     };
+
     let rows = connection.query(&query).await?;
-    let start = |text| sql::parse_timestamp(text);
-    Ok(rows.iter().map(|row| (row.text(0).unwrap_or_default().to_owned(), row.text(1).and_then(start))).collect())
+    let transactions = rows.iter().map(|row| {
+        let name = row.text(0).unwrap_or_default().to_owned();
+        let start = row.text(1).and_then(sql::parse_timestamp);
+        (name, start)
+    });
+    Ok(transactions.collect())
 }

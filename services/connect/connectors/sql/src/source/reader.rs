@@ -31,6 +31,7 @@ const WAIT_WARNING: Duration = Duration::from_secs(30);
 /// The subject of the warnings about open transactions.
 const TRANSACTIONS: &str = "open transactions";
 
+/// Polls the inputs of one task, and sends their rows in batches.
 pub struct Reader {
     connection: Connection,
     settings: Settings,
@@ -65,12 +66,14 @@ impl Reader {
         if settings.awaits_transactions && !settings.is_bulk() {
             settings.awaits_transactions = can_await_transactions(&mut connection, context).await?;
         }
+
         let mut initial = Position::default();
         initial.place.counter = settings.initial_counter.filter(|_| settings.uses_counter);
         initial.place.timestamp = match settings.initial_timestamp_ms.filter(|_| settings.uses_timestamp) {
             Some(-1) => Some(horizon::now(&mut connection).await?),
             other => other.map(|millis| millis * 1000),
         };
+
         let inputs = match &settings.query {
             Some(query) => vec![Input::of_query(query, &settings, offsets, &initial)?],
             None => {
@@ -102,10 +105,15 @@ impl Reader {
             let scan = input.plan(&mut self.connection, &self.settings).await;
             scans.push(scan.map_err(|error| input.locate(error, &self.settings))?);
         }
+
+        // The counters are noted first: a transaction that has drawn a lower one is then listed or has ended.
         if !self.settings.is_bulk() {
             let timestamp = self.await_horizon().await?.timestamp(&self.settings);
-            scans.iter_mut().for_each(|scan| scan.bound.timestamp = timestamp);
+            for scan in &mut scans {
+                scan.bound.timestamp = timestamp;
+            }
         }
+
         for (input, scan) in self.inputs.iter_mut().zip(scans) {
             let read = input.read(&scan, &mut self.connection, &self.settings, &self.batches, &self.warnings).await;
             read.map_err(|error| input.locate(error, &self.settings))?;
@@ -142,8 +150,8 @@ impl Reader {
 impl Input {
     fn of_table(table: TableName, settings: &Settings, offsets: &SourceOffsets, initial: &Position) -> Result<Self> {
         let (partition, offset) = tables::find_offset(&table, settings, offsets);
-        let (relation, topic) =
-            (format!("{} t", settings.dialect.table(&table)), tables::topic(&table, settings).into());
+        let relation = format!("{} t", settings.dialect.table(&table));
+        let topic = tables::topic(&table, settings).into();
         Ok(Self { table: Some(table), relation, topic, partition, position: start(offset, initial)?, decoder: None })
     }
 
@@ -151,7 +159,8 @@ impl Input {
         let partition = SourcePartition::new([("query", "query")]);
         let position = start(offsets.get(&partition), initial)?;
         // The line break ends a comment.
-        let (relation, topic) = (format!("({query}\n) t"), settings.topic_prefix.as_str().into());
+        let relation = format!("({query}\n) t");
+        let topic = settings.topic_prefix.as_str().into();
         Ok(Self { table: None, relation, topic, partition, position, decoder: None })
     }
 
@@ -165,11 +174,13 @@ impl Input {
         };
         let names = self.table.as_ref().map(|table| tables::qualified_names(table, settings)).unwrap_or_default();
         let order = Order::new(settings, &names, &columns)?;
+
         let decoder = match self.decoder.take().filter(|decoder| decoder.columns == columns) {
             Some(decoder) => decoder,
             None => Arc::new(Decoder::new(self.table.as_ref().map_or("", |table| &table.name), columns, settings)?),
         };
         self.decoder = Some(Arc::clone(&decoder));
+
         let mut bound = Bound::default();
         if let Some(counter) = order.counter.as_ref().filter(|_| !settings.uses_timestamp) {
             let rows = connection.query(&format!("SELECT MAX({counter}) FROM {}", self.relation)).await?;
@@ -181,6 +192,7 @@ impl Input {
         Ok(Scan { decoder, order, bound })
     }
 
+    /// Sends the rows between the position and the scan's bound, and advances the position with each batch.
     async fn read(
         &mut self,
         Scan { decoder, order, bound }: &Scan,
@@ -198,30 +210,39 @@ impl Input {
 
         let query = order.query(&self.relation, &decoder.columns, &self.position, bound);
         let mut rows = connection.stream(&format!("{query} {}", settings.suffix)).await?;
-        let (mut records, mut bytes) = (Vec::new(), 0);
-        // The place of the latest row, and how many rows it has had.
-        let (mut last, mut count) = (self.position.place.clone(), 0);
-        let (resumed, skipped) = (last.clone(), self.position.rows_read.unwrap_or(0));
+
+        // The query repeats the rows that were already read at the place where it resumes.
+        let resumed_place = self.position.place.clone();
+        let rows_to_skip = self.position.rows_read.unwrap_or(0);
+
+        let mut records = Vec::new();
+        let mut bytes = 0;
+        let mut last_place = resumed_place.clone();
+        let mut rows_at_place = 0;
         while let Some(row) = rows.next().await? {
             let place = order.place(&row, decoder.columns.len())?;
             // A counter that is not unique has no order among its rows, so they stay together if they can.
-            let is_boundary = place != last || settings.is_bulk();
+            let is_boundary = place != last_place || settings.is_bulk();
             let is_full = records.len() >= BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX;
             if is_full || (is_boundary && records.len() >= settings.batch_rows) {
-                self.position = Position { place: last.clone(), rows_read: (!is_boundary).then_some(count) };
-                send(batches, SourceBatch { has_more: true, ..self.batch(std::mem::take(&mut records), settings) })
-                    .await;
+                let rows_read = (!is_boundary).then_some(rows_at_place);
+                self.position = Position { place: last_place.clone(), rows_read };
+                let batch = self.batch(std::mem::take(&mut records), settings);
+                send(batches, SourceBatch { has_more: true, ..batch }).await;
                 bytes = 0;
             }
-            (last, count) = (place, if is_boundary { 1 } else { count + 1 });
-            if count > skipped || last != resumed {
+
+            last_place = place;
+            rows_at_place = if is_boundary { 1 } else { rows_at_place + 1 };
+            if rows_at_place > rows_to_skip || last_place != resumed_place {
                 let (value, size) = decoder.decode(&row, settings, warnings)?;
                 records.push(Record::new(Arc::clone(&self.topic), Data::NULL, value));
                 bytes += size;
             }
         }
+
         if !records.is_empty() {
-            self.position = Position { place: final_place(last, settings), rows_read: None };
+            self.position = Position { place: final_place(last_place, settings), rows_read: None };
             send(batches, self.batch(records, settings)).await;
         }
         Ok(())

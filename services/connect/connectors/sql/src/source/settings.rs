@@ -208,7 +208,9 @@ impl Settings {
             granularity: granularity(config.string("timestamp.granularity")),
             zone: keys::time_zone(config)?,
         };
-        settings.check().map(|()| settings)
+
+        settings.check()?;
+        Ok(settings)
     }
 
     pub fn is_bulk(&self) -> bool {
@@ -236,7 +238,7 @@ impl Settings {
 impl Filter {
     fn new(config: &Config, dialect: Dialect) -> Result<Self, Problem> {
         let list = |key| config.list(key).into_iter().map(str::to_owned).collect();
-        let patterns = |key| config.list(key).into_iter().map(|it| pattern(key, it)).collect::<Result<_, _>>();
+        let patterns = |key| config.list(key).into_iter().map(|entry| pattern(key, entry)).collect::<Result<_, _>>();
         let schemas = text(config, if dialect == Dialect::Postgres { "schema.pattern" } else { "catalog.pattern" });
         Ok(Self {
             listed: list("table.whitelist"),

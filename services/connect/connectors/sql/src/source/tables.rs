@@ -85,6 +85,7 @@ fn catalog_query(settings: &Settings) -> String {
     format!("{query} LIMIT {}", TABLES_MAX + 1)
 }
 
+/// The tables that the lists select, sorted. Fails if a listed table is missing, or if none remains.
 fn filter(mut tables: Vec<TableName>, settings: &Settings) -> Result<Vec<TableName>> {
     let filter = &settings.filter;
     let is_found = |entry: &&String| tables.iter().any(|table| is_named(table, entry, settings));
@@ -92,28 +93,41 @@ fn filter(mut tables: Vec<TableName>, settings: &Settings) -> Result<Vec<TableNa
         return Err(Error::config(format_args!("the table {missing} of table.whitelist does not exist"))
             .with_remedy("Create it or correct its name and case; for a view, set table.types."));
     }
-    tables.retain(|table| {
-        let qualified = qualified_names(table, settings);
-        let is_in = |list: &[String]| list.iter().any(|entry| is_named(table, entry, settings));
-        let matches = |patterns: &[Pattern]| patterns.iter().any(|it| qualified.iter().any(|name| it.matches(name)));
-        let takes_all = filter.listed.is_empty() && filter.included.is_empty();
-        let is_matched = is_in_scope(table, settings) && (takes_all || matches(&filter.included));
-        let is_chosen = is_in(&filter.listed) || (is_matched && !table.name.starts_with(OFFSETS_TABLE));
-        is_chosen && !is_excluded(table, settings)
-    });
+
+    tables.retain(|table| is_included(table, settings) && !is_excluded(table, settings));
     tables.sort();
-    let mut by_topic = BTreeMap::new();
-    for table in &tables {
-        let Some(other) = by_topic.insert(topic(table, settings), table) else { continue };
-        let [other, table] = [other, table].map(|it| settings.dialect.table(it));
-        return Err(Error::config(format_args!("the tables {other} and {table} would share a topic"))
-            .with_remedy("Qualify the names in table.whitelist, or read each schema with its own connector."));
-    }
+
+    check_distinct_topics(&tables, settings)?;
     if tables.is_empty() {
         return Err(Error::config("no table matches")
             .with_remedy("Check the lists of tables, the patterns, table.types and the user's privileges."));
     }
     Ok(tables)
+}
+
+fn check_distinct_topics(tables: &[TableName], settings: &Settings) -> Result<()> {
+    let mut by_topic = BTreeMap::new();
+    for table in tables {
+        let Some(other) = by_topic.insert(topic(table, settings), table) else { continue };
+        let [other, table] = [other, table].map(|table| settings.dialect.table(table));
+        return Err(Error::config(format_args!("the tables {other} and {table} would share a topic"))
+            .with_remedy("Qualify the names in table.whitelist, or read each schema with its own connector."));
+    }
+    Ok(())
+}
+
+/// Whether a table is named or matched. The sink's own tables are read only if they are named.
+fn is_included(table: &TableName, settings: &Settings) -> bool {
+    let filter = &settings.filter;
+    if filter.listed.iter().any(|entry| is_named(table, entry, settings)) {
+        return true;
+    }
+
+    let qualified = qualified_names(table, settings);
+    let matches = |pattern: &Pattern| qualified.iter().any(|name| pattern.matches(name));
+    let takes_all = filter.listed.is_empty() && filter.included.is_empty();
+    let is_matched = is_in_scope(table, settings) && (takes_all || filter.included.iter().any(matches));
+    is_matched && !table.name.starts_with(OFFSETS_TABLE)
 }
 
 fn is_excluded(table: &TableName, settings: &Settings) -> bool {
@@ -148,7 +162,9 @@ pub fn qualified_names(table: &TableName, settings: &Settings) -> Vec<String> {
 
 /// A character that a topic cannot have is written as its code point, so that names in other scripts stay distinct.
 pub fn topic(table: &TableName, settings: &Settings) -> String {
-    let escape = |it: char| if is_topic_character(it) { it.into() } else { format!("_u{:04x}", u32::from(it)) };
+    let escape = |character: char| {
+        if is_topic_character(character) { character.into() } else { format!("_u{:04x}", u32::from(character)) }
+    };
     settings.topic_prefix.clone() + &table.name.chars().map(escape).collect::<String>()
 }
 
@@ -160,7 +176,9 @@ pub fn find_offset<'a>(
 ) -> (SourcePartition, Option<&'a Object>) {
     let partition = |name: String| SourcePartition::new([("protocol", "1".to_owned()), ("table", name)]);
     let mut partitions: Vec<_> = qualified_names(table, settings).into_iter().map(partition).collect();
-    let partition = partitions.swap_remove(partitions.iter().position(|it| offsets.contains_key(it)).unwrap_or(0));
+    let stored = partitions.iter().position(|partition| offsets.contains_key(partition));
+    let partition = partitions.swap_remove(stored.unwrap_or(0));
+
     let offset = offsets.get(&partition).or_else(|| offsets.get(&SourcePartition::new([("table", &*table.name)])));
     (partition, offset)
 }
@@ -169,7 +187,7 @@ pub fn find_offset<'a>(
 pub fn split(tables: &[TableName], tasks_max: usize) -> Vec<Properties> {
     let count = tasks_max.min(tables.len());
     let share = |task: usize| {
-        let pairs: Vec<_> = tables.iter().skip(task).step_by(count).map(|it| (&it.schema, &it.name)).collect();
+        let pairs: Vec<_> = tables.iter().skip(task).step_by(count).map(|table| (&table.schema, &table.name)).collect();
         // A name must not be taken for a reference to a config provider.
         let json = serde_json::to_string(&pairs).expect("names are strings").replace('$', r"\u0024");
         Properties::from([(TASK_TABLES.to_owned(), json)])
@@ -179,10 +197,9 @@ pub fn split(tables: &[TableName], tasks_max: usize) -> Vec<Properties> {
 
 /// The tables that [`split`] gave to a task.
 pub fn of_task(config: &Config) -> Result<Vec<TableName>> {
-    let pairs: Vec<(Option<String>, String)> = serde_json::from_str(config.optional(TASK_TABLES).unwrap_or_default())
-        .map_err(|error| {
-        Error::config(format_args!("{TASK_TABLES} is not what the connector has planned: {error}"))
-    })?;
+    let json = config.optional(TASK_TABLES).unwrap_or_default();
+    let pairs: Vec<(Option<String>, String)> = serde_json::from_str(json)
+        .map_err(|error| Error::config(format_args!("{TASK_TABLES} is not what the connector has planned: {error}")))?;
     Ok(pairs.into_iter().map(|(schema, name)| TableName { schema, name }).collect())
 }
 
