@@ -65,6 +65,8 @@ enum UrlError {
     UnsupportedParameter(String),
     #[error("sslmode must be one of: {}", SSL_MODES.join(", "))]
     UnknownSslMode,
+    #[error("must have both sslcert and sslkey, or neither")]
+    IncompleteIdentity,
 }
 
 /// A URL's parameters, by their names in lower case.
@@ -130,6 +132,11 @@ impl Tls {
             key: parameters.remove("sslkey"),
             key_password: parameters.remove("sslpassword"),
         };
+
+        // MySQL's driver would connect without the certificate.
+        if dialect == Dialect::MySql && tls.certificate.is_some() != tls.key.is_some() {
+            return Err(UrlError::IncompleteIdentity);
+        }
 
         let is_about_security = |name: &String| SECURITY_WORDS.iter().any(|word| name.contains(word));
         match parameters.into_keys().find(is_about_security) {
@@ -206,6 +213,12 @@ mod tests {
     fn read(url: &str, access: &Access) -> Result<Url, Problem> {
         let pairs = [("connection.url", url), ("connection.username", "key"), ("connection.password", "word")];
         Url::of(&keys::config(KEYS, &pairs), access)
+    }
+
+    #[test]
+    fn a_mysql_certificate_needs_its_key() {
+        assert!(matches!(Url::parse("jdbc:mysql://db/shop?sslcert=a.crt"), Err(UrlError::IncompleteIdentity)));
+        assert!(Url::parse("jdbc:mysql://db/shop?sslcert=a.crt&sslkey=a.key").is_ok());
     }
 
     #[test]
