@@ -63,7 +63,8 @@ pub fn parse_timestamp_ns(text: &str) -> Option<i128> {
     let (whole, rest) = text.split_once('.').unwrap_or((text, "0"));
     let zone = rest.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let fraction = &rest[..rest.len() - zone.len()];
-    if fraction.is_empty() {
+    let follows_seconds = whole.rsplit_once(['T', 't', ' ']).is_some_and(|(_, time)| parse_time(time).is_some());
+    if fraction.is_empty() || zone.contains('.') || (text.contains('.') && !follows_seconds) {
         return None;
     }
 
@@ -130,6 +131,9 @@ mod tests {
         let text = "1970-01-01T01:00:00.0019+01";
         assert_eq!(parse_timestamp(text), None);
         assert_eq!(parse_timestamp_ns(text), Some(1_900_000));
+        for misplaced in ["1970-01-01.5T00:00:00Z", "1970-01-01T00:00:00Z.5", "1970-01-01T00:00:00.1.2Z"] {
+            assert_eq!(parse_timestamp_ns(misplaced), None, "{misplaced}");
+        }
         assert_eq!(split_nanos(text), Some(("1970-01-01T01:00:00.001+01".to_owned(), 900_000)));
         assert_eq!(with_nanos(print_timestamp(1), 900_000), "1970-01-01T00:00:00.001900Z");
     }
