@@ -76,7 +76,7 @@ pub(crate) const KEYS: &[Key] = &[
     Key::text(
         "highwater.statements.max",
         "100",
-        "The statements and push queries that run at a time, and the PostgreSQL connections.",
+        "The statements and push queries that run at a time, and the PostgreSQL connections. At most 255.",
     ),
     Key::text(
         "security.protocol",
