@@ -149,15 +149,21 @@ impl Ledger {
             former_topic_id: claim.state.former_topic_id.clone(),
             objects: objects.iter().map(|object| object.path.clone()).collect(),
         };
+
         let stage = async |(number, object): (usize, Object)| {
-            self.store.put(&self.staged_path(&claim.partition, &state, number), object.buffer.finish().await?).await
+            let path = self.staged_path(&claim.partition, &state, number);
+            let content = object.buffer.finish().await?;
+            self.store.put(&path, content).await
         };
         concurrently(objects.into_iter().enumerate().map(stage)).await?;
+
+        // This swap is the commit point.
         claim.version = self.swap(&claim.partition, &state, Some(&claim.version)).await?.ok_or_else(|| {
             Error::unavailable(format_args!("another task has taken over {}", claim.partition))
                 .with_remedy("If this recurs, check that no other cluster runs this connector on the same topics.dir.")
         })?;
         claim.state = state;
+
         self.publish(&claim.partition, &claim.state).await
     }
 
@@ -202,12 +208,15 @@ impl Ledger {
     async fn read(&self, partition: &str) -> Result<Option<(State, Version)>> {
         let path = self.state_path(partition);
         let Some((bytes, version)) = self.store.get(&path).await? else { return Ok(None) };
+
         let damaged = |error: &dyn std::fmt::Display| {
             Error::failed(format_args!("{path} is damaged, or from a later version: {error}"))
                 .with_remedy("Restore it, or delete it to resume at the offset of the consumer group.")
         };
         let state: State = serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
-        state.objects.iter().try_for_each(|path| names::check(path)).map_err(|error| damaged(&error))?;
+        for object in &state.objects {
+            names::check(object).map_err(|error| damaged(&error))?;
+        }
         Ok(Some((state, version)))
     }
 
@@ -229,11 +238,12 @@ impl Ledger {
         concurrently(state.objects.iter().enumerate().map(rename)).await.map(drop)
     }
 
-    /// Spares later epochs: this writer may be a zombie already, and they may be committed.
+    /// Deletes the staged objects of earlier epochs. Later ones may be committed, if this writer is a zombie already.
     async fn delete_garbage(&self, partition: &str, epoch: u64) -> Result<()> {
         let folder = self.staging_folder(partition);
         let mut names = self.store.list(&folder).await?;
-        names.retain(|name| name.split('-').next().and_then(|it| it.parse().ok()).is_some_and(|it: u64| it < epoch));
+        names.retain(|name| staged_epoch(name).is_some_and(|staged| staged < epoch));
+
         let delete = async |name: String| self.store.delete(&format!("{folder}/{name}")).await;
         concurrently(names.into_iter().map(delete)).await.map(drop)
     }
@@ -249,6 +259,11 @@ impl Ledger {
     fn staged_path(&self, partition: &str, state: &State, number: usize) -> String {
         format!("{}/{}-{}-{number}", self.staging_folder(partition), state.epoch, state.sequence)
     }
+}
+
+/// The epoch at the start of a staged object's name.
+fn staged_epoch(name: &str) -> Option<u64> {
+    name.split('-').next()?.parse().ok()
 }
 
 /// The results of all futures, in order, or the first error.

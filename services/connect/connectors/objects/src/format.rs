@@ -77,6 +77,7 @@ impl Format {
         let gzip =
             (config.string("s3.compression.type") == "gzip").then(|| level.map(Compression::new).unwrap_or_default());
         let suffix = if gzip.is_some() { ".gz" } else { "" };
+
         let (class, extension) = match class(config, "format.class") {
             "JsonFormat" => (Class::Json { writer: json_writer(config), gzip }, format!(".json{suffix}")),
             "ByteArrayFormat" => (Class::Raw { separator: separator(config), gzip }, raw_extension(config)? + suffix),
@@ -92,6 +93,7 @@ impl Format {
                 ));
             }
         };
+
         if matches!(class, Class::Raw { .. }) && !config.list("kafka.columns").is_empty() {
             return Err(Problem::new("kafka.columns", "cannot be added to raw bytes"));
         }
@@ -115,6 +117,7 @@ impl Format {
         if let Class::Json { gzip, .. } | Class::Raw { gzip, .. } = self.class {
             return Ok(Shape { id: ShapeId(0), plan: Plan::Lines(gzip) });
         }
+
         let schema = row.schema.as_ref().expect("the format needs a schema");
         let derive = || {
             if let Some((_, shape)) = self.latest.iter().find(|(known, _)| known == schema) {
@@ -135,7 +138,9 @@ impl Format {
             (Buffer::Avro(blocks), _) => blocks.push(&row.value),
             (Buffer::Parquet(columns), _) => columns.push(&row.value),
             (Buffer::Lines(lines, _), Class::Json { writer, .. }) => {
-                writer.write(row, lines).map(|()| lines.push(b'\n'))
+                writer.write(row, lines)?;
+                lines.push(b'\n');
+                Ok(())
             }
             (Buffer::Lines(lines, _), Class::Raw { separator, .. }) => {
                 lines.extend_from_slice(raw(&row.value)?);
@@ -168,14 +173,14 @@ impl Shape {
 }
 
 impl Buffer {
-    /// The memory that it uses.
+    /// The memory that the buffer uses.
     pub(crate) fn bytes(&self) -> usize {
-        OBJECT_BYTES
-            + match self {
-                Self::Lines(lines, _) => lines.len(),
-                Self::Avro(blocks) => blocks.bytes(),
-                Self::Parquet(columns) => columns.bytes(),
-            }
+        let row_bytes = match self {
+            Self::Lines(lines, _) => lines.len(),
+            Self::Avro(blocks) => blocks.bytes(),
+            Self::Parquet(columns) => columns.bytes(),
+        };
+        OBJECT_BYTES + row_bytes
     }
 
     /// The content of the object.
@@ -212,8 +217,10 @@ fn separator(config: &Config) -> Vec<u8> {
 fn raw_extension(config: &Config) -> std::result::Result<String, Problem> {
     let extension = config.string("format.bytearray.extension");
     let name = format!("a{extension}");
-    if extension.len() <= 20 && names::segment(&name) == name && !extension.starts_with(|it: char| it.is_ascii_digit())
-    {
+    let needs_escapes = names::segment(&name) != name;
+    // A digit would read as a part of the offset before it.
+    let starts_with_digit = extension.starts_with(|first: char| first.is_ascii_digit());
+    if extension.len() <= 20 && !needs_escapes && !starts_with_digit {
         return Ok(extension.to_owned());
     }
     Err(Problem::new("format.bytearray.extension", "must be a short extension, such as .txt"))

@@ -183,7 +183,7 @@ const UNSUPPORTED: &[(&str, &[&str], &str)] = &[
 pub(crate) fn unsupported(config: &Config) -> impl Iterator<Item = Problem> {
     UNSUPPORTED.iter().filter_map(|(key, harmless, remedy)| {
         let value = nonempty(config, key)?;
-        let is_harmless = harmless.iter().any(|it| it.eq_ignore_ascii_case(value));
+        let is_harmless = harmless.iter().any(|allowed| allowed.eq_ignore_ascii_case(value));
         (!is_harmless).then(|| Problem::new(*key, format_args!("this value is not supported. {remedy}")))
     })
 }

@@ -9,6 +9,10 @@ use highwater_connect_api::{Config, Error, Problem, Result, TopicPartition};
 
 /// The most bytes of an escaped text. Linux allows 255 in a name, which also has to hold an offset and an extension.
 const TEXT_BYTES_MAX: usize = 180;
+/// The length of the hash that keeps truncated texts distinct.
+const DIGEST_BYTES: usize = 8;
+/// A tilde, and that hash in hexadecimal.
+const DIGEST_SUFFIX_BYTES: usize = 1 + 2 * DIGEST_BYTES;
 const SEGMENT_BYTES_MAX: usize = 255;
 /// S3's limit.
 const PATH_BYTES_MAX: usize = 1024;
@@ -53,23 +57,34 @@ pub(crate) fn segment(text: &str) -> String {
 
 /// Appends the [`segment`] of `text`.
 pub(crate) fn push_segment(text: &str, out: &mut String) {
-    let is_dots = text.chars().all(|it| it == '.' || it.is_whitespace());
+    let is_dots = text.chars().all(|character| character == '.' || character.is_whitespace());
     let start = out.len();
     for character in text.chars() {
         if out.len() - start > TEXT_BYTES_MAX {
-            out.truncate(out.floor_char_boundary(start + TEXT_BYTES_MAX - 17));
-            out.push('~');
-            let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
-            return digest.as_ref()[..8].iter().for_each(|byte| _ = write!(out, "{byte:02x}"));
+            out.truncate(out.floor_char_boundary(start + TEXT_BYTES_MAX - DIGEST_SUFFIX_BYTES));
+            push_digest_suffix(text, out);
+            return;
         }
+
         if is_dots || character.is_control() || "\"#%'*+/:<=>?[\\]^`{|}~".contains(character) {
-            character.encode_utf8(&mut [0; 4]).bytes().for_each(|byte| _ = write!(out, "%{byte:02X}"));
+            for byte in character.encode_utf8(&mut [0; 4]).bytes() {
+                _ = write!(out, "%{byte:02X}");
+            }
         } else {
             out.push(character);
         }
     }
+
     if text.is_empty() {
         out.push_str("__HIVE_DEFAULT_PARTITION__");
+    }
+}
+
+fn push_digest_suffix(text: &str, out: &mut String) {
+    let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    out.push('~');
+    for byte in &digest.as_ref()[..DIGEST_BYTES] {
+        _ = write!(out, "{byte:02x}");
     }
 }
 
@@ -78,7 +93,7 @@ pub(crate) fn check(path: &str) -> Result<()> {
     let is_valid = |segment: &str| {
         !["", ".", ".."].contains(&segment.trim())
             && segment.len() <= SEGMENT_BYTES_MAX
-            && !segment.contains(|it: char| it.is_control() || it == '\\')
+            && !segment.contains(|character: char| character.is_control() || character == '\\')
     };
     if path.len() <= PATH_BYTES_MAX && path.split('/').all(is_valid) {
         return Ok(());

@@ -68,7 +68,9 @@ impl Partitioner {
             }
             Self::Fields(fields) => {
                 for (index, field) in fields.iter().enumerate() {
-                    out.push_str(if index == 0 { "" } else { "/" });
+                    if index > 0 {
+                        out.push('/');
+                    }
                     // The name is short enough to share a segment with the value, or the path is refused later.
                     names::push_segment(field, out);
                     out.push('=');

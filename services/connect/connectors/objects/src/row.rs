@@ -44,7 +44,7 @@ pub(crate) enum Needs {
     Struct,
 }
 
-/// Makes rows.
+/// Converts records to rows.
 pub(crate) struct Rows {
     columns: Vec<(String, Column)>,
     needs: Needs,
@@ -63,6 +63,7 @@ impl Rows {
             let known = COLUMNS.map(|(name, _)| name).join(", ");
             return Err(Problem::new("kafka.columns", format_args!("{unknown} is not one of: {known}")));
         }
+
         let prefix = config.string("kafka.columns.prefix");
         let columns = COLUMNS.into_iter().filter(|(name, _)| wanted.contains(name));
         let mut builder = SchemaBuilder::default();
@@ -84,6 +85,8 @@ impl Rows {
     pub(crate) fn row(&mut self, record: Record, origin: &Origin) -> Result<Data> {
         let columns = self.columns.iter().map(|(_, column)| column.value(&record, origin, &mut self.writer));
         let columns: Vec<_> = columns.collect::<Result<_>>()?;
+
+        // A schema that allows any value counts as none.
         let mut data = record.value;
         data.schema.take_if(|schema| schema.root().kind == Kind::Any);
         if data.is_null() {
@@ -91,6 +94,7 @@ impl Rows {
         } else if data.schema.is_none() && self.needs != Needs::Nothing {
             data = Data::new(&self.json, Value::String(json_text(&data, &mut self.writer)?));
         }
+
         match data.schema {
             _ if columns.is_empty() && self.needs != Needs::Struct => Ok(data),
             None => self.extend_map(data.value, columns),
@@ -110,6 +114,7 @@ impl Rows {
             if entries.iter().any(|(key, _)| matches!(key, Value::String(key) if key == column)) {
                 return Err(clash(column));
             }
+
             // Without a schema there are no structs, and times are numbers.
             match (kind, &mut value) {
                 (Column::Timestamp, Value::Timestamp(ms)) => value = Value::Int64(*ms),
@@ -152,10 +157,12 @@ impl Column {
             Self::Timestamp => record.timestamp.map_or(Value::Null, Value::Timestamp),
             Self::Key => text(&record.key, writer)?,
             Self::Headers => {
-                let headers = record.headers.iter();
-                let headers =
-                    headers.map(|it| Ok(Value::Struct(vec![Value::String(it.key.clone()), text(&it.data, writer)?])));
-                Value::Array(headers.collect::<Result<_>>()?)
+                let mut headers = Vec::with_capacity(record.headers.len());
+                for header in &record.headers {
+                    let key = Value::String(header.key.clone());
+                    headers.push(Value::Struct(vec![key, text(&header.data, writer)?]));
+                }
+                Value::Array(headers)
             }
         })
     }
@@ -169,6 +176,7 @@ fn extend_schema(schema: &Arc<Schema>, columns: &[(String, Column)]) -> Result<A
         Kind::Struct(id) => (format!("{}Row", schema[id].name()), schema[id].fields().to_vec()),
         _ => ("Row".to_owned(), vec![Field::new(VALUE_COLUMN, schema.root().clone())]),
     };
+
     let mut builder = SchemaBuilder::extending(schema);
     for (name, column) in columns {
         if fields.iter().any(|field| field.name == *name) {
@@ -176,6 +184,7 @@ fn extend_schema(schema: &Arc<Schema>, columns: &[(String, Column)]) -> Result<A
         }
         fields.push(Field::new(name, column.ty(&mut builder)));
     }
+
     let row = builder.declare(name);
     builder.define(row, fields);
     Ok(Arc::new(builder.finish(Kind::Struct(row))))

@@ -61,16 +61,19 @@ impl Settings {
     pub(crate) fn new(config: &Config) -> std::result::Result<Self, Problem> {
         let format = Format::new(config)?;
         let rows = Rows::new(config, format.needs())?;
+
         let tombstones = match config.string("behavior.on.null.values") {
             "write" if !rows.has_columns() => return Err(Problem::new("kafka.columns", "is required for tombstones")),
             "write" => Tombstones::WriteTo(names::segment(config.string("tombstone.encoded.partition"))),
             "ignore" => Tombstones::Ignore,
             _ => Tombstones::Fail,
         };
+
         let delimiter = config.string("file.delim").to_owned();
         if !(1..=4).contains(&delimiter.len()) || delimiter.contains(|character| !"+-_.=@,#~".contains(character)) {
             return Err(Problem::new("file.delim", "must be one to four of the characters +-_.=@,#~"));
         }
+
         let interval = |key| Some(config.integer(key)).filter(|&ms: &i64| ms > 0);
         Ok(Self {
             root: names::root(config)?,
@@ -93,6 +96,7 @@ impl Settings {
         let mut folder = self.root.clone();
         names::push_segment(&record.topic, &mut folder);
         folder.push('/');
+
         if record.value.is_null() {
             return match &self.tombstones {
                 Tombstones::Ignore => Ok(None),
@@ -101,13 +105,14 @@ impl Settings {
                     .with_remedy("Set behavior.on.null.values to ignore or write.")),
             };
         }
+
         let needs_time = self.partitioner.needs_time() || self.rotate_interval_ms.is_some();
         let time_ms = needs_time.then(|| self.extractor.time_ms(record, now_ms)).transpose()?;
         self.partitioner.push_folder(&record.value, origin, time_ms.unwrap_or(now_ms), &mut folder)?;
         Ok(Some((folder, time_ms)))
     }
 
-    /// The name has the topic that was consumed, since a transform may route several into one folder.
+    /// The path of an object. It names the consumed topic, since a transform may route several into one folder.
     fn path(&self, folder: &str, first: &Origin, suffix: &str) -> Result<String> {
         let Self { delimiter, offset_digits, .. } = self;
         let topic = names::segment(&first.partition.topic);
@@ -115,7 +120,8 @@ impl Settings {
         let offset = first.offset;
         let extension = self.format.extension();
         let path = format!("{folder}/{topic}{delimiter}{index}{delimiter}{offset:0offset_digits$}{suffix}{extension}");
-        names::check(&path).map(|()| path)
+        names::check(&path)?;
+        Ok(path)
     }
 
     /// Whether `time_ms` ends objects whose first record had `first_ms`.
@@ -133,7 +139,7 @@ impl Settings {
     }
 }
 
-/// A task.
+/// A sink task that writes the records of its partitions to objects.
 pub(crate) struct ObjectSink {
     settings: Settings,
     ledger: Ledger,
@@ -198,10 +204,13 @@ impl ObjectSink {
         if settings.is_rotated(partition.first_time_ms, time_ms) {
             partition.complete();
         }
+
         let row = settings.rows.row(record, origin)?;
-        share.grow(partition.add(settings, folder, &row, origin)?);
+        let added_bytes = partition.add(settings, folder, &row, origin)?;
+        share.grow(added_bytes);
         partition.advance(origin.offset + 1, now_ms)?;
         partition.first_time_ms = partition.first_time_ms.or(time_ms);
+
         if partition.open_records >= settings.flush_size || partition.open_objects() >= OBJECTS_MAX {
             partition.complete();
         }
@@ -214,6 +223,7 @@ impl ObjectSink {
             let ready = self.partitions.values_mut().filter(|partition| partition.has_commit());
             let freed = concurrently(ready.map(|partition| partition.commit(&self.ledger))).await?;
             self.share.shrink(freed.iter().sum());
+
             match self.partitions.values_mut().max_by_key(|partition| partition.bytes()) {
                 Some(largest) if self.share.is_exceeded() => largest.complete(),
                 _ => return Ok(()),
@@ -256,6 +266,7 @@ impl Sink for ObjectSink {
                     Err(error) => return Err(error.about(names::of_partition(&origin.partition))),
                 }
             }
+
             for (name, end) in batch.ends {
                 let Some(partition) = self.partitions.get_mut(&name) else { continue };
                 partition.advance(end, now_ms).map_err(|error| error.about(names::of_partition(&name)))?;
@@ -278,7 +289,12 @@ impl Sink for ObjectSink {
     }
 
     fn close(&mut self, names: &[TopicPartition]) {
-        let freed = names.iter().filter_map(|name| self.partitions.remove(name)).map(|partition| partition.bytes());
-        self.share.shrink(freed.sum());
+        let mut freed = 0;
+        for name in names {
+            if let Some(partition) = self.partitions.remove(name) {
+                freed += partition.bytes();
+            }
+        }
+        self.share.shrink(freed);
     }
 }

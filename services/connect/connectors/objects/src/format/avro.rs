@@ -41,7 +41,10 @@ pub(crate) struct Blocks {
 
 impl Codec {
     pub(super) fn named(name: &str) -> Self {
-        [Self::Deflate, Self::Snappy, Self::Zstandard].into_iter().find(|it| it.name() == name).unwrap_or(Self::Null)
+        [Self::Deflate, Self::Snappy, Self::Zstandard]
+            .into_iter()
+            .find(|codec| codec.name() == name)
+            .unwrap_or(Self::Null)
     }
 
     fn name(self) -> &'static str {
@@ -89,7 +92,11 @@ impl Blocks {
 
     pub(super) fn push(&mut self, row: &Value) -> Result<()> {
         let end = self.rows.len();
-        self.plan.encoding.encode(row, &mut self.rows).inspect_err(|_| self.rows.truncate(end))?;
+        if let Err(error) = self.plan.encoding.encode(row, &mut self.rows) {
+            self.rows.truncate(end);
+            return Err(error.into());
+        }
+
         match self.blocks.last_mut() {
             Some((count, start)) if end - *start < BLOCK_BYTES => *count += 1,
             _ => self.blocks.push((1, end)),
@@ -100,11 +107,16 @@ impl Blocks {
     pub(super) fn finish(self) -> io::Result<Vec<u8>> {
         let marker: [u8; 16] = crate::random();
         let metadata = [("avro.schema", self.plan.schema_text.as_str()), ("avro.codec", self.plan.codec.name())];
+
         let mut file = b"Obj\x01".to_vec();
         write_count(metadata.len(), &mut file);
-        metadata.iter().flat_map(|(key, value)| [key, value]).for_each(|text| write_bytes(text.as_bytes(), &mut file));
+        for (key, value) in metadata {
+            write_bytes(key.as_bytes(), &mut file);
+            write_bytes(value.as_bytes(), &mut file);
+        }
         write_count(0, &mut file);
         file.extend(marker);
+
         let ends = self.blocks.iter().skip(1).map(|&(_, start)| start).chain([self.rows.len()]);
         for (&(count, start), end) in self.blocks.iter().zip(ends) {
             write_count(count, &mut file);

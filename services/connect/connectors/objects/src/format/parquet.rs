@@ -66,7 +66,9 @@ impl Columns {
 
     pub(super) fn push(&mut self, row: &Value) -> Result<()> {
         if let Err(error) = self.shred(&Arc::clone(&self.plan).root, row, Levels::default()) {
-            self.columns.iter_mut().for_each(Column::discard_row);
+            for column in &mut self.columns {
+                column.discard_row();
+            }
             return Err(error.into());
         }
         self.bytes = self.columns.iter_mut().map(Column::end_row).sum();
@@ -77,21 +79,24 @@ impl Columns {
         let properties = Arc::new(WriterProperties::builder().set_compression(self.plan.compression).build());
         let mut file = SerializedFileWriter::new(Vec::new(), self.plan.descriptor.root_schema_ptr(), properties)?;
         let mut group = file.next_row_group()?;
+
         for column in self.columns {
             let mut writer = group.next_column()?.expect("the columns are those of the schema");
             column.write(&mut writer)?;
             writer.close()?;
         }
+
         group.close()?;
         file.into_inner()
     }
 
-    /// It recurses no deeper than the plan.
+    /// Appends the leaves of `value` to the columns of `node`. The recursion is no deeper than the plan.
     fn shred(&mut self, node: &Node, value: &Value, mut levels: Levels) -> Shredded {
         if matches!(value, Value::Null) && node.is_optional {
             self.push_absent(node, levels);
             return Ok(());
         }
+
         levels.definition += u8::from(node.is_optional);
         match (&node.content, value) {
             (Content::Leaf(leaf), _) => self.columns[node.columns.start].push(leaf, value, levels),
@@ -113,8 +118,8 @@ impl Columns {
                 self.shred_each(node, items, levels, |this, item, levels| this.shred(element, item, levels))
             }
             (Content::Entries(parts), Value::Map(entries)) => {
-                self.shred_each(node, entries, levels, |this, it, levels| {
-                    this.shred_fields(&parts[..], [&it.0, &it.1], levels)
+                self.shred_each(node, entries, levels, |this, (key, value), levels| {
+                    this.shred_fields(&parts[..], [key, value], levels)
                 })
             }
             (Content::Struct(_), _) => Err(CodecError::mismatch("the struct of the schema", value)),
@@ -130,8 +135,10 @@ impl Columns {
         values: impl IntoIterator<Item = &'a Value>,
         levels: Levels,
     ) -> Shredded {
-        let mut fields = fields.iter().zip(values);
-        fields.try_for_each(|(field, value)| self.shred(field, value, levels).map_err(|it| it.in_field(&field.name)))
+        for (field, value) in fields.iter().zip(values) {
+            self.shred(field, value, levels).map_err(|error| error.in_field(&field.name))?;
+        }
+        Ok(())
     }
 
     fn shred_each<T>(
@@ -144,6 +151,7 @@ impl Columns {
         if items.is_empty() {
             self.push_absent(node, outer);
         }
+
         let mut levels = Levels { definition: outer.definition + 1, lists: outer.lists + 1, ..outer };
         for (index, item) in items.iter().enumerate() {
             shred(self, item, levels).map_err(|error| error.in_element(index))?;
@@ -152,7 +160,10 @@ impl Columns {
         Ok(())
     }
 
+    /// Records a null or an empty list in every column below `node`.
     fn push_absent(&mut self, node: &Node, levels: Levels) {
-        self.columns[node.columns.clone()].iter_mut().for_each(|column| column.push_levels(levels));
+        for column in &mut self.columns[node.columns.clone()] {
+            column.push_levels(levels);
+        }
     }
 }

@@ -13,10 +13,10 @@ pub(super) struct Partition {
     claim: Claim,
     /// What follows the offset in the names of objects.
     name_suffix: String,
-    /// They have the records from the claim's offset up to `complete_end`.
+    /// The objects with the records from the claim's offset up to `complete_end`.
     complete: Vec<Object>,
     complete_end: Option<i64>,
-    /// They have the records from there up to `end`, by folder and schema.
+    /// The objects with the records from `complete_end` up to `end`, by folder and schema.
     open: BTreeMap<(String, ShapeId), Object>,
     end: Option<i64>,
     pub(super) open_records: usize,
@@ -28,13 +28,13 @@ pub(super) struct Partition {
 
 impl Partition {
     pub(super) fn new(claim: Claim, name_suffix: String) -> Self {
-        let (end, complete, open) = (claim.offset(), Vec::new(), BTreeMap::new());
+        let end = claim.offset();
         Self {
             claim,
             name_suffix,
-            complete,
+            complete: Vec::new(),
             complete_end: end,
-            open,
+            open: BTreeMap::new(),
             end,
             open_records: 0,
             opened_ms: None,
@@ -103,7 +103,11 @@ impl Partition {
     /// Completes the open objects.
     pub(super) fn complete(&mut self) {
         self.complete.extend(std::mem::take(&mut self.open).into_values());
-        (self.complete_end, self.open_records, self.opened_ms, self.first_time_ms) = (self.end, 0, None, None);
+        self.complete_end = self.end;
+
+        self.open_records = 0;
+        self.opened_ms = None;
+        self.first_time_ms = None;
     }
 
     pub(super) fn has_commit(&self) -> bool {

@@ -80,10 +80,11 @@ impl World {
     /// No offset is visible twice, and every one below `end` is visible.
     fn check(&mut self, end: i64) {
         let visible = self.objects.iter().filter(|(path, _)| path.starts_with("topics/t/"));
-        let numbers =
-            visible.flat_map(|(_, bytes)| str::from_utf8(bytes).unwrap().split(|it: char| !it.is_ascii_digit()));
+        let numbers = visible
+            .flat_map(|(_, bytes)| str::from_utf8(bytes).unwrap().split(|character: char| !character.is_ascii_digit()));
         let mut offsets: Vec<i64> = numbers.filter_map(|number| number.parse().ok()).collect();
         offsets.sort_unstable();
+
         let expected: Vec<_> = (0..end).filter(|&offset| is_stored(offset)).collect();
         if !offsets.is_sorted_by(|left, right| left < right) || !offsets.starts_with(&expected) {
             self.violation = Some(format!("{end} is reported, and the store has {offsets:?}"));
@@ -93,8 +94,15 @@ impl World {
 
 impl Memory {
     pub(super) fn new(seed: u64) -> Self {
-        let (objects, in_flight, random) = (BTreeMap::new(), Vec::new(), ChaCha8Rng::seed_from_u64(seed));
-        Self(Rc::new(RefCell::new(World { objects, in_flight, random, has_faults: false, bug: None, violation: None })))
+        let world = World {
+            objects: BTreeMap::new(),
+            in_flight: Vec::new(),
+            random: ChaCha8Rng::seed_from_u64(seed),
+            has_faults: false,
+            bug: None,
+            violation: None,
+        };
+        Self(Rc::new(RefCell::new(world)))
     }
 
     pub(super) fn objects(&self) -> BTreeMap<String, Bytes> {
@@ -124,7 +132,7 @@ impl Memory {
             2 | 3 => _ = world.apply(write.clone()),
             _ => {}
         }
-        // The other two are retried.
+        // Faults 1 and 3 are retried by the client, so their write is applied twice.
         (![0, 2, 4].contains(&fault)).then(|| world.apply(write))
     }
 }
@@ -160,8 +168,9 @@ impl Store for Memory {
 
     async fn rename(&self, from: &str, to: &str) -> Result<()> {
         let early = self.has(Bug::DeletesTheStagedObjectFirst).then(|| self.0.borrow_mut().objects.remove(from));
-        let copy =
-            early.flatten().map_or(Write::Copy(from.to_owned(), to.to_owned()), |it| Write::Put(to.to_owned(), it));
+        let copy = early
+            .flatten()
+            .map_or(Write::Copy(from.to_owned(), to.to_owned()), |bytes| Write::Put(to.to_owned(), bytes));
         if self.write(copy).await? { self.delete(from).await } else { Ok(()) }
     }
 
@@ -193,9 +202,15 @@ async fn pause() {
     .await;
 }
 
-/// The others are tombstones, which are ignored.
+/// Whether the record at `offset` has a value. The others are tombstones, which are ignored.
 fn is_stored(offset: i64) -> bool {
     offset % 7 != 6
+}
+
+fn record_at(offset: i64) -> Record {
+    let color = ["a", "b", "c"][offset as usize % 3];
+    let record = record(0, offset, &format!(r#"{{"id":{offset},"color":"{color}"}}"#));
+    if is_stored(offset) { record } else { Record { value: Data::NULL, ..record } }
 }
 
 /// A task that consumes the topic to its end.
@@ -207,6 +222,7 @@ fn task(store: &Memory, writer: u64) -> Pending<'static, Result<()>> {
         ("flush.size", ["1", "3", "100"][store.below(3)]),
         ("behavior.on.null.values", "ignore"),
     ]);
+
     let now_ms = Rc::new(Cell::new(0));
     let clock = Rc::clone(&now_ms);
     let ledger = Ledger::new(Box::new(store.clone()), "ledger".to_owned(), writer);
@@ -218,26 +234,18 @@ fn task(store: &Memory, writer: u64) -> Pending<'static, Result<()>> {
         Box::new(move || clock.get()),
         Warnings::default(),
     );
+
     Box::pin(async move {
         let resumed = sink.open(&[partition(0)], &SinkOffsets::new(), &topic_ids("first")).await?;
         let mut next = resumed.get(&partition(0)).copied().unwrap_or(0);
         store.0.borrow_mut().check(next);
+
         while next < END {
             let end = END.min(next + 1 + store.below(5) as i64);
-            let records = (next..end).map(|offset| {
-                let record = record(
-                    0,
-                    offset,
-                    &format!(r#"{{"id":{offset},"color":"{}"}}"#, ["a", "b", "c"][offset as usize % 3]),
-                );
-                if is_stored(offset) { record } else { Record { value: Data::NULL, ..record } }
-            });
-            sink.put(
-                SinkBatch { records: records.collect(), ends: [(partition(0), end)].into() },
-                &mut Rejected::default(),
-            )
-            .await?;
+            let batch = SinkBatch { records: (next..end).map(record_at).collect(), ends: [(partition(0), end)].into() };
+            sink.put(batch, &mut Rejected::default()).await?;
             next = end;
+
             now_ms.set(now_ms.get() + [0, 60_000, 3_600_000][store.below(3)]);
             let flushed = sink.flush(if next == END { Flush::All } else { Flush::Due }).await?;
             store.0.borrow_mut().check(flushed.get(&partition(0)).copied().unwrap_or(0));
@@ -257,8 +265,11 @@ fn advance(task: &mut Pending<'static, Result<()>>, steps: usize) -> Option<Resu
 fn finish(store: &Memory) -> Option<String> {
     let mut world = store.0.borrow_mut();
     world.has_faults = false;
-    std::mem::take(&mut world.in_flight).into_iter().for_each(|write| _ = world.apply(write));
+    for write in std::mem::take(&mut world.in_flight) {
+        world.apply(write);
+    }
     drop(world);
+
     advance(&mut task(store, u64::MAX), usize::MAX).unwrap().unwrap();
     let mut world = store.0.borrow_mut();
     world.check(END);
@@ -269,6 +280,7 @@ fn simulate(seed: u64, bug: Option<Bug>) -> Option<String> {
     let store = Memory::new(seed);
     store.0.borrow_mut().has_faults = true;
     store.0.borrow_mut().bug = bug;
+
     let mut tasks = Vec::new();
     for writer in 0..40 {
         let chosen = store.below(tasks.len().max(1));
@@ -278,7 +290,9 @@ fn simulate(seed: u64, bug: Option<Bug>) -> Option<String> {
             2 => drop(tasks.swap_remove(chosen)),
             3 => {
                 let mut world = store.0.borrow_mut();
-                world.in_flight.pop().map(|write| world.apply(write));
+                if let Some(write) = world.in_flight.pop() {
+                    world.apply(write);
+                }
             }
             _ if advance(&mut tasks[chosen], 1 + store.below(12)).is_some() => drop(tasks.swap_remove(chosen)),
             _ => {}

@@ -32,9 +32,14 @@ impl Folder {
     pub(super) async fn create(root: PathBuf, access: Arc<Access>) -> Result<Self> {
         let folder = Self { root: root.into(), access };
         let create = |folder: &Self| {
-            let existing = folder.root.ancestors().position(Path::exists).unwrap_or_default();
+            let missing_count = folder.root.ancestors().position(Path::exists).unwrap_or_default();
             fs::create_dir_all(&folder.root)?;
-            folder.root.ancestors().take(existing + 1).try_for_each(sync)
+
+            // The first ancestor that existed has a new entry too.
+            for ancestor in folder.root.ancestors().take(missing_count + 1) {
+                sync(ancestor)?;
+            }
+            Ok(())
         };
         folder.run("", create).await?;
         Ok(folder)
@@ -54,7 +59,7 @@ impl Folder {
     fn resolve(&self, path: &str) -> io::Result<PathBuf> {
         let resolved = names::check(path).and_then(|()| allowed_path(&self.access, self.root.join(path)));
         let resolved = resolved.map_err(io::Error::other)?;
-        if resolved.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir()) {
+        if resolved.metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir()) {
             return Err(io::Error::other("it is not a regular file"));
         }
         Ok(resolved)
@@ -63,15 +68,21 @@ impl Folder {
     /// Like [`resolve`](Self::resolve), and creates the folders above the file.
     fn prepare(&self, path: &str) -> io::Result<PathBuf> {
         let resolved = self.resolve(path)?;
-        resolved.parent().map_or(Ok(()), fs::create_dir_all)?;
+        if let Some(parent) = resolved.parent() {
+            fs::create_dir_all(parent)?;
+        }
         Ok(resolved)
     }
 
     /// Makes the name of a file durable. Whoever has created a folder above it may not have fsynced that yet.
     fn sync_name(&self, file: &Path) -> io::Result<()> {
-        let mut folders = file.ancestors().skip(1).enumerate();
-        folders
-            .try_for_each(|(up, folder)| if up == 0 || folder.starts_with(&self.root) { sync(folder) } else { Ok(()) })
+        for (height, folder) in file.ancestors().skip(1).enumerate() {
+            // A link may have led out of the root, so the file's own folder is always fsynced.
+            if height == 0 || folder.starts_with(&self.root) {
+                sync(folder)?;
+            }
+        }
+        Ok(())
     }
 
     fn read(&self, path: &str) -> io::Result<Option<(Bytes, Version)>> {
@@ -79,6 +90,7 @@ impl Folder {
         let Some(file) = if_found(File::open(&path))? else { return Ok(None) };
         let mut bytes = Vec::new();
         file.take(READ_BYTES_MAX as u64).read_to_end(&mut bytes)?;
+
         // Its writer may have been killed between the rename and the fsync.
         self.sync_name(&path)?;
         let version = version(&bytes);
@@ -99,28 +111,38 @@ impl Folder {
         if self.read(path)?.map(|(_, version)| version).as_ref() != expected {
             return Ok(None);
         }
+
         let target = self.resolve(path)?;
-        fs::rename(self.write(&format!("{folder}/{SWAP_FOLDER}/{name}.next"), bytes)?, &target)?;
+        let next = self.write(&format!("{folder}/{SWAP_FOLDER}/{name}.next"), bytes)?;
+        fs::rename(next, &target)?;
         self.sync_name(&target)?;
         Ok(Some(version(bytes)))
     }
 
     fn publish(&self, from: &str, to: &str) -> io::Result<()> {
-        let (source, target) = (self.resolve(from)?, self.resolve(to)?);
+        let source = self.resolve(from)?;
+        let target = self.resolve(to)?;
         if source.try_exists()? {
-            match fs::rename(&source, self.prepare(to)?) {
-                Err(error) if source.try_exists()? => return Err(error),
-                _ => {}
+            let renamed = fs::rename(&source, self.prepare(to)?);
+            // If the source is gone, another process has published it first.
+            if renamed.is_err() && source.try_exists()? {
+                return renamed;
             }
         }
+
         // Another process may have renamed it, and not fsynced yet.
         if_found(self.sync_name(&target)).map(drop)
     }
 
     fn names(&self, folder: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in if_found(self.resolve(folder)?.read_dir())?.into_iter().flatten() {
-            names.extend(entry?.file_name().into_string().ok().filter(|name| name != SWAP_FOLDER));
+        let Some(entries) = if_found(self.resolve(folder)?.read_dir())? else { return Ok(names) };
+        for entry in entries {
+            if let Ok(name) = entry?.file_name().into_string()
+                && name != SWAP_FOLDER
+            {
+                names.push(name);
+            }
         }
         Ok(names)
     }
@@ -134,7 +156,8 @@ impl Store for Folder {
     }
 
     async fn swap(&self, path: &str, bytes: Bytes, expected: Option<&Version>) -> Result<Option<Version>> {
-        let (owned, expected) = (path.to_owned(), expected.cloned());
+        let owned = path.to_owned();
+        let expected = expected.cloned();
         self.run(path, move |folder| folder.replace(&owned, &bytes, expected.as_ref())).await
     }
 
@@ -144,7 +167,8 @@ impl Store for Folder {
     }
 
     async fn rename(&self, from: &str, to: &str) -> Result<()> {
-        let (source, target) = (from.to_owned(), to.to_owned());
+        let source = from.to_owned();
+        let target = to.to_owned();
         self.run(to, move |folder| folder.publish(&source, &target)).await
     }
 

@@ -60,21 +60,14 @@ impl Environment {
 
 impl Bucket {
     pub(super) fn new(config: &Config, access: &Access) -> std::result::Result<Self, Problem> {
-        // Both become part of a URL.
-        let word = |key, also: &str| match nonempty(config, key) {
-            None => Err(Problem::new(key, "is required")),
-            Some(it)
-                if it.starts_with('.') || it.contains(|it: char| !it.is_ascii_alphanumeric() && !also.contains(it)) =>
-            {
-                Err(Problem::new(key, format_args!("must have only letters, digits and {also}")))
-            }
-            Some(word) => Ok(word.to_owned()),
-        };
-        let (name, region) = (word("s3.bucket.name", "-._")?, word("s3.region", "-_")?);
+        let name = url_part(config, "s3.bucket.name", "-._")?;
+        let region = url_part(config, "s3.region", "-_")?;
+
         let is_path_style = config.boolean("s3.path.style.access.enabled");
         let prefix = if is_path_style { String::new() } else { format!("{name}.") };
         let endpoint = nonempty(config, "store.url").map(|url| endpoint(url, &prefix, access)).transpose();
         let endpoint = endpoint.map_err(|error| Problem::new("store.url", error))?;
+
         if nonempty(config, "aws.access.key.id").is_some() != nonempty(config, "aws.secret.access.key").is_some() {
             return Err(Problem::new("aws.access.key.id", "must be set together with aws.secret.access.key"));
         }
@@ -88,22 +81,19 @@ impl Bucket {
         Ok(Self { name, region, endpoint, is_path_style })
     }
 
-    /// It sends no request.
+    /// Creates the client of this bucket, without sending a request.
     pub(super) fn client(self, config: &Config, access: &Arc<Access>, environment: Environment) -> Result<S3> {
         let ssl_keys = with_prefix(config.properties(), "s3.ssl.").into_iter();
-        let client = Client::new(Arc::clone(access), &ssl_keys.map(|(key, it)| (format!("ssl.{key}"), it)).collect())?;
-        let init_backoff = Duration::from_millis(config.integer("s3.retry.backoff.ms"));
-        let backoff = BackoffConfig { init_backoff, max_backoff: init_backoff * 64, ..BackoffConfig::default() };
+        let ssl_keys = ssl_keys.map(|(key, value)| (format!("ssl.{key}"), value)).collect();
+        let client = Client::new(Arc::clone(access), &ssl_keys)?;
+
         let mut builder = self
             .builder(client)
             .with_credentials(self.credentials(config, access, environment)?)
             .with_virtual_hosted_style_request(!self.is_path_style)
             .with_disable_bulk_delete(true)
-            .with_retry(RetryConfig {
-                backoff,
-                max_retries: config.integer("s3.part.retries"),
-                ..RetryConfig::default()
-            });
+            .with_retry(retry_config(config));
+
         if let Some(endpoint) = &self.endpoint {
             builder = builder.with_endpoint(endpoint).with_allow_http(true);
         }
@@ -113,6 +103,7 @@ impl Bucket {
         if let Some(key) = nonempty(config, "s3.sse.kms.key.id") {
             builder = builder.with_sse_kms_encryption(key);
         }
+
         let is_conditional = config.boolean("s3.conditional.writes");
         Ok(S3 { client: builder.build().map_err(Error::config)?, bucket: self.name, is_conditional })
     }
@@ -147,6 +138,22 @@ impl Bucket {
     }
 }
 
+/// The value of a required key that becomes part of a URL. It may have letters, digits and `punctuation`.
+fn url_part(config: &Config, key: &str, punctuation: &str) -> std::result::Result<String, Problem> {
+    let value = nonempty(config, key).ok_or_else(|| Problem::new(key, "is required"))?;
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || punctuation.contains(character);
+    if value.starts_with('.') || !value.chars().all(is_allowed) {
+        return Err(Problem::new(key, format_args!("must have only letters, digits and {punctuation}")));
+    }
+    Ok(value.to_owned())
+}
+
+fn retry_config(config: &Config) -> RetryConfig {
+    let init_backoff = Duration::from_millis(config.integer("s3.retry.backoff.ms"));
+    let backoff = BackoffConfig { init_backoff, max_backoff: init_backoff * 64, ..BackoffConfig::default() };
+    RetryConfig { backoff, max_retries: config.integer("s3.part.retries"), ..RetryConfig::default() }
+}
+
 fn endpoint(url: &str, host_prefix: &str, access: &Access) -> Result<String> {
     let uri = parse_url(access, &url.replacen("://", &format!("://{host_prefix}"), 1))?;
     if uri.query().is_some() || url.contains(['@', '#']) {
@@ -176,7 +183,12 @@ impl S3 {
     /// Writes an object, and checks that conditions protect it: some stores ignore them silently.
     pub(super) async fn probe(&self, path: &str) -> Result<()> {
         self.put(path, Bytes::from_static(b"probe")).await?;
-        for expected in [None, Some(Version("\"0\"".to_owned()))].iter().filter(|_| self.is_conditional) {
+        if !self.is_conditional {
+            return Ok(());
+        }
+
+        // The object exists with another version, so both conditions are false.
+        for expected in [None, Some(Version("\"0\"".to_owned()))] {
             if self.swap(path, Bytes::from_static(b"probe"), expected.as_ref()).await?.is_some() {
                 return Err(without_conditions());
             }
@@ -188,6 +200,7 @@ impl S3 {
         let mut causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
         let text = error.to_string();
         let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+
         let explained = match (causes.find_map(|cause| cause.downcast_ref::<Error>()), element("Code")) {
             (Some(own), _) => own.clone(),
             // The rest of the response may repeat the request with its token.

@@ -22,13 +22,14 @@ pub(super) struct Column {
     levels: Vec<(u8, u8)>,
     /// Numbers are big-endian. A byte array follows its length.
     values: Vec<u8>,
-    /// The lengths of the two after the last whole row.
+    /// The lengths of `levels` and `values` after the last whole row.
     row_end: (usize, usize),
 }
 
 impl Column {
     pub(super) fn new(descriptor: &ColumnDescriptor) -> Self {
-        let (physical, definition_max) = (descriptor.physical_type(), descriptor.max_def_level());
+        let physical = descriptor.physical_type();
+        let definition_max = descriptor.max_def_level();
         Self { physical, definition_max, levels: Vec::new(), values: Vec::new(), row_end: (0, 0) }
     }
 
@@ -55,28 +56,32 @@ impl Column {
 
     pub(super) fn push(&mut self, leaf: &Leaf, value: &Value, levels: Levels) -> Shredded {
         match (leaf, self.physical, value) {
-            (Leaf::Plain, Physical::BOOLEAN, Value::Boolean(it)) => self.push_number([u8::from(*it)], levels),
-            (Leaf::Plain, Physical::INT32, Value::Int8(it)) => self.push_number(i32::from(*it).to_be_bytes(), levels),
-            (Leaf::Plain, Physical::INT32, Value::Int16(it)) => self.push_number(i32::from(*it).to_be_bytes(), levels),
-            (Leaf::Plain, Physical::INT32, Value::Int32(it) | Value::Date(it) | Value::Time(it)) => {
-                self.push_number(it.to_be_bytes(), levels);
+            (Leaf::Plain, Physical::BOOLEAN, Value::Boolean(flag)) => self.push_number([u8::from(*flag)], levels),
+            (Leaf::Plain, Physical::INT32, Value::Int8(number)) => {
+                self.push_number(i32::from(*number).to_be_bytes(), levels)
             }
-            (Leaf::Plain, Physical::INT64, Value::Int64(it) | Value::Timestamp(it)) => {
-                self.push_number(it.to_be_bytes(), levels);
+            (Leaf::Plain, Physical::INT32, Value::Int16(number)) => {
+                self.push_number(i32::from(*number).to_be_bytes(), levels)
             }
-            (Leaf::Plain, Physical::FLOAT, Value::Float32(it)) => self.push_number(it.to_be_bytes(), levels),
-            (Leaf::Plain, Physical::DOUBLE, Value::Float64(it)) => self.push_number(it.to_be_bytes(), levels),
-            (Leaf::Plain, Physical::BYTE_ARRAY, Value::String(it)) => self.push_bytes(it.as_bytes(), levels),
-            (Leaf::Plain, Physical::BYTE_ARRAY, Value::Bytes(it)) => self.push_bytes(it, levels),
-            (Leaf::Plain, Physical::BYTE_ARRAY, Value::Decimal(it)) => {
-                self.push_bytes(it.to_string().as_bytes(), levels)
+            (Leaf::Plain, Physical::INT32, Value::Int32(number) | Value::Date(number) | Value::Time(number)) => {
+                self.push_number(number.to_be_bytes(), levels);
+            }
+            (Leaf::Plain, Physical::INT64, Value::Int64(number) | Value::Timestamp(number)) => {
+                self.push_number(number.to_be_bytes(), levels);
+            }
+            (Leaf::Plain, Physical::FLOAT, Value::Float32(number)) => self.push_number(number.to_be_bytes(), levels),
+            (Leaf::Plain, Physical::DOUBLE, Value::Float64(number)) => self.push_number(number.to_be_bytes(), levels),
+            (Leaf::Plain, Physical::BYTE_ARRAY, Value::String(text)) => self.push_bytes(text.as_bytes(), levels),
+            (Leaf::Plain, Physical::BYTE_ARRAY, Value::Bytes(bytes)) => self.push_bytes(bytes, levels),
+            (Leaf::Plain, Physical::BYTE_ARRAY, Value::Decimal(decimal)) => {
+                self.push_bytes(decimal.to_string().as_bytes(), levels)
             }
             (Leaf::Enum(symbols), _, Value::Enum(index)) if *index < symbols.symbols().len() => {
                 self.push_bytes(symbols.symbols()[*index].as_bytes(), levels);
             }
             (Leaf::Enum(_), _, Value::Int32(number)) => self.push_bytes(number.to_string().as_bytes(), levels),
-            (Leaf::Decimal { precision, scale }, physical, Value::Decimal(it)) => {
-                let unscaled = it.fit(Some(*precision), *scale)?.unscaled().expect("38 digits fit 128 bits");
+            (Leaf::Decimal { precision, scale }, physical, Value::Decimal(decimal)) => {
+                let unscaled = decimal.fit(Some(*precision), *scale)?.unscaled().expect("38 digits fit 128 bits");
                 match physical {
                     Physical::INT64 => self.push_number((unscaled as i64).to_be_bytes(), levels),
                     _ => self.push_bytes(&unscaled.to_be_bytes(), levels),
@@ -104,7 +109,9 @@ impl Column {
             ColumnWriter::FloatColumnWriter(writer) => self.unpack(writer, Buf::get_f32),
             ColumnWriter::DoubleColumnWriter(writer) => self.unpack(writer, Buf::get_f64),
             ColumnWriter::ByteArrayColumnWriter(writer) => self.unpack(writer, byte_array),
-            ColumnWriter::FixedLenByteArrayColumnWriter(writer) => self.unpack(writer, |it| byte_array(it).into()),
+            ColumnWriter::FixedLenByteArrayColumnWriter(writer) => {
+                self.unpack(writer, |values| byte_array(values).into())
+            }
             ColumnWriter::Int96ColumnWriter(_) => unreachable!("no plan has this type"),
         }
     }
@@ -114,11 +121,13 @@ impl Column {
         writer: &mut ColumnWriterImpl<'_, T>,
         next: impl Fn(&mut Bytes) -> T::T,
     ) -> Result<()> {
-        let (mut packed, mut rest) = (Bytes::from(self.values), &self.levels[..]);
+        let mut packed = Bytes::from(self.values);
+        let mut rest = &self.levels[..];
         while !rest.is_empty() {
-            // A batch must start with a row.
+            // A batch must start with a row, which is where the repetition level is 0.
             let length = (BATCH_VALUES..rest.len()).find(|&index| rest[index].1 == 0).unwrap_or(rest.len());
             let batch = rest.split_off(..length).expect("the length is within the rest");
+
             let (definitions, repetitions): (Vec<_>, Vec<_>) =
                 batch.iter().map(|&(definition, repetition)| (i16::from(definition), i16::from(repetition))).unzip();
             let present = definitions.iter().filter(|&&definition| definition == self.definition_max);

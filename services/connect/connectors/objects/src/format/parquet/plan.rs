@@ -65,6 +65,7 @@ impl Plan {
         if schema[id].fields().is_empty() {
             return Err(Error::data("the value has no fields").with_remedy("Set kafka.columns."));
         }
+
         let mut planner = Planner { schema, columns: 0, enclosing: vec![id] };
         let (fields, types) = planner.fields(schema[id].fields(), false, 0)?;
         let root = Node {
@@ -73,6 +74,7 @@ impl Plan {
             columns: 0..planner.columns,
             content: Content::Struct(fields),
         };
+
         let message = ParquetType::group_type_builder("schema").with_fields(types).build().map_err(Error::data)?;
         Ok(Self { root, descriptor: SchemaDescriptor::new(Arc::new(message)), compression })
     }
@@ -91,8 +93,10 @@ impl Planner<'_> {
     }
 
     fn node(&mut self, name: &str, ty: &Type, is_optional: bool, depth: usize) -> Result<(Node, TypePtr)> {
-        let (first, is_optional) = (self.columns, is_optional || ty.optional || ty.kind == Kind::Any);
+        let first = self.columns;
+        let is_optional = is_optional || ty.optional || ty.kind == Kind::Any;
         let repetition = if is_optional { Repetition::OPTIONAL } else { Repetition::REQUIRED };
+
         let (content, parquet_type) = match self.group(ty, depth)? {
             Some((content, logical, fields)) => (content, group(name, repetition, logical, fields)?),
             None => self.leaf(name, repetition, ty)?,
@@ -102,7 +106,6 @@ impl Planner<'_> {
 
     /// The parts of a type, if it has any that Parquet can express.
     fn group(&mut self, ty: &Type, depth: usize) -> Result<Option<Group>> {
-        let repeated = |name, fields| group(name, Repetition::REPEATED, None, fields);
         Ok(Some(match &ty.kind {
             _ if depth >= DEPTH_MAX => return Ok(None),
             Kind::Struct(id) if !self.enclosing.contains(id) && !self.schema[*id].fields().is_empty() => {
@@ -119,20 +122,24 @@ impl Planner<'_> {
                 let (element, ty) = self.node("element", element, false, depth + 1)?;
                 (Content::List(Box::new(element)), Some(LogicalType::List), vec![repeated("list", vec![ty])?])
             }
-            Kind::Map(key, value) => {
-                let (key, key_type) = self.node("key", key, false, depth + 1)?;
-                let (value, value_type) = self.node("value", value, false, depth + 1)?;
-                let types = vec![key_type, value_type];
-                // Readers take only a map whose keys are scalars and never null. Any other is a list of its entries.
-                let (logical, entries) = if matches!(key.content, Content::Leaf(_)) && !key.is_optional {
-                    (LogicalType::Map, repeated("key_value", types)?)
-                } else {
-                    (LogicalType::List, repeated("list", vec![group("element", Repetition::REQUIRED, None, types)?])?)
-                };
-                (Content::Entries(Box::new([key, value])), Some(logical), vec![entries])
-            }
+            Kind::Map(key, value) => self.map(key, value, depth)?,
             _ => return Ok(None),
         }))
+    }
+
+    /// The parts of a map. Readers take only keys that are scalars and never null, so any other map becomes a list.
+    fn map(&mut self, key: &Type, value: &Type, depth: usize) -> Result<Group> {
+        let (key, key_type) = self.node("key", key, false, depth + 1)?;
+        let (value, value_type) = self.node("value", value, false, depth + 1)?;
+        let types = vec![key_type, value_type];
+
+        let (logical, entries) = if matches!(key.content, Content::Leaf(_)) && !key.is_optional {
+            (LogicalType::Map, repeated("key_value", types)?)
+        } else {
+            let entry = group("element", Repetition::REQUIRED, None, types)?;
+            (LogicalType::List, repeated("list", vec![entry])?)
+        };
+        Ok((Content::Entries(Box::new([key, value])), Some(logical), vec![entries]))
     }
 
     fn leaf(&mut self, name: &str, repetition: Repetition, ty: &Type) -> Result<(Content, TypePtr)> {
@@ -140,11 +147,13 @@ impl Planner<'_> {
         if self.columns > COLUMNS_MAX {
             return Err(Error::data(format_args!("the schema has more than {COLUMNS_MAX} columns")));
         }
+
         let json = || Content::Json(Arc::new(self.schema.with_root(ty.clone())));
         let (content, physical, logical) = match scalar(ty) {
             Some((leaf, physical, logical)) => (Content::Leaf(leaf), physical, logical),
             None => (json(), Physical::BYTE_ARRAY, Some(LogicalType::Json)),
         };
+
         let mut builder = ParquetType::primitive_type_builder(name, physical).with_repetition(repetition);
         if let Content::Leaf(Leaf::Decimal { precision, scale }) = content {
             builder = builder.with_precision(precision.cast_signed()).with_scale(scale);
@@ -159,6 +168,10 @@ impl Planner<'_> {
 fn group(name: &str, repetition: Repetition, logical: Option<LogicalType>, fields: Vec<TypePtr>) -> Result<TypePtr> {
     let builder = ParquetType::group_type_builder(name).with_repetition(repetition).with_logical_type(logical);
     builder.with_fields(fields).build().map(Arc::new).map_err(Error::data)
+}
+
+fn repeated(name: &str, fields: Vec<TypePtr>) -> Result<TypePtr> {
+    group(name, Repetition::REPEATED, None, fields)
 }
 
 fn scalar(ty: &Type) -> Option<(Leaf, Physical, Option<LogicalType>)> {
@@ -187,7 +200,7 @@ fn scalar(ty: &Type) -> Option<(Leaf, Physical, Option<LogicalType>)> {
     Some((Leaf::Plain, physical, logical))
 }
 
-/// Debezium's and Avro's names.
+/// The logical type for Debezium's or Avro's name of a 64-bit time.
 fn time_of_int64(name: &str) -> Option<LogicalType> {
     Some(match name.strip_prefix("io.debezium.time.").unwrap_or(name) {
         "MicroTime" | "time-micros" => LogicalType::time(false, TimeUnit::MICROS),
@@ -207,7 +220,7 @@ fn decimal(precision: Option<u32>, scale: i32) -> (Leaf, Physical, Option<Logica
     let zeros = scale.min(0).unsigned_abs();
     let scale = scale.max(0);
     let precision =
-        precision.map_or(DECIMAL_DIGITS_MAX, |it| it.saturating_add(zeros)).max(scale.unsigned_abs()).max(1);
+        precision.map_or(DECIMAL_DIGITS_MAX, |digits| digits.saturating_add(zeros)).max(scale.unsigned_abs()).max(1);
     if precision > DECIMAL_DIGITS_MAX {
         return (Leaf::Plain, Physical::BYTE_ARRAY, Some(LogicalType::String));
     }
