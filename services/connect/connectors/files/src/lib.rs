@@ -26,10 +26,12 @@ fn open_regular(access: &Access, path: &Path, options: &mut OpenOptions) -> Resu
         Error::config(format_args!("{} is not a regular file", path.display()))
             .with_remedy("Name a file, not a folder, a device or a pipe.")
     };
+
     // Opening a device can have effects, so the type is checked first. The flags cover a replacement in between.
     if resolved.metadata().is_ok_and(|metadata| !metadata.is_file()) {
         return Err(irregular());
     }
+
     match options.custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK).open(resolved) {
         Ok(file) if file.metadata().is_ok_and(|metadata| metadata.is_file()) => Ok(Some(file)),
         Ok(_) => Err(irregular()),

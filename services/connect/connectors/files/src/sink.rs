@@ -84,7 +84,9 @@ impl Connector for FileStreamSink {
 /// The configured file, or `None` for standard output.
 fn path(config: &Config, access: &Access) -> std::result::Result<Option<Arc<Path>>, Problem> {
     match config.optional("file").filter(|file| !file.is_empty()).map(Path::new) {
-        Some(file) => allowed_path(access, file).map(|_| Some(file.into())).map_err(|it| Problem::new("file", it)),
+        Some(file) => {
+            allowed_path(access, file).map(|_| Some(file.into())).map_err(|error| Problem::new("file", error))
+        }
         None if access.is_restricted() => Err(Problem::new("file", "is required")),
         None => Ok(None),
     }
@@ -138,6 +140,7 @@ impl Sink for FileSink {
                     rejections.reject(record.origin.as_ref().expect("a sink's record has an origin"), error).await?;
                 }
             }
+
             if !lines.is_empty() {
                 self.write(lines).await?;
             }
@@ -165,15 +168,18 @@ fn create(access: &Access, path: &Path) -> Result<File> {
     let file = open_regular(access, path, File::options().read(true).append(true).create(true))?.ok_or_else(|| {
         Error::config(format_args!("the folder of {} does not exist", path.display())).with_remedy("Create it.")
     })?;
+
     let resolved = allowed_path(access, path)?;
     let folder = resolved.parent().expect("a regular file is in a folder");
-    File::open(folder).and_then(|it| it.sync_all()).map_err(|error| explain(&error).about(folder.display()))?;
+    File::open(folder).and_then(|folder| folder.sync_all()).map_err(|error| explain(&error).about(folder.display()))?;
     Ok(file)
 }
 
-/// After an error the file is closed, which releases the lock.
+/// Appends `lines` under the file's lock. After an error the file is closed, which releases the lock.
 fn append(mut file: &File, lines: &[u8]) -> io::Result<()> {
     file.lock()?;
+
+    // A crash may have torn the last line.
     let mut last = *b"\n";
     if let Some(position) = file.metadata()?.len().checked_sub(1) {
         file.read_at(&mut last, position)?;
@@ -181,6 +187,7 @@ fn append(mut file: &File, lines: &[u8]) -> io::Result<()> {
     if last != *b"\n" {
         file.write_all(b"\n")?;
     }
+
     file.write_all(lines)?;
     file.unlock()
 }

@@ -95,8 +95,14 @@ impl Connector for FileStreamSource {
     }
 
     fn check(&self, config: &Config, access: &Access) -> Vec<Problem> {
-        let path = allowed_path(access, config.string("file")).err().map(|error| Problem::new("file", error));
-        path.into_iter().chain(Settings::new(config).err()).collect()
+        let mut problems = Vec::new();
+        if let Err(error) = allowed_path(access, config.string("file")) {
+            problems.push(Problem::new("file", error));
+        }
+        if let Err(problem) = Settings::new(config) {
+            problems.push(problem);
+        }
+        problems
     }
 
     fn start(&self, context: Context, offsets: SourceOffsets) -> Pending<'_, Result<Task>> {
@@ -148,7 +154,7 @@ enum Format {
 }
 
 struct Settings {
-    /// As the user wrote it, since it is the key of the offset.
+    /// The path as the user wrote it, since that is the key of the offset.
     file: String,
     topic: Arc<str>,
     batch_size: usize,
@@ -165,6 +171,7 @@ impl Settings {
         if config.string("topic").contains(',') {
             return Err(Problem::new("topic", "must name one topic"));
         }
+
         let format = match config.string("format") {
             "csv" => Format::Csv,
             "jsonl" => Format::JsonLines,
@@ -175,15 +182,16 @@ impl Settings {
             None => (format != Format::Lines).then_some(UNTERMINATED_WAIT),
         };
         let tolerance = config.properties().get("errors.tolerance");
+
         Ok(Self {
             file: config.string("file").to_owned(),
             topic: config.string("topic").into(),
             batch_size: config.integer("batch.size"),
             format,
-            encoding: config.optional("encoding").filter(|it| !it.is_empty()).map(text::encoding).transpose()?,
+            encoding: config.optional("encoding").filter(|name| !name.is_empty()).map(text::encoding).transpose()?,
             line_bytes_max: config.integer("line.bytes.max"),
             unterminated_wait,
-            skips_bad_records: tolerance.is_some_and(|it| it.trim().eq_ignore_ascii_case("all")),
+            skips_bad_records: tolerance.is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
             csv: csv::Options::new(config)?,
         })
     }

@@ -57,17 +57,20 @@ impl Follower {
             let cause = format!("the line at byte {position} has malformed text, which became U+FFFD. Set encoding.");
             self.warn(WarningKind::Other, cause);
         }
+
         let record = |value| Record::new(Arc::clone(&self.settings.topic), Data::NULL, value);
         let records = values.into_iter().map(record).collect();
         let mut batch = SourceBatch { records, unreadable, has_more, ..SourceBatch::default() };
 
         let Some(reader) = &self.reader else { return Ok(batch) };
         let bookmark = reader.bookmark();
-        batch.lag = Lag { bytes: Some(reader.metadata()?.len().saturating_sub(bookmark.position)), ..Lag::default() };
-        if std::mem::replace(&mut self.bookmark, bookmark) != bookmark {
-            batch
-                .offsets
-                .push(SourceOffset { partition: self.settings.partition(), offset: Some(bookmark.to_offset()) });
+        let unread_bytes = reader.metadata()?.len().saturating_sub(bookmark.position);
+        batch.lag = Lag { bytes: Some(unread_bytes), ..Lag::default() };
+
+        if self.bookmark != bookmark {
+            self.bookmark = bookmark;
+            let offset = Some(bookmark.to_offset());
+            batch.offsets.push(SourceOffset { partition: self.settings.partition(), offset });
             // The next read may fail, and these records are to be committed before it does.
             batch.has_more = batch.records.len() == self.settings.batch_size || batch.records.is_empty();
         }
@@ -80,29 +83,38 @@ impl Follower {
             self.reader = self.find_bookmark()?;
             return Ok(self.reader.as_ref().map(|_| Parsed::default()));
         };
+
         // The successor is chosen first: what the file gets until then is still read.
         let metadata = reader.metadata()?;
         let unchanged = unchanged_for(&metadata, now);
         let successor = if unchanged >= ROTATION_GRACE { self.find_successor(&reader, &metadata)? } else { None };
         let unterminated = match &successor {
+            // The successor is an edited version of this file, and has its last record too.
             Some(next) if next.bookmark().position > 0 => Unterminated::Wait,
             Some(_) => Unterminated::Take,
             None if self.settings.unterminated_wait.is_some_and(|wait| unchanged >= wait) => Unterminated::TakeIfValid,
             None => Unterminated::Wait,
         };
-        let (next, parsed) = match (reader.read(&self.settings, unterminated)?, successor) {
-            (Read::Advanced(parsed), _) => (Some(reader), Some(parsed)),
-            (Read::End, None) => (Some(reader), None),
-            (Read::End, successor) => {
+
+        match (reader.read(&self.settings, unterminated)?, successor) {
+            (Read::Advanced(parsed), _) => {
+                self.reader = Some(reader);
+                Ok(Some(parsed))
+            }
+            (Read::End, None) => {
+                self.reader = Some(reader);
+                Ok(None)
+            }
+            (Read::End, Some(successor)) => {
                 if unterminated == Unterminated::Take {
                     self.report_left_behind(&metadata)?;
                 }
-                (successor, Some(Parsed::default()))
+                self.reader = Some(successor);
+                Ok(Some(Parsed::default()))
             }
-            (Read::Overwritten, _) => (None, Some(Parsed::default())),
-        };
-        self.reader = next;
-        Ok(parsed)
+            // Without a reader, the next step searches for the bookmark.
+            (Read::Overwritten, _) => Ok(Some(Parsed::default())),
+        }
     }
 
     /// Why nothing can be read, unless the file is merely read to its end.
@@ -149,13 +161,18 @@ impl Follower {
             if at_path.as_ref().is_some_and(|reader| reader.bookmark() == self.bookmark) {
                 return Ok(at_path);
             }
+
             let Some(mut siblings) = rotated::siblings(&path)? else { return Ok(None) };
             // A file with another inode is a copy only if its name says so, and if there is content to compare.
             let is_renamed = |inode| inode == fingerprint.inode;
             let may_be_copy = at_path.is_none() && self.bookmark.position > 0;
-            siblings.retain(|it| is_renamed(it.inode) || (may_be_copy && it.naming != Naming::Other));
-            siblings
-                .sort_by_cached_key(|it| (is_renamed(it.inode), it.path.metadata().and_then(|it| it.modified()).ok()));
+            siblings.retain(|sibling| is_renamed(sibling.inode) || (may_be_copy && sibling.naming != Naming::Other));
+
+            // The renamed file is tried first, and then the copies, starting with the newest.
+            siblings.sort_by_cached_key(|sibling| {
+                let modified = sibling.path.metadata().and_then(|metadata| metadata.modified()).ok();
+                (is_renamed(sibling.inode), modified)
+            });
             for sibling in siblings.iter().rev() {
                 if let Some(reader) = self.resume(&sibling.path, self.bookmark)? {
                     return Ok(Some(reader));
@@ -168,6 +185,7 @@ impl Follower {
         if !was_empty && let Some(reader) = self.resume(&path, self.bookmark)? {
             return Ok(Some(reader));
         }
+
         let reader = self.resume(&path, Bookmark::default())?;
         if reader.is_some() {
             let cause = format!(
@@ -188,29 +206,40 @@ impl Follower {
         if live.as_ref().is_some_and(|live| live.ino() == own.ino()) {
             return Ok(None);
         }
+
         let Some(siblings) = rotated::siblings(&path)? else { return Ok(None) };
-        let renamed = siblings.iter().find(|it| it.inode == own.ino());
-        let naming = renamed.map(|it| it.naming).filter(|&it| it != Naming::Other);
+        let renamed = siblings.iter().find(|sibling| sibling.inode == own.ino());
+        let naming = renamed.map(|sibling| sibling.naming).filter(|&naming| naming != Naming::Other);
+
         // An editor saves by replacing the file with one that starts with the same content.
         if naming.is_none()
             && let Some(edited) = self.resume(&path, reader.bookmark())?
         {
             return Ok(Some(edited));
         }
+
+        // After several rotations, other rotated files precede the one at the path.
         let naming = naming.unwrap_or(Naming::Suffix);
-        let own_age = rotated::age(renamed.map_or(&path, |it| &it.path), own);
+        let own_age = rotated::age(renamed.map_or(&path, |sibling| &sibling.path), own);
         let mut later = Vec::new();
-        for sibling in siblings.iter().filter(|it| it.naming == naming && it.inode != own.ino()) {
-            let Some(metadata) = sibling.path.metadata().ok().filter(|it| it.ino() == sibling.inode) else {
+        for sibling in siblings.iter().filter(|sibling| sibling.naming == naming && sibling.inode != own.ino()) {
+            let Some(metadata) = sibling.path.metadata().ok().filter(|metadata| metadata.ino() == sibling.inode) else {
+                // A rotation is under way, so the listing is outdated.
                 return Ok(None);
             };
-            later.extend(Some((rotated::age(&sibling.path, &metadata), sibling)).filter(|(age, _)| *age > own_age));
+            let age = rotated::age(&sibling.path, &metadata);
+            if age > own_age {
+                later.push((age, sibling));
+            }
         }
-        let Some((_, next)) = later.into_iter().min_by(|left, right| left.0.cmp(&right.0)) else {
-            return Ok(at_path.filter(|_| live.is_some_and(|live| live.len() > 0)));
+
+        let Some((_, next)) = later.into_iter().min_by(|(left_age, _), (right_age, _)| left_age.cmp(right_age)) else {
+            let has_content = live.is_some_and(|live| live.len() > 0);
+            return Ok(at_path.filter(|_| has_content));
         };
-        let opened = self.resume(&next.path, Bookmark::default())?;
-        Ok(opened.filter(|reader| reader.bookmark().fingerprint.is_some_and(|it| it.inode == next.inode)))
+        let Some(opened) = self.resume(&next.path, Bookmark::default())? else { return Ok(None) };
+        let is_listed_file = opened.bookmark().fingerprint.is_some_and(|fingerprint| fingerprint.inode == next.inode);
+        Ok(is_listed_file.then_some(opened))
     }
 
     /// The path is resolved anew each time, since a symbolic link may be what is rotated.
@@ -224,7 +253,7 @@ impl Follower {
     }
 }
 
-/// A time of modification may lie in the future, after a copy from another machine.
+/// The time between `now` and the last write, which may lie in the future after a copy from another machine.
 fn unchanged_for(metadata: &Metadata, now: SystemTime) -> Duration {
     let Ok(modified) = metadata.modified() else { return Duration::MAX };
     now.duration_since(modified).unwrap_or_else(|negative| negative.duration())

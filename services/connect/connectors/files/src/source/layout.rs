@@ -29,14 +29,20 @@ impl Layout {
     pub(super) fn detect(head: &[u8], settings: &Settings) -> Result<Option<Self>> {
         let may_guess = settings.format != Format::Lines;
         let Some((charset, mark)) = Charset::detect(head, settings.encoding, may_guess) else { return Ok(None) };
+
+        let mut start = mark;
         let records = match settings.format {
-            Format::Lines => Some((Records::Lines(Arc::new(Schema::new(Kind::String))), 0)),
-            Format::JsonLines => Some((Records::JsonLines, 0)),
+            Format::Lines => Records::Lines(Arc::new(Schema::new(Kind::String))),
+            Format::JsonLines => Records::JsonLines,
             Format::Csv => {
-                Table::detect(&head[mark..], charset, &settings.csv)?.map(|(table, end)| (Records::Csv(table), end))
+                let Some((table, header_bytes)) = Table::detect(&head[mark..], charset, &settings.csv)? else {
+                    return Ok(None);
+                };
+                start += header_bytes;
+                Records::Csv(table)
             }
         };
-        Ok(records.map(|(records, header)| Self { charset, records, start: mark + header }))
+        Ok(Some(Self { charset, records, start }))
     }
 
     /// How many bytes at the start of `new` belong to no record. `old` is what precedes them.
@@ -46,6 +52,7 @@ impl Layout {
         if width == 1 && new.first() == Some(&0) && old.iter().all(|&byte| byte == 0) {
             return new.iter().take_while(|&&byte| byte == 0).count();
         }
+
         // The previous record was read before its line break, or before the second half of that, was written.
         let previous = old.len().checked_sub(width).filter(|_| !is_first).and_then(|at| self.charset.unit(old, at));
         match (previous, self.charset.unit(new, 0)) {
@@ -64,7 +71,13 @@ impl Layout {
 
     /// The number of line breaks in `bytes`.
     pub(super) fn line_count(&self, bytes: &[u8]) -> usize {
-        std::iter::successors(Some(0), |&at| Some(at + self.charset.line_end(&bytes[at..])?.next)).count() - 1
+        let mut count = 0;
+        let mut rest = bytes;
+        while let Some(end) = self.charset.line_end(rest) {
+            count += 1;
+            rest = &rest[end.next..];
+        }
+        count
     }
 
     /// Whether [`parse`](Self::parse) replaces malformed text in this record. The other formats reject such text.

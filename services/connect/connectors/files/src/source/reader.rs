@@ -31,14 +31,16 @@ pub(super) struct Bookmark {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Fingerprint {
     pub(super) inode: u64,
-    /// Of the bytes before the position.
+    /// The CRC-32 of the last [`TAIL_BYTES`] before the position.
     checksum: u32,
 }
 
 impl Bookmark {
     pub(super) fn parse(offset: &Object) -> Result<Self> {
-        let position = offset.get("position").and_then(serde_json::Value::as_i64).and_then(|it| it.try_into().ok());
+        let position =
+            offset.get("position").and_then(serde_json::Value::as_i64).and_then(|number| number.try_into().ok());
         let position: u64 = position.ok_or_else(|| Error::config("the offset must have a position of 0 or more"))?;
+
         let fingerprint = || {
             // It repeats the position, so it lapses when a user changes only that.
             let text = offset.get("fingerprint")?.as_str()?.strip_prefix(&format!("{position}:"))?;
@@ -50,9 +52,12 @@ impl Bookmark {
 
     pub(super) fn to_offset(self) -> Object {
         let Self { position, fingerprint } = self;
-        let fingerprint =
-            fingerprint.map(|it| ("fingerprint", format!("{position}:{}:{}", it.inode, it.checksum).into()));
-        [("position", position.into())].into_iter().chain(fingerprint).map(|(key, it)| (key.to_owned(), it)).collect()
+        let mut offset = Object::new();
+        offset.insert("position".to_owned(), position.into());
+        if let Some(Fingerprint { inode, checksum }) = fingerprint {
+            offset.insert("fingerprint".to_owned(), format!("{position}:{inode}:{checksum}").into());
+        }
+        offset
     }
 }
 
@@ -103,9 +108,12 @@ impl Reader {
         let inode = file.metadata().map_err(|error| explain(&error))?.ino();
         let length = bookmark.position.min(TAIL_BYTES as u64);
         let tail = read_at(&file, bookmark.position - length, length as usize)?;
-        let is_same = bookmark.fingerprint.is_none_or(|it| it.checksum == crc32fast::hash(&tail));
-        let reader = Self { file, inode, position: bookmark.position, tail, layout: None };
-        Ok((is_same && reader.tail.len() as u64 == length).then_some(reader))
+
+        let is_same = bookmark.fingerprint.is_none_or(|fingerprint| fingerprint.checksum == crc32fast::hash(&tail));
+        if !is_same || tail.len() as u64 != length {
+            return Ok(None);
+        }
+        Ok(Some(Self { file, inode, position: bookmark.position, tail, layout: None }))
     }
 
     pub(super) fn bookmark(&self) -> Bookmark {
@@ -126,13 +134,16 @@ impl Reader {
             if self.layout.is_none() {
                 return self.detect_layout(settings);
             }
+
             let is_at_end = new.len() < length;
-            let (parsed, taken) =
-                self.split(new, settings, if is_at_end { unterminated } else { Unterminated::Wait })?;
+            let last_record = if is_at_end { unterminated } else { Unterminated::Wait };
+            let (parsed, taken) = self.split(new, settings, last_record)?;
             if taken > 0 {
                 self.advance(&new[..taken]);
                 return Ok(Read::Advanced(parsed));
             }
+
+            // The window has no complete record.
             if new.len() > settings.line_bytes_max {
                 return Err(self.locate(too_long(settings)));
             }
@@ -149,6 +160,7 @@ impl Reader {
         let Some(layout) = Layout::detect(&head, settings).map_err(|error| error.about("the header"))? else {
             return if head.len() < length { Ok(Read::End) } else { Err(too_long(settings).about("the header")) };
         };
+
         self.advance(head.get(self.position as usize..layout.start).unwrap_or_default());
         self.layout = Some(layout);
         Ok(Read::Advanced(Parsed::default()))
@@ -167,15 +179,19 @@ impl Reader {
 
             let position = self.position + taken as u64;
             let fits = end.content <= settings.line_bytes_max;
-            match if fits { layout.parse(&rest[..end.content]) } else { Err(too_long(settings)) } {
+            let outcome = if fits { layout.parse(&rest[..end.content]) } else { Err(too_long(settings)) };
+            match outcome {
                 Ok(value) => parsed.values.extend(value),
+                // The writer may still complete the record.
                 Err(_) if terminated.is_none() && unterminated != Unterminated::Take => break,
                 Err(error) if fits && settings.skips_bad_records => {
                     parsed.unreadable.push(error.about(format_args!("{}: the line at byte {position}", settings.file)));
                 }
+                // The records before it are returned first, and the next read fails.
                 Err(_) if taken > 0 => break,
                 Err(error) => return Err(self.locate(error)),
             }
+
             if layout.is_lossy(&rest[..end.content]) {
                 parsed.lossy_position = Some(position);
             }

@@ -35,7 +35,7 @@ pub(super) enum Naming {
 
 /// Orders files by their last write, the oldest first. Clocks are coarse, so a higher number counts as older.
 pub(super) fn age(path: &Path, metadata: &Metadata) -> impl Ord + use<> {
-    let number = path.extension().and_then(|it| it.to_str()?.parse::<u16>().ok());
+    let number = path.extension().and_then(|extension| extension.to_str()?.parse::<u16>().ok());
     (metadata.mtime(), metadata.mtime_nsec(), Reverse(number), path.to_owned())
 }
 
@@ -89,12 +89,13 @@ fn list(followed: &Path) -> Result<Vec<Sibling>> {
 }
 
 fn naming(followed: &Path, name: &str) -> Option<Naming> {
-    let (own, stem) = (followed.file_name()?.to_str()?, followed.file_stem()?.to_str()?);
+    let own = followed.file_name()?.to_str()?;
+    let stem = followed.file_stem()?.to_str()?;
     let rest = name.strip_prefix(stem).filter(|_| name != own)?;
     let is_stamp = |text: &str| {
         text.starts_with(['.', '-', '_'])
             && text.ends_with(|last: char| last.is_ascii_digit())
-            && text.chars().all(|it| it.is_ascii_digit() || ".-_:T".contains(it))
+            && text.chars().all(|character| character.is_ascii_digit() || ".-_:T".contains(character))
     };
     let extension = &own[stem.len()..];
     Some(if rest.strip_prefix(extension).is_some_and(is_stamp) {
