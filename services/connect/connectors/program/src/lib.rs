@@ -38,7 +38,8 @@ const PROGRAMS_MAX: usize = 128;
 /// A program is a script or a binary whose file name starts with `connector-`. Other files are skipped. There is an
 /// error for each folder that cannot be read, and for each program that is broken or repeats a class.
 pub async fn discover(folders: &[PathBuf]) -> (Vec<Arc<dyn Connector>>, Vec<Error>) {
-    let (mut paths, mut errors) = (Vec::new(), Vec::new());
+    let mut paths = Vec::new();
+    let mut errors = Vec::new();
     // Java's `plugin.path` may also name a jar.
     for folder in folders.iter().filter(|folder| !folder.is_file()) {
         match programs_in(folder) {
@@ -54,17 +55,25 @@ pub async fn discover(folders: &[PathBuf]) -> (Vec<Arc<dyn Connector>>, Vec<Erro
             "plugin.path has more than {PROGRAMS_MAX} programs; the rest are skipped"
         )));
     }
+
     let loading: Vec<_> = paths.into_iter().take(PROGRAMS_MAX).map(|path| tokio::spawn(Program::load(path))).collect();
     let mut connectors: Vec<Arc<dyn Connector>> = Vec::new();
     for program in loading {
-        match program.await.map_err(Error::failed).flatten() {
-            Ok(program) if connectors.iter().any(|it| it.description().class() == program.description().class()) => {
-                let (path, class) = (program.path().display(), program.description().class());
-                let error = Error::config(format_args!("the program {path} declares {class}, as an earlier one does"));
-                errors.push(error.with_remedy("Remove one of them."));
+        let program = match program.await.map_err(Error::failed).flatten() {
+            Ok(program) => program,
+            Err(error) => {
+                errors.push(error);
+                continue;
             }
-            Ok(program) => connectors.push(Arc::new(program)),
-            Err(error) => errors.push(error),
+        };
+
+        let class = program.description().class();
+        if connectors.iter().any(|earlier| earlier.description().class() == class) {
+            let path = program.path().display();
+            let error = Error::config(format_args!("the program {path} declares {class}, as an earlier one does"));
+            errors.push(error.with_remedy("Remove one of them."));
+        } else {
+            connectors.push(Arc::new(program));
         }
     }
     (connectors, errors)
@@ -84,6 +93,7 @@ fn is_program(path: &Path) -> bool {
     let Some(metadata) = fs::metadata(path).ok().filter(|metadata| is_named && metadata.is_file()) else {
         return false;
     };
+
     let mut start = [0; 2];
     match File::open(path).and_then(|mut file| file.read_exact(&mut start)).map(|()| &start) {
         Ok(b"#!") => true,

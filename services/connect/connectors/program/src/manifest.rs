@@ -80,27 +80,47 @@ pub(crate) enum DeclaredType {
     Host,
 }
 
+/// Why a [`Manifest`] is rejected.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ManifestError {
+    #[error("it needs protocol {0}, and this worker has protocol {PROTOCOL}")]
+    UnsupportedProtocol(u32),
+    #[error("it has more than {KEYS_MAX} keys")]
+    TooManyKeys,
+    #[error("the key {0} is reserved, or is declared twice")]
+    KeyTaken(String),
+    #[error("the key {0} is required, or its default does not fit")]
+    InvalidDefault(String),
+    #[error("the name {0:?} must have 1 to {NAME_BYTES_MAX} letters, digits, dots, hyphens and underscores")]
+    InvalidName(String),
+}
+
 impl Manifest {
-    /// Its description, or what is wrong with it. The memory is never freed: programs are found once, at the start.
-    pub fn description(&self) -> Result<Description, String> {
+    /// Checks the manifest and describes its connector. The memory is never freed: programs are found only once.
+    pub fn description(&self) -> Result<Description, ManifestError> {
         if self.protocol != PROTOCOL {
-            return Err(format!("it needs protocol {}, and this worker has protocol {PROTOCOL}", self.protocol));
+            return Err(ManifestError::UnsupportedProtocol(self.protocol));
         }
         if self.keys.len() > KEYS_MAX {
-            return Err(format!("it has more than {KEYS_MAX} keys"));
+            return Err(ManifestError::TooManyKeys);
         }
         check_name(&self.class)?;
+
         let mut seen = BTreeSet::new();
-        if let Some(key) = self.keys.iter().find(|key| key.name.starts_with("program.") || !seen.insert(&key.name)) {
-            return Err(format!("the key {} is reserved, or is declared twice", key.name));
+        for key in &self.keys {
+            if key.name.starts_with("program.") || !seen.insert(&key.name) {
+                return Err(ManifestError::KeyTaken(key.name.clone()));
+            }
         }
-        let keys = self.keys.iter().map(Declared::key).chain([Ok(TIMEOUT)]).collect::<Result<Vec<_>, _>>()?.leak();
-        Ok(Description { classes: vec![leak(&self.class)].leak(), summary: leak(&self.summary), keys })
+
+        let mut keys = self.keys.iter().map(Declared::key).collect::<Result<Vec<_>, _>>()?;
+        keys.push(TIMEOUT);
+        Ok(Description { classes: vec![leak(&self.class)].leak(), summary: leak(&self.summary), keys: keys.leak() })
     }
 }
 
 impl Declared {
-    fn key(&self) -> Result<Key, String> {
+    fn key(&self) -> Result<Key, ManifestError> {
         check_name(&self.name)?;
         let ty = match self.ty {
             DeclaredType::String | DeclaredType::Path | DeclaredType::Host => KeyType::String,
@@ -108,24 +128,32 @@ impl Declared {
             DeclaredType::Boolean => KeyType::Boolean,
             DeclaredType::Integer => KeyType::Integer(self.min.unwrap_or(i64::MIN), self.max.unwrap_or(i64::MAX)),
             DeclaredType::List => KeyType::List,
-            DeclaredType::Choice => KeyType::Choice(self.choices.iter().map(|it| leak(it)).collect::<Vec<_>>().leak()),
+            DeclaredType::Choice => {
+                KeyType::Choice(self.choices.iter().map(|choice| leak(choice)).collect::<Vec<_>>().leak())
+            }
         };
         let key = Key::new(leak(&self.name), ty, leak(&self.doc));
         let Some(default) = &self.default else { return Ok(if self.required { key.required() } else { key }) };
+
+        let invalid_default = || ManifestError::InvalidDefault(self.name.clone());
+        if self.required {
+            return Err(invalid_default());
+        }
+
         // `Config` trusts a default, so it is checked as if a user had written it.
-        let config = Config::new(Properties::from([(self.name.clone(), default.clone())]), vec![key].leak());
-        let checked = config.ok().filter(|_| !self.required).and_then(|config| config.optional(key.name).map(leak));
-        Ok(key
-            .default(checked.ok_or_else(|| format!("the key {} is required, or its default does not fit", key.name))?))
+        let properties = Properties::from([(self.name.clone(), default.clone())]);
+        let config = Config::new(properties, vec![key].leak()).map_err(|_| invalid_default())?;
+        let checked = config.optional(key.name).ok_or_else(invalid_default)?;
+        Ok(key.default(leak(checked)))
     }
 }
 
-fn check_name(name: &str) -> Result<(), String> {
+fn check_name(name: &str) -> Result<(), ManifestError> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     if (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed) {
         return Ok(());
     }
-    Err(format!("the name {name:?} must have 1 to {NAME_BYTES_MAX} letters, digits, dots, hyphens and underscores"))
+    Err(ManifestError::InvalidName(name.to_owned()))
 }
 
 fn leak(text: &str) -> &'static str {

@@ -42,7 +42,7 @@ const GUARD: &str = "trap '' HUP INT QUIT TERM; read -r _; kill -s KILL 0";
 const SPECIFICATION: &str =
     "Standard output is only for the responses of docs/connect/programs.md; log to standard error.";
 
-/// See the [module](self).
+/// A running program, with its pipes and its process group.
 pub(crate) struct Process {
     path: PathBuf,
     group: Group,
@@ -127,6 +127,7 @@ impl Process {
     /// Starts the program. Each request has `timeout`.
     pub fn spawn(path: &Path, timeout: Duration, secrets: Vec<String>, warnings: Warnings) -> Result<Self> {
         let group = Group::new()?;
+
         let mut command = Command::new(path);
         command.env_clear().env("LANG", "C.UTF-8").envs(std::env::var_os("PATH").map(|value| ("PATH", value)));
         command.current_dir(path.parent().unwrap_or(path)).process_group(group.id.as_raw_pid()).kill_on_drop(true);
@@ -135,9 +136,10 @@ impl Process {
             Error::config(format_args!("cannot start the program {}: {error}", path.display()))
                 .with_remedy("Make it executable, and install the interpreter that its first line names.")
         })?;
-        let pipes = child.stdin.take().zip(child.stdout.take()).zip(child.stderr.take());
-        let ((stdin, stdout), stderr) = pipes.expect("all three are piped");
-        let (stdout, stderr) = (BufReader::with_capacity(READ_BYTES, stdout), Tail::follow(stderr));
+
+        let stdin = child.stdin.take().expect("standard input is piped");
+        let stdout = BufReader::with_capacity(READ_BYTES, child.stdout.take().expect("standard output is piped"));
+        let stderr = Tail::follow(child.stderr.take().expect("standard error is piped"));
         let warnings = ProgramWarnings::new(warnings);
         Ok(Self { path: path.to_owned(), group, child, stdin, stdout, stderr, timeout, secrets, last_id: 0, warnings })
     }
@@ -147,14 +149,14 @@ impl Process {
         self.last_id += 1;
         let mut request = serde_json::to_vec(&Request { id: self.last_id, method, params }).map_err(Error::failed)?;
         request.push(b'\n');
+
         let outcome = match self.exchange(&request).await {
             Ok(line) => self.parse(method, &line),
             Err(Silence::Ended) => Err(self.explain_end(method).await),
             Err(Silence::TimedOut) => {
-                Err(Error::failed(format_args!("it has not responded to {method} within {:?}", self.timeout))
-                    .with_remedy(
-                        "Flush standard output after each response. If it needs longer, raise program.timeout.ms.",
-                    ))
+                let cause = format!("it has not responded to {method} within {:?}", self.timeout);
+                let remedy = "Flush standard output after each response. If it needs longer, raise program.timeout.ms.";
+                Err(Error::failed(cause).with_remedy(remedy))
             }
         };
         match outcome {
@@ -177,7 +179,8 @@ impl Process {
 
     /// Reads while it writes, since a program that prints instead of reading would block both sides.
     async fn exchange(&mut self, request: &[u8]) -> std::result::Result<Line, Silence> {
-        let (mut line, mut is_sent) = (Vec::new(), false);
+        let mut line = Vec::new();
+        let mut is_sent = false;
         let mut stdout = (&mut self.stdout).take(LINE_BYTES_MAX as u64);
         let write = async {
             // If the program has closed its input, its output or its exit status says why.
@@ -190,6 +193,7 @@ impl Process {
             _ = self.child.wait().await;
             sleep(EXIT_DELAY_MAX).await;
         };
+
         tokio::select! {
             biased;
             () = write => {}
@@ -197,6 +201,7 @@ impl Process {
             () = exit => return Err(Silence::Ended),
             () = sleep(self.timeout) => return Err(Silence::TimedOut),
         }
+
         if line.ends_with(b"\n") || line.len() == LINE_BYTES_MAX {
             Ok(Line { bytes: line, is_early: !is_sent })
         } else {
@@ -206,14 +211,15 @@ impl Process {
 
     fn parse<T: DeserializeOwned>(&mut self, method: &str, Line { bytes: line, is_early }: &Line) -> Result<T> {
         let invalid = |why: &dyn Display| {
-            let (why, line) =
-                (self.excerpt(why.to_string().as_bytes(), EXCERPT_BYTES_MAX), self.excerpt(line, EXCERPT_BYTES_MAX));
+            let why = self.excerpt(why.to_string().as_bytes(), EXCERPT_BYTES_MAX);
+            let line = self.excerpt(line, EXCERPT_BYTES_MAX);
             Error::failed(format_args!("it has printed an invalid response to {method} ({why}): {line}"))
                 .with_remedy(SPECIFICATION)
         };
         if !line.ends_with(b"\n") {
             return Err(invalid(&format_args!("the line is longer than {LINE_BYTES_MAX} bytes")));
         }
+
         match serde_json::from_slice(line).map_err(|error| invalid(&error))? {
             Response { id, .. } if id != self.last_id => Err(invalid(&format_args!("the id must be {}", self.last_id))),
             Response { error: None, .. } if *is_early => Err(invalid(&"it has not read the request")),
@@ -224,17 +230,20 @@ impl Process {
                 self.report(warnings, skipped);
                 Ok(result)
             }
-            Response { result: None, error: Some(Reported { kind, message, remedy }), .. } => Err(Error {
-                kind: match kind {
-                    ReportedKind::Config => ErrorKind::Config,
-                    ReportedKind::Unavailable => ErrorKind::Unavailable,
-                    ReportedKind::Failed => ErrorKind::Failed,
-                },
-                cause: format!("{method} has failed: {}", self.message(&message)),
-                remedy: remedy.map(|remedy| self.message(&remedy)),
-            }),
+            Response { result: None, error: Some(reported), .. } => Err(self.reported_error(method, reported)),
             Response { .. } => Err(invalid(&"it must have either a result or an error")),
         }
+    }
+
+    /// Converts the error in a response to `method`, and hides the secrets in it.
+    fn reported_error(&self, method: &str, reported: Reported) -> Error {
+        let kind = match reported.kind {
+            ReportedKind::Config => ErrorKind::Config,
+            ReportedKind::Unavailable => ErrorKind::Unavailable,
+            ReportedKind::Failed => ErrorKind::Failed,
+        };
+        let cause = format!("{method} has failed: {}", self.message(&reported.message));
+        Error { kind, cause, remedy: reported.remedy.map(|remedy| self.message(&remedy)) }
     }
 
     fn report(&mut self, warnings: Option<Vec<ReportedWarning>>, skipped: u64) {
@@ -258,6 +267,7 @@ impl Process {
         self.group.kill();
         let stderr = self.stderr.finish().await;
         let stderr = self.redact(&stderr);
+
         let mut error = error.about(format_args!("the program {}", self.path.display()));
         if !stderr.is_empty() {
             let start = stderr.ceil_char_boundary(stderr.len().saturating_sub(MESSAGE_BYTES_MAX));
@@ -279,7 +289,7 @@ impl Process {
             let quoted = serde_json::Value::from(secret.as_str()).to_string();
             text = text.replace(&quoted[1..quoted.len() - 1], "[hidden]").replace(secret, "[hidden]");
         }
-        text.trim().replace(|it: char| it.is_control() && it != '\n', "\u{fffd}")
+        text.trim().replace(|character: char| character.is_control() && character != '\n', "\u{fffd}")
     }
 }
 
@@ -290,6 +300,7 @@ impl Group {
         let guard = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         let guard =
             guard.map_err(|error| Error::failed(format_args!("cannot start /bin/sh, which programs need: {error}")))?;
+
         let id = guard.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("a new process has an id");
         Ok(Self { id, _guard: guard })
     }

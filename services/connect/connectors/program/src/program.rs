@@ -63,10 +63,12 @@ impl Program {
             }
             values.insert(key.name.clone(), value);
         }
+
         let passwords = self.given(config).filter(|(key, text)| key.ty == DeclaredType::Password && !text.is_empty());
         let secrets = passwords.map(|(_, text)| text.to_owned()).collect();
         let timeout = Duration::from_millis(config.integer(TIMEOUT.name));
         let process = Process::spawn(&self.path, timeout, secrets, context.warnings.clone())?;
+
         let Context { group, connector, .. } = context;
         Ok((process, json!({ "group": group, "connector": connector, "config": values, "accepts": ACCEPTED_FIELDS })))
     }
@@ -96,23 +98,29 @@ impl Connector for Program {
     }
 
     fn check(&self, config: &Config, access: &Access) -> Vec<Problem> {
-        let problem =
-            |(key, text): (&Declared, _)| Some(Problem::new(&key.name, typed(key, text, config, access).err()?));
-        self.given(config).filter_map(problem).collect()
+        let mut problems = Vec::new();
+        for (key, text) in self.given(config) {
+            if let Err(error) = typed(key, text, config, access) {
+                problems.push(Problem::new(&key.name, error));
+            }
+        }
+        problems
     }
 
     fn plan<'a>(&'a self, context: &'a Context, tasks_max: usize) -> Pending<'a, Result<Vec<Properties>>> {
         let task = |work: Object| Properties::from([(WORK_KEY.to_owned(), Value::Object(work).to_string())]);
         Box::pin(async move {
             if !self.manifest.plans {
-                return Ok(vec![
-                    task(Object::new());
-                    if self.manifest.direction == Flow::Sink { tasks_max } else { 1 }
-                ]);
+                // The consumer group divides a sink's work, but nothing would divide a source's.
+                let count = if self.manifest.direction == Flow::Sink { tasks_max } else { 1 };
+                return Ok(vec![task(Object::new()); count]);
             }
+
             let (mut process, mut params) = self.spawn(context).await?;
             params["tasks_max"] = tasks_max.into();
-            let tasks: Vec<_> = process.call::<Plan>("plan", params).await?.tasks.into_iter().map(task).collect();
+            let plan: Plan = process.call("plan", params).await?;
+
+            let tasks: Vec<_> = plan.tasks.into_iter().map(task).collect();
             if tasks.len() > tasks_max || tasks.iter().any(|task| task[WORK_KEY].len() > WORK_BYTES_MAX) {
                 let why = format!("there may be {tasks_max} tasks, each of at most {WORK_BYTES_MAX} bytes");
                 return Err(process.refuse("plan", why).await);
@@ -125,12 +133,14 @@ impl Connector for Program {
         Box::pin(async move {
             let work = context.config.properties().get(WORK_KEY).map_or("{}", String::as_str);
             let work: Object = serde_json::from_str(work).map_err(|error| Problem::new(WORK_KEY, error))?;
+
             let (mut process, mut params) = self.spawn(&context).await?;
             params["task"] = context.task.into();
             params["work"] = work.into();
             params["trial"] = context.is_trial.into();
             params["offsets"] = positions(&offsets);
             let Nothing {} = process.call("start", params).await?;
+
             Ok(match self.manifest.direction {
                 Flow::Source => Task::Source(Box::new(ProgramSource::new(process, &self.manifest))),
                 Flow::Sink => Task::Sink(Box::new(ProgramSink::new(process, &self.manifest, context.warnings))),

@@ -107,8 +107,10 @@ impl ProgramSink {
         if self.closed.is_empty() {
             return Ok(());
         }
-        let partitions: Vec<_> = mem::take(&mut self.closed).iter().map(|it| position(it, None)).collect();
-        self.process.call("close", json!({ "partitions": partitions })).await.map(|Nothing {}| ())
+        let partitions: Vec<_> =
+            mem::take(&mut self.closed).iter().map(|partition| position(partition, None)).collect();
+        let Nothing {} = self.process.call("close", json!({ "partitions": partitions })).await?;
+        Ok(())
     }
 
     /// Calls a method that returns offsets. `highest` has the partitions that may have one, with their bounds.
@@ -119,6 +121,7 @@ impl ProgramSink {
         highest: &SinkOffsets,
     ) -> Result<BTreeMap<TopicPartition, Position>> {
         self.send_closed().await?;
+
         let mut offsets = BTreeMap::new();
         for position in self.process.call::<Durable>(method, params).await?.offsets {
             let partition = TopicPartition::new(&position.topic, PartitionIndex(position.partition));
@@ -169,13 +172,18 @@ impl ProgramSink {
             write(&mut self.writer, data, &mut text)?;
             serde_json::from_slice(&text).map_err(Error::data)
         };
+
         let delivered = Delivered {
             topic: &record.topic,
             partition: record.partition,
             timestamp: record.timestamp,
             key: data(&record.key)?,
             value: data(&record.value)?,
-            headers: record.headers.iter().map(|it| Ok((it.key.as_str(), data(&it.data)?))).collect::<Result<_>>()?,
+            headers: record
+                .headers
+                .iter()
+                .map(|header| Ok((header.key.as_str(), data(&header.data)?)))
+                .collect::<Result<_>>()?,
             origin: position(&origin.partition, Some(origin.offset)),
         };
         to_raw_value(&delivered).map_err(Error::data)
@@ -185,13 +193,12 @@ impl ProgramSink {
         if put.records.is_empty() {
             return Ok(());
         }
+
         let mut next = 0;
         for Rejected { index, message } in self.process.call::<Taken>("put", &put).await?.rejected {
             let Some(origin) = put.origins.get(index).filter(|_| index >= next) else {
-                return Err(self
-                    .process
-                    .refuse("put", format!("the index {index} is out of range or out of order"))
-                    .await);
+                let why = format!("the index {index} is out of range or out of order");
+                return Err(self.process.refuse("put", why).await);
             };
             rejections.reject(origin, Error::data(self.process.message(&message))).await?;
             next = index + 1;
@@ -208,7 +215,8 @@ impl Sink for ProgramSink {
         topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
-            let opened: Vec<_> = partitions.iter().map(|it| position(it, committed.get(it).copied())).collect();
+            let opened: Vec<_> =
+                partitions.iter().map(|partition| position(partition, committed.get(partition).copied())).collect();
             let any = partitions.iter().map(|partition| (partition.clone(), i64::MAX)).collect();
             let params = json!({ "partitions": opened, "topic_ids": topic_ids });
 
@@ -217,7 +225,10 @@ impl Sink for ProgramSink {
                 let offset = self.resume(&partition, &position, committed, topic_ids);
                 stored.insert(partition, offset);
             }
-            self.positions.extend(committed.clone().into_iter().chain(stored.clone()));
+
+            // The program's own offsets take precedence over the group's.
+            self.positions.extend(committed.clone());
+            self.positions.extend(stored.clone());
             Ok(stored)
         })
     }
@@ -240,6 +251,7 @@ impl Sink for ProgramSink {
                     self.send(mem::take(&mut put), rejections).await?;
                 }
             }
+
             self.send(put, rejections).await?;
             self.positions.extend(batch.ends);
             Ok(())

@@ -87,6 +87,7 @@ impl ProgramSource {
         if self.is_exactly_once && !batch.records.is_empty() && batch.offsets.is_empty() {
             return Err(Error::failed("it has records but no offsets, so they would be repeated after a restart"));
         }
+
         let record =
             |(index, emitted)| self.record(emitted).map_err(|error| error.about(format_args!("record {index}")));
         Ok(SourceBatch {
@@ -103,6 +104,7 @@ impl ProgramSource {
         if partition.is_some_and(i32::is_negative) || timestamp.is_some_and(i64::is_negative) {
             return Err(Error::failed("its partition or timestamp is negative"));
         }
+
         let mut data = |raw: Option<Box<RawValue>>| match (raw, &mut self.envelopes) {
             (None, _) => Ok(Data::NULL),
             (Some(raw), Some(reader)) => reader.read_envelope(raw.get().as_bytes()),
@@ -123,6 +125,7 @@ impl Source for ProgramSource {
             if batch.records.is_empty() {
                 sleep_until(started + IDLE_INTERVAL).await;
             }
+
             match self.accept(batch) {
                 Ok(batch) => Ok(batch),
                 Err(error) => Err(self.process.refuse("poll", error.cause).await),
@@ -132,7 +135,8 @@ impl Source for ProgramSource {
 
     fn confirm<'a>(&'a mut self, committed: &'a Committed) -> Pending<'a, Result<()>> {
         Box::pin(async {
-            self.process.call("confirm", json!({ "offsets": positions(&committed.offsets) })).await.map(|Nothing {}| ())
+            let Nothing {} = self.process.call("confirm", json!({ "offsets": positions(&committed.offsets) })).await?;
+            Ok(())
         })
     }
 }
