@@ -23,8 +23,11 @@ use crate::allowed_path;
 /// It reads the stores that the keys name, and with OAUTHBEARER it blocks while it fetches a token.
 pub fn client(access: &Access, keys: &Properties) -> Result<(ClientConfig, Connector)> {
     let mut config = keys::config(keys).map_err(Error::config)?;
-    config.bootstrap.iter().try_for_each(|address| access.check_host(&address.host))?;
+    for address in &config.bootstrap {
+        access.check_host(&address.host)?;
+    }
     check_named(access, keys)?;
+
     let Security { tls, sasl } = Security::of(keys).map_err(Error::config)?;
     let connector = tls.as_ref().map(Connector::tls).transpose().map_err(Error::config)?.unwrap_or_default();
     config.login = sasl.as_ref().map(login::of).transpose().map_err(Error::unavailable)?;
@@ -41,8 +44,11 @@ pub fn with_overrides(keys: &Properties, overrides: &Properties, access: &Access
         return Err(Error::config("an override of bootstrap.servers must have the worker's value"));
     }
     check_named(access, &changes)?;
+
     let mut merged = keys.clone();
-    if changes.keys().any(|key| ["security.", "ssl.", "sasl.", "https."].iter().any(|it| key.starts_with(it))) {
+    let is_security_key =
+        |key: &String| ["security.", "ssl.", "sasl.", "https."].iter().any(|prefix| key.starts_with(prefix));
+    if changes.keys().any(is_security_key) {
         merged.retain(|key, value| !is_credential(key, value));
     }
     // Not `overrides`: a connector that repeats the path of the worker's token must not get it back.
@@ -65,21 +71,29 @@ fn check_named(access: &Access, keys: &Properties) -> Result<()> {
     for (key, path) in keys.iter().map(|(key, value)| (key, value.as_str())).chain(options) {
         if key.ends_with(".location") && !path.is_empty() {
             // Some stores' paths are trimmed before they are read, and others are not.
-            [path, path.trim()].into_iter().try_for_each(|it| allowed_path(access, it).map(drop))?;
+            allowed_path(access, path)?;
+            allowed_path(access, path.trim())?;
         }
     }
-    keys.get(TOKEN_URL).map_or(Ok(()), |url| check_issuer(access, url.trim()).map_err(|error| error.about(TOKEN_URL)))
+
+    if let Some(url) = keys.get(TOKEN_URL) {
+        check_issuer(access, url.trim()).map_err(|error| error.about(TOKEN_URL))?;
+    }
+    Ok(())
 }
 
 fn check_issuer(access: &Access, url: &str) -> Result<()> {
     if let Some(path) = path_of(url) {
         return allowed_path(access, path).map(drop);
     }
+
     let uri = crate::http::parse_url(access, url)?;
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     // The request resolves the name again. Unless it goes to loopback it uses TLS, so no other host can take it.
-    let mut addresses = (host, 0).to_socket_addrs().map_err(Error::unavailable)?;
-    addresses.try_for_each(|address| access.check_address(host, address.ip()))
+    for address in (host, 0).to_socket_addrs().map_err(Error::unavailable)? {
+        access.check_address(host, address.ip())?;
+    }
+    Ok(())
 }
 
 #[derive(Debug)]

@@ -32,9 +32,12 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
         let url = format!("http://{}", listener.local_addr().expect("the listener is bound"));
         let server = Self { url, requests: Rc::default() };
-        let (requests, respond) = (Rc::clone(&server.requests), Rc::new(RefCell::new(respond)));
+
+        let requests = Rc::clone(&server.requests);
+        let respond = Rc::new(RefCell::new(respond));
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-            let (requests, respond) = (Rc::clone(&requests), Rc::clone(&respond));
+            let requests = Rc::clone(&requests);
+            let respond = Rc::clone(&respond);
             async move {
                 let (head, body) = request.into_parts();
                 let body = body.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
@@ -44,6 +47,7 @@ impl Server {
                 Ok::<_, Infallible>(response.map(|body| Full::new(Bytes::from(body))))
             }
         });
+
         tokio::task::spawn_local(async move {
             while let Ok((socket, _)) = listener.accept().await {
                 let builder = hyper::server::conn::http1::Builder::new();

@@ -15,6 +15,7 @@ pub fn allowed_path(access: &Access, path: impl AsRef<Path>) -> Result<PathBuf> 
             resolved.pop();
             continue;
         }
+
         resolved.push(component);
         match resolved.canonicalize() {
             Ok(real) => resolved = real,
@@ -23,6 +24,7 @@ pub fn allowed_path(access: &Access, path: impl AsRef<Path>) -> Result<PathBuf> 
             Err(error) => return Err(access.check_path(&resolved).err().unwrap_or_else(|| invalid(error))),
         }
     }
+
     access.check_path(&resolved)?;
     Ok(resolved)
 }

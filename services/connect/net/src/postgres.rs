@@ -43,6 +43,7 @@ impl Server {
         if self.ssl_mode == "disable" {
             return Ok(Box::new(socket));
         }
+
         let ask = async { socket.write_all(&SSL_REQUEST).await.and(socket.read_u8().await) };
         let answer = tokio::time::timeout(LOGIN_TIMEOUT, ask).await.unwrap_or_else(|late| Err(late.into()));
         match answer.map_err(|error| Error::unavailable(format_args!("{self} closed the connection: {error}")))? {
@@ -64,6 +65,7 @@ impl Server {
         if !options.is_empty() {
             config.options(options);
         }
+
         let login = tokio::time::timeout(LOGIN_TIMEOUT, config.connect_raw(self.open(access).await?, NoTls)).await;
         let login = login.map_err(|_| Error::unavailable(format_args!("{self} did not complete the login in time")))?;
         let (client, driver) = login.map_err(|error| explain(&error).about(self))?;
@@ -77,7 +79,7 @@ impl Server {
         match (self.ssl_mode.as_str(), keys.contains_key("ssl.ca.location")) {
             ("verify-full", _) => {}
             ("verify-ca", _) | (_, true) => {
-                _ = keys.insert("ssl.endpoint.identification.algorithm".to_owned(), String::new())
+                keys.insert("ssl.endpoint.identification.algorithm".to_owned(), String::new());
             }
             _ => return Tls::unverified(access, &keys),
         }

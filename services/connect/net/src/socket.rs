@@ -20,9 +20,12 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 pub async fn resolve(access: &Access, host: &str, port: u16) -> Result<Vec<SocketAddr>> {
     let host = host.trim_matches(['[', ']']);
     access.check_host(host)?;
+
     let found = timeout(CONNECT_TIMEOUT, lookup_host((host, port))).await.unwrap_or_else(|late| Err(late.into()));
     let addresses: Vec<_> = found.map_err(|error| unreachable(host, port, &error))?.collect();
-    addresses.iter().try_for_each(|address| access.check_address(host, address.ip()))?;
+    for address in &addresses {
+        access.check_address(host, address.ip())?;
+    }
     Ok(addresses)
 }
 

@@ -61,6 +61,9 @@ fn parse(access: &Access, keys: &Properties) -> Result<TlsConfig> {
     let mut keys = keys.clone();
     keys.insert("security.protocol".to_owned(), "SSL".to_owned());
     let config = TlsConfig::of_client(&keys).map_err(Error::config)?.expect("the protocol has TLS");
-    config.files().try_for_each(|file| allowed_path(access, file).map(drop))?;
+
+    for file in config.files() {
+        allowed_path(access, file)?;
+    }
     Ok(config)
 }

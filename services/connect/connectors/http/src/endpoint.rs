@@ -53,6 +53,7 @@ impl Endpoint {
             if retries == self.transport.retries_max || !(is_retriable || error.kind == ErrorKind::Unavailable) {
                 return Err(error);
             }
+
             let delay = delay(self.transport.backoff, retries, asked);
             let message = format!("{}; retrying in {delay:?}", error.cause);
             self.warnings.raise(WarningKind::StalledInput, SUBJECT, message);

@@ -90,6 +90,7 @@ pub(crate) fn headers<'a>(key: &str, items: impl Iterator<Item = &'a str>) -> Ch
         let parse = |(name, value): (&str, &str)| Some((name.trim().parse().ok()?, value.trim().parse().ok()?));
         let (name, mut value): (HeaderName, HeaderValue) = (item.split_once(':').and_then(parse))
             .ok_or_else(|| Problem::new(key, format_args!("item {number} is not a valid name:value")))?;
+
         let is_own = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING, crate::sink::IDEMPOTENCY_KEY].contains(&name);
         if is_own {
             return Err(Problem::new(key, format_args!("the connector sets {name} itself")));
@@ -114,13 +115,18 @@ impl OAuthKeys<'_> {
     pub(crate) fn authorization(&self, config: &Config, access: &Access) -> Checked<Authorization> {
         let url =
             http::parse_url(access, required(config, self.url)?).map_err(|error| Problem::new(self.url, error))?;
-        let (id, secret) = (required(config, "oauth2.client.id")?, required(config, "oauth2.client.secret")?);
+        let id = required(config, "oauth2.client.id")?;
+        let secret = required(config, "oauth2.client.secret")?;
+
         let is_in_header = config.string(self.mode) == "header";
         let mut form = vec![self.grant];
-        form.extend(given(config, "oauth2.client.scope").map(|scope| ("scope", scope)));
+        if let Some(scope) = given(config, "oauth2.client.scope") {
+            form.push(("scope", scope));
+        }
         if !is_in_header {
             form.extend([(self.id_parameter, id), (self.secret_parameter, secret)]);
         }
+
         Ok(Authorization::oauth(Grant {
             url,
             client: is_in_header.then(|| (id.to_owned(), secret.to_owned())),

@@ -84,15 +84,18 @@ impl HttpSink {
         records: Vec<(&Origin, &Record)>,
         rejections: &mut dyn Rejections,
     ) -> Result<()> {
-        let (mut items, mut bytes) = (Vec::<Item<'_>>::new(), 0);
+        let mut items = Vec::<Item<'_>>::new();
+        let mut bytes = 0;
         for (origin, record) in records {
             let Some(item) = self.item(origin, record).transpose() else { continue };
             let size = item.as_ref().map_or(0, |item| item.value.as_ref().map_or(0, Vec::len));
+
             let joins = items.first().zip(item.as_ref().ok()).is_some_and(|(first, item)| self.may_join(first, item));
             if !joins || bytes + size > self.layout.bytes_max {
                 self.send_items(&std::mem::take(&mut items), rejections).await?;
                 bytes = 0;
             }
+
             bytes += size;
             match item {
                 Ok(item) => items.push(item),
@@ -150,7 +153,8 @@ impl HttpSink {
         };
         let key = self.idempotency_key(items, &body);
         let mut request = Request::new(Bytes::from(body));
-        (*request.method_mut(), *request.uri_mut()) = (method, items[0].uri.clone());
+        *request.method_mut() = method;
+        *request.uri_mut() = items[0].uri.clone();
         request.headers_mut().insert(IDEMPOTENCY_KEY, key);
         request
     }
@@ -169,7 +173,10 @@ impl HttpSink {
             hash.update(part);
         }
         let mut bytes: [u8; 16] = *hash.finish().as_ref().first_chunk().expect("SHA-256 has 32 bytes");
-        (bytes[6], bytes[8]) = (bytes[6] & 0x0f | 0x80, bytes[8] & 0x3f | 0x80);
+        // These bits mark a UUID of version 8 and of the standard variant.
+        bytes[6] = bytes[6] & 0x0f | 0x80;
+        bytes[8] = bytes[8] & 0x3f | 0x80;
+
         let hex = format!("{:032x}", u128::from_be_bytes(bytes));
         let uuid = [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-");
         uuid.parse().expect("a UUID is valid in a header")

@@ -24,9 +24,12 @@ impl UrlTemplate {
         let start = pieces.next().unwrap_or_default().to_owned();
         let rest = pieces.map(|piece| piece.split_once('}').map(|(name, text)| (name.to_owned(), text.to_owned())));
         let rest: Vec<_> = rest.collect::<Option<_>>().ok_or_else(|| problem(&"has a ${ without its }"))?;
+
         if !rest.is_empty() && !start.split_once("://").is_some_and(|(_, after)| after.contains(['/', '?'])) {
             return Err(problem(&"may have variables only in its path and its query"));
         }
+
+        // The URL is checked with a placeholder for each variable.
         let sample: String = rest.iter().fold(start.clone(), |url, (_, text)| url + "x" + text);
         let uri = http::parse_url(access, &sample).map_err(|error| problem(&error))?;
         if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
