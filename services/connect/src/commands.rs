@@ -110,14 +110,16 @@ pub(crate) struct OffsetsArgs {
 pub(crate) fn run(command: &Command) -> Result<(), Failure> {
     match command {
         Command::List(options) => list(options),
-        Command::Create(it) => create(&it.options, &it.args),
-        Command::Status(it) => status(&it.options, &it.args),
-        Command::Pause(it) => act(&it.options, &it.args, Put, "/pause", "paused"),
-        Command::Resume(it) => act(&it.options, &it.args, Put, "/resume", "resumed"),
-        Command::Stop(it) => act(&it.options, &it.args, Put, "/stop", "stopped"),
-        Command::Restart(it) => act(&it.options, &it.args.connector, Post, &it.args.route(), "restarted"),
-        Command::Delete(it) => act(&it.options, &it.args, Delete, "", "deleted"),
-        Command::Offsets(it) => offsets(&it.options, &it.args),
+        Command::Create(Connected { options, args }) => create(options, args),
+        Command::Status(Connected { options, args }) => status(options, args),
+        Command::Pause(Connected { options, args }) => act(options, args, Put, "/pause", "paused"),
+        Command::Resume(Connected { options, args }) => act(options, args, Put, "/resume", "resumed"),
+        Command::Stop(Connected { options, args }) => act(options, args, Put, "/stop", "stopped"),
+        Command::Restart(Connected { options, args }) => {
+            act(options, &args.connector, Post, &args.route(), "restarted")
+        }
+        Command::Delete(Connected { options, args }) => act(options, args, Delete, "", "deleted"),
+        Command::Offsets(Connected { options, args }) => offsets(options, args),
     }
 }
 
@@ -181,18 +183,19 @@ fn act(options: &Options, connector: &Named, method: Method, route: &str, action
 fn list(options: &Options) -> Result<(), Failure> {
     let all = options.call(Get, "/connectors?expand=status", None)?;
     let mut table = Table::new(&["NAME", "TYPE", "STATE", "TASKS", "RUNNING", "FAILED"]);
-    for status in all.as_object().into_iter().flat_map(|all| all.values()).map(|it| &it["status"]) {
+    for connector in all.as_object().into_iter().flat_map(|all| all.values()) {
+        let status = &connector["status"];
         if options.json {
             json::print(status)?;
+        } else {
+            print_warnings(status);
         }
+
         let tasks = items(&status["tasks"]);
         let count = |state| tasks.iter().filter(|task| task["state"] == state).count();
         let texts = [&status["name"], &status["type"], &status["connector"]["state"]].map(cell);
         let counts = [tasks.len(), count("RUNNING"), count("FAILED")].map(|count| count.to_string());
         table.row([texts, counts].concat());
-        if !options.json {
-            print_warnings(status);
-        }
     }
     Ok(table.print_unless(options.json)?)
 }
@@ -201,6 +204,7 @@ fn create(options: &Options, args: &CreateArgs) -> Result<(), Failure> {
     let file = files::read_connector(&args.file)?;
     let connector = Named { name: file.config["name"].clone() };
     let exists = args.replace && items(&options.call(Get, "/connectors", None)?).contains(&json!(connector.name));
+
     let info = if exists {
         options.call(Put, &connector.path("/config"), Some(&json!(file.config)))?
     } else {
@@ -210,13 +214,11 @@ fn create(options: &Options, args: &CreateArgs) -> Result<(), Failure> {
         }
         options.call(Post, "/connectors", Some(&body))?
     };
+
     for warning in items(&info["warnings"]) {
-        _ = writeln!(
-            io::stderr(),
-            "highwater connect: warning: {} {}",
-            cell(&warning["key"]),
-            cell(&warning["message"])
-        );
+        let key = cell(&warning["key"]);
+        let message = cell(&warning["message"]);
+        _ = writeln!(io::stderr(), "highwater connect: warning: {key} {message}");
     }
     Ok(options.confirm(&connector.name, if exists { "replaced" } else { "created" })?)
 }
@@ -225,25 +227,34 @@ fn status(options: &Options, connector: &Named) -> Result<(), Failure> {
     let status = options.call(Get, &connector.path("/status"), None)?;
     let tasks = items(&status["tasks"]).iter().map(|task| (format!("task {}", cell(&task["id"])), task));
     let jobs: Vec<_> = [("connector".to_owned(), &status["connector"])].into_iter().chain(tasks).collect();
+
     let mut table = Table::new(&["JOB", "STATE", "WORKER", "RECORDS", "LAG", "FAILURES"]);
     for (name, job) in &jobs {
         let units = ["records", "bytes", "ms"].into_iter().filter(|unit| !job["lag"][unit].is_null());
         let lag = units.map(|unit| format!("{} {unit}", cell(&job["lag"][unit]))).collect::<Vec<_>>().join(", ");
-        let [state, worker, records] = [&job["state"], &job["worker_id"], &job["records"]["total"]].map(cell);
-        table.row(vec![name.clone(), state, worker, records, lag, cell(&job["failures"])]);
+        table.row(vec![
+            name.clone(),
+            cell(&job["state"]),
+            cell(&job["worker_id"]),
+            cell(&job["records"]["total"]),
+            lag,
+            cell(&job["failures"]),
+        ]);
     }
+
     table.print_unless(options.json)?;
     if options.json {
         json::print(&status)?;
     } else {
         print_warnings(&status);
     }
+
     let failed = jobs.iter().filter(|(_, job)| job["state"] == "FAILED");
     let causes: Vec<_> = failed.map(|(name, job)| format!("{name} has failed: {}", cell(&job["trace"]))).collect();
     if causes.is_empty() { Ok(()) } else { Err(Failure::failed(causes.join("; "))) }
 }
 
-/// They go to standard error, so that a script still reads the table.
+/// Prints the warnings of a connector and its tasks to standard error, so that a script can still read the table.
 fn print_warnings(status: &Value) {
     let name = cell(&status["name"]);
     let tasks = items(&status["tasks"]).iter().map(|task| (format!("task {name}-{}", cell(&task["id"])), task));
@@ -260,16 +271,21 @@ fn offsets(options: &Options, args: &OffsetsArgs) -> Result<(), Failure> {
     if let Some(file) = &args.set {
         let invalid = |why: &dyn std::fmt::Display| Failure::usage(format_args!("{}: {why}", file.display()));
         let text = text_file::read(file, files::FILE_BYTES_MAX).map_err(|error| invalid(&error))?;
-        options.call(Patch, &path, Some(&serde_json::from_str(&text).map_err(|error| invalid(&error))?))?;
+        let body = serde_json::from_str(&text).map_err(|error| invalid(&error))?;
+        options.call(Patch, &path, Some(&body))?;
     } else if args.reset {
         options.call(Delete, &path, None)?;
     }
+
     let offsets = options.call(Get, &path, None)?;
     if options.json {
         return Ok(json::print(&offsets)?);
     }
+
     let mut table = Table::new(&["PARTITION", "OFFSET"]);
-    items(&offsets["offsets"]).iter().for_each(|it| table.row(vec![cell(&it["partition"]), cell(&it["offset"])]));
+    for entry in items(&offsets["offsets"]) {
+        table.row(vec![cell(&entry["partition"]), cell(&entry["offset"])]);
+    }
     Ok(table.print("")?)
 }
 

@@ -47,6 +47,7 @@ impl Process {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let panicked = Rc::new(Notify::new());
         let host = Rc::new(ThreadHost { process: self.clone(), panicked: Rc::clone(&panicked) });
+
         let outcome = panic::catch_unwind(AssertUnwindSafe(|| {
             // Destructors may need the runtime.
             let _entered = runtime.enter();
@@ -78,7 +79,8 @@ impl Runtime for ThreadHost {
 
     fn spawn(&self, future: Pending<'static, ()>) {
         // Tokio swallows a panic, and whoever depends on the future would wait forever.
-        let (spawned, panicked) = (spawn_local(future), Rc::clone(&self.panicked));
+        let spawned = spawn_local(future);
+        let panicked = Rc::clone(&self.panicked);
         spawn_local(async move {
             if spawned.await.is_err() {
                 panicked.notify_one();
@@ -89,7 +91,8 @@ impl Runtime for ThreadHost {
 
 impl Host for ThreadHost {
     fn isolate(&self, name: &str, work: Isolated) {
-        let (process, name) = (self.process.clone(), one_line(name));
+        let process = self.process.clone();
+        let name = one_line(name);
         let builder = thread::Builder::new().name(name.clone()).stack_size(STACK_BYTES);
         let started = builder.spawn(move || {
             if let Err(error) = process.block_on(work) {
@@ -117,7 +120,8 @@ impl Host for ThreadHost {
     }
 
     fn log(&self, level: Level, message: &str) {
-        let (log, message) = (&self.process.log, one_line(message));
+        let log = &self.process.log;
+        let message = one_line(message);
         match level {
             Level::Off => {}
             Level::Fatal | Level::Error => slog::error!(log, "{}", message),
@@ -144,7 +148,11 @@ impl Transport for Links {
                 self.links.insert(connection, link);
             }
             // A closed connection reports itself with an event, so its frames can be dropped.
-            Effect::Send { connection, frame } => _ = self.links.get(&connection).map(|link| link.send(frame)),
+            Effect::Send { connection, frame } => {
+                if let Some(link) = self.links.get(&connection) {
+                    link.send(frame);
+                }
+            }
             Effect::Close { connection } => _ = self.links.remove(&connection),
         }
     }
@@ -166,7 +174,8 @@ impl Transport for Links {
 
 /// The worker's state is on this thread. After a bug there, its tasks must not go on.
 pub(crate) fn abort_on_panic_of_this_thread() {
-    let (report, main) = (panic::take_hook(), thread::current().id());
+    let report = panic::take_hook();
+    let main = thread::current().id();
     panic::set_hook(Box::new(move |panic| {
         report(panic);
         if thread::current().id() == main {

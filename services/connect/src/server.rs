@@ -47,10 +47,12 @@ impl Server {
     /// Binds `listeners`. It fails if one of them would be open to callers that it must not be open to.
     pub fn bind(config: &WorkerConfig, log: &Logger) -> Result<Self, Failure> {
         let keys = &config.keys;
-        let (urls, allows_anybody) = (keys.list("listeners"), keys.boolean(UNAUTHENTICATED));
+        let urls = keys.list("listeners");
+        let allows_anybody = keys.boolean(UNAUTHENTICATED);
         let Listeners { bound, certificate, callers } =
             Listeners::bind(&urls, keys.properties(), config.client_keys(), allows_anybody, log)?;
         let listeners: Vec<_> = bound.into_iter().flatten().collect();
+
         let list = |key| keys.list(key).into_iter().map(str::to_owned);
         let hosts = list("http.allowed.hosts").chain(list("rest.advertised.host.name"));
         let hosts = hosts.chain(listeners.iter().map(|listener| listener.host.clone())).collect();
@@ -61,10 +63,11 @@ impl Server {
     /// The advertised host and port. They tell the workers of a group apart, so the default listener's is not used.
     pub fn worker_id(&self, keys: &Config) -> String {
         let first = self.listeners.first();
-        let named = first.filter(|it| keys.is_set("listeners") && !it.address.ip().is_unspecified());
+        let named = first.filter(|listener| keys.is_set("listeners") && !listener.address.ip().is_unspecified());
         let host = keys.optional("rest.advertised.host.name").filter(|host| !host.is_empty());
-        let host = host.or(named.map(|it| it.host.as_str())).map_or_else(host_name, str::to_owned);
-        let port = keys.optional_integer("rest.advertised.port").or(first.map(|it| it.address.port().into()));
+        let host = host.or(named.map(|listener| listener.host.as_str())).map_or_else(host_name, str::to_owned);
+        let port =
+            keys.optional_integer("rest.advertised.port").or(first.map(|listener| listener.address.port().into()));
         format!("{host}:{}", port.unwrap_or_else(std::process::id))
     }
 
@@ -81,7 +84,11 @@ impl Server {
             browsers: Some(self.browsers),
             ..Default::default()
         };
-        self.callers.iter().for_each(|callers| _ = tokio::task::spawn_local(Rc::clone(callers).keep_forgetting()));
+
+        if let Some(callers) = &self.callers {
+            tokio::task::spawn_local(Rc::clone(callers).keep_forgetting());
+        }
+
         for listener in self.listeners {
             info!(self.log, "REST API on {}", listener.url());
             let certificate = self.certificate.clone().filter(|_| listener.is_https);
@@ -93,8 +100,9 @@ impl Server {
                 client_keys: self.client_keys.clone(),
                 cors_methods: keys.list("access.control.allow.methods").into_iter().map(str::to_owned).collect(),
             };
-            let (serving, log) =
-                (highwater_http_server::serve(listener.socket, config.clone(), routes), self.log.clone());
+
+            let serving = highwater_http_server::serve(listener.socket, config.clone(), routes);
+            let log = self.log.clone();
             tokio::task::spawn_local(async move {
                 let Err(error) = serving.await;
                 slog::error!(log, "cannot serve HTTP: {}", error);
@@ -114,7 +122,7 @@ impl Routes {
         match (request.method, request.path.as_str()) {
             (Method::Get, "/ready") => match self.worker.readiness() {
                 Ok(()) => Response::new(200, "text/plain", "ready\n"),
-                Err(why) => Response::new(503, "text/plain", why + "\n"),
+                Err(why) => Response::new(503, "text/plain", format!("{why}\n")),
             },
             (Method::Get, "/metrics") => match permissions.allows(&Permission::DescribeClusterConfigs).await {
                 Ok(true) => Response::new(200, highwater_metrics::MEDIA_TYPE, metrics::render(&self.worker)),
@@ -146,6 +154,7 @@ impl Service for Routes {
         if !self.allows_method(&request) {
             return error(403, "The worker's access.control.allow.methods does not list this method");
         }
+
         let is_public = request.method == Method::Get && self.is_public(&request);
         let Some(callers) = self.callers.as_ref().filter(|_| !is_public) else {
             return self.respond_with(request, &AllowAll).await;

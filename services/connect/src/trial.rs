@@ -105,7 +105,7 @@ fn print(sample: &Sample, is_json: bool) -> std::io::Result<()> {
     print_line(&format!("before  {}\n{label}   {}", one_line(&before), one_line(&after)))
 }
 
-/// It is assembled as text, so that fields keep their order and decimals their digits.
+/// A record as JSON. It is assembled as text, so that fields keep their order and decimals their digits.
 fn record_json(record: &Record) -> String {
     let mut writer = Writer::new(Options { decimal_format: DecimalFormat::Numeric, replaces_null_with_default: false });
     let mut data = |data: &Data| {

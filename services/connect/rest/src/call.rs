@@ -91,7 +91,8 @@ impl Call<'_> {
     fn health(&self) -> Response {
         let (code, status, message) = match self.worker.readiness() {
             Ok(()) => (200, "healthy", "The worker is ready to handle requests.".to_owned()),
-            Err(reason) => (503, if self.worker.is_loaded() { "unhealthy" } else { "starting" }, reason),
+            Err(reason) if self.worker.is_loaded() => (503, "unhealthy", reason.to_string()),
+            Err(reason) => (503, "starting", reason.to_string()),
         };
         Response::json(code, JSON, &json!({ "status": status, "message": message }))
     }

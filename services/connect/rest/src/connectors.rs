@@ -40,6 +40,7 @@ pub(crate) fn list(call: &Call) -> Outcome {
     if expand.is_empty() {
         return ok(&json!(worker.connectors()));
     }
+
     let mut all = json!({});
     for name in worker.connectors() {
         all[&name] = json!({});

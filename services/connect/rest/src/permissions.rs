@@ -63,6 +63,8 @@ pub(crate) fn needed_for(plugins: &Plugins, config: &Properties) -> BTreeSet<Per
     let is_literal = |value: &str| !value.contains("${");
     let direction =
         value("connector.class").and_then(|class| plugins.connector(class)).map(|connector| connector.direction());
+
+    // An unknown class needs the permissions of both directions.
     let mut needed = BTreeSet::new();
     if direction != Some(Direction::Sink) {
         needed.insert(Permission::WriteAllTopics);
@@ -70,6 +72,7 @@ pub(crate) fn needed_for(plugins: &Plugins, config: &Properties) -> BTreeSet<Per
     if direction == Some(Direction::Source) {
         return needed;
     }
+
     let topics = value("topics").unwrap_or_default();
     if is_literal(topics) && value("topics.regex").is_none() {
         let names = topics.split(',').map(str::trim).filter(|name| !name.is_empty());
@@ -77,12 +80,15 @@ pub(crate) fn needed_for(plugins: &Plugins, config: &Properties) -> BTreeSet<Per
     } else {
         needed.insert(Permission::ReadAllTopics);
     }
-    let write = |topic: &str| match is_literal(topic) {
-        true => Permission::WriteTopic(topic.to_owned()),
-        false => Permission::WriteAllTopics,
-    };
-    needed.extend(value("errors.deadletterqueue.topic.name").map(write));
-    needed.extend(config.get("consumer.override.group.id").cloned().map(Permission::ReadGroup));
+
+    if let Some(topic) = value("errors.deadletterqueue.topic.name") {
+        let write =
+            if is_literal(topic) { Permission::WriteTopic(topic.to_owned()) } else { Permission::WriteAllTopics };
+        needed.insert(write);
+    }
+    if let Some(group) = config.get("consumer.override.group.id") {
+        needed.insert(Permission::ReadGroup(group.clone()));
+    }
     needed
 }
 

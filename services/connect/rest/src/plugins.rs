@@ -45,6 +45,7 @@ pub(crate) fn describe(call: &Call) -> Outcome {
     let Some((_, description)) = find_plugin(&catalog, class, |(_, description)| description) else {
         return Err(Failure::new(404, format_args!("Plug-in {class} not found")));
     };
+
     let outline = Outline::of(call.worker.plugins(), &[("connector.class".to_owned(), class.to_owned())].into());
     let fields = match outline.connector {
         Some(_) => fields(&outline, &Properties::new()),

@@ -43,31 +43,33 @@ pub(crate) async fn restart_task(call: &Call<'_>) -> Outcome {
 pub(crate) fn status_json(worker: &Worker, name: &str, status: &ConnectorStatus) -> Result<Value, Failure> {
     let config = worker.info(name)?.config;
     let redact = |message: &str| secrets::redact(worker.plugins(), &config, message);
-    let task = |(id, status): (usize, &Status)| {
-        let mut task = job_json(status, redact);
-        let progress = status.progress;
-        task["id"] = json!(id);
-        task["last_progress_ms"] = json!(progress.last_progress_ms);
-        task["lag"] = json!({ "records": progress.lag_records, "bytes": progress.lag_bytes, "ms": progress.lag_ms });
-        task["records"] = json!({
-            "total": progress.records,
-            "filtered": progress.filtered,
-            "skipped": progress.skipped,
-            "ignored": progress.ignored,
-        });
-        task
-    };
     let delivery = worker.delivery(name).map(|delivery| match delivery {
         Delivery::ExactlyOnce => "exactly_once",
         Delivery::AtLeastOnce => "at_least_once",
     });
+
     Ok(json!({
         "name": name,
         "type": type_name(status.direction),
         "delivery": delivery,
         "connector": job_json(&status.connector, redact),
-        "tasks": status.tasks.iter().enumerate().map(task).collect::<Value>(),
+        "tasks": status.tasks.iter().enumerate().map(|(id, task)| task_json(id, task, redact)).collect::<Value>(),
     }))
+}
+
+fn task_json(id: usize, status: &Status, redact: impl Fn(&str) -> String) -> Value {
+    let mut task = job_json(status, redact);
+    let progress = status.progress;
+    task["id"] = json!(id);
+    task["last_progress_ms"] = json!(progress.last_progress_ms);
+    task["lag"] = json!({ "records": progress.lag_records, "bytes": progress.lag_bytes, "ms": progress.lag_ms });
+    task["records"] = json!({
+        "total": progress.records,
+        "filtered": progress.filtered,
+        "skipped": progress.skipped,
+        "ignored": progress.ignored,
+    });
+    task
 }
 
 fn job_json(status: &Status, redact: impl Fn(&str) -> String) -> Value {
@@ -84,7 +86,10 @@ fn job_json(status: &Status, redact: impl Fn(&str) -> String) -> Value {
         job["trace"] = json!(redact(trace));
     }
     if !status.warnings.is_empty() {
-        let shown = |StatusWarning { kind, subject, message }: &StatusWarning| json!({ "kind": kind, "subject": redact(subject), "message": redact(message) });
+        let shown = |warning: &StatusWarning| {
+            let StatusWarning { kind, subject, message } = warning;
+            json!({ "kind": kind, "subject": redact(subject), "message": redact(message) })
+        };
         job["warnings"] = status.warnings.iter().map(shown).collect();
     }
     job

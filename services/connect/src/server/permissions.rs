@@ -35,6 +35,7 @@ impl<'a> BrokerPermissions<'a> {
             Some(session) => session,
             None => slot.insert(self.callers.session(&self.caller.login).await.map_err(Error::unavailable)?),
         };
+
         match permission {
             Permission::DescribeClusterConfigs => may_describe(session).await,
             Permission::AlterClusterConfigs => may_alter(session).await,
@@ -52,6 +53,7 @@ impl<'a> BrokerPermissions<'a> {
         let keys = self.client_keys.clone();
         let client = tokio::task::spawn_blocking(move || kafka::client(&Access::OPERATOR, &keys));
         let (config, connector) = client.await.map_err(Error::failed)??;
+
         let listed =
             Session::with_connector(&config, connector).call(Target::Any, request).await.map_err(Error::unavailable)?;
         Ok(listed.topics.into_iter().filter_map(|topic| topic.name).chain([random_name()?]).collect())
@@ -66,6 +68,7 @@ impl Permissions for BrokerPermissions<'_> {
             if let Some(is_allowed) = cached {
                 return Ok(is_allowed);
             }
+
             let is_allowed = self.check(permission).await?;
             if matches!(permission, Permission::DescribeClusterConfigs | Permission::AlterClusterConfigs) {
                 verdicts().insert(permission.to_string(), is_allowed);
@@ -78,14 +81,14 @@ impl Permissions for BrokerPermissions<'_> {
 async fn may_describe(session: &mut Session) -> Result<bool> {
     let request = admin::configs::describe([Resource::Broker(None)], None);
     let response = session.call(Target::Any, request).await;
-    cluster_verdict(response.map_err(Error::unavailable)?.results.first().map(|it| it.error_code))
+    cluster_verdict(response.map_err(Error::unavailable)?.results.first().map(|result| result.error_code))
 }
 
 async fn may_alter(session: &mut Session) -> Result<bool> {
     let mut request = admin::configs::alter(vec![Resource::Broker(None).alteration([])]);
     request.validate_only = true;
     let response = session.call(Target::Any, request).await;
-    cluster_verdict(response.map_err(Error::unavailable)?.responses.first().map(|it| it.error_code))
+    cluster_verdict(response.map_err(Error::unavailable)?.responses.first().map(|result| result.error_code))
 }
 
 fn cluster_verdict(code: Option<i16>) -> Result<bool> {

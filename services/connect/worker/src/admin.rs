@@ -132,7 +132,10 @@ impl Admin {
         let attempt = async || {
             let request = groups::delete(group);
             let response = self.session.call(self.coordinator(group).await?, request).await?;
-            response.results.iter().try_for_each(|result| check_change(result.error_code))
+            for result in &response.results {
+                check_change(result.error_code)?;
+            }
+            Ok(())
         };
         self.retry(attempt).await
     }
@@ -205,7 +208,8 @@ impl Layout {
 
 /// Classifies a broker's error, and adds a remedy.
 pub(crate) fn error_of(code: ErrorCode, message: Option<&str>) -> Error {
-    let cause = format!("{} ({})", message.filter(|it| !it.is_empty()).unwrap_or(code.description()), code.name());
+    let cause =
+        format!("{} ({})", message.filter(|message| !message.is_empty()).unwrap_or(code.description()), code.name());
     match code {
         // Another run of the same task, or another writer of the configuration topic, has taken over.
         ErrorCode::InvalidProducerEpoch

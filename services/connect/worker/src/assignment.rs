@@ -12,10 +12,12 @@ use crate::job::Job;
 /// Assigns `jobs` to the members, given the jobs that each has now. With `hands_over` false, a job that moves is
 /// assigned at once.
 pub(crate) fn assign(jobs: &BTreeSet<Job>, owned: &[BTreeSet<Job>], hands_over: bool) -> Vec<BTreeSet<Job>> {
+    // Of several members that claim a job, the first keeps it.
     let mut owners = BTreeMap::new();
     for (member, owned) in owned.iter().enumerate().rev() {
         owners.extend(owned.iter().map(|job| (job, member)));
     }
+
     let (connectors, tasks): (Vec<_>, Vec<_>) = jobs.iter().partition(|job| job.task.is_none());
     let mut assigned = vec![BTreeSet::new(); owned.len()];
     for kind in [connectors, tasks] {
@@ -31,8 +33,12 @@ fn balance<'a>(jobs: &[&'a Job], owners: &BTreeMap<&Job, usize>, members: usize)
     let mut shares = vec![Vec::new(); members];
     let mut free = Vec::new();
     for job in jobs {
-        owners.get(job).map_or(&mut free, |owner| &mut shares[*owner]).push(*job);
+        match owners.get(job) {
+            Some(&owner) => shares[owner].push(*job),
+            None => free.push(*job),
+        }
     }
+
     // The members that have the most keep the remainder of the division.
     let mut by_load: Vec<_> = (0..members).collect();
     by_load.sort_by_key(|member| std::cmp::Reverse(shares[*member].len()));
@@ -41,6 +47,8 @@ fn balance<'a>(jobs: &[&'a Job], owners: &BTreeMap<&Job, usize>, members: usize)
         let kept = shares[member].len().min(quota);
         free.extend(shares[member].drain(kept..));
     }
+
+    // Each free job goes to the member that has the fewest.
     let mut loads: BTreeSet<_> = shares.iter().map(Vec::len).zip(0..).collect();
     for job in free {
         let Some((load, member)) = loads.pop_first() else { break };

@@ -49,4 +49,4 @@ pub use self::view::{
     ConnectorInfo, ConnectorStatus, Offsets, Progress, Rejection, State, Status, StatusWarning, Target,
 };
 pub use self::waiting::PANICKED;
-pub use self::worker::{Logger, Restart, Worker};
+pub use self::worker::{Logger, NotReady, Restart, Worker};

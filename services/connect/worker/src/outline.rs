@@ -38,6 +38,7 @@ impl Outline {
             outline.add("Common", "", keys_of(connector.direction()));
             outline.add("Connector", "", connector.description().keys);
         }
+
         for (group, key) in [("Key Converter", "key.converter"), ("Value Converter", "value.converter")] {
             outline.add_plugin(group, &format!("{key}."), &plugins.converters, config.get(key));
         }

@@ -310,6 +310,7 @@ impl Place<'_> {
         let Self { class_key, prefix, keys, side, access } = self;
         let plugin = find_plugin(plugins, class, |plugin| &plugin.description)
             .ok_or_else(|| vec![Problem::new(class_key, format_args!("no plug-in has the class {class}"))])?;
+
         let config = plugin_config(with_prefix(keys, prefix), plugin.description.keys);
         let setup = Setup {
             config: config.map_err(|problems| below(prefix, problems))?,
@@ -318,9 +319,11 @@ impl Place<'_> {
             is_trial: context.is_trial,
             warnings: context.warnings.clone(),
         };
+
         let named = plugin.description.classes.iter().find(|known| known.ends_with(class.trim()));
         let class = named.copied().unwrap_or(plugin.description.class());
-        Ok(Instance { class, plugin: (plugin.create)(&setup).map_err(|error| vec![Problem::new(class_key, error)])? })
+        let plugin = (plugin.create)(&setup).map_err(|error| vec![Problem::new(class_key, error)])?;
+        Ok(Instance { class, plugin })
     }
 }
 

@@ -37,7 +37,7 @@ pub(crate) struct Order {
     pub warnings: Warnings,
 }
 
-/// See the [module](self).
+/// A resolved and parsed configuration, with the plug-ins and settings that are needed to run it.
 pub(crate) struct Recipe {
     pub settings: Arc<Settings>,
     pub plugins: Arc<Plugins>,
@@ -71,11 +71,17 @@ impl Order {
             let unknown = Problem::new("connector.class", "no connector has this class; see /connector-plugins");
             return Err(common.err().unwrap_or_else(|| vec![unknown]));
         };
+
+        // The problems of all three tables are reported together.
         let directed = Config::new(config.clone(), keys_of(connector.direction()));
-        let (common, directed, config) = match (common, directed, Config::new(config, connector.description().keys)) {
+        let config = Config::new(config, connector.description().keys);
+        let (common, directed, config) = match (common, directed, config) {
             (Ok(common), Ok(directed), Ok(config)) => (common, directed, config),
-            (a, b, c) => return Err([a, b, c].into_iter().filter_map(Result::err).flatten().collect()),
+            (common, directed, config) => {
+                return Err([common, directed, config].into_iter().filter_map(Result::err).flatten().collect());
+            }
         };
+
         let settings = Arc::clone(&self.settings);
         let context = Context {
             group: settings.group.clone(),
@@ -114,7 +120,7 @@ impl Order {
         Secrets(resolved)
     }
 
-    /// Key by key, so that a problem names its key.
+    /// Resolves the references to providers key by key, so that a problem names its key.
     fn resolve(&self, host: &dyn Host) -> Result<Properties, Vec<Problem>> {
         let mut resolved = self.config.clone();
         for (key, value) in self.config.iter().filter(|(_, value)| value.contains("${")) {
@@ -168,7 +174,7 @@ impl Recipe {
         self.overrides(role).remove(key).or_else(|| self.worker_keys(role).get(key).cloned())
     }
 
-    /// The same for a key in milliseconds.
+    /// A [`client_key`](Self::client_key) whose value is in milliseconds.
     pub fn client_duration(&self, role: Role, key: &str) -> Option<Duration> {
         Some(Duration::from_millis(self.client_key(role, key)?.trim().parse::<u32>().ok()?.into()))
     }
@@ -216,9 +222,12 @@ impl Recipe {
             let why = format_args!("must have at most {NAME_BYTES_MAX} bytes and no control characters");
             problems.push(Problem::new("name", why));
         }
+
         problems.extend(self.check_protections());
         problems.extend(Pipeline::new(self).err().unwrap_or_default());
-        problems.extend([Role::Producer, Role::Consumer, Role::Admin].map(|role| self.check_overrides(role)).concat());
+        for role in [Role::Producer, Role::Consumer, Role::Admin] {
+            problems.extend(self.check_overrides(role));
+        }
         match self.connector.direction() {
             Direction::Source => problems.extend(self.check_source().err()),
             Direction::Sink => problems.extend(self.check_sink().err()),
@@ -238,7 +247,7 @@ impl Recipe {
         unknown_protections(&own, &keys)
     }
 
-    /// The workers' topics hold every connector's secrets.
+    /// Checks a sink's topics. The workers' own are rejected, since they hold every connector's secrets.
     fn check_sink(&self) -> Result<(), Problem> {
         let own = self.settings.storage_topics();
         let names_own = |key: &&str| self.directed.list(key).iter().any(|topic| own.contains(topic));
@@ -253,13 +262,16 @@ impl Recipe {
         if own_topic.is_some_and(|topic| topic != self.settings.offset_topic.name) {
             return Err(Problem::new("offsets.storage.topic", "is not supported; remove it to use the worker's topic"));
         }
+
         if self.directed.string("exactly.once.support") == "required" {
             let why = match self.connector.delivery(&self.context.config) {
                 _ if !self.settings.is_exactly_once => Some("the worker has exactly.once.source.support disabled"),
                 Delivery::AtLeastOnce => Some("the connector is not exactly-once with this configuration"),
                 Delivery::ExactlyOnce => None,
             };
-            why.map_or(Ok(()), |why| Err(Problem::new("exactly.once.support", why)))?;
+            if let Some(why) = why {
+                return Err(Problem::new("exactly.once.support", why));
+            }
         }
         TopicRules::new(&self.directed).map(drop)
     }
@@ -293,9 +305,11 @@ impl Recipe {
 impl Secrets {
     /// The message with the name of a key in the place of its value.
     pub fn redact(&self, message: &str) -> String {
-        self.0
-            .iter()
-            .fold(message.to_owned(), |text, (key, value)| text.replace(value, &format!("[the value of {key}]")))
+        let mut text = message.to_owned();
+        for (key, value) in &self.0 {
+            text = text.replace(value, &format!("[the value of {key}]"));
+        }
+        text
     }
 }
 

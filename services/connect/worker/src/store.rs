@@ -173,6 +173,7 @@ pub(crate) async fn follow(node: Rc<Node>) {
             node.note_obstacle(error.to_string());
             sleep(&*node.host, backoff.next(&*node.host)).await;
         }
+
         node.change(|shared| {
             shared.is_loaded = true;
             shared.obstacle = None;
@@ -180,6 +181,7 @@ pub(crate) async fn follow(node: Rc<Node>) {
         });
         topics::keep_checking(&node).await;
     };
+
     let read = async {
         loop {
             if let Event::Completion(completion) = reader.next().await {
@@ -187,6 +189,8 @@ pub(crate) async fn follow(node: Rc<Node>) {
             }
         }
     };
+
+    // Loading waits for records, so reading must run alongside it.
     tokio::join!(biased; load, read);
 }
 
@@ -224,7 +228,9 @@ async fn handle_fetched(node: &Node, reader: &Session, completion: Completion) {
             }
         }
         Completion::ReachedEnd { partition, offset } => node.change(|shared| {
-            shared.stores.positions.entry(partition).and_modify(|position| *position = offset.0.max(*position));
+            if let Some(position) = shared.stores.positions.get_mut(&partition) {
+                *position = offset.0.max(*position);
+            }
         }),
         Completion::ConsumeFailed { partition, error } => {
             node.note_obstacle(format!("cannot read {partition}: {error}"));

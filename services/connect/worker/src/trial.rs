@@ -50,6 +50,7 @@ pub async fn try_connector(
     let mut recipe = order.recipe(&*host)?;
     recipe.context.is_trial = true;
     let recipe = recipe.checked()?;
+
     let mut trial = Trial { host: &host, pipeline: Pipeline::new(&recipe)?, samples: Vec::new(), count };
     let sampling = async {
         match recipe.connector.direction() {
@@ -81,11 +82,14 @@ impl Trial<'_> {
         context.is_trial = true;
         let task = recipe.connector.start(context, SourceOffsets::new()).await?;
         let Task::Source(mut source) = task else { return Err(wrong_direction()) };
+
         while self.samples.len() < self.count {
             let batch = source.poll().await?;
-            if batch.records.is_empty() && batch.offsets.is_empty() && !batch.has_more && !self.samples.is_empty() {
+            let is_idle = batch.records.is_empty() && batch.offsets.is_empty() && !batch.has_more;
+            if is_idle && !self.samples.is_empty() {
                 break;
             }
+
             for before in batch.records.into_iter().take(self.count - self.samples.len()) {
                 let mut after = self.pipeline.transform(before.clone());
                 if let Ok(Some(record)) = &after {
@@ -110,9 +114,11 @@ impl Trial<'_> {
         if partitions.is_empty() {
             return Err(Error::config("none of the connector's topics exists"));
         }
+
         for partition in partitions {
             session.operate(Operation::Command(Command::Assign { partition, from: Position::Earliest }));
         }
+
         while self.samples.len() < self.count && !unfinished.is_empty() {
             match session.next().await {
                 Event::Completion(Completion::Fetched { partition, records, .. }) => {
@@ -129,7 +135,8 @@ impl Trial<'_> {
     }
 
     async fn add_consumed(&mut self, partition: TopicPartition, records: &[highwater_wire::records::Record]) {
-        let (topic, partition) = (partition.topic.as_str().into(), Arc::new(partition));
+        let topic = partition.topic.as_str().into();
+        let partition = Arc::new(partition);
         for raw in records.iter().take(self.count - self.samples.len()) {
             let origin = Origin { partition: Arc::clone(&partition), offset: raw.offset };
             let decoded = self.pipeline.decode(self.host, &topic, &origin, raw).await;
@@ -150,8 +157,13 @@ fn subscribed(topics: &Topics, known: Vec<highwater_wire::metadata::MetadataResp
             Topics::Matching(matches) => !topic.is_internal && matches(&name),
             _ => false,
         };
-        let indexes = topic.partitions.iter().filter(|_| is_subscribed).map(|row| PartitionIndex(row.partition_index));
-        partitions.extend(indexes.map(|index| TopicPartition::new(&name, index)));
+        if !is_subscribed {
+            continue;
+        }
+
+        for partition in &topic.partitions {
+            partitions.push(TopicPartition::new(&name, PartitionIndex(partition.partition_index)));
+        }
     }
     partitions
 }

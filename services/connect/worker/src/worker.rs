@@ -50,6 +50,26 @@ pub struct Logger {
     pub modified_ms: Option<i64>,
 }
 
+/// Why a worker is not ready.
+#[derive(Debug, thiserror::Error)]
+pub enum NotReady {
+    /// The worker has not joined its group yet, and nothing has failed.
+    #[error("the worker is starting")]
+    Starting,
+    /// The last connection to a broker has failed, for this reason.
+    #[error("cannot reach a broker: {0}")]
+    Unreachable(String),
+    /// The worker cannot read its topics or join its group, for this reason.
+    #[error("{0}")]
+    Blocked(String),
+    /// One of the worker's topics is damaged.
+    #[error("{0}")]
+    Damaged(Error),
+    /// The worker is shutting down.
+    #[error("the worker is shutting down")]
+    Stopping,
+}
+
 impl Worker {
     /// Starts a worker in the background of `host`. It retries by itself until it can reach the brokers.
     ///
@@ -91,26 +111,32 @@ impl Worker {
         self.0.read().is_loaded
     }
 
-    /// Waits a few seconds for that, and otherwise says why it has not.
+    /// Waits a few seconds until the worker has read the group's state. The error says why it has not.
     pub async fn wait_until_loaded(&self) -> Result<(), Rejection> {
         let loaded = timeout(&*self.0.host, LOAD_TIMEOUT, self.0.until(|shared| shared.is_loaded)).await;
         loaded.ok_or_else(|| {
-            let reason = self.readiness().err().unwrap_or_default();
+            let reason = self.readiness().err().map(|why| why.to_string()).unwrap_or_default();
             Error::unavailable(format_args!("The worker has not read its topics yet: {reason}")).into()
         })
     }
 
     /// Succeeds if it has read the group's state, is a member and finds its topics in order; otherwise says why not.
-    pub fn readiness(&self) -> Result<(), String> {
+    pub fn readiness(&self) -> Result<(), NotReady> {
         let shared = self.0.read();
-        match (shared.is_stopping, shared.is_member) {
-            (true, _) => Err("the worker is shutting down".to_owned()),
-            (false, true) => shared.stores.damage().map_or(Ok(()), |error| Err(error.to_string())),
-            (false, false) => {
-                let unreachable = || Some(format!("cannot reach a broker: {}", self.0.session.last_failure()?));
-                Err(shared.obstacle.clone().or_else(unreachable).unwrap_or_else(|| "the worker is starting".to_owned()))
-            }
+        if shared.is_stopping {
+            return Err(NotReady::Stopping);
         }
+        if shared.is_member {
+            return match shared.stores.damage() {
+                Some(error) => Err(NotReady::Damaged(error.clone())),
+                None => Ok(()),
+            };
+        }
+
+        if let Some(obstacle) = &shared.obstacle {
+            return Err(NotReady::Blocked(obstacle.clone()));
+        }
+        Err(self.0.session.last_failure().map_or(NotReady::Starting, NotReady::Unreachable))
     }
 
     /// The names of all connectors.
@@ -144,6 +170,7 @@ impl Worker {
         if recipe.connector.direction() == Direction::Source && !self.0.settings.is_exactly_once {
             return Some(Delivery::AtLeastOnce);
         }
+
         let mut warnings = self.status(name).ok()?.tasks.into_iter().flat_map(|task| task.warnings);
         if warnings.any(|warning| warning.kind == WarningKind::WeakDelivery.name()) {
             return Some(Delivery::AtLeastOnce);
@@ -203,9 +230,16 @@ impl Worker {
     /// Resumes, pauses or stops a connector. The tasks follow in the background.
     pub async fn set_target(&self, name: &str, target: Target) -> Result<(), Rejection> {
         let decide = |stored: &Stored| {
-            let tasks = (target == Target::Stopped).then(|| Entry::tasks(name, &[], stored.tasks.len()));
-            let entries = tasks.into_iter().flatten().chain([Entry::target(name, target)]);
-            Ok(entries.filter(|_| stored.target != target).collect())
+            if stored.target == target {
+                return Ok(Vec::new());
+            }
+
+            let mut entries = Vec::new();
+            if target == Target::Stopped {
+                entries.extend(Entry::tasks(name, &[], stored.tasks.len()));
+            }
+            entries.push(Entry::target(name, target));
+            Ok(entries)
         };
         self.update(name, decide).await
     }
@@ -218,6 +252,7 @@ impl Worker {
             }
             Restart::Task(task) => RestartRequest { task: Some(task), ..RestartRequest::default() },
         };
+
         let before = self.status(name);
         let decide = |stored: &Stored| match request.task {
             Some(task) if task as usize >= stored.tasks.len() => {
@@ -226,6 +261,7 @@ impl Worker {
             _ => Ok(vec![Entry::restart(name, request)]),
         };
         self.update(name, decide).await?;
+
         let mut status = before.or_else(|_| self.status(name))?;
         let tasks = status.tasks.iter_mut().zip((0..).map(Some));
         for (status, task) in tasks.chain([(&mut status.connector, None)]) {
@@ -242,7 +278,7 @@ impl Worker {
         self.0.read().stores.statuses.topics.get(name).cloned().unwrap_or_default()
     }
 
-    /// Forgets these topics.
+    /// Clears the record of the topics that a connector has used.
     pub async fn reset_topics(&self, name: &str) -> Result<(), Rejection> {
         let entries = self.topics(name).iter().map(|topic| Entry::topic(name, topic, None)).collect();
         Ok(self.in_time(store::append(&self.0, entries)).await?)

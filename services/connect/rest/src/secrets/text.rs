@@ -138,12 +138,16 @@ fn user_infos(text: &str) -> Vec<Range<usize>> {
         let authority = url.split(['/', '?', '#', ';', ' ', '\n']).next().unwrap_or_default();
         let last_host = authority.rsplit([',', ']']).next().unwrap_or_default();
         let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit() || byte == FILLER);
+
         // What follows a colon and is no port is a password in which a delimiter is not escaped.
         let is_cut_short = last_host.split_once(':').is_some_and(|(_, port)| !is_port(port));
         let Some(end) = authority.rfind('@').or_else(|| url.rfind('@').filter(|_| is_cut_short)) else { continue };
+
         let is_http = ["http", "https"].iter().any(|scheme| text[..at].ends_with(scheme));
         let password = url[..end].find(':').map(|colon| colon + 1).or(is_http.then_some(0));
-        spans.extend(password.map(|password| start + password..start + end));
+        if let Some(password) = password {
+            spans.push(start + password..start + end);
+        }
     }
     spans
 }
@@ -155,6 +159,7 @@ fn parameters(text: &str) -> Vec<Range<usize>> {
         let spaced = text[..at].trim_end_matches(' ');
         let before = spaced.trim_end_matches(is_name_character);
         let name = &spaced[before.len()..];
+
         let is_in_query = before.ends_with(['?', '&']);
         let is_secret = is_secret_name(name) || (is_in_query && ["key", "code"].contains(&name));
         if !is_secret || spans.last().is_some_and(|last| at < last.end) {

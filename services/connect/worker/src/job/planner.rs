@@ -47,11 +47,14 @@ async fn plan_once(node: &Node, job: &Job, order: &Order) -> Result<Duration> {
             (tasks, interval, State::Running)
         }
     };
+
+    // The plan is discarded if the connector has changed in the meantime.
     let is_due = |current: &Stored| {
         (current.version, current.target) == (stored.version, stored.target) && current.target != Target::Paused
     };
     let is_outdated = |current: &Stored| is_due(current) && (current.tasks != tasks || !current.has_current_tasks());
     update_if(node, name, is_outdated, |current| Entry::tasks(name, &tasks, current.tasks.len())).await?;
+
     fence(node, name).await?;
     note_started(node, job, state);
     Ok(interval)
@@ -65,6 +68,7 @@ async fn plan(node: &Node, job: &Job, order: Order) -> Result<(Vec<Properties>, 
         if additions.len() > tasks_max {
             return Err(Error::failed(format_args!("it has planned {} tasks, more than tasks.max", additions.len())));
         }
+
         let task = |additions: Properties| {
             let identity = [("name", recipe.name()), ("task.class", TASK_CLASS)];
             let identity = identity.map(|(key, value)| (key.to_owned(), value.to_owned()));
@@ -73,6 +77,7 @@ async fn plan(node: &Node, job: &Job, order: Order) -> Result<(Vec<Properties>, 
         let interval = Duration::from_millis(recipe.common.integer("plan.interval.ms"));
         Ok((additions.into_iter().map(task).collect(), interval))
     });
+
     tokio::select! {
         biased;
         planned = planned => planned,
@@ -83,10 +88,12 @@ async fn plan(node: &Node, job: &Job, order: Order) -> Result<(Vec<Properties>, 
 async fn fence(node: &Node, name: &str) -> Result<()> {
     let stored = node.read().stores.configs.connector(name).filter(|stored| !stored.is_fenced()).cloned();
     let Some(stored) = stored.filter(|stored| stored.generation.is_some()) else { return Ok(()) };
+
     let previous = stored.fenced.filter(|_| !node.host.is_planted(Bug::OldTasksNotFenced));
     for task in 0..previous.map_or(0, |(count, _)| count) {
         store::fence(node, node.settings.transactional_id(name, task)).await?;
     }
+
     let is_source = |class: &String| {
         node.plugins.connector(class).is_none_or(|connector| connector.direction() == Direction::Source)
     };

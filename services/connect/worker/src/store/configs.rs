@@ -87,11 +87,14 @@ impl Configs {
     }
 
     pub fn jobs(&self) -> BTreeSet<Job> {
-        let jobs_of = |(name, stored): (&String, &Stored)| {
-            let tasks = (0..).zip(&stored.tasks).map(|(task, _)| Job::task(name, task));
-            tasks.chain([Job::connector(name)]).collect::<Vec<_>>()
-        };
-        self.connectors().flat_map(jobs_of).collect()
+        let mut jobs = BTreeSet::new();
+        for (name, stored) in self.connectors() {
+            jobs.insert(Job::connector(name));
+            for (task, _) in (0..).zip(&stored.tasks) {
+                jobs.insert(Job::task(name, task));
+            }
+        }
+        jobs
     }
 
     pub fn has(&self, job: &Job) -> bool {
@@ -119,10 +122,12 @@ impl Configs {
             return Ok(());
         }
         self.end = offset + 1;
+
         let Some(value) = value else {
             self.apply_tombstone(key);
             return Ok(());
         };
+
         if let Some(name) = key.strip_prefix("connector-") {
             let mut config = properties_in(value)?;
             config.insert("name".to_owned(), name.to_owned());

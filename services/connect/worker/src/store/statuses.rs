@@ -22,12 +22,17 @@ impl Statuses {
             key.strip_prefix("status-topic-").and_then(|rest| rest.split_once(":connector-"))
         {
             let topics = self.topics.entry(connector.to_owned()).or_default();
-            _ = if value.is_some() { topics.insert(topic.to_owned()) } else { topics.remove(topic) };
+            if value.is_some() {
+                topics.insert(topic.to_owned());
+            } else {
+                topics.remove(topic);
+            }
             if topics.is_empty() {
                 self.topics.remove(connector);
             }
             return Ok(());
         }
+
         let task = key.strip_prefix("status-task-").and_then(Job::split_task).map(|(name, task)| Job::task(name, task));
         let Some(job) = task.or_else(|| key.strip_prefix("status-connector-").map(Job::connector)) else {
             return Ok(());

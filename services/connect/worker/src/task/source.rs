@@ -99,10 +99,12 @@ async fn start(run: &Run) -> Result<(Writer<'_>, Box<dyn Source>)> {
     if recipe.settings.is_exactly_once {
         producer.transact(TransactionStep::Start).await?;
     }
+
     let (reply, offsets) = oneshot::channel();
     run.request(Request::Offsets(reply)).await;
     let stored = offsets.await.map_err(Error::failed)??;
     let Task::Source(source) = run.start(stored.offsets.clone()).await? else { return Err(wrong_direction()) };
+
     let writer = Writer {
         run,
         producer,
@@ -151,12 +153,14 @@ impl Writer<'_> {
             if !self.is_commit_due(has_more) {
                 continue;
             }
+
             if self.run.host.is_planted(Bug::ConfirmBeforeCommit) {
                 source.confirm(&self.open.summary()).await?;
             }
             let committed = self.commit(source).await?;
             source.confirm(&committed).await?;
         }
+
         // The source may have been interrupted in a poll, so it is not asked to confirm. Its successor does.
         if self.is_at_boundary() {
             self.commit(source).await?;
@@ -245,6 +249,7 @@ impl Writer<'_> {
         if self.known_topics.contains(topic) {
             return Ok(());
         }
+
         if recipe.settings.storage_topics().contains(&&**topic) {
             return Err(Error::config(format_args!("topic {topic} holds the workers' state, and takes no records")));
         }
@@ -253,6 +258,7 @@ impl Writer<'_> {
         } else if self.may_auto_create() {
             self.producer.request_creation([topic]);
         }
+
         if self.known_topics.len() >= REPORTED_TOPICS_MAX {
             self.known_topics.clear();
             self.size_limits.clear();

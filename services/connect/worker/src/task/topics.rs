@@ -27,14 +27,18 @@ impl TopicRules {
         if names.len() > GROUPS_MAX {
             return Err(Problem::new("topic.creation.groups", format_args!("must have at most {GROUPS_MAX} names")));
         }
+
         let keys_of = |name: &str| with_prefix(config.properties(), &format!("topic.creation.{name}."));
         if names.is_empty() && keys_of("default").is_empty() {
             return Ok(Self { groups: Vec::new() });
         }
+
+        // The default group takes every topic that no other group includes.
         let mut default_keys = keys_of("default");
         default_keys.insert("include".to_owned(), ".*".to_owned());
         default_keys.remove("exclude");
         let default = Group::new("default", default_keys, None)?;
+
         let named = names.into_iter().map(|name| Group::new(name, keys_of(name), Some(&default.topic)));
         let mut groups = named.collect::<Result<Vec<_>, _>>()?;
         groups.push(default);
@@ -60,6 +64,7 @@ impl Group {
         };
         let include = patterns("include")?;
         let exclude = patterns("exclude")?;
+
         let mut count = |key: &str| match keys.remove(key).map(|value| value.trim().parse::<i16>()) {
             None => Ok(None),
             Some(Ok(count)) if count == -1 || count > 0 => Ok(Some(count)),
@@ -68,6 +73,7 @@ impl Group {
         let partitions = count("partitions")?.map(i32::from).or(default.map(|group| group.partitions)).unwrap_or(-1);
         let replication_factor =
             count("replication.factor")?.or(default.map(|group| group.replication_factor)).unwrap_or(-1);
+
         let mut configs = default.map(|group| group.configs.clone()).unwrap_or_default();
         configs.extend(keys);
         Ok(Self {
