@@ -30,7 +30,8 @@ fn main() -> Result<(), Box<dyn Error>> {
             continue;
         };
         let output = converters.of(writer).and_then(|writer| writer.encode(&data));
-        let output = output.map_or("!".to_owned(), |bytes| bytes.map_or("-".to_owned(), |it| STANDARD.encode(it)));
+        let output =
+            output.map_or("!".to_owned(), |bytes| bytes.map_or("-".to_owned(), |bytes| STANDARD.encode(bytes)));
         println!("{}\t{output}", describe(&data.value));
     }
     Ok(())

@@ -120,14 +120,17 @@ impl RegistryConverter {
         if data.is_null() {
             return Ok(None);
         }
+
         let schema = data.schema.as_ref().unwrap_or_else(|| &self.implied[implied_position(&data.value)]);
         let known = self.writers.get(schema).and_then(|writers| writers.by_topic.get(topic));
         if let Some(writer) = known.filter(|writer| writer.expires.is_none_or(|at| Instant::now() < at)) {
             return writer.write(&data.value).map(Some);
         }
+
         let schema = Arc::clone(schema);
         let writer = self.writer(topic, &schema).await?;
         let written = writer.write(&data.value);
+
         let by_topic = &mut self.writers.entry(&schema, Writers::default).by_topic;
         if by_topic.len() == TOPICS_MAX {
             by_topic.clear();
@@ -143,13 +146,15 @@ impl RegistryConverter {
                 let subject = self.subject(topic, schema)?;
                 let definition = self.definition(schema)?;
                 let registered = self.registry.send(&Call::register(&subject, &definition, normalize)).await;
-                (registered.map_err(|error| error.about(format_args!("registering in {subject}")))?.id, None, None)
+                let registered = registered.map_err(|error| error.about(format_args!("registering in {subject}")))?;
+                (registered.id, None, None)
             }
             Choice::LookUp { normalize } => {
                 let subject = self.subject(topic, schema)?;
                 let definition = self.definition(schema)?;
                 let found = self.registry.send(&Call::look_up(&subject, &definition, normalize)).await;
-                (found.map_err(|error| error.about(format_args!("looking up the schema in {subject}")))?.id, None, None)
+                let found = found.map_err(|error| error.about(format_args!("looking up the schema in {subject}")))?;
+                (found.id, None, None)
             }
             Choice::Id(id) => {
                 let subject = self.topic_subject(topic);
@@ -163,6 +168,7 @@ impl RegistryConverter {
                 (latest.id, Some(latest.definition.in_context_of(&latest.subject)), expires)
             }
         };
+
         let encoding = match target {
             Some(target) => {
                 let closure = self.resolve(target).await.map_err(unusable)?;
@@ -171,6 +177,7 @@ impl RegistryConverter {
             }
             None => self.derived(schema)?,
         };
+
         let mut prefix = Vec::new();
         SchemaRef::Id(id).write(&mut prefix);
         if self.language == SchemaType::Protobuf {

@@ -57,11 +57,13 @@ fn create<T: ?Sized>(plugins: &[Plugin<T>], spec: &Json) -> Result<Box<T>> {
 
 fn run(mut steps: Vec<Step>, records: &Json) -> Result<Vec<Json>> {
     let options = Options { replaces_null_with_default: false, ..Options::default() };
-    let (mut reader, mut writer) = (Reader::new(options), Writer::new(options));
+    let mut reader = Reader::new(options);
+    let mut writer = Writer::new(options);
     let mut results = Vec::new();
     for record in items(records) {
         let record = read(record, &mut reader)?;
-        let (first, again) = (apply(&mut steps, record.clone()), apply(&mut steps, record));
+        let first = apply(&mut steps, record.clone());
+        let again = apply(&mut steps, record);
         assert_eq!(addresses(&first), addresses(&again), "records of one shape must share their schemas");
         let printed = first.and_then(|record| record.map_or(Ok(Json::Null), |record| print(&record, &mut writer)));
         results.push(printed.unwrap_or_else(|error| json!({ "failed": error.to_string() })));
@@ -81,13 +83,17 @@ fn apply(steps: &mut [Step], mut record: Record) -> Result<Option<Record>> {
 
 fn addresses(result: &Result<Option<Record>>) -> Vec<*const Schema> {
     let records = result.iter().flatten();
-    let parts = records.flat_map(|it| [&it.key, &it.value].into_iter().chain(it.headers.iter().map(|it| &it.data)));
+    let parts = records.flat_map(|record| {
+        let headers = record.headers.iter().map(|header| &header.data);
+        [&record.key, &record.value].into_iter().chain(headers)
+    });
     parts.filter_map(|data| data.schema.as_ref().map(Arc::as_ptr)).collect()
 }
 
 fn read(record: &Json, reader: &mut Reader) -> Result<Record> {
     let mut data = |envelope: &Json| reader.read_envelope(text(envelope).as_bytes());
-    let (topic, partition) = (text(&record["topic"]), record["partition"].as_i64().map(|number| number as i32));
+    let topic = text(&record["topic"]);
+    let partition = record["partition"].as_i64().map(|number| number as i32);
     let origin = |offset| Origin {
         partition: Arc::new(TopicPartition::new(topic, PartitionIndex(partition.unwrap_or(0)))),
         offset,
@@ -111,7 +117,8 @@ fn print(record: &Record, writer: &mut Writer) -> Result<Json> {
         writer.write_envelope(data, &mut envelope)?;
         Ok(serde_json::from_slice(&envelope).expect("the converter writes JSON"))
     };
-    let headers = record.headers.iter().map(|it| Ok(json!([it.key, data(&it.data)?]))).collect::<Result<Vec<_>>>()?;
+    let headers =
+        record.headers.iter().map(|header| Ok(json!([header.key, data(&header.data)?]))).collect::<Result<Vec<_>>>()?;
     Ok(json!({
         "topic": *record.topic, "partition": record.partition, "timestamp": record.timestamp,
         "key": data(&record.key)?, "value": data(&record.value)?, "headers": headers,

@@ -51,12 +51,14 @@ impl ExtractField {
             Value::Null => Result::Ok(Value::Null),
             _ => Ok(layout.row(&mut value)?.take(position, nulls)),
         };
+
         let mut layout = Layout::root(schema)?;
         for parent in &self.parents {
             let position = layout.position(parent)?;
             value = take_field(layout, value, position, Nulls::Default)?;
             layout = layout.nested(position)?;
         }
+
         let position = layout.position(&self.field)?;
         let schema = self.schemas.get(schema, || Ok(layout.field_schema(position)))?;
         Ok(Data::new(schema, take_field(layout, value, position, self.nulls)?))
@@ -92,6 +94,7 @@ fn steps(path: &str) -> Option<Vec<String>> {
             steps.push(piece.to_owned());
             continue;
         };
+
         let mut step = String::new();
         // Only a backtick before a dot or the end closes the name, so only there does it need a backslash.
         while !piece.ends_with('`') || piece.ends_with("\\`") {

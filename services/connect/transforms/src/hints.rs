@@ -66,6 +66,7 @@ impl WithHints {
             }
             surviving
         };
+
         match serde_json::from_str(text).ok()? {
             Json::Object(texts) => {
                 Some(texts.into_iter().filter_map(|(name, text)| Some((surviving(&name)?, text))).collect())

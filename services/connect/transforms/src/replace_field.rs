@@ -60,6 +60,7 @@ impl Transform for ReplaceField {
         if data.is_null() {
             return Ok(Some(record));
         }
+
         match Fields::of(data)? {
             Fields::Map(mut entries) => {
                 let replace = |(name, value)| Some((self.rules.new_name(name)?, value));

@@ -31,8 +31,8 @@ struct SetSchemaMetadata {
 
 impl SetSchemaMetadata {
     fn create(Setup { config, side, .. }: &Setup) -> Result<Box<dyn Transform>> {
-        let (name, version) =
-            (config.optional("schema.name").map(str::to_owned), config.optional_integer("schema.version"));
+        let name = config.optional("schema.name").map(str::to_owned);
+        let version = config.optional_integer("schema.version");
         if name.is_none() && version.is_none() {
             return Err(Error::config("there is nothing to set").with_remedy("Set schema.name or schema.version."));
         }
@@ -48,10 +48,12 @@ impl Transform for SetSchemaMetadata {
             let error = || Error::data("the data have no schema").with_remedy("Use a converter that reads schemas.");
             return if is_null { Ok(Some(record)) } else { Err(error()) };
         };
+
         let layout = Layout::root(schema)?;
         if !is_null {
             layout.row(&mut data.value)?.resolve_nulls(self.nulls);
         }
+
         let derive = || {
             let root = Type { version: self.version.or(layout.ty.version), ..layout.ty.clone() };
             struct_schema(schema, self.name.as_deref().unwrap_or(layout.name()), root, layout.fields().to_vec())
