@@ -63,26 +63,46 @@ pub struct Caller {
     checked_at: Instant,
 }
 
+/// Why callers cannot be authenticated with a service's keys.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SetupError {
+    #[error("sasl.mechanism: must be one of {}", Mechanism::NAMES.join(", "))]
+    UnknownMechanism,
+    #[error(transparent)]
+    Keys(#[from] highwater_client::Error),
+    #[error(transparent)]
+    Entropy(std::io::Error),
+}
+
+/// Why a client with a caller's credentials cannot be created.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// A client key is invalid, or names a file that cannot be read.
+    #[error(transparent)]
+    Keys(#[from] highwater_client::Error),
+    /// The task that reads the files has panicked or was cancelled.
+    #[error(transparent)]
+    Interrupted(#[from] tokio::task::JoinError),
+}
+
 impl Callers {
     /// Returns `None` if the brokers' listener has no SASL.
-    pub(crate) fn new(all_keys: &Properties, mut keys: Properties, log: &Logger) -> Result<Option<Self>, String> {
+    pub(crate) fn new(all_keys: &Properties, mut keys: Properties, log: &Logger) -> Result<Option<Self>, SetupError> {
         keys.extend(with_prefix(all_keys, "rest.authentication."));
         let protocol = keys.get("security.protocol").and_then(|name| SecurityProtocol::named(name.trim()));
         let Some(protocol) = protocol.filter(|protocol| protocol.has_sasl()) else { return Ok(None) };
         let has_tls = protocol.is_encrypted();
 
         let named = keys.get("sasl.mechanism").or(keys.get("sasl.mechanisms"));
-        let mechanism = named
-            .and_then(|name| Mechanism::named(name.trim()))
-            .ok_or_else(|| format!("sasl.mechanism: must be one of {}", Mechanism::NAMES.join(", ")))?;
+        let mechanism = named.and_then(|name| Mechanism::named(name.trim())).ok_or(SetupError::UnknownMechanism)?;
 
         // A caller's connection must not inherit the service's own SASL credentials.
         keys.retain(|key, _| !key.starts_with("sasl."));
         keys.insert("security.protocol".to_owned(), if has_tls { "SSL" } else { "PLAINTEXT" }.to_owned());
         let keys: Config = keys.into_iter().collect();
-        keys.resolve().map_err(|error| error.to_string())?;
+        keys.resolve()?;
 
-        let secret = highwater_entropy::seed::<32>().map_err(|error| error.to_string())?;
+        let secret = highwater_entropy::seed::<32>().map_err(SetupError::Entropy)?;
         Ok(Some(Self {
             keys,
             has_tls,
@@ -136,11 +156,11 @@ impl Callers {
     pub fn client(
         &self,
         login: &Login,
-    ) -> impl Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync + use<> {
+    ) -> impl Fn() -> Result<(ClientConfig, Connector), highwater_client::Error> + Send + Sync + use<> {
         let keys = self.keys.clone();
         let login = login.clone();
         move || {
-            let (mut config, connector) = keys.resolve().map_err(|error| error.to_string())?;
+            let (mut config, connector) = keys.resolve()?;
             config.login = Some(login.clone());
             config.call_timeout = CALL_TIMEOUT;
             config.create_topics = false;
@@ -152,9 +172,8 @@ impl Callers {
     ///
     /// # Errors
     /// A file of the keys cannot be read.
-    pub async fn session(&self, login: &Login) -> Result<Session, String> {
-        let (config, connector) =
-            tokio::task::spawn_blocking(self.client(login)).await.map_err(|error| error.to_string())??;
+    pub async fn session(&self, login: &Login) -> Result<Session, OpenError> {
+        let (config, connector) = tokio::task::spawn_blocking(self.client(login)).await??;
         Ok(Session::with_connector(&config, connector))
     }
 
@@ -187,7 +206,7 @@ impl Callers {
         let request = admin::cluster::metadata();
         let unavailable = || Rejection::Unavailable("The brokers cannot check the credentials at present".to_owned());
         let (rejection, reason) = match self.session(login).await {
-            Err(error) => (unavailable(), error),
+            Err(error) => (unavailable(), error.to_string()),
             Ok(mut session) => match session.call(Target::Any, request).await {
                 Ok(_) => return Ok(()),
                 Err(SessionError::Refused(reason)) => {

@@ -14,7 +14,7 @@ use highwater_keys::{Properties, with_prefix};
 use highwater_program::failure::{Failure, invalid};
 use slog::Logger;
 
-pub use self::callers::{Caller, Callers};
+pub use self::callers::{Caller, Callers, OpenError};
 pub use self::listener::{Certificate, Listener};
 
 /// The key that lets anybody on the network use a listener.

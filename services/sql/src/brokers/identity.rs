@@ -15,7 +15,7 @@ use super::Context;
 /// Whose credentials a statement runs with.
 #[derive(Clone)]
 pub(crate) struct Identity {
-    client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), String> + Send + Sync>,
+    client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), highwater_client::Error> + Send + Sync>,
     /// The `Authorization` header with a user's Kafka credentials, for other services.
     pub(super) authorization: Option<Credentials>,
     /// For a server's caller: the topics that lookups have lately been permitted to read.
@@ -42,11 +42,7 @@ impl Identity {
 
     /// The process itself, with the credentials in its client keys.
     pub(super) fn of_service(keys: highwater_client::Config) -> Self {
-        Self {
-            client: Arc::new(move || keys.resolve().map_err(|error| error.to_string())),
-            authorization: None,
-            lookup_permissions: None,
-        }
+        Self { client: Arc::new(move || keys.resolve()), authorization: None, lookup_permissions: None }
     }
 
     /// Whether this is a server's caller, and not the process itself or the user of a shell.
