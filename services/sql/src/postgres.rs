@@ -40,7 +40,18 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// The major version is in the upper 16 bits.
 const PROTOCOL_3_0: i32 = 3 << 16;
 
-type Verdict = Result<Identity, String>;
+type Verdict = Result<Identity, LoginError>;
+
+/// Why a connection's credentials are not accepted.
+#[derive(Debug, thiserror::Error)]
+enum LoginError {
+    #[error("{}", .0.message())]
+    Rejected(Rejection),
+    #[error("the authentication has expired")]
+    Expired,
+    #[error("the server is stopping")]
+    Stopping,
+}
 
 /// What a connection's thread has of the listener.
 #[derive(Clone)]
@@ -101,10 +112,8 @@ pub(crate) async fn serve(listener: Listener, server: Arc<Server>, admission: Rc
 }
 
 async fn check(admission: &Admission, authorization: Authorization, peer: IpAddr) -> Verdict {
-    let principal = admission.authenticate(authorization, peer).await.map_err(|rejection| match rejection {
-        Rejection::Unauthenticated(why) | Rejection::Throttled(why) | Rejection::Unavailable(why) => why,
-    })?;
-    admission.identity(&principal).ok_or_else(|| "the authentication has expired".to_owned())
+    let principal = admission.authenticate(authorization, peer).await.map_err(LoginError::Rejected)?;
+    admission.identity(&principal).ok_or(LoginError::Expired)
 }
 
 /// Tells a client that it has authenticated, with the server's settings and the key that cancels its statements.
@@ -141,7 +150,7 @@ impl Shared {
         let login = Login { shared: self.clone(), authorization, peer };
         let identity = match login.check() {
             Ok(identity) => identity,
-            Err(why) => return wire.end(sqlstate::INVALID_PASSWORD, &why),
+            Err(error) => return wire.end(sqlstate::INVALID_PASSWORD, &error.to_string()),
         };
 
         let Ok(_permit) = server.permits.try_acquire() else {
@@ -210,6 +219,6 @@ impl Login {
 
         let (reply, verdict) = mpsc::channel();
         _ = checks.send((self.authorization.clone(), self.peer, reply));
-        verdict.recv().unwrap_or_else(|_| Err("the server is stopping".to_owned()))
+        verdict.recv().unwrap_or(Err(LoginError::Stopping))
     }
 }

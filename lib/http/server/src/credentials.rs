@@ -79,6 +79,13 @@ pub enum Rejection {
 }
 
 impl Rejection {
+    /// The message for the caller.
+    pub fn message(&self) -> &str {
+        match self {
+            Self::Unauthenticated(message) | Self::Throttled(message) | Self::Unavailable(message) => message,
+        }
+    }
+
     /// A page's script gets no Basic challenge, for which the browser would open a dialog of its own.
     pub(crate) fn response(&self, service: &impl Service, is_script: bool) -> Response {
         match self {
