@@ -1,14 +1,14 @@
 //! The console's requests to Connect and SQL. Each blocks a thread of its own.
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_console::{Body, Reply, Settings, Upstream};
-use highwater_core::config::{BrokerConfig, TlsConfig};
+use highwater_console::{Body, Reply, Settings, Upstream, UpstreamError};
+use highwater_core::config::{BrokerConfig, Refusal, TlsConfig};
 use highwater_http::Request;
 use highwater_http_client::{Endpoint, FetchError};
 use highwater_rest::Task;
@@ -24,28 +24,41 @@ const SQL_TIMEOUT: Duration = Duration::from_secs(3600);
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 const CHUNK_BYTES: usize = 16 << 10;
 
+/// Connect or SQL.
 struct Program {
     endpoint: Arc<Endpoint>,
     permits: Arc<Semaphore>,
 }
 
-struct Chunks(mpsc::Receiver<Result<Bytes, String>>);
+/// The body of a response, as the request's thread reads it.
+struct Chunks(mpsc::Receiver<io::Result<Bytes>>);
 
-/// `None` if the console is disabled. It presents no certificate, which would give its callers the broker's identity.
+/// Why the console's settings are invalid.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SettingsError {
+    #[error("{0:?}")]
+    Truststore(Refusal),
+    #[error("{key}: {error}")]
+    Url { key: &'static str, error: FetchError },
+}
+
+/// The console's settings, or `None` if it is disabled.
+///
+/// The console presents no certificate, which would give its callers the broker's identity.
 ///
 /// # Errors
 /// A URL or the truststore is invalid, or a URL would carry passwords over the network in the clear.
-pub(super) fn settings(broker: &Arc<BrokerConfig>) -> Result<Option<Settings>, String> {
+pub(super) fn settings(broker: &Arc<BrokerConfig>) -> Result<Option<Settings>, SettingsError> {
     let Some(config) = &broker.http.console else { return Ok(None) };
     let options = config.truststore.iter().map(|path| ("ssl.truststore.location".to_owned(), path.as_str().into()));
-    let tls = TlsConfig::of_jaas_options(&options.collect::<BTreeMap<_, _>>()).map_err(|error| format!("{error:?}"))?;
+    let tls = TlsConfig::of_jaas_options(&options.collect::<BTreeMap<_, _>>()).map_err(SettingsError::Truststore)?;
     let protocol = broker.listeners[broker.http.security_listener].protocol;
 
-    let program = |key: &str, url: &Option<String>, timeout| -> Result<Option<Box<dyn Upstream>>, String> {
+    let program = |key, url: &Option<String>, timeout| -> Result<Option<Box<dyn Upstream>>, SettingsError> {
         let Some(url) = url else { return Ok(None) };
-        let endpoint = Endpoint::new(url, Some(&tls), timeout).map_err(|error| format!("{key}: {error}"))?;
+        let endpoint = Endpoint::new(url, Some(&tls), timeout).map_err(|error| SettingsError::Url { key, error })?;
         if protocol.has_sasl() && protocol.is_encrypted() && !endpoint.is_private() {
-            return Err(format!("{key}: {}", FetchError::ExposedCredentials));
+            return Err(SettingsError::Url { key, error: FetchError::ExposedCredentials });
         }
         Ok(Some(Box::new(Program { endpoint: Arc::new(endpoint), permits: Arc::new(Semaphore::new(REQUESTS_MAX)) })))
     };
@@ -59,11 +72,11 @@ pub(super) fn settings(broker: &Arc<BrokerConfig>) -> Result<Option<Settings>, S
 }
 
 impl Upstream for Program {
-    fn send(&self, request: Request) -> Task<'static, Result<Reply, String>> {
+    fn send(&self, request: Request) -> Task<'static, Result<Reply, UpstreamError>> {
         let endpoint = Arc::clone(&self.endpoint);
         let permits = Arc::clone(&self.permits);
         Box::pin(async move {
-            let permit = permits.try_acquire_owned().map_err(|_| format!("{REQUESTS_MAX} requests are in progress"))?;
+            let permit = permits.try_acquire_owned().map_err(|_| UpstreamError::Busy(REQUESTS_MAX))?;
 
             let (head, status) = oneshot::channel();
             let (chunks, body) = mpsc::channel(4);
@@ -71,26 +84,28 @@ impl Upstream for Program {
                 exchange(&endpoint, &request, head, &chunks);
                 drop(permit);
             };
-            std::thread::Builder::new().name("console".to_owned()).spawn(work).map_err(|error| error.to_string())?;
+            std::thread::Builder::new().name("console".to_owned()).spawn(work)?;
 
-            let status = tokio::time::timeout(HEAD_TIMEOUT, status).await.ok().and_then(Result::ok);
-            Ok((status.ok_or("the request has timed out")??, Box::new(Chunks(body)) as _))
+            let Ok(Ok(status)) = tokio::time::timeout(HEAD_TIMEOUT, status).await else {
+                return Err(UpstreamError::TimedOut);
+            };
+            Ok((status?, Box::new(Chunks(body)) as _))
         })
     }
 }
 
 impl Body for Chunks {
-    fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, String>> {
+    fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Option<Bytes>>> {
         self.0.poll_recv(context).map(Option::transpose)
     }
 }
 
-/// Ends when the response does, or when nobody takes its chunks.
+/// Sends a request and passes its response on. Ends when the response does, or when nobody takes its chunks.
 fn exchange(
     endpoint: &Endpoint,
     request: &Request,
-    head: oneshot::Sender<Result<u16, String>>,
-    chunks: &mpsc::Sender<Result<Bytes, String>>,
+    head: oneshot::Sender<io::Result<u16>>,
+    chunks: &mpsc::Sender<io::Result<Bytes>>,
 ) {
     let target =
         if request.query.is_empty() { request.path.clone() } else { format!("{}?{}", request.path, request.query) };
@@ -99,7 +114,10 @@ fn exchange(
 
     let (status, mut reader) = match endpoint.stream(request.method.name(), &target, &headers, body) {
         Ok(response) => response,
-        Err(error) => return drop(head.send(Err(error.to_string()))),
+        Err(error) => {
+            _ = head.send(Err(io::Error::other(error)));
+            return;
+        }
     };
     _ = head.send(Ok(status));
 
@@ -109,7 +127,10 @@ fn exchange(
             Ok(0) => return,
             Ok(count) if chunks.blocking_send(Ok(Bytes::copy_from_slice(&buffer[..count]))).is_ok() => {}
             Ok(_) => return,
-            Err(error) => return drop(chunks.blocking_send(Err(error.to_string()))),
+            Err(error) => {
+                _ = chunks.blocking_send(Err(error));
+                return;
+            }
         }
     }
 }

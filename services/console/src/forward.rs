@@ -4,6 +4,7 @@
 //! permissions for anybody, so on a cluster with an authorizer only super users reach it.
 
 use std::future::poll_fn;
+use std::io;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -24,14 +25,28 @@ pub type Reply = (u16, Box<dyn Body>);
 
 /// The REST API of another program.
 pub trait Upstream: Send {
-    /// Sends a request. Fails with the reason if there is no response.
-    fn send(&self, request: Request) -> Task<'static, Result<Reply, String>>;
+    /// Sends a request. Fails if there is no response.
+    fn send(&self, request: Request) -> Task<'static, Result<Reply, UpstreamError>>;
+}
+
+/// Why an [`Upstream`] has no response.
+#[derive(Debug, thiserror::Error)]
+pub enum UpstreamError {
+    /// The limit of concurrent requests, given here, is reached.
+    #[error("{0} requests are in progress")]
+    Busy(usize),
+    /// The head of the response has not arrived in time.
+    #[error("the request has timed out")]
+    TimedOut,
+    /// The request cannot be sent, or its connection has failed.
+    #[error(transparent)]
+    Transport(#[from] io::Error),
 }
 
 /// The body of a response. Dropping it ends the request.
 pub trait Body {
     /// The next chunk, or `None` at the end.
-    fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, String>>;
+    fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Option<Bytes>>>;
 }
 
 /// A request to pass on.
@@ -101,8 +116,9 @@ pub(crate) async fn query(call: &Call, stream: &mut dyn Stream) -> Result<(), Fa
             match ready!(body.poll_chunk(context)) {
                 Ok(Some(chunk)) => stream.write(chunk),
                 Ok(None) => break,
-                Err(reason) => {
-                    stream.write(format!("\n{}\n", json!({"error_code": 502, "message": reason})).into());
+                Err(error) => {
+                    let last_line = json!({"error_code": 502, "message": error.to_string()});
+                    stream.write(format!("\n{last_line}\n").into());
                     break;
                 }
             }
@@ -172,7 +188,7 @@ impl<'a> Service<'a> {
         }
     }
 
-    async fn needs_credentials(&self, upstream: &dyn Upstream) -> Result<bool, String> {
+    async fn needs_credentials(&self, upstream: &dyn Upstream) -> Result<bool, UpstreamError> {
         let (status, _body) = upstream.send(Request::new(Method::Get, self.probe)).await?;
         Ok(status == 401)
     }

@@ -30,7 +30,7 @@ use highwater_metadata::config::BrokerConfig;
 use highwater_rest::{Failure, Proxy};
 
 use self::call::Call;
-pub use self::forward::{Body, Reply, Upstream};
+pub use self::forward::{Body, Reply, Upstream, UpstreamError};
 use self::routes::{Effect, Handler, Operation};
 
 /// What the paths of the pages' requests start with.
