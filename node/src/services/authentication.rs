@@ -20,7 +20,7 @@ use highwater_core::metadata::Image;
 use highwater_http_server::{Authorization, Credentials, Rejection};
 use highwater_registry::CALL_TIMEOUT;
 use highwater_security::Principal;
-use highwater_security::sasl::{Exchange, Identity, Mechanism, Nonces, SigningKeys, Step};
+use highwater_security::sasl::{Exchange, Failure, Identity, Mechanism, Nonces, SigningKeys, Step};
 use ring::hmac;
 use rustls::Side;
 use rustls::pki_types::CertificateDer;
@@ -54,10 +54,24 @@ pub(super) struct Authenticator {
     log: Logger,
 }
 
+/// Credentials that have passed a check.
 struct Remembered {
     principal: Principal,
+    /// The version of the metadata that they were checked against.
     image: Offset,
     until_ms: i64,
+}
+
+/// Why a check of credentials has failed. The message is for the operator only.
+#[derive(Debug, thiserror::Error)]
+enum CheckError {
+    #[error("{0}")]
+    Rejected(Failure),
+    /// The mechanism wants a second message, which HTTP cannot supply.
+    #[error("")]
+    Incomplete,
+    #[error(transparent)]
+    Interrupted(#[from] tokio::task::JoinError),
 }
 
 impl Authenticator {
@@ -88,16 +102,20 @@ impl Authenticator {
     pub(super) async fn authenticate(&self, credentials: Credentials, peer: IpAddr) -> Result<Principal, Rejection> {
         let image = self.image().await.ok_or_else(|| Rejection::Unavailable("The broker is starting".to_owned()))?;
         let subject = self.subject(&credentials.certificates)?;
-        let at = self.config.http.security_listener;
-        if !self.config.listeners[at].protocol.has_sasl() {
-            let identity = identify(&self.config, at, subject.as_deref());
-            return identity.map(|it| it.principal).map_err(|error| Rejection::Unauthenticated(error.to_string()));
+        let listener = self.config.http.security_listener;
+        if !self.config.listeners[listener].protocol.has_sasl() {
+            let identity = identify(&self.config, listener, subject.as_deref());
+            return identity
+                .map(|identity| identity.principal)
+                .map_err(|error| Rejection::Unauthenticated(error.to_string()));
         }
+
         let (mechanism, message) = self.sasl_message(&credentials.authorization)?;
         let known_as = hmac::sign(&self.key, format!("{mechanism} {message}").as_bytes()).as_ref().to_vec();
         if let Some(principal) = self.recall(&known_as, &image) {
             return Ok(principal);
         }
+
         let busy = |_| Rejection::Throttled("Too many authentications are in progress".to_owned());
         let _waiting = self.waiting.try_acquire().map_err(busy)?;
         let checking = self.checking.lock().await;
@@ -105,23 +123,34 @@ impl Authenticator {
         if let Some(principal) = self.recall(&known_as, &image) {
             return Ok(principal);
         }
-        let reason = match self.check(mechanism, &message, &image).await {
+        let error = match self.check(mechanism, &message, &image).await {
             Ok(identity) => return Ok(self.remember(known_as, identity, &image)),
-            Err(reason) => reason,
+            Err(error) => error,
         };
+
+        // The delay after a failure must not hold up the checks of other callers.
         drop(checking);
-        let reason = reason.replace(char::is_control, " ");
-        if let Some(left_out) = self.failures.count(Instant::now(), format!("{peer} {reason}")) {
-            warn!(self.log, "HTTP authentication failed"; "peer" => %peer, "reason" => reason, "left_out" => left_out);
-        }
+        self.log_failure(peer, &error);
         tokio::time::sleep(self.config.access.failure_delay).await;
         Err(Rejection::Unauthenticated("Unauthorized: the credentials are not valid".to_owned()))
     }
 
+    fn log_failure(&self, peer: IpAddr, error: &CheckError) {
+        let reason = error.to_string().replace(char::is_control, " ");
+        if let Some(left_out) = self.failures.count(Instant::now(), format!("{peer} {reason}")) {
+            warn!(self.log, "HTTP authentication failed"; "peer" => %peer, "reason" => reason, "left_out" => left_out);
+        }
+    }
+
+    /// The current metadata, or `None` if the broker has none in time.
+    ///
     /// A client that connects while the broker starts waits, as on a Kafka listener. Not every client retries a 503.
     async fn image(&self) -> Option<Arc<Image>> {
         let mut images = self.images.clone();
-        tokio::time::timeout(CALL_TIMEOUT, images.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
+        let Ok(Ok(image)) = tokio::time::timeout(CALL_TIMEOUT, images.wait_for(Option::is_some)).await else {
+            return None;
+        };
+        image.clone()
     }
 
     /// The subject of the client's certificate, if it has one.
@@ -154,8 +183,8 @@ impl Authenticator {
         }
     }
 
-    /// Returns the reason for a failure, which is for the operator only.
-    async fn check(&self, mechanism: Mechanism, message: &str, image: &Image) -> Result<Identity, String> {
+    /// Runs a SASL exchange of one message.
+    async fn check(&self, mechanism: Mechanism, message: &str, image: &Image) -> Result<Identity, CheckError> {
         let accounts = ListenerAccounts {
             config: &self.config,
             image,
@@ -163,24 +192,30 @@ impl Authenticator {
             signing_keys: self.signing_keys.clone(),
             now: self.clock.now().wall,
         };
+
         // Only SCRAM draws nonces.
         let mut step =
             Exchange::new(mechanism).step(message.as_bytes(), &accounts, &mut Nonces::new(&[]), accounts.now.0);
         if let Step::Slow(check) = step {
-            step = tokio::task::spawn_blocking(|| check.run()).await.map_err(|error| error.to_string())?;
+            step = tokio::task::spawn_blocking(|| check.run()).await?;
         }
+
         match step {
             Step::Done(identity, _) => Ok(identity),
-            Step::Failed(failure) => Err(failure.to_string()),
-            Step::Challenge(exchange, _) => Err(exchange.failure().map(|it| it.to_string()).unwrap_or_default()),
+            Step::Failed(failure) => Err(CheckError::Rejected(failure)),
+            Step::Challenge(exchange, _) => {
+                Err(exchange.failure().map_or(CheckError::Incomplete, CheckError::Rejected))
+            }
             Step::Slow(_) => unreachable!("a check completes or fails the authentication"),
         }
     }
 
     fn recall(&self, known_as: &[u8], image: &Image) -> Option<Principal> {
-        let (remembered, now_ms) = (self.remembered.borrow(), self.clock.now().wall.0);
-        let valid = remembered.get(known_as).filter(|it| it.image == image.offset() && now_ms < it.until_ms);
-        valid.map(|it| it.principal.clone())
+        let remembered = self.remembered.borrow();
+        let now_ms = self.clock.now().wall.0;
+        let entry = remembered.get(known_as)?;
+        let is_valid = entry.image == image.offset() && now_ms < entry.until_ms;
+        is_valid.then(|| entry.principal.clone())
     }
 
     fn remember(&self, known_as: Vec<u8>, identity: Identity, image: &Image) -> Principal {
@@ -188,6 +223,7 @@ impl Authenticator {
         if remembered.len() >= REMEMBERED_MAX {
             remembered.clear();
         }
+
         let until_ms = (self.clock.now().wall.0 + REMEMBERED_MS_MAX).min(identity.expires_ms.unwrap_or(i64::MAX));
         remembered
             .insert(known_as, Remembered { principal: identity.principal.clone(), image: image.offset(), until_ms });
