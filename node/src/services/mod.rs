@@ -10,6 +10,7 @@ mod registry;
 mod rest;
 mod upstream;
 
+use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -55,24 +56,35 @@ pub fn serve(
     let console = upstream::settings(&setup.config).map_err(io::Error::other)?;
     for socket in &sockets {
         info!(setup.log, "schema registry on {}", socket.url; "http" => &socket.url);
-        console.as_ref().inspect(|_| info!(setup.log, "console on {}/console/", socket.url));
+        if console.is_some() {
+            info!(setup.log, "console on {}/console/", socket.url);
+        }
     }
-    let (config, log, clock) = (Arc::clone(&setup.config), setup.log.clone(), setup.clock);
+
+    let config = Arc::clone(&setup.config);
+    let log = setup.log.clone();
+    let clock = setup.clock;
     let tls = setup.tls.listener(config.http.security_listener).cloned();
     let signing_keys = issuers.of_listener(&config.listeners[config.http.security_listener].name);
-    let (connector, salt) = (setup.tls.connector().clone(), highwater_entropy::seed()?);
+
+    let connector = setup.tls.connector().clone();
+    let salt = highwater_entropy::seed()?;
     let brokers = Brokers { images: images.clone(), shards: shards.to_vec(), connector, log: log.clone() };
     let policy =
         BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };
     let server_config = Config { browsers: Some(policy), ..Config::default() };
     let registry = RegistryHandle::start(brokers.clone(), validations, !sockets.is_empty(), clock)?;
+
+    // The proxy, the console and the authenticator are not `Send`, so they are created on their thread.
     host::start_thread(THREAD, move || async move {
         let host = ProxyHost { brokers, registry: registry.clone(), clock };
         let proxy = config.http.has_rest_proxy.then(|| Proxy::new(Rc::new(host)));
         let console = proxy.clone().zip(console).map(|(proxy, settings)| Console::new(proxy, settings));
+
         let revocations = tls.as_ref().map(|tls| Arc::clone(&tls.revocations));
         let authenticator = Authenticator::new(config, images, signing_keys, revocations, salt, clock, log.clone());
         let authenticator = Rc::new(authenticator);
+
         let mut listeners = JoinSet::new();
         for socket in sockets {
             let tls = tls.clone().filter(|_| socket.has_tls);
@@ -87,12 +99,18 @@ pub fn serve(
             };
             listeners.spawn_local(highwater_http_server::serve(socket.listener, server_config.clone(), service));
         }
-        while let Some(ended) = listeners.join_next().await {
-            let Err(failure) = ended.map_err(io::Error::other).flatten();
-            error!(log, "cannot serve HTTP: {}", failure);
-        }
+
+        log_failures(listeners, &log).await;
         std::future::pending().await
     })
+}
+
+/// Waits for the listeners, which end only by failing.
+async fn log_failures(mut listeners: JoinSet<io::Result<Infallible>>, log: &Logger) {
+    while let Some(ended) = listeners.join_next().await {
+        let Err(failure) = ended.map_err(io::Error::other).flatten();
+        error!(log, "cannot serve HTTP: {}", failure);
+    }
 }
 
 /// What one listener serves.

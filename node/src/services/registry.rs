@@ -36,6 +36,7 @@ const REQUESTS_MAX: usize = 64;
 /// The wait after a panic, which may recur while the topic is read.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
+/// A request, and where its response goes.
 type Asked = (Request, oneshot::Sender<Response>);
 
 /// Passes requests to the registry.
@@ -107,7 +108,7 @@ impl RegistryHandle {
         Ok(handle)
     }
 
-    /// Dropping the future cancels the request.
+    /// The registry's response. Dropping the future cancels the request.
     pub(super) async fn respond(&self, request: Request) -> Response {
         let (sender, response) = oneshot::channel();
         let mut awaited = Awaited { response, caller_gone: &self.caller_gone };
@@ -153,18 +154,21 @@ impl Driver {
         }
     }
 
-    /// Ends with the broker.
+    /// Runs the registry until the broker stops.
     async fn run(mut self) -> Option<()> {
         let image = self.surroundings.brokers.images.wait_for(Option::is_some).await.ok()?.clone()?;
         let seed = u64::from_ne_bytes(highwater_entropy::seed().expect("the shards have read entropy before"));
         let mut registry = Registry::new(image, own_address(), seed);
+
         // After a panic, the shards still have a validator that nobody would update.
         let mut out = Outbox { validator: Some(Arc::default()), ..Outbox::default() };
-        let (mut input, clock) = (Input::Timeout, self.surroundings.clock);
+        let mut input = Input::Timeout;
+        let clock = self.surroundings.clock;
         loop {
             registry.handle(clock.now(), input, &mut out);
             self.deliver(&mut out);
-            input = self.next(registry.poll_timeout().map(|at| clock.deadline(at))).await?;
+            let deadline = registry.poll_timeout().map(|at| clock.deadline(at));
+            input = self.next(deadline).await?;
         }
     }
 
@@ -193,7 +197,8 @@ impl Driver {
         }
     }
 
-    /// Takes the newest first, since cancelling a write lets the one behind it proceed.
+    /// Cancels a request whose caller has gone. The newest goes first,
+    /// since cancelling a write lets the one behind it proceed.
     fn next_cancellation(&mut self) -> Option<Input> {
         let (&id, _) = self.waiting.iter().rfind(|(_, sender)| sender.is_closed())?;
         self.waiting.remove(&id);
@@ -202,7 +207,7 @@ impl Driver {
         Some(Input::Cancel(id))
     }
 
-    /// `None` if the caller has gone already.
+    /// Gives a request its id. Returns `None` if the caller has gone already.
     fn accept(&mut self, arrival: Arrival) -> Option<Input> {
         self.next_request += 1;
         let id = RequestId(self.next_request);
@@ -226,19 +231,27 @@ impl Driver {
         for (id, response) in out.responses.drain(..) {
             let _ = self.waiting.remove(&id).expect("a request gets one response").send(response);
         }
+
         let shards = &self.surroundings.brokers.shards;
         if let Some(validator) = out.validator.take() {
-            shards.iter().for_each(|shard| shard.send(Message::Input(ShardInput::Validator(validator.clone()))));
+            for shard in shards {
+                shard.send(Message::Input(ShardInput::Validator(validator.clone())));
+            }
         }
         for (id, verdicts) in out.verdicts.drain(..) {
             let (shard, ticket) = self.validating.remove(&id).expect("a request gets one response");
             shards[usize::from(shard.0) - 1].send(Message::Input(ShardInput::Validated(ticket, verdicts)));
         }
+
         if let Some(job) = out.job.take() {
             self.jobs.spawn_blocking(|| job.run());
         }
-        out.events.drain(..).for_each(|event| self.log(event));
-        out.effects.drain(..).for_each(|effect| self.connections.perform(effect));
+        for event in out.events.drain(..) {
+            self.log(event);
+        }
+        for effect in out.effects.drain(..) {
+            self.connections.perform(effect);
+        }
     }
 
     fn log(&self, event: Event) {
