@@ -41,6 +41,7 @@ pub(crate) async fn serve<S: Service>(server: Rc<Server<S>>, stream: TcpStream, 
     let Some(tls) = server.service.tls() else {
         return Connection { server, address, certificates: Arc::default(), slot, hangup }.run(stream).await;
     };
+
     let mut tls = Arc::unwrap_or_clone(tls);
     tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let handshake = timeout(server.config.handshake_timeout, TlsAcceptor::from(Arc::new(tls)).accept(stream));
@@ -49,6 +50,7 @@ pub(crate) async fn serve<S: Service>(server: Rc<Server<S>>, stream: TcpStream, 
         () = slot.closing(&server.config) => return,
     };
     let Ok(Ok(stream)) = outcome else { return };
+
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default().into();
     Connection { server, address, certificates, slot, hangup }.run(stream).await;
 }
@@ -65,11 +67,14 @@ impl<S: Service> Connection<S> {
         });
         let protocols = protocols(config);
         let mut connection = pin!(protocols.serve_connection(TokioIo::new(stream), service));
+
         tokio::select! {
             biased;
             _ = connection.as_mut() => return,
             () = this.slot.closing(config) => connection.as_mut().graceful_shutdown(),
         }
+
+        // Requests in progress get a limited time to finish.
         tokio::select! {
             _ = connection => {}
             () = this.slot.overdue(config) => {}

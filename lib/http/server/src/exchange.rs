@@ -35,6 +35,7 @@ impl<S: Service> Connection<S> {
         let (head, mut body) = request.into_parts();
         let mut exchange = Exchange { head, origin: Origin::Own, reply };
         let service = &self.server.service;
+
         let request = match self.admit(&mut exchange, !body.is_end_stream()).await {
             Ok(request) => request,
             Err(response) => return self.send(exchange, response, Some(body)),
@@ -42,6 +43,7 @@ impl<S: Service> Connection<S> {
         if service.is_streamed(&request) {
             return self.stream(exchange, request, body).await;
         }
+
         match self.server.bodies.read(&mut body).await {
             Ok((body, _share)) => {
                 let response = self.respond(&mut exchange, Request { body, ..request }).await;
@@ -70,11 +72,14 @@ impl<S: Service> Connection<S> {
 
     /// The request with its caller and without its body, or the response to a request that does not reach the service.
     async fn admit(&self, exchange: &mut Exchange, has_body: bool) -> Result<Request, Response> {
-        let (config, service) = (&self.server.config, &self.server.service);
+        let config = &self.server.config;
+        let service = &self.server.service;
+
         // Only streams that the client has reset, and that the service is still working on, can exceed the limit.
         if self.slot.working() > config.streams_max.into() {
             return Err(self.fail(&Failure::new(429, "too many requests are in progress on this connection")));
         }
+
         if let Some(policy) = &config.browsers {
             let origin = Origin::check(&exchange.head, policy, self.server.is_loopback);
             exchange.origin = origin.map_err(|failure| self.fail(&failure))?;
@@ -82,11 +87,13 @@ impl<S: Service> Connection<S> {
         if let Some(response) = exchange.origin.preflight(&exchange.head) {
             return Err(response);
         }
+
         let anonymous = Caller { principal: Principal::anonymous(), address: self.address };
         let request = decode(&exchange.head, anonymous, service.forwards_credentials(exchange.head.uri.path()));
         if exchange.head.method == hyper::Method::GET && !has_body && service.is_public(&request) {
             return Ok(request);
         }
+
         let principal = service.authenticate(self.credentials(&exchange.head), self.address).await;
         let is_script = exchange.head.headers.contains_key("x-requested-with");
         let principal = principal.map_err(|rejection| rejection.response(service, is_script))?;
@@ -139,6 +146,7 @@ impl<S: Service> Connection<S> {
         if rest.is_some() {
             builder = builder.header("x-accel-buffering", "no");
         }
+
         if head.method == hyper::Method::HEAD {
             return builder.body(Either::Left(Full::default()));
         }
@@ -163,8 +171,10 @@ fn decode(head: &Parts, caller: Caller, keeps_credentials: bool) -> Request {
             headers.append(name.as_str(), String::from_utf8_lossy(value.as_bytes()));
         }
     }
+
     let is_head = head.method == hyper::Method::HEAD;
     let method = if is_head { Method::Get } else { Method::parse(head.method.as_str()) };
-    let (path, query) = (head.uri.path().to_owned(), head.uri.query().unwrap_or_default().to_owned());
+    let path = head.uri.path().to_owned();
+    let query = head.uri.query().unwrap_or_default().to_owned();
     Request { method, is_head, path, query, headers, body: Bytes::new(), caller }
 }

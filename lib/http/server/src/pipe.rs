@@ -39,8 +39,11 @@ struct State {
     aborted: Option<StreamError>,
     /// Whether the service has dropped its end.
     has_ended: bool,
+    /// The service, waiting for a chunk of the request.
     reader: Option<Waker>,
+    /// The service, waiting until it may write.
     writer: Option<Waker>,
+    /// hyper, waiting for a chunk of the response.
     sender: Option<Waker>,
 }
 
@@ -63,7 +66,9 @@ impl Pipe {
         let state = &mut *self.state();
         state.aborted.get_or_insert_with(|| StreamError(reason.to_owned()));
         state.chunks.clear();
-        [&mut state.reader, &mut state.writer, &mut state.sender].into_iter().for_each(wake);
+        wake(&mut state.reader);
+        wake(&mut state.writer);
+        wake(&mut state.sender);
     }
 
     pub(crate) fn stopped(&self) -> Option<Failure> {
@@ -118,23 +123,32 @@ pub(crate) struct ServiceEnd {
 
 impl ServiceEnd {
     pub(crate) fn new(pipe: Arc<Pipe>, begin: oneshot::Sender<Response>, slot: Arc<Slot>, config: &Config) -> Self {
-        let (read_stall, write_stall) = (Stall::new(config.idle_timeout), Stall::new(config.send_timeout));
+        let read_stall = Stall::new(config.idle_timeout);
+        let write_stall = Stall::new(config.send_timeout);
         Self { pipe, begin: Some(begin), slot, read_ahead: None, read_stall, write_stall }
     }
 
+    /// The next chunk of the request's body, or `None` at its end.
     fn poll_body(&self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, StreamError>> {
         let state = &mut *self.pipe.state();
         state.reader = Some(context.waker().clone());
         if let Some(error) = &state.aborted {
             return Poll::Ready(Err(error.clone()));
         }
+
         while let Some(body) = state.unread.as_mut().filter(|body| !body.is_end_stream()) {
             if let Some(failure) = &state.stopped {
                 return Poll::Ready(Err(StreamError(failure.message.clone())));
             }
-            match ready!(Pin::new(body).poll_frame(context)).map(|frame| frame.map(Frame::into_data)) {
-                Some(Ok(Ok(chunk))) if !chunk.is_empty() => return Poll::Ready(Ok(Some(chunk))),
-                Some(Ok(_)) => {}
+            match ready!(Pin::new(body).poll_frame(context)) {
+                Some(Ok(frame)) => {
+                    // Trailers and empty chunks are skipped.
+                    if let Ok(chunk) = frame.into_data()
+                        && !chunk.is_empty()
+                    {
+                        return Poll::Ready(Ok(Some(chunk)));
+                    }
+                }
                 Some(Err(_)) => {
                     state.unread = None;
                     return Poll::Ready(Err(StreamError("the request body is cut off or malformed".to_owned())));
@@ -158,7 +172,11 @@ impl Stream for ServiceEnd {
             }
         };
         self.read_stall.end();
-        self.read_ahead = read.as_ref().err().cloned().map(Err);
+
+        // Every later read fails in the same way.
+        if let Err(error) = &read {
+            self.read_ahead = Some(Err(error.clone()));
+        }
         Poll::Ready(read)
     }
 
@@ -170,6 +188,7 @@ impl Stream for ServiceEnd {
                 self.read_ahead = Some(read);
             }
         }
+
         // The receiver is gone only while the server shuts down.
         let _ = self.begin.take().expect("a response begins once").send(response);
     }
@@ -184,6 +203,8 @@ impl Stream for ServiceEnd {
             self.write_stall.end();
             return Poll::Ready(Ok(()));
         }
+
+        // `abort` takes the lock itself.
         drop(state);
         ready!(self.write_stall.poll(context));
         let reason = "the client has read nothing for too long";
@@ -268,7 +289,8 @@ impl Stall {
 
     /// Begins or continues a wait. Ready when it has taken too long.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        if !std::mem::replace(&mut self.is_waiting, true) {
+        if !self.is_waiting {
+            self.is_waiting = true;
             self.timer.as_mut().reset(Instant::now() + self.limit);
         }
         self.timer.as_mut().poll(context)

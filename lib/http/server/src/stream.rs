@@ -24,10 +24,12 @@ const UNCHECKED_MAX: u32 = 3;
 
 impl<S: Service> Connection<S> {
     pub(crate) async fn stream(&self, exchange: Exchange, request: Request, body: Incoming) {
-        let (credentials, principal) = (self.credentials(&exchange.head), request.caller.principal.clone());
+        let credentials = self.credentials(&exchange.head);
+        let principal = request.caller.principal.clone();
         let pipe = Pipe::new(body);
         let (begin, begun) = oneshot::channel();
         let end = ServiceEnd::new(Arc::clone(&pipe), begin, Arc::clone(&self.slot), &self.server.config);
+
         tokio::join!(
             self.server.service.stream(request, Box::new(end)),
             self.forward_head(exchange, begun, &pipe),
@@ -59,17 +61,27 @@ impl<S: Service> Connection<S> {
 
     /// Completes when the service has dropped the stream, or both directions have failed.
     async fn supervise(&self, pipe: &Pipe, credentials: &Credentials, principal: &Principal) {
+        let Some(failure) = self.wait_for_failure(pipe, credentials, principal).await else { return };
+        pipe.stop(&failure);
+        if timeout(STOP_GRACE, pipe.ended()).await.is_err() {
+            pipe.abort(&failure.message);
+        }
+    }
+
+    /// Waits for a reason to stop the stream, and checks its credentials periodically. `None` if it ends first.
+    async fn wait_for_failure(&self, pipe: &Pipe, credentials: &Credentials, principal: &Principal) -> Option<Failure> {
         let mut unchecked = 0;
         let failure = loop {
             tokio::select! {
                 biased;
-                () = pipe.ended() => return,
+                () = pipe.ended() => return None,
                 failure = pipe.stopping() => break failure,
                 () = self.slot.evicted() => {
                     break Failure::new(503, "the server needs the connection for another client");
                 }
                 () = sleep(self.server.config.reauthentication_interval) => {}
             }
+
             match self.server.service.authenticate(credentials.clone(), self.address).await {
                 Ok(current) if current == *principal => unchecked = 0,
                 Ok(_) => break Failure::new(401, "the credentials now belong to another principal"),
@@ -82,9 +94,6 @@ impl<S: Service> Connection<S> {
                 }
             }
         };
-        pipe.stop(&failure);
-        if timeout(STOP_GRACE, pipe.ended()).await.is_err() {
-            pipe.abort(&failure.message);
-        }
+        Some(failure)
     }
 }
