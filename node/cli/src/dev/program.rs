@@ -34,6 +34,8 @@ pub(super) struct Program {
 }
 
 impl Program {
+    /// Starts a program in `directory`, with its output in a file in `logs`.
+    ///
     /// It has its own process group, so that Ctrl-C reaches only this process, which stops the programs in order.
     pub fn start(
         name: &'static str,
@@ -43,13 +45,16 @@ impl Program {
         directory: &Path,
         port: u16,
     ) -> Result<Self, CliError> {
-        let (log, mut command) = (logs.join(format!("{name}.log")), Command::new(path));
+        let log = logs.join(format!("{name}.log"));
+        let mut command = Command::new(path);
         let output = || File::options().append(true).create(true).open(&log).map_err(failed("write a log"));
         command.args(flags).current_dir(directory).stdin(Stdio::null()).stdout(output()?).stderr(output()?);
-        // They may name another cluster, or its credentials.
+        // These variables may name another cluster, or its credentials.
         command.env_remove("HIGHWATER_BOOTSTRAP").env_remove("HIGHWATER_CLIENT_CONFIG");
+
         // SAFETY: the closure makes one system call and allocates nothing, as is required between fork and exec.
         unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::TERM))?)) };
+
         let child = command.process_group(0).spawn().map_err(failed(&format!("start {}", path.display())))?;
         Ok(Self { name, child, log, port })
     }
@@ -68,10 +73,13 @@ impl Program {
         Ok(())
     }
 
-    /// Fails if it has ended.
+    /// Fails if the program has ended.
     pub fn check(&mut self) -> Result<(), CliError> {
         let status = self.child.try_wait().map_err(failed("wait for a process"))?;
-        status.map_or(Ok(()), |status| Err(self.failure(&format!("has ended ({status})"))))
+        match status {
+            Some(status) => Err(self.failure(&format!("has ended ({status})"))),
+            None => Ok(()),
+        }
     }
 
     fn failure(&self, what: &str) -> CliError {
@@ -79,7 +87,7 @@ impl Program {
     }
 }
 
-/// Asks all to stop, and kills those that do not in time.
+/// Asks the programs to stop, and kills those that do not in time.
 pub(super) async fn stop(programs: Vec<Program>) {
     let deadline = Instant::now() + STOP_TIMEOUT;
     for pid in programs.iter().filter_map(|program| Pid::from_raw(program.child.id()?.cast_signed())) {
@@ -94,11 +102,13 @@ pub(super) async fn stop(programs: Vec<Program>) {
 
 /// The program beside this one, or else on `PATH`.
 pub fn find(name: &str) -> Option<PathBuf> {
-    let (beside, path) = (std::env::current_exe().ok().map(|own| own.with_file_name(name)), std::env::var_os("PATH"));
+    let beside = std::env::current_exe().ok().map(|own| own.with_file_name(name));
+    let path = std::env::var_os("PATH");
     let on_path = path.iter().flat_map(std::env::split_paths).map(|directory| directory.join(name));
     beside.into_iter().chain(on_path).find(|path| path.is_file()).and_then(|path| std::path::absolute(path).ok())
 }
 
+/// Writes a file. A new one is readable only by its owner.
 pub(super) fn write_private(path: &Path, text: &str) -> io::Result<()> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?.write_all(text.as_bytes())
 }
