@@ -5,12 +5,12 @@
 
 mod traffic;
 
-use std::fs;
 use std::process::Command;
 use std::time::Duration;
+use std::{fs, io};
 
 use highwater_http::Method;
-use highwater_http_client::Endpoint;
+use highwater_http_client::{Endpoint, FetchError, NoResponse};
 use highwater_security::sasl::Nonces;
 use serde_json::{Value, json};
 
@@ -22,6 +22,7 @@ pub(super) const GUEST: &str = "alice";
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const JSON: &str = "application/json";
+/// Each topic with its cleanup policy.
 const TOPICS: [(&str, &str); 4] =
     [("orders", "delete"), ("customers", "compact"), ("clicks", "delete"), ("payments", "delete")];
 const COMMANDS: [&str; 5] = [
@@ -35,61 +36,97 @@ const COMMANDS: [&str; 5] = [
 /// A client of one program's REST API.
 struct Service(Endpoint);
 
+/// Why a step of the shop has failed.
+#[derive(Debug, thiserror::Error)]
+enum ShopError {
+    #[error(transparent)]
+    Endpoint(#[from] FetchError),
+    #[error(transparent)]
+    NoResponse(#[from] NoResponse),
+    #[error("{method} {target}: {message}")]
+    RequestRejected { method: Method, target: String, message: String },
+    /// The REST proxy's message about the first record that it has not written.
+    #[error("{0}")]
+    RecordRejected(String),
+    /// The standard error of a `highwater` command.
+    #[error("{0}")]
+    CommandFailed(String),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
 /// Sets the shop up and starts its traffic. Returns the password of [`GUEST`].
 pub(super) async fn open(platform: &Platform) -> Result<String, CliError> {
-    let (own, password) =
-        (platform.clone(), Nonces::new(&highwater_entropy::seed::<32>().map_err(failed("draw a password"))?).draw());
+    let seed = highwater_entropy::seed::<32>().map_err(failed("draw a password"))?;
+    let password = Nonces::new(&seed).draw();
     program::write_private(&platform.dir.join("alice.password"), &password).map_err(failed("write a password"))?;
+
+    let own = platform.clone();
     let set_up = tokio::task::spawn_blocking(move || set_up(&own)).await.expect("it is not cancelled");
     let traffic = set_up.map_err(|reason| CliError::Failed(format!("cannot set up the demo: {reason}")))?;
+
     std::thread::Builder::new().name("shop".to_owned()).spawn(|| traffic.run()).map_err(failed("start the demo"))?;
     tokio::spawn(traffic::pay(platform.client.clone().into_iter().collect()));
     Ok(password)
 }
 
-fn set_up(platform: &Platform) -> Result<traffic::Traffic, String> {
-    let service = |port| {
-        Endpoint::for_login(&url(port), platform.login.as_ref(), None, TIMEOUT)
-            .map(Service)
-            .map_err(|error| error.to_string())
-    };
-    let broker = service(platform.ports.http)?;
-    let files = platform.dir.join("files");
+fn set_up(platform: &Platform) -> Result<traffic::Traffic, ShopError> {
+    let service = |port| Endpoint::for_login(&url(port), platform.login.as_ref(), None, TIMEOUT).map(Service);
 
-    let cluster = broker.send(Method::Get, "/v3/clusters", &Value::Null)?["data"][0]["cluster_id"].clone();
-    let topics = format!("/v3/clusters/{}/topics", cluster.as_str().unwrap_or_default());
+    let broker = service(platform.ports.http)?;
+    let topics_path = create_topics(&broker)?;
+    register_schemas(&broker)?;
+
+    let sql = service(platform.ports.sql)?;
+    sql.send(Method::Post, "/ksql", &json!({"ksql": include_str!("shop/queries.sql")}))?;
+
+    // The last row has a field too many, which makes its connector fail.
+    let files = platform.dir.join("files");
+    fs::write(files.join("stock.csv"), "item,count\ntea,40\ncocoa,12,3\n")?;
+    create_connectors(&service(platform.ports.connect)?)?;
+
+    for command in COMMANDS {
+        run_command(platform, command)?;
+    }
+    traffic::Traffic::new(broker, topics_path, files)
+}
+
+/// Creates the topics that are missing. Returns the path of the cluster's topics in the REST API.
+fn create_topics(broker: &Service) -> Result<String, ShopError> {
+    let clusters = broker.send(Method::Get, "/v3/clusters", &Value::Null)?;
+    let cluster_id = clusters["data"][0]["cluster_id"].as_str().unwrap_or_default();
+    let path = format!("/v3/clusters/{cluster_id}/topics");
+
     for (name, policy) in TOPICS {
-        if broker.send(Method::Get, &format!("{topics}/{name}"), &Value::Null).is_err() {
+        if broker.send(Method::Get, &format!("{path}/{name}"), &Value::Null).is_err() {
             let configs =
                 json!([{"name": "cleanup.policy", "value": policy}, {"name": "retention.ms", "value": "86400000"}]);
-            broker.send(
-                Method::Post,
-                &topics,
-                &json!({"topic_name": name, "partitions_count": 3, "configs": configs}),
-            )?;
+            let topic = json!({"topic_name": name, "partitions_count": 3, "configs": configs});
+            broker.send(Method::Post, &path, &topic)?;
         }
     }
+    Ok(path)
+}
+
+fn register_schemas(broker: &Service) -> Result<(), ShopError> {
     for (subject, kind, schema) in schemas() {
-        broker.send(
-            Method::Post,
-            &format!("/subjects/{subject}/versions"),
-            &json!({"schemaType": kind, "schema": schema}),
-        )?;
+        let body = json!({"schemaType": kind, "schema": schema});
+        broker.send(Method::Post, &format!("/subjects/{subject}/versions"), &body)?;
     }
-    service(platform.ports.sql)?.send(Method::Post, "/ksql", &json!({"ksql": include_str!("shop/queries.sql")}))?;
-    fs::write(files.join("stock.csv"), "item,count\ntea,40\ncocoa,12,3\n").map_err(|error| error.to_string())?;
-    let connect = service(platform.ports.connect)?;
+    Ok(())
+}
+
+fn create_connectors(connect: &Service) -> Result<(), ShopError> {
     for (name, mut config) in connectors() {
         config["key.converter"] = "org.apache.kafka.connect.storage.StringConverter".into();
         config["value.converter"] = "org.apache.kafka.connect.json.JsonConverter".into();
         config["value.converter.schemas.enable"] = "false".into();
         connect.send(Method::Put, &format!("/connectors/{name}/config"), &config)?;
     }
-    COMMANDS.iter().try_for_each(|command| run_command(platform, command))?;
-    traffic::Traffic::new(broker, topics, files)
+    Ok(())
 }
 
-/// Each with its subject and its type, the older versions first.
+/// The schemas, each with its subject and its type, the older versions first.
 fn schemas() -> [(&'static str, &'static str, String); 4] {
     let order = |more: &[Value]| {
         let fields =
@@ -110,7 +147,8 @@ fn schemas() -> [(&'static str, &'static str, String); 4] {
 }
 
 fn connectors() -> [(&'static str, Value); 3] {
-    let (source, sink) = ("FileStreamSource", "FileStreamSink");
+    let source = "FileStreamSource";
+    let sink = "FileStreamSink";
     [
         ("web-log", json!({"connector.class": source, "file": traffic::CLICKS, "format": "jsonl", "topic": "clicks"})),
         ("stock-import", json!({"connector.class": source, "file": "stock.csv", "format": "csv", "topic": "stock"})),
@@ -121,27 +159,31 @@ fn connectors() -> [(&'static str, Value); 3] {
     ]
 }
 
-fn run_command(platform: &Platform, command: &str) -> Result<(), String> {
-    let run = |own| {
-        Command::new(own)
-            .args(command.split(' '))
-            .args(["--config", "client.properties"])
-            .env_remove("HIGHWATER_BOOTSTRAP")
-            .current_dir(&platform.dir)
-            .output()
-    };
-    let output = std::env::current_exe().and_then(run).map_err(|error| error.to_string())?;
-    output.status.success().then_some(()).ok_or_else(|| String::from_utf8_lossy(&output.stderr).trim().to_owned())
+/// Runs a `highwater` command as the administrator.
+fn run_command(platform: &Platform, command: &str) -> Result<(), ShopError> {
+    let output = Command::new(std::env::current_exe()?)
+        .args(command.split(' '))
+        .args(["--config", "client.properties"])
+        .env_remove("HIGHWATER_BOOTSTRAP")
+        .current_dir(&platform.dir)
+        .output()?;
+    if !output.status.success() {
+        return Err(ShopError::CommandFailed(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+    }
+    Ok(())
 }
 
 impl Service {
-    /// A null is sent as no body.
-    fn send(&self, method: Method, target: &str, body: &Value) -> Result<Value, String> {
+    /// Sends JSON and returns the JSON of a successful response. A null is sent as no body.
+    fn send(&self, method: Method, target: &str, body: &Value) -> Result<Value, ShopError> {
         let body = (!body.is_null()).then(|| body.to_string());
-        let response = self.0.call(method, target, JSON, body.as_ref().map(String::as_bytes));
-        let response = response.map_err(|error| error.to_string())?;
+        let response = self.0.call(method, target, JSON, body.as_ref().map(String::as_bytes))?;
 
         let value: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        if response.is_success() { Ok(value) } else { Err(format!("{method} {target}: {}", value["message"])) }
+        if !response.is_success() {
+            let message = value["message"].to_string();
+            return Err(ShopError::RequestRejected { method, target: target.to_owned(), message });
+        }
+        Ok(value)
     }
 }

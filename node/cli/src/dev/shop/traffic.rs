@@ -11,7 +11,7 @@ use highwater_client::{Config, Producer, Topic};
 use highwater_http::Method;
 use serde_json::{Value, json};
 
-use super::Service;
+use super::{Service, ShopError};
 
 /// The files of the connectors.
 pub(super) const CLICKS: &str = "clicks.jsonl";
@@ -44,27 +44,20 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
-    pub fn new(broker: Service, topics: String, files: PathBuf) -> Result<Self, String> {
+    /// Writes the first records and creates the consumer groups.
+    pub fn new(broker: Service, topics: String, files: PathBuf) -> Result<Self, ShopError> {
         let mut traffic = Self { broker, topics, files, serial: 0 };
         let customers =
             CUSTOMERS.iter().map(|(name, country)| (name.to_lowercase(), json!({"name": name, "country": country})));
         traffic.produce("customers", customers.collect())?;
         traffic.sell(40)?;
-        for (group, topic) in [("billing", "orders"), ("analytics", "clicks"), ("nightly-report", "orders")] {
-            let settings = json!({"name": "shop", "auto.offset.reset": "earliest"});
-            traffic.broker.send(Method::Post, &format!("/consumers/{group}"), &settings)?;
-            if group != "nightly-report" {
-                traffic.consumer(Method::Post, group, "/subscription", &json!({"topics": [topic]}))?;
-            }
+
+        for (group, topic) in [("billing", "orders"), ("analytics", "clicks")] {
+            traffic.create_consumer(group)?;
+            traffic.consumer(Method::Post, group, "/subscription", &json!({"topics": [topic]}))?;
         }
-        let offsets = (0..3).map(|partition| json!({"topic": "orders", "partition": partition, "offset": 0}));
-        traffic.consumer(
-            Method::Post,
-            "nightly-report",
-            "/offsets",
-            &json!({"offsets": offsets.collect::<Value>()}),
-        )?;
-        traffic.consumer(Method::Delete, "nightly-report", "", &Value::Null).map(|_| traffic)
+        traffic.create_stopped_group("nightly-report")?;
+        Ok(traffic)
     }
 
     pub fn run(mut self) {
@@ -81,52 +74,76 @@ impl Traffic {
         }
     }
 
-    fn sell(&mut self, count: u64) -> Result<(), String> {
-        let mut order = |_| {
-            let (customer, (item, price), quantity) =
-                (self.customer(), ITEMS[self.draw(ITEMS.len())], 1 + self.draw(5) as u64);
-            let is_express = self.draw(4) == 0;
-            let order = json!({
-                "id": self.serial, "customer": customer, "item": item, "quantity": quantity, "cents": price * quantity,
-                "express": is_express,
-            });
-            (customer, order)
-        };
-        let orders = (0..count).map(&mut order).collect();
+    fn create_consumer(&self, group: &str) -> Result<(), ShopError> {
+        let settings = json!({"name": "shop", "auto.offset.reset": "earliest"});
+        self.broker.send(Method::Post, &format!("/consumers/{group}"), &settings)?;
+        Ok(())
+    }
+
+    /// Creates a group with offsets and no members, whose lag therefore grows.
+    fn create_stopped_group(&self, group: &str) -> Result<(), ShopError> {
+        self.create_consumer(group)?;
+        let offsets = (0..3).map(|partition| json!({"topic": "orders", "partition": partition, "offset": 0}));
+        self.consumer(Method::Post, group, "/offsets", &json!({"offsets": offsets.collect::<Value>()}))?;
+        self.consumer(Method::Delete, group, "", &Value::Null)?;
+        Ok(())
+    }
+
+    fn sell(&mut self, count: u64) -> Result<(), ShopError> {
+        let orders = (0..count).map(|_| self.draw_order()).collect();
         self.produce("orders", orders)
     }
 
+    /// The key and the value of a new order.
+    fn draw_order(&mut self) -> (String, Value) {
+        let customer = self.customer();
+        let (item, price) = ITEMS[self.draw(ITEMS.len())];
+        let quantity = 1 + self.draw(5) as u64;
+        let is_express = self.draw(4) == 0;
+        let order = json!({
+            "id": self.serial, "customer": customer, "item": item, "quantity": quantity, "cents": price * quantity,
+            "express": is_express,
+        });
+        (customer, order)
+    }
+
+    /// Appends clicks to the file that a source connector reads.
     fn browse(&mut self, count: u64) -> std::io::Result<()> {
-        let mut click = |_| {
-            format!(
-                "{}\n",
-                json!({"customer": self.customer(), "page": format!("/{}", ITEMS[self.draw(ITEMS.len())].0)})
-            )
-        };
-        let lines: String = (0..count).map(&mut click).collect();
+        let mut lines = String::new();
+        for _ in 0..count {
+            let customer = self.customer();
+            let (item, _) = ITEMS[self.draw(ITEMS.len())];
+            let click = json!({"customer": customer, "page": format!("/{item}")});
+            lines.push_str(&format!("{click}\n"));
+        }
+
         for path in [CLICKS, EXPORT].map(|name| self.files.join(name)) {
-            if fs::metadata(&path).is_ok_and(|it| it.len() > FILE_BYTES_MAX) {
+            if fs::metadata(&path).is_ok_and(|file| file.len() > FILE_BYTES_MAX) {
                 fs::remove_file(path)?;
             }
         }
         File::options().append(true).create(true).open(self.files.join(CLICKS))?.write_all(lines.as_bytes())
     }
 
-    /// Values are written with the latest schema of the topic.
-    fn produce(&self, topic: &str, records: Vec<(String, Value)>) -> Result<(), String> {
+    /// Writes records, whose values are encoded with the latest schema of the topic.
+    fn produce(&self, topic: &str, records: Vec<(String, Value)>) -> Result<(), ShopError> {
         let headers = json!([{"name": "channel", "value": STANDARD.encode("web")}]);
         let entries = records.iter().enumerate().map(|(id, (key, value))| {
             let key = json!({"type": "STRING", "data": key});
             json!({"id": id.to_string(), "key": key, "value": {"data": value}, "headers": headers})
         });
-        let (target, body) =
-            (format!("{}/{topic}/records:batch", self.topics), json!({"entries": entries.collect::<Value>()}));
-        self.broker.send(Method::Post, &target, &body)?["failures"]
-            .get(0)
-            .map_or(Ok(()), |it| Err(it["message"].to_string()))
+        let target = format!("{}/{topic}/records:batch", self.topics);
+        let body = json!({"entries": entries.collect::<Value>()});
+
+        let response = self.broker.send(Method::Post, &target, &body)?;
+        match response["failures"].get(0) {
+            Some(failure) => Err(ShopError::RecordRejected(failure["message"].to_string())),
+            None => Ok(()),
+        }
     }
 
-    fn consumer(&self, method: Method, group: &str, below: &str, body: &Value) -> Result<Value, String> {
+    /// Sends a request to a path below the group's consumer instance.
+    fn consumer(&self, method: Method, group: &str, below: &str, body: &Value) -> Result<Value, ShopError> {
         self.broker.send(method, &format!("/consumers/{group}/instances/shop{below}"), body)
     }
 
@@ -141,7 +158,7 @@ impl Traffic {
     }
 }
 
-/// Ends only with an error, as when the topic is deleted.
+/// Writes payments in long transactions. Ends only with an error, as when the topic is deleted.
 pub(super) async fn pay(config: Config) -> Result<(), highwater_client::Error> {
     let producer = Producer::new(&config.set("transactional.id", "payment-service")).await?;
     let payments = Topic::<String, String>::new("payments");
