@@ -43,8 +43,11 @@ pub struct RecordDecoder<'a> {
 impl<'a> RecordDecoder<'a> {
     /// A decoder, if the flags ask for one.
     pub fn new(options: &'a DecodeOptions, client: &ClientOptions) -> Result<Option<Self>, CliError> {
-        let registry = (options.decode || options.decode_keys).then(|| client.registry(&options.registry));
-        Ok(registry.transpose()?.map(|registry| Self { options, registry, schemas: SchemaCache::new(CACHE_BYTES_MAX) }))
+        if !options.decode && !options.decode_keys {
+            return Ok(None);
+        }
+        let registry = client.registry(&options.registry)?;
+        Ok(Some(Self { options, registry, schemas: SchemaCache::new(CACHE_BYTES_MAX) }))
     }
 
     /// The record with JSON in place of its payloads. Null stays null. It blocks while a new schema is fetched.
@@ -57,7 +60,8 @@ impl<'a> RecordDecoder<'a> {
             if let Some(bytes) = bytes.as_mut().filter(|_| is_wanted) {
                 let subject = format!("{}-{part}", partition.topic);
                 *bytes = self.decode_part(record, &subject, header, bytes).map_err(|error| {
-                    let (TopicPartition { topic, index }, offset) = (partition, record.offset);
+                    let TopicPartition { topic, index } = partition;
+                    let offset = record.offset;
                     error.within(&format!("cannot decode the {part} at offset {offset} of {topic}-{index}"))
                 })?;
             }
@@ -68,8 +72,10 @@ impl<'a> RecordDecoder<'a> {
     fn decode_part(&mut self, record: &Record, subject: &str, header: &str, bytes: &[u8]) -> Result<Bytes, CliError> {
         let damaged = |error: CodecError| CliError::Damaged(printable(&error.to_string()));
         let framed = Framed::new(&record.headers, header, bytes).map_err(damaged)?;
+
         let form = if self.options.standard_json { JsonForm::Standard } else { JsonForm::Plain };
         let build = |closure: &Closure| Ok(Transcoder::new(closure.parse()?, form));
-        Ok(self.schemas.get(&self.registry, framed.schema, subject, build)?.decode(&framed).map_err(damaged)?.into())
+        let transcoder = self.schemas.get(&self.registry, framed.schema, subject, build)?;
+        Ok(transcoder.decode(&framed).map_err(damaged)?.into())
     }
 }

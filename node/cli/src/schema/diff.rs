@@ -28,6 +28,7 @@ pub struct Args {
     source: SourceOptions,
 }
 
+/// Compares two schemas, and asks the registry whether the new one is compatible with the old.
 pub fn run(args: &Args, registry: &Registry) -> Result<Output, CliError> {
     let subject = &args.subject;
     let (new, label, from) = match &args.file {
@@ -37,13 +38,18 @@ pub fn run(args: &Args, registry: &Registry) -> Result<Output, CliError> {
         }
         None => {
             let new = registry.version(subject, args.to, false)?;
-            let from = args.from.map_or_else(|| version_before(subject, new.version, registry), Ok)?;
+            let from = match args.from {
+                Some(from) => from,
+                None => version_before(subject, new.version, registry)?,
+            };
             (new.definition, format!("{subject} version {}", new.version), from)
         }
     };
+
     let old = registry.version(subject, from, false)?;
     let verdict = registry.check(subject, Some(Version::Number(old.version)), &new, false)?;
     let lines = difference(&with_references(&old.definition), &with_references(&new));
+
     let changes = if lines.is_empty() { "no differences".to_owned() } else { lines.join("\n") };
     let text = format!("--- {subject} version {}\n+++ {label}\n{changes}\n\n{}", old.version, describe(&verdict));
     let row = json!({

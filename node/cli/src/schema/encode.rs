@@ -82,6 +82,14 @@ pub struct RecordEncoder {
     has_warned_of_ambiguity: bool,
 }
 
+/// A key or a value does not fit its schema.
+#[derive(Debug, thiserror::Error)]
+#[error("the {part} does not fit its schema: {error}")]
+pub struct SchemaMismatch {
+    part: &'static str,
+    error: CodecError,
+}
+
 impl RecordEncoder {
     /// Fetches the schemas. Without a schema flag, the registry is not used.
     pub fn new(options: &EncodeOptions, topic: &str, client: &ClientOptions) -> Result<Self, CliError> {
@@ -90,6 +98,8 @@ impl RecordEncoder {
             let registry = client.registry(&options.registry)?;
             let subject = format!("{topic}-{part}");
             let (id, closure) = source.fetch(&subject, &registry)?;
+
+            // An id is unique only within a context.
             if let Source::Subject(named) = source
                 && let Ok(found) = registry.closure(SchemaRef::Id(id), &subject)
                 && found.definition.text != closure.definition.text
@@ -100,6 +110,7 @@ impl RecordEncoder {
             }
             framing_encoder(id, &closure, message.as_deref(), form)
         };
+
         let value = options.value_schema.as_ref().or(options.schema.then_some(&Source::Latest));
         Ok(Self {
             key: options.key_schema.as_ref().map(|source| encoder("key", source, &options.key_message)).transpose()?,
@@ -114,11 +125,10 @@ impl RecordEncoder {
     }
 
     /// Replaces a key and a value by their payloads. Null stays null.
-    pub fn encode(&mut self, key: &mut Option<Bytes>, value: &mut Option<Bytes>) -> Result<(), String> {
+    pub fn encode(&mut self, key: &mut Option<Bytes>, value: &mut Option<Bytes>) -> Result<(), SchemaMismatch> {
         for (part, encoder, bytes) in [("key", &self.key, key), ("value", &self.value, value)] {
             let Some((encoder, bytes)) = encoder.as_ref().zip(bytes.as_mut()) else { continue };
-            let framed =
-                encoder.encode(bytes).map_err(|error| format!("the {part} does not fit its schema: {error}"))?;
+            let framed = encoder.encode(bytes).map_err(|error| SchemaMismatch { part, error })?;
             if !self.has_warned_of_ambiguity && encoder.is_ambiguous(bytes, &framed) {
                 self.has_warned_of_ambiguity = true;
                 eprintln!("warning: a {part} is read as plain JSON, and would be another with --standard-json");

@@ -18,14 +18,20 @@ pub fn readable(schema: &Definition) -> String {
     }
 }
 
-/// Changes only white space, so that the order of keys and the digits of numbers are kept.
+/// Indents JSON. Only white space changes, so that the order of keys and the digits of numbers are kept.
 fn indent_json(text: &str) -> String {
     let new_line = |depth: usize| format!("\n{}", "  ".repeat(depth.min(INDENT_LEVELS_MAX)));
-    let (mut out, mut depth, mut is_in_string) = (String::new(), 0, false);
+    let mut out = String::new();
+    let mut depth = 0;
+    let mut is_in_string = false;
+
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
         match character {
-            '\\' if is_in_string => out.extend([character].into_iter().chain(characters.next())),
+            '\\' if is_in_string => {
+                out.push(character);
+                out.extend(characters.next());
+            }
             '"' => {
                 is_in_string = !is_in_string;
                 out.push(character);
@@ -57,21 +63,28 @@ pub fn difference(old: &str, new: &str) -> Vec<String> {
         let near = index.saturating_sub(CONTEXT_LINES)..edits.len().min(index + CONTEXT_LINES + 1);
         edits[near].iter().any(|(sign, _)| *sign != ' ')
     };
-    let (mut lines, mut previous) = (Vec::new(), None);
+
+    let mut lines = Vec::new();
+    let mut previous: Option<usize> = None;
     for index in (0..edits.len()).filter(is_shown) {
-        if previous.replace(index).is_some_and(|previous| previous + 1 < index) {
+        if previous.is_some_and(|previous| previous + 1 < index) {
             lines.push("...".to_owned());
         }
-        lines.push(format!("{}{}", edits[index].0, edits[index].1));
+        let (sign, line) = edits[index];
+        lines.push(format!("{sign}{line}"));
+        previous = Some(index);
     }
     lines
 }
 
 /// Every line of both texts with its sign.
 fn edits<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
+    // The common lines at both ends are left out of the alignment, which is quadratic.
     let head = old.iter().zip(new).take_while(|(old, new)| old == new).count();
     let tail = old[head..].iter().rev().zip(new[head..].iter().rev()).take_while(|(old, new)| old == new).count();
-    let (removed, added) = (&old[head..old.len() - tail], &new[head..new.len() - tail]);
+    let removed = &old[head..old.len() - tail];
+    let added = &new[head..new.len() - tail];
+
     let middle = if removed.len().saturating_mul(added.len()) <= COMPARISONS_MAX {
         align(removed, added)
     } else {
@@ -90,16 +103,22 @@ fn align<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
                 if old[i] == new[j] { common[i + 1][j + 1] + 1 } else { common[i + 1][j].max(common[i][j + 1]) };
         }
     }
-    let (mut edits, mut i, mut j) = (Vec::new(), 0, 0);
+
+    let mut edits = Vec::new();
+    let mut i = 0;
+    let mut j = 0;
     while i < old.len() && j < new.len() {
-        let edit = match (old[i] == new[j], common[i + 1][j] >= common[i][j + 1]) {
-            (true, _) => (' ', old[i]),
-            (false, true) => ('-', old[i]),
-            (false, false) => ('+', new[j]),
-        };
-        i += usize::from(edit.0 != '+');
-        j += usize::from(edit.0 != '-');
-        edits.push(edit);
+        if old[i] == new[j] {
+            edits.push((' ', old[i]));
+            i += 1;
+            j += 1;
+        } else if common[i + 1][j] >= common[i][j + 1] {
+            edits.push(('-', old[i]));
+            i += 1;
+        } else {
+            edits.push(('+', new[j]));
+            j += 1;
+        }
     }
     [edits, signed('-', &old[i..]), signed('+', &new[j..])].concat()
 }

@@ -151,6 +151,7 @@ impl<A: clap::Args> Connected<A> {
             true => json::print(row),
             false => print_line(&printable(text)),
         });
+
         // A closed pipe must not turn a failed check into a success.
         if output.is_negative { Err(CliError::No) } else { Ok(printed?) }
     }
@@ -160,6 +161,7 @@ impl<A: clap::Args> Connected<A> {
 pub struct Output {
     /// Each row as text and as JSON.
     rows: Vec<(String, Value)>,
+    /// Whether a check has failed, so that the command exits with 1.
     is_negative: bool,
 }
 
@@ -170,7 +172,8 @@ impl Output {
 }
 
 fn register(args: &Candidate, registry: &Registry) -> Result<Output, CliError> {
-    let (subject, schema) = (&args.subject, args.source.read(&args.file, registry)?);
+    let subject = &args.subject;
+    let schema = args.source.read(&args.file, registry)?;
     let id = registry.register(subject, &schema, args.normalize)?;
     // Older registries return only the id.
     let version = registry.look_up(subject, &schema, args.normalize)?.version;
@@ -185,6 +188,7 @@ fn get(args: &GetArgs, registry: &Registry) -> Result<Output, CliError> {
         row["id"] = id.into();
         return Ok(Output::one(readable(&schema), row));
     }
+
     let subject = args.subject.as_deref().expect("the parser requires a subject or an id");
     let found = registry.version(subject, args.version, false)?;
     Ok(Output::one(readable(&found.definition), json!(found)))
@@ -226,6 +230,7 @@ fn delete(args: &DeleteArgs, registry: &Registry) -> Result<Output, CliError> {
         }
         outcome => outcome?,
     };
+
     let noun = if versions.len() == 1 { "version" } else { "versions" };
     let text = format!("deleted {noun} {} of {subject}", table::list(&versions));
     Ok(Output::one(text, json!({ "subject": subject, "versions": versions, "permanent": permanent })))

@@ -36,6 +36,7 @@ impl SourceOptions {
         let schema_type = self.schema_type.or_else(|| type_of(file)).ok_or_else(unknown)?;
         let text = text_file::read_or_stdin(file, FILE_BYTES_MAX)
             .map_err(|error| usage(format!("cannot read {}: {error}", file.display())))?;
+
         let mut references = Vec::new();
         for (name, subject, version) in self.reference.iter().cloned() {
             let version = match version {
