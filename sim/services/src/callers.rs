@@ -137,15 +137,15 @@ impl Callers {
         let due = (0..rng.between(3, 8)).map(|_| (SimTime(rng.below(1_000_000_000)), None)).collect();
         let (shortest, longest) = if failover.is_some() { FAILOVER_THINK_US } else { THINK_US };
         let think_us_max = rng.skewed(shortest, longest);
-        let (calls, ids) = (BTreeMap::new(), BTreeMap::new());
+
         Self {
             failover,
             rng,
             think_us_max,
-            calls,
+            calls: BTreeMap::new(),
             due,
             next_number: 0,
-            ids,
+            ids: BTreeMap::new(),
             kept: Vec::new(),
             is_healed: false,
             pads_schemas: seed % 4 == 3,
@@ -154,7 +154,7 @@ impl Callers {
     }
 
     pub fn poll_timeout(&self) -> Option<SimTime> {
-        let done = Some(SimTime(0)).filter(|_| self.is_done());
+        let done = self.is_done().then_some(SimTime(0));
         self.due.iter().map(|(at, _)| *at).chain(done).min()
     }
 
@@ -172,38 +172,55 @@ impl Callers {
         let mut requests = Vec::new();
         for (_, planned) in self.due.extract_if(.., |(at, _)| *at <= now).collect::<Vec<_>>() {
             let wanted = planned.and_then(|(broker, _)| broker);
-            if wanted.map_or(serving.is_empty(), |broker| serving.iter().all(|it| it.broker != broker)) {
+            let can_send = match wanted {
+                Some(broker) => serving.iter().any(|serving| serving.broker == broker),
+                None => !serving.is_empty(),
+            };
+            if can_send {
+                requests.push(self.begin_call(planned, serving, host));
+            } else {
                 self.due.push((now + RETRY, planned));
-                continue;
             }
-            let mut broker = wanted.unwrap_or_else(|| self.rng.pick(serving).broker);
-            self.next_number += 1;
-            let operation = planned.map_or_else(|| self.draw(), |(_, operation)| operation);
-            if let Some(failover) = self.failover {
-                if failover.spares_leaders && wanted.is_none() && operation.is_write() {
-                    broker = self.pick_non_leader(serving).unwrap_or(broker);
-                }
-                if planned.is_none() {
-                    self.think(None, now);
-                }
-            }
-            host.log(broker, || format!("request {}: {operation:?}", self.next_number));
-            self.calls.insert(
-                RequestId(self.next_number),
-                Call { broker, operation, since: now, shown_before: self.kept.len() },
-            );
-            let padding = if self.pads_schemas && self.rng.below(5) == 0 { PADDING_BYTES } else { 0 };
-            requests.push((broker, RequestId(self.next_number), operation.request(padding)));
         }
         requests
     }
 
+    /// Draws whatever `planned` leaves open, and records the call as in flight.
+    fn begin_call(
+        &mut self,
+        planned: Option<Planned>,
+        serving: &[Serving],
+        host: &mut Host<'_>,
+    ) -> (usize, RequestId, Request) {
+        let now = host.now();
+        let wanted = planned.and_then(|(broker, _)| broker);
+        let mut broker = wanted.unwrap_or_else(|| self.rng.pick(serving).broker);
+        self.next_number += 1;
+        let id = RequestId(self.next_number);
+        let operation = planned.map_or_else(|| self.draw(), |(_, operation)| operation);
+
+        if let Some(failover) = self.failover {
+            if failover.spares_leaders && wanted.is_none() && operation.is_write() {
+                broker = self.pick_non_leader(serving).unwrap_or(broker);
+            }
+            // In such a run the caller does not wait for the response.
+            if planned.is_none() {
+                self.think(None, now);
+            }
+        }
+
+        host.log(broker, || format!("request {}: {operation:?}", id.0));
+        self.calls.insert(id, Call { broker, operation, since: now, shown_before: self.kept.len() });
+        let padding = if self.pads_schemas && self.rng.below(5) == 0 { PADDING_BYTES } else { 0 };
+        (broker, id, operation.request(padding))
+    }
+
     fn pick_non_leader(&mut self, serving: &[Serving]) -> Option<usize> {
-        let others: Vec<_> = serving.iter().filter(|it| !it.believes_it_leads).collect();
+        let others: Vec<_> = serving.iter().filter(|serving| !serving.believes_it_leads).collect();
         (!others.is_empty()).then(|| self.rng.pick(&others).broker)
     }
 
-    /// Reads favour the newest schemas, which a stale registry lacks.
+    /// Draws an operation. Reads favour the newest schemas, which a stale registry lacks.
     fn draw(&mut self) -> Operation {
         let age = self.rng.skewed(1, 20) as usize;
         let recent = self.kept.get(self.kept.len().saturating_sub(age)).copied();
@@ -220,6 +237,7 @@ impl Callers {
         self.is_healed = true;
         self.due.clear();
         for broker in 0..host.brokers() {
+            // The number is above those of all earlier requests, and is not that of a temporary schema.
             let schema = Schema(REQUESTS_MAX * 4 + 1 + broker as u64 * 4);
             self.due.push((host.now(), Some((Some(broker), Operation::Register(schema)))));
         }
@@ -231,6 +249,7 @@ impl Callers {
         if schema.0 != id.0 || self.is_healed || self.rng.below(4) != 0 {
             return false;
         }
+
         host.count("registry: a caller leaves during its job");
         self.calls.remove(&id);
         self.cancelled.push(schema);
@@ -251,12 +270,14 @@ impl Callers {
         let shown = || format!("{call:?} got {} {:.300}", response.status, body.to_string());
         host.hash(&response.body);
         host.log(call.broker, || format!("response {}: {} {:.200}", id.0, response.status, body.to_string()));
-        // Clocks drift.
+
+        // The bound is doubled because clocks drift.
         host.require(host.now().since(call.since) <= CALL_TIMEOUT * 2, "Responds", shown);
         if body["error_code"] == TIMED_OUT {
             host.count("registry: a request times out");
             return self.handle_unknown_outcome(&call, host);
         }
+
         let is_ok = response.is_success();
         let next = match call.operation {
             Operation::Register(schema) => {
@@ -285,7 +306,7 @@ impl Callers {
         self.plan(next, host.now());
     }
 
-    /// Returns what the caller does next.
+    /// Checks the id of an acknowledged registration. Returns what the caller does next.
     fn handle_registered(&mut self, call: &Call, schema: Schema, id: u64, host: &mut Host<'_>) -> Option<Planned> {
         host.count("registry: a registration is acknowledged");
         let owner = *self.ids.entry(id).or_insert(schema);
@@ -293,13 +314,15 @@ impl Callers {
         if schema.is_temporary() {
             return Some((None, Operation::Delete(schema, false)));
         }
+
         match self.kept.iter().rfind(|(kept, _)| *kept == schema) {
             Some(&(_, old)) => host.require(old == id, "ReadYourWrites", || format!("{schema:?}: id {old}, now {id}")),
             None => self.kept.push((schema, id)),
         }
-        Some((Some(call.broker), Operation::Audit)).filter(|_| self.is_healed)
+        self.is_healed.then_some((Some(call.broker), Operation::Audit))
     }
 
+    /// Checks that a listing has every schema that was shown before it, and none that was cancelled.
     fn audit(&self, call: &Call, body: &Value, host: &mut Host<'_>) {
         let rows = body.as_array().into_iter().flatten();
         let listed: BTreeMap<_, _> = rows.map(|row| (row["id"].as_u64(), row["schema"].as_str())).collect();
@@ -313,7 +336,7 @@ impl Callers {
         }
     }
 
-    /// After the heal, a registration or an audit must succeed in the end.
+    /// Handles a timeout or a crash. After the heal, a registration or an audit must succeed in the end.
     fn handle_unknown_outcome(&mut self, call: &Call, host: &Host<'_>) {
         let must_succeed = match call.operation {
             Operation::Register(schema) => self.is_healed && !schema.is_temporary(),
@@ -330,7 +353,7 @@ impl Callers {
         }
     }
 
-    /// Without a next step, the caller draws one later.
+    /// Schedules a caller's next request after a pause. Without a next step, the caller draws one later.
     fn think(&mut self, next: Option<Planned>, now: SimTime) {
         if next.is_some() || !self.is_healed && self.next_number < REQUESTS_MAX {
             self.due.push((now + Duration::from_micros(self.rng.below(self.think_us_max)), next));

@@ -49,7 +49,8 @@ struct Running {
 
 impl Registries {
     pub fn new(seed: u64, failover: Option<Failover>, plant: Option<Bug>) -> Self {
-        let (callers, rng) = (Callers::new(seed, failover), Stream::new(seed, Concern::Client, STREAM));
+        let callers = Callers::new(seed, failover);
+        let rng = Stream::new(seed, Concern::Client, STREAM);
         Self { running: Vec::new(), callers, plant, rng, newest_epoch: None, is_over: false }
     }
 
@@ -58,6 +59,7 @@ impl Registries {
         let epoch = partition.map(|partition| partition.leader_epoch);
         let leads = partition.is_some_and(|partition| partition.leader == Some(image.broker_config().node_id));
         self.newest_epoch = self.newest_epoch.max(epoch);
+
         match self.running[broker] {
             None => self.start(broker, image, host),
             Some(_) => self.give(broker, Input::Image(image), host),
@@ -83,15 +85,18 @@ impl Registries {
         self.give(broker, Input::Timeout, host);
     }
 
+    /// Passes an input to a broker's registry, and performs its outputs.
     fn give(&mut self, broker: usize, input: Input, host: &mut Host<'_>) {
         let Some(running) = &mut self.running[broker] else { return };
         let mut out = Outbox::default();
         running.registry.handle(host.clock(broker), input, &mut out);
         running.due = running.registry.poll_timeout().map(|at| host.reaches(broker, at));
-        // It visits every schema, so it would take most of the time after every input.
+
+        // The check visits every schema, so it would take most of the time after every input.
         if self.rng.chance(50) {
             running.registry.check();
         }
+
         if let Some(job) = out.job {
             assert!(running.job.is_none(), "one job runs at a time");
             running.job = Some((host.now() + Duration::from_micros(self.rng.skewed(100, JOB_US_MAX)), job));
@@ -127,10 +132,19 @@ impl Registries {
                 self.give(broker, Input::Timeout, host);
             }
         }
+
+        self.send_due_requests(host);
+        if self.callers.is_done() {
+            self.stop(host);
+        }
+    }
+
+    fn send_due_requests(&mut self, host: &mut Host<'_>) {
         let serves = |(broker, running): (usize, &Option<Running>)| {
             Some(Serving { broker, believes_it_leads: running.as_ref()?.leads_in.is_some() })
         };
         let serving: Vec<_> = self.running.iter().enumerate().filter_map(serves).collect();
+
         for (broker, id, request) in self.callers.take_due(&serving, host) {
             let leads_in = self.running[broker].as_ref().and_then(|running| running.leads_in);
             if leads_in.is_some() && leads_in < self.newest_epoch {
@@ -138,21 +152,21 @@ impl Registries {
             }
             self.give(broker, Input::Request(id, Box::new(request)), host);
         }
-        if self.callers.is_done() {
-            self.stop(host);
-        }
     }
 
     fn stop(&mut self, host: &mut Host<'_>) {
         for (broker, running) in self.running.iter_mut().enumerate() {
             let connections = running.take().into_iter().flat_map(|running| running.connections);
-            connections.for_each(|connection| host.perform(broker, Effect::Close { connection }));
+            for connection in connections {
+                host.perform(broker, Effect::Close { connection });
+            }
         }
         self.is_over = true;
     }
 }
 
 impl Running {
+    /// Records a new connection, and lets a planted bug change a request.
     fn pass_on(&mut self, effect: Effect) -> Effect {
         match (effect, &mut self.saboteur) {
             (Effect::Send { connection, frame }, Some(saboteur)) => {
@@ -166,6 +180,7 @@ impl Running {
         }
     }
 
+    /// Lets a planted bug change a response.
     fn input_of(&mut self, input: PeerInput) -> PeerInput {
         match (input, &mut self.saboteur) {
             (PeerInput::Frame(frame), Some(saboteur)) => PeerInput::Frame(saboteur.response(frame)),
@@ -179,12 +194,15 @@ impl Tenant for Registries {
         if self.is_over {
             return;
         }
+
+        // A registry ends with the process of its broker.
         self.running.resize_with(host.brokers(), || None);
         for (broker, running) in self.running.iter_mut().enumerate() {
             if running.take_if(|running| Some(running.incarnation) != host.incarnation(broker)).is_some() {
                 self.callers.handle_crash(broker, host);
             }
         }
+
         match event {
             TenantEvent::Image(broker, image) => self.handle_image(broker, image, host),
             TenantEvent::Connection(broker, id, input) => {
