@@ -115,6 +115,7 @@ impl Workers {
     fn inject_faults(&mut self, host: &mut Host<'_>) {
         let index = self.rng.index(WORKERS);
         self.machines[index].inject_fault(host);
+
         let stalls = self.rng.chance(STALL_PER_MILLE);
         if stalls {
             self.machines[self.rng.index(WORKERS)].stall_connections(host);
@@ -124,31 +125,43 @@ impl Workers {
         }
     }
 
+    /// Checks `OneOwner`. During the rolling restart, no overlap is tolerated.
     fn check_owners(&mut self, host: &mut Host<'_>) {
         let mut owners = BTreeMap::<Job, usize>::new();
         for machine in self.machines.iter().filter(|machine| machine.is_healthy()) {
-            machine.jobs().into_iter().for_each(|(job, _)| *owners.entry(job).or_default() += 1);
+            for (job, _) in machine.jobs() {
+                *owners.entry(job).or_default() += 1;
+            }
         }
         owners.retain(|_, count| *count > 1);
         self.overlaps.retain(|job, _| owners.contains_key(job));
+
         let is_calm = matches!(self.phase, Phase::Shrunk | Phase::Grown);
         for job in owners.into_keys() {
-            let lasted = host.now().since(*self.overlaps.entry(job.clone()).or_insert(host.now()));
+            let began = *self.overlaps.entry(job.clone()).or_insert(host.now());
+            let lasted = host.now().since(began);
             let holds = !is_calm && lasted <= self.overlap_max;
             host.require(holds, "OneOwner", || format!("{job:?} has had two owners for {lasted:?}"));
         }
     }
 
+    /// Ends a phase after the heal once all jobs run and all records have arrived.
     fn review_phase(&mut self, host: &mut Host<'_>) {
         if self.phase == Phase::Chaos {
             return self.operator.maybe_create(&mut self.machines);
         }
+
         let obstacle = self.operator.restore(&mut self.machines, host).or_else(|| self.unsettled());
         if let Some(obstacle) = obstacle.or_else(|| self.world.lacks()) {
             self.obstacle = obstacle;
             return;
         }
+
         self.check_stickiness(host);
+        self.enter_next_phase(host);
+    }
+
+    fn enter_next_phase(&mut self, host: &mut Host<'_>) {
         let last = self.machines.last_mut().expect("there are workers");
         self.phase = match self.phase {
             Phase::Settling => {
@@ -161,7 +174,9 @@ impl Workers {
                 Phase::Grown
             }
             Phase::Chaos | Phase::Grown | Phase::Over => {
-                self.machines.iter_mut().for_each(|machine| machine.kill_until(SimTime::NEVER, host));
+                for machine in &mut self.machines {
+                    machine.kill_until(SimTime::NEVER, host);
+                }
                 Phase::Over
             }
         };
@@ -174,6 +189,7 @@ impl Workers {
         if self.machines.iter().filter(|machine| machine.worker().is_some()).count() != members {
             return Some(format!("there are not {members} workers"));
         }
+
         let machines = &self.machines[..members];
         let owned: Vec<_> = machines.iter().map(Machine::jobs).collect();
         let mut jobs: Vec<_> = owned.iter().flatten().map(|(job, _)| job.clone()).collect();
@@ -181,10 +197,12 @@ impl Workers {
         if jobs != self.operator.expected_jobs() {
             return Some(format!("the jobs are {jobs:?}"));
         }
+
         let tasks = || owned.iter().map(|jobs| jobs.iter().filter(|((_, task), _)| task.is_some()).count());
         if tasks().max() > tasks().min().map(|least| least + 1) {
             return Some(format!("the workers have {:?} tasks", tasks().collect::<Vec<_>>()));
         }
+
         let is_wrong = |(job, status): &&(Job, _)| {
             let wanted = if job.0 == operator::COUNTER { State::Stopped } else { State::Running };
             machines.iter().any(|machine| !machine.reports(job, status, wanted))
@@ -192,21 +210,23 @@ impl Workers {
         owned.iter().flatten().find(is_wrong).map(|job| format!("not all workers report this as running: {job:?}"))
     }
 
+    /// Checks `Sticky` against the end of the previous phase.
     fn check_stickiness(&mut self, host: &mut Host<'_>) {
-        let starts = |job: &Job| job.1.map_or(0, |task| self.world.starts(&job.0, task));
-        let owned = self.machines.iter().enumerate().flat_map(|(index, machine)| {
-            machine.jobs().into_iter().map(move |(job, status)| (job, index, status.failures))
-        });
-        // A restart after a failure is not the rebalance's.
-        let now: BTreeMap<_, _> = owned
-            .map(|(job, index, failures)| (job.clone(), (index, starts(&job).saturating_sub(failures.into()))))
-            .collect();
-        for (job, (owner, starts)) in &now {
+        let mut current = BTreeMap::new();
+        for (owner, machine) in self.machines.iter().enumerate() {
+            for ((connector, task), status) in machine.jobs() {
+                let starts = task.map_or(0, |task| self.world.starts(&connector, task));
+                // A restart after a failure is not the rebalance's.
+                current.insert((connector, task), (owner, starts.saturating_sub(status.failures.into())));
+            }
+        }
+
+        for (job, (owner, starts)) in &current {
             let before = self.settled.get(job).filter(|(earlier, _)| earlier == owner);
             let holds = before.is_none_or(|(_, earlier)| starts <= earlier);
             host.require(holds, "Sticky", || format!("{job:?} was restarted on the same worker"));
         }
-        self.settled = now;
+        self.settled = current;
     }
 }
 
@@ -215,21 +235,32 @@ impl Tenant for Workers {
         if self.phase == Phase::Over {
             return;
         }
+
         self.world.advance(host.now());
-        self.machines.iter_mut().for_each(|machine| machine.follow_clock(host));
+        for machine in &mut self.machines {
+            machine.follow_clock(host);
+        }
+
         match event {
             TenantEvent::Image(..) => {}
             TenantEvent::Connection(broker, id, input) => {
-                self.machines.get_mut(broker).into_iter().zip([input]).for_each(|(it, input)| it.receive(id, input));
+                if let Some(machine) = self.machines.get_mut(broker) {
+                    machine.receive(id, input);
+                }
             }
             TenantEvent::Healed => {
                 self.phase = Phase::Settling;
                 self.world.heal();
-                self.machines.iter_mut().for_each(Machine::heal);
+                for machine in &mut self.machines {
+                    machine.heal();
+                }
             }
             TenantEvent::Woken => self.wake(host),
         }
-        self.machines.iter_mut().for_each(|machine| machine.run(host));
+
+        for machine in &mut self.machines {
+            machine.run(host);
+        }
         self.world.report(host);
         if matches!(self.phase, Phase::Shrunk | Phase::Grown) {
             self.check_owners(host);

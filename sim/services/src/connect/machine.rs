@@ -68,10 +68,12 @@ impl Setup {
 
     fn settings(&self, index: usize) -> Settings {
         let mut settings = Settings::new(Mode::Distributed, "connect", &format!("worker-{}", index + 1));
-        (settings.session_timeout, settings.heartbeat_interval) = (self.session_timeout, self.session_timeout / 4);
+        settings.session_timeout = self.session_timeout;
+        settings.heartbeat_interval = self.session_timeout / 4;
         settings.shutdown_timeout = Duration::from_secs(1);
         settings.producer.insert("transaction.timeout.ms".to_owned(), self.transaction_timeout_ms.to_string());
         settings.offset_topic.partitions = self.offset_partitions;
+
         for topic in [&mut settings.config_topic, &mut settings.offset_topic, &mut settings.status_topic] {
             topic.replication_factor = WORKERS as i16;
             // Small segments let the brokers compact these topics within a run.
@@ -104,8 +106,11 @@ impl Machine {
 
     /// Whether its worker reports a job as in `state`, on the worker that `own` is from.
     pub fn reports(&self, (connector, task): &Job, own: &Status, state: State) -> bool {
-        let status = self.worker().and_then(|worker| worker.status(connector).ok());
-        let status = status.and_then(|it| task.map_or(Some(it.connector), |task| it.tasks.get(task as usize).cloned()));
+        let Some(reported) = self.worker().and_then(|worker| worker.status(connector).ok()) else { return false };
+        let status = match task {
+            Some(task) => reported.tasks.get(*task as usize),
+            None => Some(&reported.connector),
+        };
         status.is_some_and(|status| status.state == state && status.worker_id == own.worker_id)
     }
 
@@ -120,6 +125,7 @@ impl Machine {
         let until = host.now() + Duration::from_millis(self.rng.skewed(50, 5_000));
         let Some(running) = &mut self.running else { return };
         let threads: Vec<_> = running.process.threads().into_iter().collect();
+
         let what = match self.rng.below(9) {
             0 | 1 => {
                 self.kill_until(until, host);
@@ -147,6 +153,7 @@ impl Machine {
                 "connect: a worker is cut off"
             }
         };
+
         host.count(what);
         host.log(self.index, || what.to_owned());
     }
@@ -170,11 +177,14 @@ impl Machine {
     pub fn kill_until(&mut self, start_at: SimTime, host: &mut Host<'_>) {
         self.start_at = start_at;
         let Some(running) = self.running.take() else { return };
+
         // What it has closed while it was cut off is still open for the network.
         let closed = running.process.effects.take().into_iter().filter(|effect| matches!(effect, Effect::Close { .. }));
         let effects = closed.chain(running.process.kill().into_iter().map(|connection| Effect::Close { connection }));
         if host.incarnation(self.index) == Some(running.incarnation) {
-            effects.for_each(|effect| host.perform(self.index, effect));
+            for effect in effects {
+                host.perform(self.index, effect);
+            }
         }
     }
 
@@ -194,9 +204,15 @@ impl Machine {
     pub fn heal(&mut self) {
         self.start_at = SimTime(0);
         if let Some(running) = &mut self.running {
-            running.resume_at = running.resume_at.and(Some(SimTime(0)));
-            running.cut.iter_mut().for_each(|(until, _)| *until = SimTime(0));
-            running.stalled.values_mut().for_each(|(until, _)| *until = SimTime(0));
+            if let Some(resume_at) = &mut running.resume_at {
+                *resume_at = SimTime(0);
+            }
+            if let Some((until, _)) = &mut running.cut {
+                *until = SimTime(0);
+            }
+            for (until, _) in running.stalled.values_mut() {
+                *until = SimTime(0);
+            }
         }
     }
 
@@ -225,16 +241,20 @@ impl Machine {
             self.start(host);
         }
         let Some(running) = &mut self.running else { return };
+
         running.end_faults(host.now());
         running.process.run();
         running.due = running.process.poll_timeout().map(|at| host.reaches(self.index, at));
+
         for line in running.process.lines.take() {
             host.require(!line.contains(PANICKED), "NoPanic", || line.clone());
             host.hash(line.as_bytes());
             host.log(self.index, || line.clone());
         }
         if running.cut.is_none() {
-            running.process.effects.take().into_iter().for_each(|effect| host.perform(self.index, effect));
+            for effect in running.process.effects.take() {
+                host.perform(self.index, effect);
+            }
         }
         if running.has_stopped.get() {
             self.kill_until(self.start_at, host);
@@ -250,15 +270,26 @@ impl Machine {
     fn start(&mut self, host: &mut Host<'_>) {
         let Some(incarnation) = host.incarnation(self.index) else { return };
         self.starts += 1;
+
         let bootstrap = (1..=host.brokers()).map(|number| Address { host: format!("broker-{number}"), port: 9092 });
         let rng = Stream::new(self.rng.bits(), Concern::Client, 0);
         let process =
             Process::new(host.clock(self.index), rng, self.setup.plant, bootstrap.collect(), self.starts << 32);
+
         let plugins = models::plugins(&self.setup.world);
         let worker = Worker::start(process.main_thread(), self.setup.settings(self.index), plugins);
-        let (worker, has_stopped) = (worker.expect("the simulator's clients have no keys to reject"), Rc::default());
-        let (due, resume_at, cut, stalled) = (None, None, None, BTreeMap::new());
-        self.running = Some(Running { incarnation, process, worker, has_stopped, due, resume_at, cut, stalled });
+        let worker = worker.expect("the simulator's clients have no keys to reject");
+
+        self.running = Some(Running {
+            incarnation,
+            process,
+            worker,
+            has_stopped: Rc::default(),
+            due: None,
+            resume_at: None,
+            cut: None,
+            stalled: BTreeMap::new(),
+        });
         host.log(self.index, || "a worker starts".to_owned());
     }
 }
@@ -287,13 +318,17 @@ impl Running {
 
     fn end_faults(&mut self, now: SimTime) {
         for (id, (_, late)) in self.stalled.extract_if(.., |_, (until, _)| *until <= now) {
-            late.into_iter().for_each(|input| self.process.receive(id, input));
+            for input in late {
+                self.process.receive(id, input);
+            }
         }
         if self.resume_at.take_if(|at| *at <= now).is_some() {
             self.process.paused.take();
         }
         if let Some((_, late)) = self.cut.take_if(|(until, _)| *until <= now) {
-            late.into_iter().for_each(|(id, input)| self.receive(id, input));
+            for (id, input) in late {
+                self.receive(id, input);
+            }
         }
     }
 }

@@ -64,7 +64,8 @@ impl Connector for Model {
             self.world.call().await?;
             let layout = if self.direction == Direction::Source { self.world.lock().layout as usize } else { 0 };
             let tables_of = |task| (0..TABLES).filter(move |table| (table + layout) % tasks_max == task);
-            let additions = |task| [("tables".to_owned(), tables_of(task).map(|it| it.to_string()).collect())].into();
+            let additions =
+                |task| [("tables".to_owned(), tables_of(task).map(|table| table.to_string()).collect())].into();
             Ok((0..tasks_max).map(additions).collect())
         })
     }
@@ -77,8 +78,11 @@ impl Connector for Model {
             if let Some(target) = Destination::ALL.into_iter().find(|target| target.name() == context.connector) {
                 return Ok(Task::Sink(Box::new(Writer { world, target, partitions: BTreeMap::new() })));
             }
+
+            // `plan` has written one digit for each table.
             let tables = context.config.properties()["tables"].bytes().map(|digit| usize::from(digit - b'0'));
-            let position = |table| offsets.get(&partition_of(table)).and_then(|it| it["next"].as_u64()).unwrap_or(0);
+            let position =
+                |table| offsets.get(&partition_of(table)).and_then(|offset| offset["next"].as_u64()).unwrap_or(0);
             let reader = Reader { world, positions: tables.map(|table| (table, position(table))).collect() };
             reader.discard(&offsets);
             Ok(Task::Source(Box::new(reader)))
@@ -106,20 +110,26 @@ impl Reader {
     }
 
     fn read(&mut self) -> SourceBatch {
-        let (mut systems, mut batch) = (self.world.lock(), SourceBatch::default());
+        let mut systems = self.world.lock();
+        let mut batch = SourceBatch::default();
         for (table, position) in &mut self.positions {
             let first = (*position).max(systems.discarded[*table]);
             *position = systems.written[*table].min(first + systems.rng.between(1, 10));
+
             let record = |number: u64| {
                 let bytes = |bytes: Vec<u8>| Data::schemaless(Value::Bytes(bytes.into()));
                 let value = [&[*table as u8], &number.to_be_bytes()[..]].concat();
                 Record::new(TOPIC.into(), bytes(vec![*table as u8]), bytes(value))
             };
             batch.records.extend((first..*position).map(record));
-            let offset = Some([("next".to_owned(), (*position).into())].into_iter().collect());
-            batch.offsets.extend((first < *position).then(|| SourceOffset { partition: partition_of(*table), offset }));
+
+            if first < *position {
+                let offset = Some([("next".to_owned(), (*position).into())].into_iter().collect());
+                batch.offsets.push(SourceOffset { partition: partition_of(*table), offset });
+            }
             batch.has_more |= *position < systems.written[*table];
         }
+
         batch.is_partial = batch.has_more && systems.rng.chance(500);
         batch
     }
@@ -203,13 +213,16 @@ impl Sink for Writer {
     }
 
     fn close(&mut self, partitions: &[TopicPartition]) {
-        partitions.iter().for_each(|partition| _ = self.partitions.remove(partition));
+        for partition in partitions {
+            self.partitions.remove(partition);
+        }
     }
 }
 
 impl Writer {
     fn store(&mut self) -> Result<SinkOffsets> {
-        let (mut systems, mut durable) = (self.world.lock(), SinkOffsets::new());
+        let mut systems = self.world.lock();
+        let mut durable = SinkOffsets::new();
         for (partition, buffer) in &mut self.partitions {
             let Some(end) = buffer.end.take() else { continue };
             if self.target == Destination::Table {
@@ -217,7 +230,8 @@ impl Writer {
                     systems.count("connect: a sink's target fences a task");
                     return Err(Error::unavailable("another task has written this partition"));
                 }
-                systems.stored_offsets.insert(partition.clone(), *buffer.stored.insert(end));
+                buffer.stored = Some(end);
+                systems.stored_offsets.insert(partition.clone(), end);
             }
             systems.store(self.target, buffer.changes.drain(..));
             durable.insert(partition.clone(), end);

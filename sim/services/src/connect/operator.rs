@@ -64,13 +64,21 @@ impl Operator {
         }
     }
 
+    /// Sends a random request about a random connector to a random worker.
     pub fn request_something(&mut self, machines: &mut [Machine], world: &World, host: &mut Host<'_>) {
         let names: Vec<_> = self.wanted.keys().copied().collect();
         let name = if self.rng.chance(400) { SOURCE } else { *self.rng.pick(&names) };
-        let (config, choice) = (config_of(name, &mut self.rng), self.rng.below(12));
-        let (outcomes, index) = (Rc::clone(&self.outcomes), self.rng.index(machines.len()));
-        world.lock().layout += u64::from(choice == 0);
+        let config = config_of(name, &mut self.rng);
+        let choice = self.rng.below(12);
+        let outcomes = Rc::clone(&self.outcomes);
+        let index = self.rng.index(machines.len());
+
+        // This choice sends no request: the source's tables are spread differently over its tasks.
+        if choice == 0 {
+            world.lock().layout += 1;
+        }
         host.log(index, || format!("the operator makes request {choice} about {name}"));
+
         let request = async move |worker: Worker| {
             let put = async || worker.put(name, Target::Started, |_| Ok(config.clone())).await.map(drop);
             match choice {
@@ -88,7 +96,8 @@ impl Operator {
     }
 
     pub fn reconfigure_source(&mut self, machine: &mut Machine) {
-        let (config, under_way) = (config_of(SOURCE, &mut self.rng), Rc::clone(&self.outcomes));
+        let config = config_of(SOURCE, &mut self.rng);
+        let under_way = Rc::clone(&self.outcomes);
         machine.submit(|worker| {
             Box::pin(async move {
                 _ = worker.put(SOURCE, Target::Started, |_| Ok(config.clone())).await;
@@ -112,12 +121,14 @@ impl Operator {
         Some("the operator's requests".to_owned())
     }
 
+    /// Whether no request is under way.
     fn is_idle(&self) -> bool {
         Rc::strong_count(&self.outcomes) == 1
     }
 
     fn submit_wanted(&mut self, machines: &mut [Machine], is_final: bool) {
-        let (wanted, outcomes) = (self.wanted.clone(), Rc::clone(&self.outcomes));
+        let wanted = self.wanted.clone();
+        let outcomes = Rc::clone(&self.outcomes);
         let request = async move |worker: Worker| {
             for (name, config) in &wanted {
                 worker.put(name, Target::Started, |_| Ok(config.clone())).await?;
@@ -126,25 +137,27 @@ impl Operator {
                 }
             }
             let count = increment(&worker, &outcomes).await?;
-            outcomes.borrow_mut().restored = Some(count).filter(|_| is_final);
+            outcomes.borrow_mut().restored = is_final.then_some(count);
             Ok::<_, Rejection>(())
         };
         machines[self.rng.index(machines.len())].submit(|worker| Box::pin(async move { _ = request(worker).await }));
     }
 }
 
-/// Returns the count that the worker reads afterwards.
+/// Increments the count in the configuration of [`COUNTER`]. Returns the count that the worker reads afterwards.
 async fn increment(worker: &Worker, outcomes: &RefCell<Outcomes>) -> Result<u64, Rejection> {
     let count_in = |config: &Properties| config["count"].parse::<u64>().expect("it is a number");
     outcomes.borrow_mut().increments_requested += 1;
     let configure = |current: Option<&Properties>| {
-        Ok(properties(&[("connector.class", "Source"), ("count", &(current.map_or(0, count_in) + 1).to_string())]))
+        let count = current.map_or(0, count_in) + 1;
+        Ok(properties(&[("connector.class", "Source"), ("count", &count.to_string())]))
     };
     worker.put(COUNTER, Target::Stopped, configure).await?;
     outcomes.borrow_mut().increments_acknowledged += 1;
     Ok(count_in(&worker.info(COUNTER)?.config))
 }
 
+/// Draws a configuration for a connector.
 fn config_of(name: &str, rng: &mut Stream) -> Properties {
     let mut config = properties(match name {
         SOURCE => &[
@@ -166,6 +179,7 @@ fn config_of(name: &str, rng: &mut Stream) -> Properties {
         "letters" => &[("connector.class", "Sink"), ("topics", DEAD_LETTERS)],
         _ => &[("connector.class", "Sink"), ("topics", TOPIC)],
     });
+
     let tasks_max = if name == "letters" { 1 } else { rng.between(1, 3) };
     config.insert("tasks.max".to_owned(), tasks_max.to_string());
     if name == SOURCE {

@@ -36,12 +36,18 @@ pub(super) struct Process {
     plant: Option<Bug>,
     bootstrap: Vec<Address>,
     next_id: Cell<u64>,
-    /// By thread and id. A thread ends with the future whose id is its own.
-    futures: RefCell<BTreeMap<(u64, u64), Pending<'static, ()>>>,
-    ready: Arc<Mutex<BTreeSet<(u64, u64)>>>,
+    futures: RefCell<BTreeMap<FutureKey, Pending<'static, ()>>>,
+    ready: Arc<Mutex<BTreeSet<FutureKey>>>,
     timers: RefCell<BTreeMap<(Instant, u64), Waker>>,
     /// By the network's id.
     connections: RefCell<BTreeMap<ConnectionId, Owner>>,
+}
+
+/// Identifies a future. A thread ends with the future whose id is its own.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FutureKey {
+    thread: u64,
+    id: u64,
 }
 
 /// A connection's client, and its own id for the connection.
@@ -54,8 +60,8 @@ struct Thread {
 }
 
 struct Wakeup {
-    future: (u64, u64),
-    ready: Arc<Mutex<BTreeSet<(u64, u64)>>>,
+    future: FutureKey,
+    ready: Arc<Mutex<BTreeSet<FutureKey>>>,
 }
 
 /// Cancels its timer when it is dropped.
@@ -101,7 +107,7 @@ impl Process {
     }
 
     pub fn threads(&self) -> BTreeSet<u64> {
-        self.futures.borrow().keys().map(|(thread, _)| *thread).collect()
+        self.futures.borrow().keys().map(|key| key.thread).collect()
     }
 
     pub fn connections(&self) -> Vec<ConnectionId> {
@@ -113,7 +119,9 @@ impl Process {
         if let Some((inbox, own)) = found {
             let mut inbox = inbox.borrow_mut();
             inbox.inputs.push_back((own, input));
-            inbox.reader.take().into_iter().for_each(Waker::wake);
+            if let Some(reader) = inbox.reader.take() {
+                reader.wake();
+            }
         }
     }
 
@@ -123,15 +131,16 @@ impl Process {
         while let Some(timer) = self.timers.borrow_mut().first_entry().filter(|timer| timer.key().0 <= now) {
             timer.remove().wake();
         }
+
         for _ in 0..POLLS_MAX {
             let Some(key) = self.take_ready() else { return };
             let Some(mut future) = self.futures.borrow_mut().remove(&key) else { continue };
             let waker = Waker::from(Arc::new(Wakeup { future: key, ready: Arc::clone(&self.ready) }));
             if future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
                 self.futures.borrow_mut().insert(key, future);
-            } else if key.0 == key.1 {
+            } else if key.id == key.thread {
                 drop(future);
-                self.drop_futures(|thread| thread == key.0);
+                self.drop_futures(|thread| thread == key.thread);
             }
         }
         panic!("a worker is busy without waiting for anything");
@@ -141,7 +150,7 @@ impl Process {
         self.timers.borrow().first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Ends it at once, and returns the connections that the kernel closes.
+    /// Ends the process at once, and returns the connections that the kernel closes.
     pub fn kill(&self) -> Vec<ConnectionId> {
         let open = self.connections();
         self.drop_futures(|_| true);
@@ -149,18 +158,24 @@ impl Process {
         open
     }
 
-    fn take_ready(&self) -> Option<(u64, u64)> {
-        let (mut ready, paused) = (self.ready.lock().expect("it is one thread"), self.paused.borrow());
-        let runnable: Vec<_> = ready.iter().filter(|(thread, _)| !paused.contains(thread)).copied().collect();
-        ready.take(runnable.first().map(|_| self.rng.borrow_mut().pick(&runnable))?)
+    /// Draws one of the woken futures whose threads are not paused.
+    fn take_ready(&self) -> Option<FutureKey> {
+        let mut ready = self.ready.lock().expect("it is one thread");
+        let paused = self.paused.borrow();
+        let runnable: Vec<_> = ready.iter().filter(|key| !paused.contains(&key.thread)).copied().collect();
+        if runnable.is_empty() {
+            return None;
+        }
+        ready.take(self.rng.borrow_mut().pick(&runnable))
     }
 
     fn drop_futures(&self, is_ended: impl Fn(u64) -> bool) {
-        let ended: Vec<_> = self.futures.borrow_mut().extract_if(.., |(thread, _), _| is_ended(*thread)).collect();
+        // The futures are dropped only after the borrow has ended, since their destructors use the process.
+        let ended: Vec<_> = self.futures.borrow_mut().extract_if(.., |key, _| is_ended(key.thread)).collect();
         drop(ended);
     }
 
-    fn add(&self, key: (u64, u64), future: Pending<'static, ()>) {
+    fn add(&self, key: FutureKey, future: Pending<'static, ()>) {
         self.futures.borrow_mut().insert(key, future);
         self.ready.lock().expect("it is one thread").insert(key);
     }
@@ -185,22 +200,25 @@ impl Runtime for Thread {
     }
 
     fn spawn(&self, future: Pending<'static, ()>) {
-        self.process.add((self.id, self.process.next_id()), future);
+        self.process.add(FutureKey { thread: self.id, id: self.process.next_id() }, future);
     }
 }
 
 impl Host for Thread {
     fn isolate(&self, _name: &str, work: Isolated) {
         let id = self.process.next_id();
-        self.process.add((id, id), work(Rc::new(Self { process: Rc::clone(&self.process), id })));
+        self.process.add(FutureKey { thread: id, id }, work(Rc::new(Self { process: Rc::clone(&self.process), id })));
     }
 
     fn client(&self, keys: &Properties, _: &Properties, _: &Access) -> Result<(ClientConfig, Box<dyn Transport>)> {
         let mut config = ClientConfig::new(self.process.bootstrap.clone());
         config.client_id.clone_from(&keys["client.id"]);
-        (config.request_timeout, config.connect_timeout) = (REQUEST_TIMEOUT, REQUEST_TIMEOUT);
-        (config.producer.linger, config.producer.ack_timeout) = (Duration::ZERO, REQUEST_TIMEOUT / 2);
+        config.request_timeout = REQUEST_TIMEOUT;
+        config.connect_timeout = REQUEST_TIMEOUT;
+        config.producer.linger = Duration::ZERO;
+        config.producer.ack_timeout = REQUEST_TIMEOUT / 2;
         config.retry_backoff = Duration::from_millis(20);
+
         let sockets = Sockets { process: Rc::clone(&self.process), inbox: Rc::default(), open: BTreeMap::new() };
         Ok((config, Box::new(sockets)))
     }
@@ -271,6 +289,8 @@ impl Transport for Sockets {
 impl Drop for Sockets {
     fn drop(&mut self) {
         let open: Vec<_> = self.open.keys().copied().collect();
-        open.into_iter().for_each(|connection| self.perform(Effect::Close { connection }));
+        for connection in open {
+            self.perform(Effect::Close { connection });
+        }
     }
 }

@@ -108,7 +108,9 @@ impl World {
             systems.written = [(now.since(SimTime(0)).as_nanos() / CHANGE_INTERVAL.as_nanos()) as u64; TABLES];
         }
         while let Some(sleepers) = systems.sleepers.first_entry().filter(|entry| *entry.key() <= now) {
-            sleepers.remove().into_iter().for_each(Waker::wake);
+            for sleeper in sleepers.remove() {
+                sleeper.wake();
+            }
         }
     }
 
@@ -118,7 +120,9 @@ impl World {
 
     /// Enough for each target to get one.
     pub fn add_records(&self) {
-        self.lock().written.iter_mut().for_each(|written| *written += 7);
+        for written in &mut self.lock().written {
+            *written += 7;
+        }
     }
 
     pub fn poll_timeout(&self) -> Option<SimTime> {
@@ -127,7 +131,9 @@ impl World {
 
     pub fn report(&self, host: &mut Host<'_>) {
         let mut systems = self.lock();
-        systems.counts.drain(..).for_each(|what| host.count(what));
+        for what in systems.counts.drain(..) {
+            host.count(what);
+        }
         if let Some((property, witness)) = systems.violation.take() {
             host.require(false, property, || witness);
         }
