@@ -62,7 +62,9 @@ impl ServiceCase {
     /// # Errors
     /// A line that is malformed or impossible.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
-        let (mut service, mut plant, mut rest) = (None, None, String::new());
+        let mut service = None;
+        let mut plant = None;
+        let mut rest = String::new();
         for (line, words) in (1..).zip(text.lines()) {
             let error = |cause| ParseError { line, cause };
             match words.split('#').next().unwrap_or_default().trim().split_once(' ') {
@@ -76,12 +78,12 @@ impl ServiceCase {
         Ok(Self { service: service.unwrap_or_default(), cluster: Case::parse(&rest)?, plant })
     }
 
-    /// Runs it to the end or to the first violation. A panic is a violation too.
+    /// Runs the case to the end or to the first violation. A panic is a violation too.
     pub fn run(&self, event_log: Option<&EventLog>) -> Outcome {
         self.run_on(&self.cluster, u64::MAX, event_log)
     }
 
-    /// Shrinks it, and calls `progress` with each smaller case. Returns `None` if it passes.
+    /// Shrinks the case, and calls `progress` with each smaller case. Returns `None` if it passes.
     pub fn shrink(&self, mut progress: impl FnMut(&Progress<'_>, &Self)) -> Option<Self> {
         let run = |cluster: &Case, events_max| self.run_on(cluster, events_max, None);
         let report = |step: &Progress<'_>| progress(step, &Self { cluster: step.smallest.clone(), ..*self });
@@ -106,7 +108,9 @@ impl fmt::Display for ServiceCase {
         if self.service != Service::default() {
             writeln!(f, "service {}", self.service)?;
         }
-        self.plant.iter().try_for_each(|plant| writeln!(f, "plant {plant}"))?;
+        if let Some(plant) = self.plant {
+            writeln!(f, "plant {plant}")?;
+        }
         self.cluster.fmt(f)
     }
 }
@@ -254,7 +258,8 @@ mod tests {
 
     #[test]
     fn the_timeline_shows_requests_responses_and_the_violation() {
-        let (recorded, mut page) = (EventLog::recorded(), Vec::new());
+        let recorded = EventLog::recorded();
+        let mut page = Vec::new();
         let outcome = ServiceCase::of_seed(Service::Registry, 0, Some(Bug::UnconditionalAppend)).run(Some(&recorded));
         recorded.write_html(&mut page, &outcome, String::new()).unwrap();
         let page = String::from_utf8(page).unwrap();

@@ -32,8 +32,8 @@ struct Servers {
     bug: Option<Bug>,
     rng: Stream,
     clients: Vec<Client>,
-    /// For each server: how often it has started, and the sequence that was acknowledged before its last start.
-    starts: [(u64, u64); 3],
+    /// By server.
+    starts: [LastStart; 3],
     /// For each server, the last catalog that was compared with the others.
     compared: [Option<Arc<Catalog>>; 3],
     /// By sequence, as the first server has had it.
@@ -50,8 +50,18 @@ struct Client {
     waiting: Option<Submitted>,
 }
 
+/// The latest start of a server.
+#[derive(Default)]
+struct LastStart {
+    /// How often the server has started.
+    incarnation: u64,
+    /// The newest catalog that had been acknowledged by then.
+    acknowledged_sequence: u64,
+}
+
+/// A statement that waits for its decision.
 struct Submitted {
-    /// With the count of its starts.
+    /// The server's index and incarnation.
     server: (usize, u64),
     id: u64,
     sequence: u64,
@@ -136,7 +146,7 @@ impl Servers {
         }
 
         let sequence = catalog.sequence;
-        let needed = self.starts[index].1;
+        let needed = self.starts[index].acknowledged_sequence;
         host.require(sequence >= needed, "UpToDate", || {
             format!("server {index} uses sequence {sequence}, and started after {needed}")
         });
@@ -160,7 +170,8 @@ impl Servers {
     fn acknowledge(&mut self, Submitted { sequence, changes, .. }: Submitted, node: &Node, host: &mut Host<'_>) {
         let mut expected = Catalog::clone(&self.catalogs[&sequence]);
         expected.apply(changes.clone());
-        let is_reached = node.catalog().is_some_and(|it| it.sequence > sequence);
+
+        let is_reached = node.catalog().is_some_and(|catalog| catalog.sequence > sequence);
         let is_next =
             self.catalogs.entry(sequence + 1).or_insert_with(|| Arc::new(expected.clone())).as_ref() == &expected;
         let is_only = self.acknowledged.insert(sequence + 1, changes).is_none();
@@ -171,8 +182,9 @@ impl Servers {
 
     fn collect(&mut self, index: usize, node: &mut Node, host: &mut Host<'_>) {
         for (id, decision) in node.take_decisions() {
-            let is_its = |it: &mut Submitted| it.server == (index, self.starts[index].0) && it.id == id;
-            let Some(submitted) = self.clients.iter_mut().find_map(|client| client.waiting.take_if(is_its)) else {
+            let server = (index, self.starts[index].incarnation);
+            let is_decided = |submitted: &mut Submitted| submitted.server == server && submitted.id == id;
+            let Some(submitted) = self.clients.iter_mut().find_map(|client| client.waiting.take_if(is_decided)) else {
                 continue;
             };
             match decision {
@@ -186,7 +198,7 @@ impl Servers {
 
 impl Client {
     fn step(&mut self, job: &Job, server: (usize, u64), node: &mut Node, now: SimTime, pause: Duration) {
-        let Some(catalog) = node.catalog().filter(|it| it.sequence >= self.sequence).cloned() else { return };
+        let Some(catalog) = node.catalog().filter(|catalog| catalog.sequence >= self.sequence).cloned() else { return };
         self.sequence = catalog.sequence;
         let Some(statement) = self.statements.front() else { return };
 
@@ -205,7 +217,10 @@ impl Workload for Servers {
     type Program = Node;
 
     fn start(&mut self, Start { index, keys, settings, client, disk, endpoint }: Start<'_>) -> Node {
-        self.starts[index] = (self.starts[index].0 + 1, self.acknowledged.keys().next_back().copied().unwrap_or(0));
+        let start = &mut self.starts[index];
+        start.incarnation += 1;
+        start.acknowledged_sequence = self.acknowledged.keys().next_back().copied().unwrap_or(0);
+
         Node::new(Config {
             service_id: SERVICE.to_owned(),
             client,
@@ -255,25 +270,26 @@ impl Workload for Servers {
     }
 
     fn review(&mut self, nodes: &mut [Option<&mut Node>], host: &mut Host<'_>) -> Option<String> {
-        for (index, node) in nodes.iter_mut().enumerate().filter_map(|(index, it)| Some((index, it.as_mut()?))) {
+        for (index, node) in nodes.iter_mut().enumerate() {
+            let Some(node) = node else { continue };
             self.check(index, node, host);
             self.collect(index, node, host);
         }
+
         for client in &mut self.clients {
-            if client
-                .waiting
-                .take_if(|it| nodes[it.server.0].is_none() || self.starts[it.server.0].0 != it.server.1)
-                .is_some()
-            {
+            let has_lost_server = |submitted: &mut Submitted| {
+                let (index, incarnation) = submitted.server;
+                nodes[index].is_none() || self.starts[index].incarnation != incarnation
+            };
+            if client.waiting.take_if(has_lost_server).is_some() {
                 host.count("sql: a statement's server ends");
             }
 
             let index = self.rng.index(nodes.len());
             let pause = Duration::from_millis(self.rng.skewed(1, 1_500));
-            if let Some(node) =
-                nodes[index].as_mut().filter(|_| client.waiting.is_none() && client.ready_at <= host.now())
-            {
-                client.step(&self.job, (index, self.starts[index].0), node, host.now(), pause);
+            let is_ready = client.waiting.is_none() && client.ready_at <= host.now();
+            if is_ready && let Some(node) = &mut nodes[index] {
+                client.step(&self.job, (index, self.starts[index].incarnation), node, host.now(), pause);
             }
         }
 
