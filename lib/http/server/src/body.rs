@@ -43,14 +43,18 @@ impl BodyReader {
         let declared = body.size_hint().exact().unwrap_or(self.bytes_max.into());
         let needed = u32::try_from(declared).ok().filter(|&bytes| bytes <= self.bytes_max);
         let needed = needed.ok_or_else(|| self.too_large())?;
+
         let deadline = Instant::now() + self.timeout;
         let mut bytes = Vec::new();
         if receive(body, &mut bytes, SMALL_BODY_BYTES_MAX.min(needed), deadline).await? {
             return Ok((bytes.into(), None));
         }
+
+        // The body is not small, so the rest is read only with a share of the budget.
         let busy = |_| Failure::new(503, "the server is busy with other large requests");
         let share = timeout_at(deadline, self.reserve(needed)).await.map_err(busy)?;
         bytes.reserve_exact((needed as usize).saturating_sub(bytes.len()));
+
         let is_complete = tokio::select! {
             biased;
             received = receive(body, &mut bytes, needed, deadline) => received?,

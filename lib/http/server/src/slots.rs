@@ -37,6 +37,7 @@ impl Slots {
                 break permit.expect("the semaphore is never closed");
             }
         };
+
         let activity = Activity { since: Instant::now(), is_new: true, is_closing: false, working: 0, sending: 0 };
         let slot = Arc::new(Slot { activity: watch::Sender::new(activity), _permit: permit });
         self.taken.retain(|slot| slot.strong_count() > 0);
@@ -170,7 +171,8 @@ struct Activity {
 impl Activity {
     /// Records progress, and returns the counter of a phase.
     fn touch(&mut self, phase: Phase) -> &mut usize {
-        (self.since, self.is_new) = (Instant::now(), false);
+        self.since = Instant::now();
+        self.is_new = false;
         match phase {
             Phase::Working => &mut self.working,
             Phase::Sending => &mut self.sending,
