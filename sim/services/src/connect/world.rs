@@ -118,7 +118,7 @@ impl World {
         self.lock().is_healed = true;
     }
 
-    /// Enough for each target to get one.
+    /// Adds changes to every table, enough for each target to get one.
     pub fn add_records(&self) {
         for written in &mut self.lock().written {
             *written += 7;
@@ -143,11 +143,12 @@ impl World {
     pub fn lacks(&self) -> Option<String> {
         let systems = self.lock();
         let written = systems.written;
-        let mut arrived = systems.arrived.iter();
-        let behind = arrived.find(|(_, next)| next.iter().zip(&written).any(|(next, written)| next < written));
-        behind.map(|(target, next)| format!("{target:?} needs {next:?} of {written:?}")).or_else(|| {
-            (systems.discarded != written).then(|| format!("{:?} of {written:?} are confirmed", systems.discarded))
-        })
+        for (target, next) in &systems.arrived {
+            if next.iter().zip(&written).any(|(next, written)| next < written) {
+                return Some(format!("{target:?} needs {next:?} of {written:?}"));
+            }
+        }
+        (systems.discarded != written).then(|| format!("{:?} of {written:?} are confirmed", systems.discarded))
     }
 
     /// How often a task has been started.
