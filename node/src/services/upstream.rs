@@ -36,7 +36,7 @@ struct Chunks(mpsc::Receiver<io::Result<Bytes>>);
 /// Why the console's settings are invalid.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SettingsError {
-    #[error("{0:?}")]
+    #[error("{0}")]
     Truststore(Refusal),
     #[error("{key}: {error}")]
     Url { key: &'static str, error: FetchError },
