@@ -63,6 +63,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         warn!(log, "{}", one_line(&warning));
     }
 
+    // A huge page is resident as a whole. With many queries, the unused parts take an eighth of the memory budget.
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+        warn!(log, "cannot disable transparent huge pages, so memory may exceed its budget: {}", error);
+    }
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .thread_stack_size(STACK_BYTES)
