@@ -1,5 +1,8 @@
 //! The consumer instances of one broker, and the queues that bring requests to their tasks.
 //!
+//! Each instance is a task that serves one request at a time. An HTTP handler puts a [`Job`] into the instance's
+//! [`Mailbox`] and waits. The task takes the job from its [`Inbox`], and ends it through the job's [`Responder`].
+//!
 //! Instances are named within their creator's principal, so nobody else can use one or learn that it exists.
 
 use std::cell::{Cell, RefCell};
@@ -23,11 +26,11 @@ const QUEUED_MAX: usize = 16;
 
 type Table = RefCell<BTreeMap<Key, Rc<Mailbox>>>;
 
-/// See the [module](self).
+/// The consumer instances of one broker.
 #[derive(Default)]
 pub(crate) struct Instances {
     table: Rc<Table>,
-    /// The reads that have no instance.
+    /// The requests that read a partition directly, without a consumer instance.
     pub(super) readers: Readers,
 }
 
@@ -43,7 +46,7 @@ pub(super) struct Key {
 pub(super) struct Mailbox {
     pub(super) format: Format,
     jobs: RefCell<VecDeque<Job>>,
-    task: RefCell<Option<Waker>>,
+    task_waker: RefCell<Option<Waker>>,
 }
 
 /// The task's side of an instance. Dropping it removes the instance, and fails the requests that wait.
@@ -58,7 +61,9 @@ pub(super) struct Job {
     pub(super) action: Action,
     /// The media type of the response.
     pub(super) media_type: &'static str,
-    /// Whether it arrived before the latest records were handed out, and so cannot acknowledge them.
+    /// Whether the request was already queued when the latest records were handed out. A request for more records, or
+    /// to delete the instance, acknowledges those for automatic commits. An early one does not: its client had not
+    /// seen them.
     pub(super) is_early: bool,
     pub(super) responder: Responder,
 }
@@ -69,10 +74,11 @@ pub(super) struct Responder(Rc<Slot>);
 /// Lets the task notice that a request was cancelled.
 struct WakeOnDrop<'a>(&'a Mailbox);
 
+/// A one-shot channel for a response. Its only owners are the waiting handler and the [`Responder`].
 #[derive(Default)]
 struct Slot {
     outcome: Cell<Option<Outcome>>,
-    handler: Cell<Option<Waker>>,
+    handler_waker: Cell<Option<Waker>>,
 }
 
 impl Instances {
@@ -89,7 +95,7 @@ impl Instances {
             ));
         }
 
-        let mailbox = Rc::new(Mailbox { format, jobs: RefCell::default(), task: RefCell::default() });
+        let mailbox = Rc::new(Mailbox { format, jobs: RefCell::default(), task_waker: RefCell::default() });
         table.insert(key.clone(), Rc::clone(&mailbox));
         Ok(Inbox { table: Rc::clone(&self.table), key, mailbox })
     }
@@ -100,7 +106,10 @@ impl Instances {
 }
 
 impl Mailbox {
-    /// Queues a request and waits for its response. Nothing may be awaited between [`Instances::find`] and this.
+    /// Queues a request and waits for its response.
+    ///
+    /// Nothing may be awaited between [`Instances::find`] and this call. If the instance ended in between, the request
+    /// would never get a response.
     pub(super) async fn send(&self, action: Action, media_type: &'static str) -> Outcome {
         if self.jobs.borrow().len() >= QUEUED_MAX {
             return Err(Failure::new(429, format_args!("{QUEUED_MAX} requests wait for this instance already.")));
@@ -113,15 +122,15 @@ impl Mailbox {
 
         let _cancellation = WakeOnDrop(self);
         poll_fn(|context| {
-            slot.handler.set(Some(context.waker().clone()));
+            slot.handler_waker.set(Some(context.waker().clone()));
             slot.outcome.take().map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }
 
     fn wake(&self) {
-        if let Some(task) = &*self.task.borrow() {
-            task.wake_by_ref();
+        if let Some(waker) = &*self.task_waker.borrow() {
+            waker.wake_by_ref();
         }
     }
 }
@@ -143,10 +152,10 @@ impl Inbox {
 
     /// Wakes the task when a request arrives or is cancelled.
     pub(super) fn watch(&self, context: &Context<'_>) {
-        self.mailbox.task.replace(Some(context.waker().clone()));
+        self.mailbox.task_waker.replace(Some(context.waker().clone()));
     }
 
-    /// Notes that records are being handed out.
+    /// Marks the queued requests as [early](Job::is_early), because records are being handed out.
     pub(super) fn note_delivery(&self) {
         for job in self.mailbox.jobs.borrow_mut().iter_mut() {
             job.is_early = true;
@@ -164,9 +173,11 @@ impl Drop for Inbox {
 impl Responder {
     /// Whether the request was cancelled, because its caller has gone.
     pub(super) fn is_abandoned(&self) -> bool {
+        // A cancelled handler has dropped its reference to the slot.
         Rc::strong_count(&self.0) == 1
     }
 
+    /// Stores the response. The drop of `self` then wakes the handler.
     pub(super) fn respond(self, outcome: Outcome) {
         self.0.outcome.set(Some(outcome));
     }
@@ -174,10 +185,12 @@ impl Responder {
 
 impl Drop for Responder {
     fn drop(&mut self) {
-        let Slot { outcome, handler } = &*self.0;
-        outcome.set(outcome.take().or_else(|| Some(Err(not_found()))));
-        if let Some(handler) = handler.take() {
-            handler.wake();
+        let slot = &self.0;
+        let outcome = slot.outcome.take().unwrap_or_else(|| Err(not_found()));
+        slot.outcome.set(Some(outcome));
+
+        if let Some(waker) = slot.handler_waker.take() {
+            waker.wake();
         }
     }
 }

@@ -1,4 +1,5 @@
-//! A record as v3 takes it, and its receipt.
+//! The JSON of the REST Proxy's v3 produce API: a [`Record`] of a request, its encoding as a Kafka record, and the
+//! [`Receipt`] that the response has for it.
 
 use std::borrow::Cow;
 
@@ -22,7 +23,7 @@ use crate::records::{Encoder, Format, Part, SchemaChoice};
 /// The start of the year 10000, which RFC 3339 cannot express.
 const TIMESTAMP_END_MS: i64 = 253_402_300_800_000;
 
-/// Unknown fields are errors, since a misspelled `value` would be a tombstone.
+/// A record to produce. Unknown fields are errors, since a misspelled `value` would be a tombstone.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a record")]
 pub(super) struct Record<'a> {
@@ -113,10 +114,12 @@ pub(super) enum Receipt<'a> {
 
 #[derive(Serialize)]
 pub(super) struct Success<'a> {
+    /// Always 200: the API has this field in a success too.
     error_code: u32,
     cluster_id: &'a str,
     topic_name: &'a str,
     partition_id: i32,
+    /// Unknown with `acks=0`, and for a duplicate whose offset the broker no longer remembers.
     offset: Option<i64>,
     timestamp: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -153,30 +156,40 @@ impl Header {
 }
 
 impl Data<'_> {
-    /// `None` stands for null, which needs no schema.
+    /// Encodes the `key` or `value` field of a record. `None` stands for null, which needs no schema.
     async fn encode(
-        this: Option<Self>,
+        field: Option<Self>,
         part: Part,
         call: &Call,
         encoders: &mut Encoders,
     ) -> Result<Option<(Bytes, DataSummary)>, Failure> {
-        let Some((data, this)) = this.and_then(|this| Some((this.data?, this))) else { return Ok(None) };
-        let kind = this.kind;
-        let choice = this.into_choice();
-        let encoded = match kind.filter(|_| choice.kind.is_none()) {
-            None => match encoders.find(call, part, choice).await {
-                Ok(encoder) => encode_with(call, &encoder, kind, data).await,
-                Err(failure) => Err(failure),
-            },
-            Some(kind) if choice == SchemaChoice::default() => {
-                encode_with(call, &Encoder::schemaless(kind.format()), Some(kind), data).await
+        let Some(field) = field else { return Ok(None) };
+        let Some(data) = field.data else { return Ok(None) };
+        let declared_type = field.kind;
+        let choice = field.into_choice();
+
+        let encoded = match declared_type {
+            // Data without a type has a schema too: by default, the latest one of the topic's subject.
+            None | Some(DataType::Avro | DataType::JsonSchema | DataType::Protobuf) => {
+                match encoders.find(call, part, choice).await {
+                    Ok(encoder) => encode_with(call, &encoder, declared_type, data).await,
+                    Err(failure) => Err(failure),
+                }
             }
-            Some(_) => Err(Failure::new(400, "only the types AVRO, JSONSCHEMA and PROTOBUF have a schema or subject")),
+            Some(schemaless @ (DataType::Binary | DataType::String | DataType::Json)) => {
+                let has_schema_fields = choice != SchemaChoice::default();
+                if has_schema_fields {
+                    Err(Failure::new(400, "only the types AVRO, JSONSCHEMA and PROTOBUF have a schema or subject"))
+                } else {
+                    encode_with(call, &Encoder::schemaless(schemaless.format()), declared_type, data).await
+                }
+            }
         };
         encoded
             .map_err(|failure| Failure { message: format!("Cannot encode the {part}: {}", failure.message), ..failure })
     }
 
+    /// The fields that select a schema in the registry.
     fn into_choice(self) -> SchemaChoice {
         let kind = self.kind.and_then(|kind| if let Format::Schema(kind) = kind.format() { Some(kind) } else { None });
         let strategy = self.subject_name_strategy.map(|strategy| match strategy {
@@ -228,14 +241,15 @@ impl<'a> Receipt<'a> {
     }
 }
 
+/// Encodes `data`, and summarizes it for the receipt. The type of the encoder's schema takes precedence there.
 async fn encode_with(
     call: &Call,
     encoder: &Encoder,
-    named: Option<DataType>,
+    declared_type: Option<DataType>,
     data: &RawValue,
 ) -> Result<Option<(Bytes, DataSummary)>, Failure> {
     let Some(bytes) = encoder.encode(&call.proxy, data).await? else { return Ok(None) };
-    let kind = encoder.schema().map(|schema| DataType::of_schema(schema.kind)).or(named);
+    let kind = encoder.schema().map(|schema| DataType::of_schema(schema.kind)).or(declared_type);
     let schema = encoder.schema().map(|schema| SchemaSummary {
         subject: schema.subject.clone(),
         schema_id: schema.id,
@@ -245,7 +259,7 @@ async fn encode_with(
     Ok(Some((bytes, summary)))
 }
 
-/// Digits beyond milliseconds are dropped.
+/// Parses an RFC 3339 timestamp. Digits beyond milliseconds are dropped.
 fn timestamp_of(text: &str) -> Result<WallMs, Failure> {
     let truncated = text.split_once('.').map_or(Cow::Borrowed(text), |(whole, rest)| {
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
