@@ -1,4 +1,8 @@
-//! Connectors and their configurations.
+//! The handlers under `/connectors` that list, read, create, change and delete connectors.
+//!
+//! * Responses mask the secrets of a configuration. A mask that is sent back stands for the stored secret.
+//! * A connector runs with the worker's credentials. Whoever configures it must therefore have the Kafka permissions
+//!   for the topics and the group that it can use.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -12,7 +16,7 @@ use serde_json::{Value, json};
 use crate::bodies::{Changes, Scalar, parse};
 use crate::call::{Call, Outcome, ok};
 use crate::failure::Failure;
-use crate::permissions::needed_for;
+use crate::permissions::{Permission, needed_for};
 use crate::routes::JSON;
 use crate::{secrets, status, warnings};
 
@@ -29,6 +33,7 @@ struct NewConnector {
 /// What a request does with the stored configuration.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Write {
+    /// With the state in which the connector starts.
     Create(Target),
     Replace,
     Patch,
@@ -65,7 +70,8 @@ pub(crate) fn config(call: &Call) -> Outcome {
 pub(crate) fn tasks(call: &Call) -> Outcome {
     let info = call.worker.info(call.connector())?;
     let task = |(task, config): (usize, &Properties)| {
-        // Java's connectors need not copy their class, which selects the table of keys, to their tasks.
+        // `connector.class` decides which keys are secret, and a task of a Java connector may lack it. So the task's
+        // configuration is masked together with the connector's.
         let mut whole = info.config.clone();
         whole.extend(config.clone());
         let mut masked = secrets::mask(call.worker.plugins(), &whole);
@@ -97,18 +103,18 @@ pub(crate) async fn create(call: &Call<'_>) -> Outcome {
         Some("STOPPED") => Target::Stopped,
         Some(_) => return Err(Failure::bad_request("initial_state must be RUNNING, PAUSED or STOPPED")),
     };
-    write(call, new.name.as_ref().map_or("", |name| name.0.trim()), &new.config, Write::Create(target)).await
+    write_config(call, new.name.as_ref().map_or("", |name| name.0.trim()), &new.config, Write::Create(target)).await
 }
 
 pub(crate) async fn replace(call: &Call<'_>) -> Outcome {
-    write(call, call.connector(), &parse(call.body)?, Write::Replace).await
+    write_config(call, call.connector(), &parse(call.body)?, Write::Replace).await
 }
 
 pub(crate) async fn patch(call: &Call<'_>) -> Outcome {
-    write(call, call.connector(), &parse(call.body)?, Write::Patch).await
+    write_config(call, call.connector(), &parse(call.body)?, Write::Patch).await
 }
 
-async fn write(call: &Call<'_>, name: &str, changes: &Changes, write: Write) -> Outcome {
+async fn write_config(call: &Call<'_>, name: &str, changes: &Changes, mode: Write) -> Outcome {
     if let Some(other) = changes.value("name").filter(|other| *other != name) {
         let message = format!("The configuration's name ({other}) is not the connector's name ({name})");
         return Err(Failure::bad_request(message));
@@ -118,7 +124,7 @@ async fn write(call: &Call<'_>, name: &str, changes: &Changes, write: Write) -> 
 
     // A patch applies to the masked configuration, so it can do nothing that GET and PUT cannot.
     let configure = |stored: Option<&Properties>| {
-        let base = match (write, stored) {
+        let base = match (mode, stored) {
             (Write::Create(_), Some(_)) => return Err(Rejection::Exists(name.to_owned())),
             (Write::Patch, None) => return Err(Rejection::NotFound(format!("Connector {name}"))),
             (Write::Patch, Some(stored)) => secrets::mask(plugins, stored),
@@ -126,7 +132,7 @@ async fn write(call: &Call<'_>, name: &str, changes: &Changes, write: Write) -> 
         };
         secrets::restore(plugins, changes.applied_to(base), stored).map_err(Rejection::Invalid)
     };
-    let initial = if let Write::Create(target) = write { target } else { Target::Started };
+    let initial = if let Write::Create(target) = mode { target } else { Target::Started };
     let is_new = put_if_permitted(call, name, initial, configure).await?;
 
     let info = worker.info(name)?;
@@ -141,6 +147,11 @@ async fn write(call: &Call<'_>, name: &str, changes: &Changes, write: Write) -> 
 }
 
 /// Stores what `configure` returns, provided that the caller has the permissions for exactly that configuration.
+/// Returns whether the connector is new.
+///
+/// The configuration depends on the stored one, so it is known only inside the callback of [`Worker::put`]. That
+/// callback cannot await a permission check. The permissions are therefore predicted and checked first. If the callback
+/// finds that more are needed, it aborts the update, and the next attempt begins by checking those.
 async fn put_if_permitted(
     call: &Call<'_>,
     name: &str,
@@ -149,26 +160,35 @@ async fn put_if_permitted(
 ) -> Result<bool, Failure> {
     let worker = call.worker;
     let plugins = call.worker.plugins();
-    // Permissions cannot be checked within the update, so they are predicted from this worker's copy.
-    let predicted = configure(worker.info(name).ok().map(|info| info.config).as_ref()).ok();
-    let unchecked = RefCell::new(predicted.iter().flat_map(|config| needed_for(plugins, config)).collect());
 
-    // If an update needs more than was predicted, it rejects itself, and the next attempt checks the rest first.
-    let mut granted = BTreeSet::new();
+    let local_copy = worker.info(name).ok().map(|info| info.config);
+    let predicted = configure(local_copy.as_ref()).map(|config| needed_for(plugins, &config)).unwrap_or_default();
+
+    // The callback is an `Fn`, so it reports through cells: the permissions that are left to check, and the
+    // configuration whose secrets must not appear in an error.
+    let unchecked: RefCell<BTreeSet<Permission>> = RefCell::new(predicted);
     let last_config = RefCell::new(Properties::new());
+
+    let mut granted = BTreeSet::new();
     for _ in 0..ATTEMPTS_MAX {
-        let mut needed: BTreeSet<_> = unchecked.take();
+        let mut needed = unchecked.take();
         call.require(&needed).await?;
         granted.append(&mut needed);
 
-        let checked = |stored: Option<&Properties>| {
+        let configure_or_abort = |stored: Option<&Properties>| {
             let config = configure(stored)?;
-            unchecked.replace(&needed_for(plugins, &config) - &granted);
+            unchecked.replace(needed_for(plugins, &config).difference(&granted).cloned().collect());
             last_config.replace(config.clone());
-            if unchecked.borrow().is_empty() { Ok(config) } else { Err(Rejection::BadRequest(String::new())) }
+            if !unchecked.borrow().is_empty() {
+                // This rejection only aborts the update. No client sees it.
+                return Err(Rejection::BadRequest(String::new()));
+            }
+            Ok(config)
         };
-        let outcome = worker.put(name, initial, checked).await;
-        if unchecked.borrow().is_empty() {
+        let outcome = worker.put(name, initial, configure_or_abort).await;
+
+        let needs_more_permissions = !unchecked.borrow().is_empty();
+        if !needs_more_permissions {
             return outcome.map_err(|rejection| secrets::redact_failure(plugins, &last_config.borrow(), rejection));
         }
     }
