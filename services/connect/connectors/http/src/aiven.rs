@@ -119,9 +119,9 @@ fn authorization(config: &Config, access: &Access) -> Checked<Authorization> {
         _ if given(config, STATIC).is_some() => Err(Problem::new(STATIC, "needs http.authorization.type=static")),
         "oauth2" => {
             let keys = OAuthKeys {
-                url: "oauth2.access.token.url",
-                mode: "oauth2.client.authorization.mode",
-                token_field: "oauth2.response.token.property",
+                url_key: "oauth2.access.token.url",
+                mode_key: "oauth2.client.authorization.mode",
+                token_field_key: "oauth2.response.token.property",
                 grant: (config.string("oauth2.request.grant.type.property"), config.string("oauth2.grant.type")),
                 id_parameter: config.string("oauth2.request.client.id.property"),
                 secret_parameter: config.string("oauth2.request.client.secret.property"),

@@ -182,9 +182,9 @@ fn authorization(config: &Config, access: &Access) -> Checked<Authorization> {
         }
         "OAUTH2" => {
             let keys = OAuthKeys {
-                url: "oauth2.token.url",
-                mode: "oauth2.client.auth.mode",
-                token_field: "oauth2.token.property",
+                url_key: "oauth2.token.url",
+                mode_key: "oauth2.client.auth.mode",
+                token_field_key: "oauth2.token.property",
                 grant: ("grant_type", "client_credentials"),
                 id_parameter: "client_id",
                 secret_parameter: "client_secret",

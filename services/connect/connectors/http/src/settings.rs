@@ -1,4 +1,7 @@
-//! What both sets of keys configure.
+//! The parsed configuration of the HTTP sink.
+//!
+//! The sink accepts the configuration keys of Aiven's connector and those of Confluent's. The modules `aiven` and
+//! `confluent` each turn their keys into [`Settings`], with the shared keys and parsing functions that are here.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -10,8 +13,10 @@ use highwater_connect_net::{Authorization, Grant};
 use crate::body::{Format, Layout};
 use crate::url::UrlTemplate;
 
+/// A parsed value, or what is wrong with a configuration key.
 pub(crate) type Checked<T> = Result<T, Problem>;
 
+// The types of integer keys, with their lowest and highest values.
 pub(crate) const BATCH_SIZE: KeyType = KeyType::Integer(1, 1_000_000);
 pub(crate) const COUNT: KeyType = KeyType::Integer(0, i32::MAX as i64);
 pub(crate) const POSITIVE: KeyType = KeyType::Integer(1, i32::MAX as i64);
@@ -35,7 +40,9 @@ pub(crate) const PROXY: Key = Key::unsupported("http.proxy.host", "Let the worke
 pub(crate) struct Settings {
     pub url: UrlTemplate,
     pub method: Method,
+    /// How the value of one record is written.
     pub format: Format,
+    /// How records are batched into the body of a request.
     pub layout: Layout,
     pub tombstones: Tombstones,
     pub rejected: Rejected,
@@ -58,9 +65,12 @@ pub(crate) struct Transport {
 /// What becomes of a record whose value is null.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tombstones {
+    /// It counts as a record that cannot be sent: see [`Rejected`].
     Reject,
     Ignore,
+    /// It is skipped and logged.
     Log,
+    /// It becomes a `DELETE` request without a body.
     Delete,
 }
 
@@ -87,12 +97,13 @@ pub(crate) fn required<'a>(config: &'a Config, key: &str) -> Checked<&'a str> {
 pub(crate) fn headers<'a>(key: &str, items: impl Iterator<Item = &'a str>) -> Checked<HeaderMap> {
     let mut headers = HeaderMap::new();
     for (item, number) in items.filter(|item| !item.trim().is_empty()).zip(1..) {
-        let parse = |(name, value): (&str, &str)| Some((name.trim().parse().ok()?, value.trim().parse().ok()?));
-        let (name, mut value): (HeaderName, HeaderValue) = (item.split_once(':').and_then(parse))
-            .ok_or_else(|| Problem::new(key, format_args!("item {number} is not a valid name:value")))?;
+        let Some((name, mut value)) = parse_header(item) else {
+            return Err(Problem::new(key, format_args!("item {number} is not a valid name:value")));
+        };
 
-        let is_own = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING, crate::sink::IDEMPOTENCY_KEY].contains(&name);
-        if is_own {
+        let is_reserved =
+            [header::CONTENT_LENGTH, header::TRANSFER_ENCODING, crate::sink::IDEMPOTENCY_KEY].contains(&name);
+        if is_reserved {
             return Err(Problem::new(key, format_args!("the connector sets {name} itself")));
         }
         value.set_sensitive(true);
@@ -101,24 +112,35 @@ pub(crate) fn headers<'a>(key: &str, items: impl Iterator<Item = &'a str>) -> Ch
     Ok(headers)
 }
 
-/// The keys of OAuth 2.0's client credentials, and the names of their parameters.
+fn parse_header(item: &str) -> Option<(HeaderName, HeaderValue)> {
+    let (name, value) = item.split_once(':')?;
+    Some((name.trim().parse().ok()?, value.trim().parse().ok()?))
+}
+
+/// The names in which Aiven's and Confluent's connectors differ for OAuth 2.0's client credentials grant.
 pub(crate) struct OAuthKeys<'a> {
-    pub url: &'static str,
-    pub mode: &'static str,
-    pub token_field: &'static str,
+    /// The configuration key for the URL of the token endpoint.
+    pub url_key: &'static str,
+    /// The configuration key that says whether the client's id and secret go into a header or into the form.
+    pub mode_key: &'static str,
+    /// The configuration key that names the field of the response with the token.
+    pub token_field_key: &'static str,
+    /// The name and the value of the form parameter for the grant type.
     pub grant: (&'a str, &'a str),
+    /// The name of the form parameter for the client's id.
     pub id_parameter: &'a str,
+    /// The name of the form parameter for the client's secret.
     pub secret_parameter: &'a str,
 }
 
 impl OAuthKeys<'_> {
     pub(crate) fn authorization(&self, config: &Config, access: &Access) -> Checked<Authorization> {
-        let url =
-            http::parse_url(access, required(config, self.url)?).map_err(|error| Problem::new(self.url, error))?;
+        let url = http::parse_url(access, required(config, self.url_key)?)
+            .map_err(|error| Problem::new(self.url_key, error))?;
         let id = required(config, "oauth2.client.id")?;
         let secret = required(config, "oauth2.client.secret")?;
 
-        let is_in_header = config.string(self.mode) == "header";
+        let is_in_header = config.string(self.mode_key) == "header";
         let mut form = vec![self.grant];
         if let Some(scope) = given(config, "oauth2.client.scope") {
             form.push(("scope", scope));
@@ -131,12 +153,12 @@ impl OAuthKeys<'_> {
             url,
             client: is_in_header.then(|| (id.to_owned(), secret.to_owned())),
             form: form.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
-            token_field: config.string(self.token_field).to_owned(),
+            token_field: config.string(self.token_field_key).to_owned(),
         }))
     }
 }
 
-/// The value with its white space, or the default.
+/// The value of a key as it was written, or its default. [`Config`] trims values, which would change a separator.
 pub(crate) fn untrimmed<'a>(config: &'a Config, key: &str) -> &'a str {
     config.properties().get(key).map(String::as_str).or_else(|| config.optional(key)).unwrap_or_default()
 }

@@ -1,4 +1,7 @@
-//! The records that a task has received, and has neither committed nor rejected.
+//! The records that a sink task has received, and has neither committed to the database nor rejected.
+//!
+//! Most records leave within the `put` that brought them. They stay longer if their partition waits for the row that a
+//! foreign key refers to. The worker pauses a partition whose backlog is full.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,7 +22,7 @@ pub struct Queue(BTreeMap<TopicPartition, Partition>);
 struct Partition {
     /// By offset, with the time of arrival.
     records: BTreeMap<i64, (Record, Instant)>,
-    /// The offset to commit after the last of them.
+    /// The offset to commit once all these records are gone. It also covers records that the worker filtered out.
     end: i64,
 }
 
@@ -32,6 +35,7 @@ impl Queue {
         let now = Instant::now();
         for record in batch.records {
             let origin = origin(&record);
+            // `batch.ends` names the partition of every record, so the loop above has added it.
             let partition = self.0.get_mut(&origin.partition).expect("a record moves the offset of its partition");
             partition.records.insert(origin.offset, (record, now));
         }
@@ -48,7 +52,8 @@ impl Queue {
 
     /// How long a record has been here.
     pub fn age(&self, origin: &Origin) -> Duration {
-        self.0[&origin.partition].records[&origin.offset].1.elapsed()
+        let (_, arrived_at) = &self.0[&origin.partition].records[&origin.offset];
+        arrived_at.elapsed()
     }
 
     pub fn remove(&mut self, origin: &Origin) {
@@ -62,18 +67,22 @@ impl Queue {
         let mut has_advanced = false;
         for (id, partition) in &mut self.0 {
             let Some(offset) = committed.get(id) else { continue };
-            let rest = partition.records.split_off(offset);
-            has_advanced |= !partition.records.is_empty();
-            partition.records = rest;
+            let uncommitted = partition.records.split_off(offset);
+            let removed = std::mem::replace(&mut partition.records, uncommitted);
+            has_advanced |= !removed.is_empty();
         }
+
+        // A partition stays, even without records, until its end is committed.
         self.0.retain(|id, partition| committed.get(id) != Some(&partition.end));
         has_advanced
     }
 
+    /// Drops the records of partitions that the task no longer reads.
     pub fn close(&mut self, partitions: &[TopicPartition]) {
         self.0.retain(|id, _| !partitions.contains(id));
     }
 
+    /// For each partition, the first offset that waits, and whether the worker must pause the partition.
     pub fn backlogs(&self) -> Vec<Backlog> {
         let backlog = |(id, partition): (&TopicPartition, &Partition)| Backlog {
             partition: id.clone(),
