@@ -1,4 +1,12 @@
-//! Runs a topology without brokers, threads or files.
+//! Runs a topology without brokers, threads or files, like Kafka Streams' `TopologyTestDriver`.
+//!
+//! The driver has a task for each partition of each sub-topology (`graph.parts`), with its stores in memory. It stands
+//! in for the brokers: it appends records to the tasks' inputs, steps one task at a time, and feeds the output to the
+//! tasks that read it.
+//!
+//! In an application, the tasks that write a repartition topic report the event time that they have reached, so that
+//! its readers can merge records by time and close windows. A topic with such reports is a *channel*. The driver has no
+//! reports: `earliest_task` keeps the order, and `run_until_idle` passes the times on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,9 +29,11 @@ use crate::{Query, Record, Result, Rows, Session, Settings, Stats, Topology, Win
 /// `pipe` returns.
 pub struct TestDriver {
     topology: Topology,
+    /// The full name and the partition count of each topic.
     layout: Layout,
     settings: Settings,
     tasks: Vec<(Task, State)>,
+    /// The stores of the global tables.
     globals: State,
     out: Output,
     /// What was written to each topic and not read yet.
@@ -45,12 +55,14 @@ impl TestDriver {
     /// # Errors
     /// Also if a key is invalid.
     pub fn with_config<'a>(topology: &Topology, keys: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Self> {
-        let usual = [("application.id", "test"), ("timestamp.after.max.ms", "9223372036854775807")];
-        let keys = usual.into_iter().chain(keys).map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let unlimited = i64::MAX.to_string();
+        let defaults = [("application.id", "test".to_owned()), ("timestamp.after.max.ms", unlimited)];
+        let given = keys.into_iter().map(|(key, value)| (key, value.to_owned()));
+        let keys = defaults.into_iter().chain(given).map(|(key, value)| (key.to_owned(), value)).collect();
         Self::with_partitions(topology, Settings::parse(&keys)?, |_| 1)
     }
 
-    /// For the simulator, whose topics have several partitions.
+    /// A driver with several partitions. `partitions` returns their number for each external (not internal) topic.
     #[doc(hidden)]
     pub fn with_partitions(
         topology: &Topology,
@@ -61,13 +73,18 @@ impl TestDriver {
         let now = Now::default();
         settings.task_idle = Some(Duration::ZERO);
 
+        // Only the external topics count as existing. The layout derives the partitions of the internal ones.
         let existing =
             graph.topics.iter().map(|topic| (topic.role == TopicRole::External).then(|| partitions(&topic.name)));
         let layout = Layout::plan(graph, Layout::names(graph, &settings.application), &existing.collect::<Vec<_>>())?;
         let shared = Shared { graph, layout: &layout, settings: &settings, globals: None };
 
         let start = |id| {
-            let mut task = Task::new(shared, id, &BTreeMap::new(), -1, now);
+            let no_offsets = BTreeMap::new();
+            let no_stream_time = -1;
+            let mut task = Task::new(shared, id, &no_offsets, no_stream_time, now);
+
+            // Each input starts as if a fetch had found its partition empty.
             for input in &mut task.inputs {
                 input.reach_end(0);
                 input.lag = Some(0);
@@ -180,19 +197,22 @@ impl TestDriver {
     #[doc(hidden)]
     pub fn append(&mut self, topic: &str, partition: Option<i32>, record: RawRecord) -> Result<bool> {
         let graph = &self.topology.0;
-        let Some(topic) = self.layout.names.iter().position(|name| **name == *topic) else { return Ok(false) };
-        if let Some(store) = graph.global_stores().find(|store| graph.stores[*store].topic == topic) {
+        let Some(topic_id) = self.layout.names.iter().position(|name| **name == *topic) else { return Ok(false) };
+
+        // A global table has no task, so its records go straight to its store.
+        if let Some(store) = graph.global_stores().find(|store| graph.stores[*store].topic == topic_id) {
             let Some(key) = &record.key else { return Ok(true) };
             return self.globals.restore(store, key, record.value.as_deref(), record.timestamp).map(|()| true);
         }
 
-        let by_key = |key: &bytes::Bytes| partition_of_key(key, self.layout.partitions[topic] as usize) as i32;
+        let by_key = |key: &bytes::Bytes| partition_of_key(key, self.layout.partitions[topic_id] as usize) as i32;
         let partition = partition.or(record.key.as_ref().map(by_key)).unwrap_or(0);
         let mut inputs = self.tasks.iter_mut().flat_map(|(task, _)| &mut task.inputs);
-        let Some(input) = inputs.find(|input| input.topic == topic && input.partition.index.0 == partition) else {
+        let Some(input) = inputs.find(|input| input.topic == topic_id && input.partition.index.0 == partition) else {
             return Ok(false);
         };
 
+        // The record gets the next offset of its partition, unless it brings a higher one.
         let offset = input.fetched.unwrap_or(0).max(record.offset);
         input.extend(vec![RawRecord { offset, ..record }]);
         input.reach_end(offset + 1);
@@ -217,29 +237,45 @@ impl TestDriver {
     #[doc(hidden)]
     pub fn run_until_idle(&mut self) -> Result<()> {
         self.run()?;
-        // Each round takes the time across at least one more repartition.
+
+        // Each round takes event time across at least one more channel.
         for _ in 0..self.topology.0.channels.len() {
-            let shared =
-                Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals: None };
-            let mut times = Vec::new();
-            for (task, state) in &mut self.tasks {
-                task.start_clocks(shared);
-                times.extend(task.output_times(shared, state)?);
-            }
-            for input in self.tasks.iter_mut().flat_map(|(task, _)| &mut task.inputs) {
-                let reported = times.iter().filter(|(channel, _)| shared.graph.channels[*channel].topic == input.topic);
-                input.time = reported.map(|(_, time)| *time).fold(input.time, i64::max);
-            }
+            self.propagate_event_time()?;
             self.run()?;
         }
         Ok(())
     }
 
+    /// Advances each input that reads a channel to the highest event time that a writer of the channel has reached.
+    fn propagate_event_time(&mut self) -> Result<()> {
+        let shared = Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals: None };
+
+        let mut times = Vec::new();
+        for (task, state) in &mut self.tasks {
+            // This lets the time of an input close windows, which otherwise only records do.
+            task.start_clocks(shared);
+            times.extend(task.output_times(shared, state)?);
+        }
+
+        for input in self.tasks.iter_mut().flat_map(|(task, _)| &mut task.inputs) {
+            for (channel, time) in &times {
+                if shared.graph.channels[*channel].topic == input.topic {
+                    input.time = input.time.max(*time);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets one task take a step, writes its changelog records and commits. Returns false if no task has work.
     fn step(&mut self) -> Result<bool> {
         let globals = Some(&self.globals);
         let shared = Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals };
-        for place in earliest_task(&mut self.tasks, shared, self.now).into_iter().chain(0..self.tasks.len()) {
-            let (task, state) = &mut self.tasks[place];
+
+        // The earliest task is tried first, and then all tasks in their order.
+        let earliest = earliest_task(&mut self.tasks, shared, self.now);
+        for index in earliest.into_iter().chain(0..self.tasks.len()) {
+            let (task, state) = &mut self.tasks[index];
             if task.step(shared, state, &mut self.out, self.now)? {
                 crate::member::log_changes(shared, task, state, &mut self.out);
                 state.commit_without_disk();
@@ -249,7 +285,7 @@ impl TestDriver {
         Ok(false)
     }
 
-    /// Reads a store as a member does.
+    /// Runs an interactive query on all partitions of a store, and merges their rows.
     #[doc(hidden)]
     pub fn query(&self, query: &Query) -> Result<Rows> {
         let graph = &self.topology.0;
@@ -265,21 +301,24 @@ impl TestDriver {
     }
 }
 
-/// While external records are left, the task with the earliest record. That keeps the tasks in step, as progress does in
-/// an application.
+/// The index of the task that should run next, so that no task gets ahead of the others in event time.
+///
+/// A task that has yet to emit results of an earlier record comes first. Otherwise it is the task with the earliest
+/// record, or `None` once no external topic has a record left.
 fn earliest_task(tasks: &mut [(Task, State)], shared: Shared<'_>, now: Now) -> Option<usize> {
     let mut earliest = None;
     let mut has_external = false;
-    for (place, (task, _)) in tasks.iter_mut().enumerate() {
+    for (index, (task, _)) in tasks.iter_mut().enumerate() {
         if task.has_unfinished_work() {
-            return Some(place);
+            return Some(index);
         }
         for input in &mut task.inputs {
             let Some(time) = input.first_time(shared, now.wall) else { continue };
             has_external |= shared.graph.topics[input.topic].role == TopicRole::External;
-            let rank = (time, input.is_stream(shared.graph), place);
+            // At equal times a table comes before a stream, so that a join sees the update.
+            let rank = (time, input.is_stream(shared.graph), index);
             earliest = Some(earliest.map_or(rank, |earliest| rank.min(earliest)));
         }
     }
-    earliest.filter(|_| has_external).map(|(.., place)| place)
+    earliest.filter(|_| has_external).map(|(.., index)| index)
 }
