@@ -1,7 +1,11 @@
-//! `/query` and `/query-stream`. Each row is a chunk of its own, since some clients parse a chunk as one value.
+//! ksqlDB's routes that stream the rows of a query: the older ("classic") `/query`, and `/query-stream`.
 //!
-//! The header waits for the first row, so that an early error has a status of its own. A client that does not read
-//! stops its query's thread, until the server gives the connection up.
+//! A query runs on another thread, where a [`Sender`] turns its output into chunks. A [`Relay`] copies a bounded
+//! channel to the connection. A client that does not read therefore blocks the thread, until the server closes the
+//! connection. Each row is a chunk of its own, since some clients parse a chunk as one value.
+//!
+//! The *head* of a response is its HTTP status and a first element with the query's id and columns. It is delayed until
+//! there is something to send, so that a query that fails early gets an error status.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -48,7 +52,7 @@ struct Sender {
     framing: Framing,
     columns: Columns,
     /// Whether the head has been sent, which fixes the status.
-    has_begun: bool,
+    is_head_sent: bool,
     sent_at: Instant,
 }
 
@@ -71,7 +75,7 @@ impl Rest {
             id: id.clone(),
             framing: if is_classic { Framing::Classic } else { Framing::requested_by(request) },
             columns: Vec::new(),
-            has_begun: false,
+            is_head_sent: false,
             sent_at: Instant::now(),
         };
         self.spawn(request, move |_, brokers| sender.run(&text, session, brokers))?;
@@ -117,24 +121,28 @@ impl Framing {
 }
 
 impl Sender {
+    /// Runs the query and ends its response. Errors in sending are ignored, since they mean that the client has gone.
     fn run(mut self, text: &str, mut session: Session, platform: &dyn Platform) {
         let last = match self.execute(text, &mut session, platform) {
-            Ok(Outcome::Rows(true)) => self.framing.end("Limit Reached"),
-            Ok(Outcome::Rows(false) | Outcome::Entity(_)) => self.framing.end("Query Completed"),
+            Ok(Outcome::Rows(has_reached_limit)) if has_reached_limit => self.framing.end("Limit Reached"),
+            Ok(Outcome::Rows(_) | Outcome::Entity(_)) => self.framing.end("Query Completed"),
             Err(_) if self.is_closed.load(Ordering::Relaxed) => self.framing.end("Query Closed"),
-            Err(error) if self.has_begun => self.framing.end_with_error(&error),
+            Err(error) if self.is_head_sent => self.framing.end_with_error(&error),
             Err(error) => {
-                _ = self.enqueue(Chunk::Head(statement_error(&error, text, &[])));
+                let earlier_results = [];
+                _ = self.enqueue(Chunk::Head(statement_error(&error, text, &earlier_results)));
                 return;
             }
         };
         _ = self.send(last.into_bytes());
     }
 
+    /// Executes `text`, which must be a single query. The engine sends the rows to `self`, as its [`Output`].
     fn execute(&mut self, text: &str, session: &mut Session, platform: &dyn Platform) -> Result<Outcome> {
         match split(text)?[..] {
-            [piece] if matches!(session.parse(piece)?, (_, Statement::Query(_) | Statement::Print { .. })) => {
-                session.execute(platform, piece, &[], self)
+            [statement] if matches!(session.parse(statement)?, (_, Statement::Query(_) | Statement::Print { .. })) => {
+                let parameters = [];
+                session.execute(platform, statement, &parameters, self)
             }
             _ => fail!("this route takes one SELECT or PRINT; other statements go to /ksql"),
         }
@@ -144,8 +152,8 @@ impl Sender {
     fn send(&mut self, body: Vec<u8>) -> Result<()> {
         self.sent_at = Instant::now();
 
-        if !self.has_begun {
-            self.has_begun = true;
+        if !self.is_head_sent {
+            self.is_head_sent = true;
             self.enqueue(Chunk::Head(self.head()))?;
         }
         if !body.is_empty() {
@@ -161,21 +169,21 @@ impl Sender {
     /// The status, and the first element, which has the query's id and columns.
     fn head(&self) -> Response {
         match self.framing {
-            Framing::Classic => Response::new(200, JSON, format!("[{},\n", self.classic_header())),
-            Framing::Array => Response::new(200, JSON, format!("[{}", self.header())),
+            Framing::Classic => Response::new(200, JSON, format!("[{},\n", self.classic_metadata())),
+            Framing::Array => Response::new(200, JSON, format!("[{}", self.metadata())),
             Framing::Lines | Framing::LinesWithProgress => {
-                Response::new(200, DELIMITED, format!("{}\n", self.header()))
+                Response::new(200, DELIMITED, format!("{}\n", self.metadata()))
             }
         }
     }
 
-    fn header(&self) -> serde_json::Value {
+    fn metadata(&self) -> serde_json::Value {
         let names: Vec<_> = self.columns.iter().map(|(name, _)| name).collect();
         let types: Vec<_> = self.columns.iter().map(|(_, ty)| ty.to_string()).collect();
         json!({"queryId": self.id, "columnNames": names, "columnTypes": types})
     }
 
-    fn classic_header(&self) -> serde_json::Value {
+    fn classic_metadata(&self) -> serde_json::Value {
         let schema: Vec<_> = self.columns.iter().map(|(name, ty)| format!("{} {ty}", Quoted(name))).collect();
         json!({"header": {"queryId": self.id, "schema": schema.join(", ")}})
     }
@@ -203,6 +211,8 @@ impl Output for Sender {
         self.send(chunk)
     }
 
+    /// The engine calls this several times a second, even without rows, so it also ends a closed query and sends
+    /// heartbeats. `done` and `total` count the offsets of the current scan.
     fn progress(&mut self, done: u64, total: u64) -> Result<()> {
         if self.is_closed.load(Ordering::Relaxed) || self.chunks.is_closed() {
             fail!("the query was closed");
@@ -214,7 +224,7 @@ impl Output for Sender {
             }
             Framing::Classic if self.sent_at.elapsed() >= HEARTBEAT_INTERVAL => self.send(b"\n".to_vec()),
             // Only a response that has begun learns that its client has gone.
-            _ if !self.has_begun && self.sent_at.elapsed() >= HEARTBEAT_INTERVAL => self.send(Vec::new()),
+            _ if !self.is_head_sent && self.sent_at.elapsed() >= HEARTBEAT_INTERVAL => self.send(Vec::new()),
             _ => Ok(()),
         }
     }

@@ -1,4 +1,10 @@
-//! The start of a topology: the records of a source become rows with internal keys and event times.
+//! The first step of a query's Streams topology: it decodes the records of a source, which is a SQL stream or table.
+//!
+//! Each record becomes a row, an event time, and a key in the query's own encoding, whatever the topic's key format is.
+//! A [`Scanner`] does this in one of two places:
+//! * A persistent query, which writes to a sink topic, runs it inside the topology.
+//! * A push query, which sends its rows to a client, runs it beforehand, to merge its partitions by event time. Its
+//!   topology receives the serialized rows.
 
 use highwater_serdes::{Data as _, SerdeError};
 use highwater_sql_syntax::Result;
@@ -20,6 +26,7 @@ pub(crate) struct Scanner {
 }
 
 impl Scanner {
+    /// `columns` are the positions, among the source's columns, of those that the query reads.
     pub fn new(
         source: &Source,
         columns: &[usize],
@@ -27,10 +34,13 @@ impl Scanner {
         services: &Services,
         observer: StepObserver,
     ) -> Result<Self> {
-        let reader = Reader::new(source, columns, true, &services.registry)?;
+        // The event time comes from the source's timestamp column, if it has one.
+        let needs_time = true;
+        let reader = Reader::new(source, columns, needs_time, &services.registry)?;
         Ok(Self { reader, topic: source.topic.clone(), key_encoding, observer })
     }
 
+    /// Decodes a record. The row is `None` for a null value, which in a table is a deletion.
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
         let decoded = self.reader.read(partition, record).inspect_err(|error| {
             if error.is_skippable() {
@@ -38,17 +48,22 @@ impl Scanner {
                 self.observer.report(Stage::Reading(self.topic.clone(), error.part), &message);
             }
         })?;
-
         self.observer.count();
-        Ok(Record::new(self.key_encoding.key_of(&decoded.key, true), decoded.row.map(Row), decoded.timestamp))
+
+        // A key of several columns is null only if all of them are.
+        let keeps_nulls = true;
+        let key = self.key_encoding.key_of(&decoded.key, keeps_nulls);
+        Ok(Record::new(key, decoded.row.map(Row), decoded.timestamp))
     }
 }
 
 impl Assembly<'_> {
+    /// Adds the source's topic to the topology under assembly, and returns its rows as the input of the next step.
     pub(super) fn scan(&self, step: &Step, source: &Source, columns: &[usize]) -> Result<Flow> {
         let is_table = source.kind == SourceKind::Table;
-        if self.plan.sink.is_none() {
-            // A push query has scanned its records already, to merge them by their event times.
+        let is_push_query = self.plan.sink.is_none();
+        if is_push_query {
+            // These records are a scanner's output, so only the row is left to deserialize.
             let rows = self.builder.decoded(&source.topic, is_table, |_, record| {
                 let row = record.value.as_deref().map(Row::decode).transpose()?;
                 Ok(Record::new(record.key.as_deref().map(<[u8]>::to_vec), row, record.timestamp))
@@ -62,6 +77,8 @@ impl Assembly<'_> {
             Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
         });
 
+        // Without a repartition, a join, an aggregation or a table relies on equal keys being in the same partition.
+        // Producers with different partitioners break that, so the records that may be affected are counted.
         if let Some(check) = self.placement_checks.of_topic(&source.topic) {
             let topic = source.topic.clone();
             rows = rows.peek_placement(&source.topic, move |key, partition, partitions| {
