@@ -6,6 +6,16 @@ use highwater_base::time::Now;
 use highwater_base::time::{Instant, WallMs};
 
 /// The system clocks, with one origin for all shards of a process.
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_client::Clock;
+/// let clock = Clock::start();
+/// let now = clock.mono();
+/// let timeout = Duration::from_secs(30);
+/// assert_eq!(clock.deadline(now + timeout) - clock.deadline(now), timeout);
+/// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     origin: tokio::time::Instant,

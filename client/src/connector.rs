@@ -29,6 +29,19 @@ const UNSENT_BYTES_MAX: usize = 256 * 1024;
 pub type TlsStream = tokio_rustls::client::TlsStream<BufReader<TcpStream>>;
 
 /// Opens connections. The default uses no TLS.
+///
+/// # Examples
+/// ```no_run
+/// # use std::time::Duration;
+/// # use highwater_client::{Config, Stream};
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let (config, connector) = Config::new("localhost:9093").set("security.protocol", "SSL").resolve()?;
+/// let connecting = connector.connect(&config.bootstrap[0]);
+/// let stream = tokio::time::timeout(Duration::from_secs(10), connecting).await??;
+/// assert!(matches!(stream, Stream::Tls(_)));
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct Connector {
     tls: Option<Current<ClientConfig>>,
@@ -38,6 +51,28 @@ pub struct Connector {
 }
 
 /// Limits where a [`Connector`] connects, whichever brokers a cluster advertises. An error is the reason for a denial.
+///
+/// # Examples
+/// ```
+/// # use std::net::IpAddr;
+/// # use std::sync::Arc;
+/// # use highwater_client::{AddressPolicy, Connector};
+/// #[derive(Debug)]
+/// struct LoopbackOnly;
+///
+/// impl AddressPolicy for LoopbackOnly {
+///     fn check_host(&self, _host: &str) -> Result<(), String> {
+///         Ok(())
+///     }
+///
+///     fn check_address(&self, host: &str, address: IpAddr) -> Result<(), String> {
+///         if address.is_loopback() { Ok(()) } else { Err(format!("{host} is not local")) }
+///     }
+/// }
+///
+/// let connector = Connector::default().with_policy(Arc::new(LoopbackOnly));
+/// assert!(LoopbackOnly.check_address("localhost", IpAddr::from([127, 0, 0, 1])).is_ok());
+/// ```
 pub trait AddressPolicy: fmt::Debug + Send + Sync {
     /// Checks a host's name before it is resolved.
     fn check_host(&self, host: &str) -> Result<(), String>;

@@ -31,6 +31,22 @@ const OPTION_KEYS: [(&str, &[&str]); 6] = [
 ];
 
 /// How a client protects its connections and authenticates.
+///
+/// # Examples
+/// ```
+/// # use highwater_client::Config;
+/// # use highwater_client::keys::{Sasl, Security};
+/// let config = Config::default()
+///     .set("security.protocol", "SASL_SSL")
+///     .set("sasl.mechanism", "SCRAM-SHA-256")
+///     .set("sasl.username", "ann")
+///     .set("sasl.password", "secret");
+///
+/// let security = Security::of(config.keys())?;
+/// assert!(security.tls.is_some());
+/// assert!(matches!(security.sasl, Some(Sasl::Login(_))));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct Security {
     /// Set if `security.protocol` has TLS.

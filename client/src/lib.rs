@@ -79,6 +79,27 @@ pub use self::typed::{
 const EVENTS_MAX: usize = 16;
 
 /// A client of a cluster.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Config, Session};
+/// # use highwater_client_machine::{Command, Completion, NewRecord};
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let (config, connector) = Config::new("localhost:9092").resolve()?;
+/// let mut session = Session::with_connector(&config, connector);
+///
+/// let id = session.next_id();
+/// let record = NewRecord { topic: "orders".to_owned(), value: Some("tea".into()), ..NewRecord::default() };
+/// session.command(Command::Produce { id, record });
+///
+/// let produced = loop {
+///     if let Completion::Produced { outcome, .. } = session.next().await? {
+///         break outcome?;
+///     }
+/// };
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Session {
     client: Client,
@@ -160,6 +181,31 @@ impl Session {
     }
 
     /// Submits operations. Their results come from [`next_event`](Self::next_event).
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_client::Session;
+    /// # use highwater_client_machine::{Command, Completion, GroupConfig, Operation, Position, Topics};
+    /// # async fn example(session: &mut Session) -> Result<(), Box<dyn std::error::Error>> {
+    /// use highwater_client_machine::Event;
+    ///
+    /// let topics = Topics::Named(vec!["orders".to_owned()]);
+    /// session.operate([Operation::Subscribe { group: GroupConfig::new("billing"), topics }]);
+    /// loop {
+    ///     match session.next_event().await? {
+    ///         Event::Assigned { partitions } => {
+    ///             for (partition, committed) in partitions {
+    ///                 let from = committed.map_or(Position::Earliest, Position::Offset);
+    ///                 session.command(Command::Assign { partition, from });
+    ///             }
+    ///         }
+    ///         Event::Revoking { .. } => session.operate([Operation::Release]),
+    ///         Event::Completion(Completion::Fetched { records, .. }) => println!("{} records", records.len()),
+    ///         _ => {}
+    ///     }
+    /// }
+    /// # }
+    /// ```
     pub fn operate(&mut self, operations: impl IntoIterator<Item = Operation>) {
         self.client.operate(self.clock.now(), operations, &mut self.out);
         self.deliver();
@@ -228,6 +274,21 @@ impl Session {
     ///
     /// # Errors
     /// No response arrives, or it cannot be decoded.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_client::Session;
+    /// # use highwater_client_machine::Target;
+    /// # async fn example(session: &mut Session) -> Result<(), Box<dyn std::error::Error>> {
+    /// use highwater_client_machine::admin::topics;
+    ///
+    /// let metadata = session.call(Target::Any, topics::describe_all()).await?;
+    /// for topic in &metadata.topics {
+    ///     println!("{} has {} partitions", topics::name_of(topic), topic.partitions.len());
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn call<R>(&mut self, target: Target, request: R) -> Result<R::Response, SessionError>
     where
         R: RequestMessage + Into<AnyRequest>,

@@ -55,6 +55,27 @@ pub enum Event {
 }
 
 /// A connection, or an attempt; dropping it closes it.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_base::ids::ConnectionId;
+/// # use highwater_client::{Connector, Link};
+/// # use highwater_client_machine::Address;
+/// # async fn example(address: Address, request: bytes::Bytes) -> Result<(), Box<dyn std::error::Error>> {
+/// # use highwater_client::Event;
+/// let (sender, mut events) = tokio::sync::mpsc::channel(16);
+/// let link = Link::open(ConnectionId(1), address, Connector::default(), sender);
+/// while let Some((_, event)) = events.recv().await {
+///     match event {
+///         Event::Connected => link.send(request.clone()),
+///         Event::Frame(response) => println!("{} bytes", response.len()),
+///         Event::Progress => {}
+///         Event::Closed(reason) | Event::Refused(reason) => return Err(reason.into()),
+///     }
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Link {
     frames: mpsc::UnboundedSender<Bytes>,

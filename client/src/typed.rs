@@ -19,6 +19,19 @@ pub use self::producer::{Delivery, Producer, ProducerRecord, RecordMetadata};
 use crate::SessionError;
 
 /// Why a call of a [`Producer`], [`Consumer`] or [`Admin`] has failed.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Admin, Error};
+/// # async fn example(admin: &mut Admin) -> Result<(), Box<dyn std::error::Error>> {
+/// match admin.delete_topic("orders").await {
+///     Ok(()) | Err(Error::Rejected { code: "UNKNOWN_TOPIC_OR_PARTITION", .. }) => println!("the topic is gone"),
+///     Err(Error::Unavailable(reason)) => println!("the topic may still exist: {reason}"),
+///     Err(error) => println!("the topic was not deleted: {error}"),
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {

@@ -9,6 +9,15 @@ use highwater_wire::records::Compression;
 use super::Address;
 
 /// A client's whole configuration.
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_client_machine::{Acks, Address, ClientConfig};
+/// let mut config = ClientConfig::new(vec![Address { host: "localhost".to_owned(), port: 9092 }]);
+/// config.producer.linger = Duration::from_millis(20);
+/// assert_eq!(config.producer.acks, Acks::All);
+/// ```
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
     /// Bootstrap servers, tried in turn. At least one.

@@ -69,6 +69,26 @@ pub use self::wake::Wake;
 use self::writer::{Writer, Writers};
 
 /// One client of a cluster.
+///
+/// # Examples
+/// ```
+/// # use highwater_base::ids::CommandId;
+/// # use highwater_base::time::Now;
+/// # use highwater_client_machine::{Address, Client, ClientConfig, Command, Effect, Input, NewRecord, Outbox};
+/// let broker = Address { host: "localhost".to_owned(), port: 9092 };
+/// let mut client = Client::new(&ClientConfig::new(vec![broker]));
+/// let mut out = Outbox::default();
+/// let now = Now::default();
+///
+/// let record = NewRecord { topic: "orders".to_owned(), value: Some("tea".into()), ..NewRecord::default() };
+/// client.handle(now, Input::Command(Command::Produce { id: CommandId(1), record }), &mut out);
+/// let Some(Effect::Connect { connection, .. }) = out.effects.pop() else { panic!("it connects first") };
+///
+/// // The driver opens the socket and reports that. The client then has a request for it to send.
+/// client.handle(now, Input::Connected(connection), &mut out);
+/// assert!(matches!(out.effects[0], Effect::Send { .. }));
+/// assert!(client.poll_timeout().is_some());
+/// ```
 #[derive(Debug)]
 pub struct Client {
     network: Network<Purpose>,
@@ -146,6 +166,21 @@ impl Client {
     /// # Panics
     /// If a client that is in a group joins another, if a producer's handle or the id of a pending operation is used
     /// twice, or for a producer's configuration that [`new`](Self::new) refuses.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_base::time::Now;
+    /// # use highwater_client_machine::{Address, Client, ClientConfig, Effect};
+    /// # use highwater_client_machine::{GroupConfig, Operation, Output, Topics};
+    /// # let broker = Address { host: "localhost".to_owned(), port: 9092 };
+    /// let mut client = Client::new(&ClientConfig::new(vec![broker]));
+    /// let mut out = Output::default();
+    ///
+    /// let group = GroupConfig::new("billing");
+    /// let topics = Topics::Named(vec!["orders".to_owned()]);
+    /// client.operate(Now::default(), [Operation::Subscribe { group, topics }], &mut out);
+    /// assert!(matches!(out.effects[0], Effect::Connect { .. }));
+    /// ```
     pub fn operate(&mut self, now: Now, operations: impl IntoIterator<Item = Operation>, out: &mut Output) {
         self.with_outbox(out, |client, out| {
             operations.into_iter().for_each(|operation| client.on_operation(now, operation, out));

@@ -37,6 +37,14 @@ impl Partitioner {
 }
 
 /// The partition of a key among `count`, as Kafka's default partitioner chooses it.
+///
+/// # Examples
+/// ```
+/// # use highwater_client_machine::partition_of_key;
+/// // Adding partitions moves keys.
+/// assert_eq!(partition_of_key(b"foobar", 3), 0);
+/// assert_eq!(partition_of_key(b"foobar", 4), 2);
+/// ```
 pub fn partition_of_key(key: &[u8], count: usize) -> usize {
     assert!(count > 0, "a topic has at least one partition");
     (murmur2(key) & 0x7fff_ffff) as usize % count

@@ -21,6 +21,20 @@ const MESSAGES_MAX: usize = 64;
 const FIRST_MESSAGE: &[usize] = &[0];
 
 /// The format of one subject.
+///
+/// # Examples
+/// ```
+/// # use highwater_client::Topic;
+/// # use highwater_registry_serdes::Registry;
+/// let format = Registry::mock().avro("prices-value", r#""long""#)?;
+/// let prices = Topic::<String, i64>::new("prices").values(format);
+///
+/// let mut bytes = Vec::new();
+/// prices.encode_value(&3, &mut bytes)?;
+/// // The magic byte, the schema id 1, and 3 in Avro's zigzag encoding.
+/// assert_eq!(bytes, [0, 0, 0, 0, 1, 6]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Format {
     registry: Registry,
     subject: String,

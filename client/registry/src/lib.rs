@@ -1,8 +1,24 @@
 //! Avro, Protobuf and JSON Schema for `highwater-client` and `highwater-streams`, in Confluent's wire format.
 //!
-//! ```text
-//! let registry = Registry::new(&Config::default().set("schema.registry.url", "http://localhost:8081"))?;
-//! let orders = Topic::<String, Order>::new("orders").values(registry.avro("orders-value", ORDER_SCHEMA)?);
+//! ```
+//! use highwater_client::{Json, Topic};
+//! use highwater_registry_serdes::Registry;
+//!
+//! #[derive(Clone, serde::Serialize, serde::Deserialize)]
+//! struct Order {
+//!     cents: i64,
+//! }
+//!
+//! impl Json for Order {}
+//!
+//! let schema = r#"{"type": "record", "name": "Order", "fields": [{"name": "cents", "type": "long"}]}"#;
+//! let registry = Registry::mock();
+//! let orders = Topic::<String, Order>::new("orders").values(registry.avro("orders-value", schema)?);
+//!
+//! let mut bytes = Vec::new();
+//! orders.encode_value(&Order { cents: 250 }, &mut bytes)?;
+//! assert_eq!(orders.decode_value(Some(&bytes))?.cents, 250);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
 //! A type is converted by way of its serde form, whose fields have the schema's names. A record is read with the schema that
@@ -26,6 +42,16 @@ pub use self::connection::Connection;
 pub use self::format::Format;
 
 /// A schema registry. Each schema is registered or fetched once, when it is first needed, and the thread waits for that.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Config, Topic};
+/// # use highwater_registry_serdes::Registry;
+/// let config = Config::default().set("schema.registry.url", "http://localhost:8081");
+/// let registry = Registry::new(&config)?;
+/// let prices = Topic::<String, i64>::new("prices").values(registry.avro("prices-value", r#""long""#)?);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 pub struct Registry {
     client: Arc<RegistryClient<Connection>>,
@@ -64,6 +90,25 @@ impl Registry {
     ///
     /// # Errors
     /// The schema is invalid.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_registry_serdes::Registry;
+    /// # use highwater_client::Serde;
+    /// #[derive(serde::Serialize, serde::Deserialize)]
+    /// struct Order {
+    ///     cents: i64,
+    /// }
+    ///
+    /// let schema = r#"syntax = "proto3"; message Order { int64 cents = 1; }"#;
+    /// let format = Registry::mock().protobuf("orders-value", schema)?;
+    ///
+    /// let mut bytes = Vec::new();
+    /// format.encode(&Order { cents: 250 }, &mut bytes)?;
+    /// let order: Order = format.decode(&bytes)?;
+    /// assert_eq!(order.cents, 250);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn protobuf(&self, subject: &str, schema: &str) -> Result<Format, Error> {
         Format::new(self, subject, SchemaType::Protobuf, schema)
     }
@@ -72,6 +117,18 @@ impl Registry {
     ///
     /// # Errors
     /// The schema is invalid.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_client::Topic;
+    /// # use highwater_registry_serdes::Registry;
+    /// let format = Registry::mock().json_schema("prices-value", r#"{"type": "integer", "minimum": 0}"#)?;
+    /// let prices = Topic::<String, i64>::new("prices").values(format);
+    ///
+    /// assert!(prices.encode_value(&250, &mut Vec::new()).is_ok());
+    /// assert!(prices.encode_value(&-1, &mut Vec::new()).is_err());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn json_schema(&self, subject: &str, schema: &str) -> Result<Format, Error> {
         Format::new(self, subject, SchemaType::Json, schema)
     }

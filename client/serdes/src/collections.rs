@@ -14,6 +14,15 @@ use serde::{Deserialize, Serialize};
 use crate::Json;
 
 /// Makes any serde type [`Data`](crate::Data), as JSON: `AsJson<Vec<i64>>`, or a type of another crate.
+///
+/// # Examples
+/// ```
+/// # use highwater_serdes::{AsJson, Data};
+/// let mut bytes = Vec::new();
+/// Data::encode(&AsJson(vec![3_i64, 5]), &mut bytes)?;
+/// assert_eq!(bytes, b"[3,5]");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct AsJson<T>(pub T);

@@ -13,6 +13,26 @@ use crate::{SerdeError, json};
 /// Strings, numbers and bytes are encoded as by Java's serializers, and collections, tuples and other types that
 /// implement [`Json`] as JSON.
 /// `Option<T>` is `None` for null. `()` is written as null, and ignores what it is read from.
+///
+/// # Examples
+/// ```
+/// # use highwater_serdes::{Data, SerdeError};
+/// #[derive(Clone, Debug, PartialEq)]
+/// struct UserId(u32);
+///
+/// impl Data for UserId {
+///     fn encode(&self, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+///         self.0.encode(out)
+///     }
+///
+///     fn decode(bytes: &[u8]) -> Result<Self, SerdeError> {
+///         u32::decode(bytes).map(Self)
+///     }
+/// }
+///
+/// assert_eq!(UserId::decode(&[0, 0, 0, 7])?, UserId(7));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[diagnostic::on_unimplemented(
     note = "add `impl Json for …` to a type of your own, or wrap any serde type in `AsJson`"
 )]
@@ -72,6 +92,22 @@ pub enum Form {
 }
 
 /// Makes a type [`Data`], as JSON: `impl Json for Order {}`.
+///
+/// # Examples
+/// ```
+/// # use highwater_serdes::{Data, Json};
+/// #[derive(Clone, serde::Serialize, serde::Deserialize)]
+/// struct Order {
+///     cents: i64,
+/// }
+///
+/// impl Json for Order {}
+///
+/// let mut bytes = Vec::new();
+/// Data::encode(&Order { cents: 250 }, &mut bytes)?;
+/// assert_eq!(bytes, br#"{"cents":250}"#);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub trait Json: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {}
 
 impl Json for serde_json::Value {}

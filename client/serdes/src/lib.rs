@@ -17,6 +17,13 @@ pub use self::topic::{Serde, Topic};
 pub use self::writable::Writable;
 
 /// Why a key or a value cannot be converted.
+///
+/// # Examples
+/// ```
+/// # use highwater_serdes::SerdeError;
+/// assert!(!SerdeError::new("the price is not a number").is_transient());
+/// assert!(SerdeError::transient("the key service is down").is_transient());
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SerdeError {
     message: String,

@@ -6,6 +6,28 @@ use std::sync::Arc;
 use crate::{Data, Form, SerdeError, Writable};
 
 /// Other bytes for a type than its own, such as Avro. Null never reaches it.
+///
+/// # Examples
+/// ```
+/// # use highwater_serdes::{Serde, SerdeError, Topic};
+/// /// Numbers as decimal text.
+/// struct Decimal;
+///
+/// impl Serde<i64> for Decimal {
+///     fn encode(&self, value: &i64, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+///         out.extend_from_slice(value.to_string().as_bytes());
+///         Ok(())
+///     }
+///
+///     fn decode(&self, bytes: &[u8]) -> Result<i64, SerdeError> {
+///         String::from_utf8_lossy(bytes).parse().map_err(SerdeError::new)
+///     }
+/// }
+///
+/// let prices = Topic::<String, i64>::new("prices").values(Decimal);
+/// assert_eq!(prices.decode_value(Some(b"250"))?, 250);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub trait Serde<T>: Send + Sync + 'static {
     /// Appends a value's bytes.
     ///
@@ -42,6 +64,20 @@ impl<T, S: Serde<T>> Format<T> for S {
 type Timestamps<K, V> = Arc<dyn Fn(&K, &V) -> i64 + Send + Sync>;
 
 /// A topic's name and the formats of its keys and values. A `&str` converts to one with the types' own formats.
+///
+/// # Examples
+/// ```
+/// # use highwater_serdes::Topic;
+/// let prices = Topic::<String, Option<i64>>::new("prices");
+///
+/// let mut bytes = Vec::new();
+/// prices.encode_value(&Some(250), &mut bytes)?;
+/// assert_eq!(prices.decode_value(Some(&bytes))?, Some(250));
+///
+/// // A tombstone.
+/// assert_eq!(prices.decode_value(None)?, None);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Topic<K: ?Sized, V: ?Sized> {
     name: Arc<str>,
     keys: Option<Arc<dyn Format<K>>>,
@@ -81,6 +117,14 @@ impl<K: Writable + ?Sized, V: Writable + ?Sized> Topic<K, V> {
     }
 
     /// Takes each record's time from its content, in milliseconds since the Unix epoch.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_serdes::Topic;
+    /// // Each value is the time of a visit, in seconds.
+    /// let visits = Topic::<String, i64>::new("visits").timestamps(|_, seconds| seconds * 1_000);
+    /// # assert_eq!(visits.timestamp_of(&"ann".to_owned(), &2), Some(2_000));
+    /// ```
     #[must_use]
     pub fn timestamps(self, extract: impl Fn(&K, &V) -> i64 + Send + Sync + 'static) -> Self {
         Self { timestamps: Some(Arc::new(extract)), ..self }

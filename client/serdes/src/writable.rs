@@ -3,6 +3,17 @@
 use crate::{Data, Form, SerdeError};
 
 /// A key or value that is only written: any [`Data`], and borrowed strings and bytes. Implement `Data` to get it.
+///
+/// # Examples
+/// ```
+/// # use highwater_serdes::Topic;
+/// let images = Topic::<str, [u8]>::new("images");
+///
+/// let mut bytes = Vec::new();
+/// images.encode_key("logo", &mut bytes)?;
+/// assert_eq!(bytes, b"logo");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[diagnostic::on_unimplemented(
     note = "add `impl Json for …` to a type of your own, or wrap any serde type in `AsJson`"
 )]

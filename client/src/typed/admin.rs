@@ -22,6 +22,19 @@ const TIMEOUT_MS: i32 = 30_000;
 ///
 /// Each method fails with [`Error::Rejected`] for a broker's error, and with [`Error::Unavailable`] without a response. For
 /// other requests there is [`Session::call`].
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Admin, Config};
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let mut admin = Admin::new(&Config::new("localhost:9092"))?;
+/// for ((topic, partition), committed) in admin.group_offsets("billing").await? {
+///     let lag = admin.end_offset(&topic, partition).await? - committed;
+///     println!("{topic}-{partition} has a lag of {lag}");
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Admin {
     session: Session,
@@ -29,6 +42,18 @@ pub struct Admin {
 }
 
 /// A topic to create. What is not set has the brokers' default.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Admin, NewTopic};
+/// # async fn example(admin: &mut Admin) -> Result<(), Box<dyn std::error::Error>> {
+/// let prices = NewTopic::new("prices").partitions(6).replication_factor(3).set("cleanup.policy", "compact");
+/// if !admin.create_topic(prices).await? {
+///     println!("the topic exists already");
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct NewTopic(CreatableTopic);

@@ -15,6 +15,16 @@ use crate::keys::{self, Sasl, Security, TOKEN_URL};
 /// Keys such as `bootstrap.servers`, `security.protocol`, `ssl.*` and `sasl.*`, in Java's spelling or librdkafka's. Those
 /// that a client does not have are ignored, so one configuration serves all, unless they would change the delivery or
 /// placement of its records.
+///
+/// # Examples
+/// ```
+/// # use highwater_client::Config;
+/// let config = Config::new("localhost:9092").set("group.id", "billing").set("linger.ms", 20);
+/// assert_eq!(config.keys()["linger.ms"], "20");
+///
+/// let from_pairs = Config::from_iter([("bootstrap.servers", "localhost:9092")]);
+/// assert_eq!(from_pairs.keys().len(), 1);
+/// ```
 #[derive(Clone, Default)]
 pub struct Config(BTreeMap<String, String>);
 
@@ -40,6 +50,16 @@ impl Config {
     ///
     /// # Errors
     /// A key is missing or invalid.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_client::{Config, Session};
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let (config, connector) = Config::new("localhost:9093").set("security.protocol", "SSL").resolve()?;
+    /// let session = Session::with_connector(&config, connector);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn resolve(&self) -> Result<(ClientConfig, Connector), Error> {
         let mut config = keys::config(&self.0).map_err(Error::Config)?;
         let Security { tls, sasl } = Security::of(&self.0).map_err(Error::Config)?;

@@ -42,6 +42,22 @@ use super::{Config, Error};
 ///
 /// It leaves its group when it is dropped, and while it is not polled for `max.poll.interval.ms`. All calls are
 /// cancel-safe.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Config, Consumer};
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let mut consumer = Consumer::new(&Config::new("localhost:9092").set("group.id", "billing"))?;
+/// consumer.subscribe(&["orders"])?;
+///
+/// for _ in 0..100 {
+///     let (customer, item): (String, String) = consumer.recv().await?.decode("orders")?;
+///     println!("{customer} orders {item}");
+/// }
+/// consumer.close().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Consumer {
     shared: Arc<Shared>,
@@ -49,6 +65,20 @@ pub struct Consumer {
 }
 
 /// A record that was read.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Consumer, Topic};
+/// # async fn example(consumer: &mut Consumer) -> Result<(), Box<dyn std::error::Error>> {
+/// let prices = Topic::<String, Option<i64>>::new("prices");
+/// let message = consumer.recv().await?;
+/// match message.decode(&prices)? {
+///     (item, Some(cents)) => println!("{item} costs {cents}"),
+///     (item, None) => println!("{item} was deleted at offset {}", message.offset),
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Message {
@@ -71,6 +101,21 @@ pub struct Message {
 }
 
 /// A record, or a change of the consumer's partitions, each of which is a topic and a number.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Consumer, ConsumerEvent};
+/// # async fn example(consumer: &mut Consumer) -> Result<(), Box<dyn std::error::Error>> {
+/// loop {
+///     match consumer.next_event().await? {
+///         ConsumerEvent::Message(message) => println!("{:?}", message.value),
+///         ConsumerEvent::Revoking(_) => consumer.commit().await?,
+///         ConsumerEvent::Lost(partitions) => eprintln!("lost {partitions:?}"),
+///         _ => {}
+///     }
+/// }
+/// # }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConsumerEvent {
@@ -94,6 +139,19 @@ pub enum ConsumerEvent {
 }
 
 /// A place in a partition.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Config, Consumer, SeekTo};
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// // Reading chosen partitions needs no group.
+/// let mut consumer = Consumer::new(&Config::new("localhost:9092"))?;
+/// consumer.seek("orders", 0, SeekTo::Beginning)?;
+/// consumer.seek("orders", 1, SeekTo::Timestamp(1_700_000_000_000))?;
+/// let message = consumer.recv().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SeekTo {
@@ -152,6 +210,15 @@ impl Consumer {
     ///
     /// # Errors
     /// There is no `group.id`, or it has subscribed already.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_client::Consumer;
+    /// # async fn example(consumer: &mut Consumer) -> Result<(), Box<dyn std::error::Error>> {
+    /// consumer.subscribe_matching(|topic| topic.starts_with("orders-"))?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn subscribe_matching(&mut self, test: impl Fn(&str) -> bool + Send + Sync + 'static) -> Result<(), Error> {
         self.shared.update(|state| state.subscribe(Topics::Matching(Arc::new(test)), Instant::now()))
     }
@@ -218,6 +285,22 @@ impl Consumer {
     ///
     /// # Errors
     /// That key is not set, the consumer no longer has the partition, or the record's topic was deleted.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_client::{Config, Consumer, Message};
+    /// # async fn example(config: Config) -> Result<(), Box<dyn std::error::Error>> {
+    /// # async fn save(_: &Message) -> std::io::Result<()> { Ok(()) }
+    /// let mut consumer = Consumer::new(&config.set("enable.auto.offset.store", false))?;
+    /// consumer.subscribe(&["orders"])?;
+    ///
+    /// loop {
+    ///     let message = consumer.recv().await?;
+    ///     save(&message).await?;
+    ///     consumer.store_offset(&message)?;
+    /// }
+    /// # }
+    /// ```
     pub fn store_offset(&mut self, message: &Message) -> Result<(), Error> {
         let name = named(&message.topic, message.partition);
         self.shared.update(|state| state.store_offset(&name, Offset(message.offset).advanced(1), message.topic_id))
@@ -237,6 +320,17 @@ impl Consumer {
     ///
     /// # Errors
     /// There is no `group.id`, a partition is not this member's, or the group may not have stored them.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_client::Consumer;
+    /// # async fn example(consumer: &mut Consumer) -> Result<(), Box<dyn std::error::Error>> {
+    /// // Partition 0 is processed up to and including offset 41.
+    /// consumer.commit_offsets(&[("orders", 0, 42)]).await?;
+    /// assert_eq!(consumer.committed("orders", 0).await?, Some(42));
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn commit_offsets(&mut self, offsets: &[(&str, i32, i64)]) -> Result<(), Error> {
         let offsets =
             offsets.iter().map(|(topic, partition, offset)| (named(topic, *partition), Offset(*offset))).collect();

@@ -29,6 +29,19 @@ const RECORD_BYTES: usize = 256;
 /// With a `transactional.id`, a transaction is always open, from the last [`commit`](Self::commit) or
 /// [`abort`](Self::abort) on. Records that were sent are still delivered after the last clone is dropped, as long as the
 /// runtime lives.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Config, Producer};
+/// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let producer = Producer::new(&Config::new("localhost:9092")).await?;
+/// for item in ["tea", "milk"] {
+///     producer.send("orders", "ann", item).await?;
+/// }
+/// producer.flush().await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Producer {
     requests: mpsc::UnboundedSender<Request>,
@@ -40,6 +53,18 @@ pub struct Producer {
 }
 
 /// A record with more than a key and a value.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::{Producer, ProducerRecord};
+/// # async fn example(producer: Producer) -> Result<(), Box<dyn std::error::Error>> {
+/// let mut record = ProducerRecord::new("ann", "tea");
+/// record.partition = Some(0);
+/// record.headers.push(("source".to_owned(), Some("web".into())));
+/// producer.send_record("orders", record).await?.await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ProducerRecord<'a, K: ?Sized, V: ?Sized> {
@@ -56,6 +81,18 @@ pub struct ProducerRecord<'a, K: ?Sized, V: ?Sized> {
 }
 
 /// Where a record was written.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::Producer;
+/// # async fn example(producer: Producer) -> Result<(), Box<dyn std::error::Error>> {
+/// let written = producer.send("orders", "ann", "tea").await?.await?;
+/// if let Some(offset) = written.offset {
+///     println!("partition {}, offset {offset}", written.partition);
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RecordMetadata {
@@ -66,6 +103,19 @@ pub struct RecordMetadata {
 }
 
 /// Completes when a record is acknowledged or has failed. The record is sent whether or not this is awaited.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_client::Producer;
+/// # async fn example(producer: Producer) -> Result<(), Box<dyn std::error::Error>> {
+/// // Sending both before awaiting either lets them share a batch.
+/// let first = producer.send("orders", "ann", "tea").await?;
+/// let second = producer.send("orders", "ann", "milk").await?;
+/// first.await?;
+/// second.await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Delivery(oneshot::Receiver<Result<RecordMetadata, Error>>);
 
@@ -159,6 +209,20 @@ impl Producer {
     ///
     /// # Errors
     /// [`Error::Aborted`] if one of its records has failed. After any other error the producer must be replaced.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_client::{Config, Producer};
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let config = Config::new("localhost:9092").set("transactional.id", "checkout-1");
+    /// let producer = Producer::new(&config).await?;
+    ///
+    /// producer.send("orders", "ann", "tea").await?;
+    /// producer.send("invoices", "ann", "2.50").await?;
+    /// producer.commit().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn commit(&self) -> Result<(), Error> {
         self.transact(TransactionStep::Commit(None), None).await
     }
@@ -171,6 +235,31 @@ impl Producer {
     /// # Errors
     /// As for [`commit`](Self::commit). It is also aborted if the consumer has returned records of a partition that it no
     /// longer has, or for a transaction that was aborted. After an error the consumer returns to its last commit.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_client::{Config, Consumer, Error, Producer};
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let config = Config::new("localhost:9092")
+    ///     .set("group.id", "labels")
+    ///     .set("transactional.id", "labels-1")
+    ///     .set("isolation.level", "read_committed")
+    ///     .set("enable.auto.commit", false);
+    /// let producer = Producer::new(&config).await?;
+    /// let mut consumer = Consumer::new(&config)?;
+    /// consumer.subscribe(&["orders"])?;
+    ///
+    /// loop {
+    ///     let (customer, item): (String, String) = consumer.recv().await?.decode("orders")?;
+    ///     producer.send("labels", &customer, &item.to_uppercase()).await?;
+    ///     match producer.commit_with(&mut consumer).await {
+    ///         // The record will be read again.
+    ///         Err(Error::Aborted(reason)) => eprintln!("aborted: {reason}"),
+    ///         outcome => outcome?,
+    ///     }
+    /// }
+    /// # }
+    /// ```
     pub async fn commit_with(&self, consumer: &mut Consumer) -> Result<(), Error> {
         self.transact_with(TransactionStep::Commit(None), consumer).await
     }
