@@ -16,6 +16,26 @@ use crate::instance::unavailable;
 ///
 /// Its futures run on a Tokio runtime with timers and sockets, also under a [`TestDriver`](crate::TestDriver) and in a
 /// simulation. By default that is one thread for the whole process, so blocking work belongs in `spawn_blocking`.
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_streams::{Builder, Calls, TestDriver};
+/// # async fn fetch_discount(_customer: &str) -> highwater_streams::Result<i64> { Ok(50) }
+/// let builder = Builder::new();
+/// let calls = Calls::new(16, Duration::from_secs(30));
+/// builder
+///     .stream::<String, i64>("orders")
+///     .map_values_async("discounts", calls, |customer, cents| async move {
+///         Ok(cents - fetch_discount(&customer).await?)
+///     })
+///     .to("invoices");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 0)?;
+/// assert_eq!(driver.read::<String, i64>("invoices")?[0].value, 200);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Calls {

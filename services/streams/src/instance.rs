@@ -30,6 +30,19 @@ pub const STACK_BYTES: usize = 8 << 20;
 /// A running instance of an application. All instances with one `application.id` share its tasks.
 ///
 /// It has threads of its own, so it needs no runtime. Dropping it stops it like [`close`](Self::close).
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_streams::{Builder, Config, Streams};
+/// # let topology = Builder::new().build()?;
+/// let config = Config::new("localhost:9092").set("application.id", "billing");
+/// let streams = Streams::start(&topology, &config)?;
+///
+/// // It runs until Enter is pressed.
+/// std::io::stdin().read_line(&mut String::new())?;
+/// streams.close()?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Streams {
     queries: Queries,
     stop: watch::Sender<bool>,
@@ -123,6 +136,19 @@ impl Streams {
     }
 
     /// Completes when it has begun to stop by itself, after an error. [`close`](Self::close) returns that error.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_streams::Streams;
+    /// # async fn example(streams: Streams) -> Result<(), Box<dyn std::error::Error>> {
+    /// tokio::select! {
+    ///     () = streams.stopped() => {}
+    ///     signal = tokio::signal::ctrl_c() => signal?,
+    /// }
+    /// tokio::task::spawn_blocking(move || streams.close()).await??;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn stopped(&self) {
         _ = self.stop.subscribe().wait_for(|stop| *stop).await;
     }

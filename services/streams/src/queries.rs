@@ -28,6 +28,17 @@ const RESPONSE_BYTES_MAX: usize = 20 << 20;
 /// A query waits up to 20 s for a task that is moving, and then fails as [`ErrorKind::Unavailable`]. It fails as
 /// [`ErrorKind::Config`] if there is no such store, if the store is of another kind or type, or if one partition's result
 /// exceeds 4 MiB.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_streams::Streams;
+/// # async fn example(streams: Streams) -> Result<(), Box<dyn std::error::Error>> {
+/// let queries = streams.queries();
+/// let count: Option<i64> = queries.get("counts", &"water".to_owned()).await?;
+/// let all: Vec<(String, i64)> = queries.range("counts", None, None).await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct Queries(pub(crate) Arc<Inner>);
 
@@ -69,6 +80,19 @@ impl Queries {
 
     /// A key's windows that start from `first` to `last`. Closed ones are there only within their
     /// [retention](crate::Windows::retention).
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_streams::Queries;
+    /// # async fn example(queries: Queries, now_ms: i64) -> Result<(), Box<dyn std::error::Error>> {
+    /// let customer = "ann".to_owned();
+    /// let last_hour = queries.windows::<String, i64>("per-minute", &customer, now_ms - 3_600_000, now_ms).await?;
+    /// for (window, count) in last_hour {
+    ///     println!("{}: {count}", window.start);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn windows<K: Data, V: Data>(
         &self,
         store: &str,

@@ -1,11 +1,15 @@
 //! Runs a Streams application on three instances and three simulated Highwater brokers, with faults, inside `cargo test`.
 //!
-//! ```text
+//! ```no_run
+//! # use highwater_streams_engine::{Builder, Record};
+//! use highwater_streams_sim::Simulation;
+//!
+//! # let topology = Builder::new().build()?;
 //! Simulation::new(&topology)
-//!     .input("lines", (0..300).map(|n| Record::new((), format!("word{}", n % 7), n)))
+//!     .input("lines", (0..300_i64).map(|n| Record::new((), format!("word{}", n % 7), n)))
 //!     .expect_table("word-counts")
-//!     .run(0..20)
-//!     .unwrap();
+//!     .run(0..20)?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
 //! Instances are killed, stopped, suspended and cut off, lose power, and have their state damaged, deleted or refused. The
@@ -56,6 +60,23 @@ pub mod internal {
 pub const CHAOS: Duration = Duration::from_secs(10);
 
 /// An application with its input, and what its output is compared by.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_streams_engine::{Builder, Record};
+/// # use highwater_streams_sim::Simulation;
+/// let builder = Builder::new();
+/// builder.stream::<i64, i64>("orders").group_by_key().count("counts").to("order-counts");
+///
+/// // Without a repartition, every update must be the same as without faults.
+/// Simulation::new(&builder.build()?)
+///     .partitions(2)
+///     .set("num.standby.replicas", 1)
+///     .input("orders", (0..300_i64).map(|n| Record::new(n % 5, 250_i64, n)))
+///     .expect_records("order-counts")
+///     .run(0..20)?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 #[must_use]
 pub struct Simulation {
@@ -64,6 +85,18 @@ pub struct Simulation {
 }
 
 /// A seed that violates a property.
+///
+/// # Examples
+/// ```no_run
+/// # use highwater_streams_engine::Builder;
+/// # use highwater_streams_sim::Simulation;
+/// # let simulation = Simulation::new(&Builder::new().build()?);
+/// if let Err(failure) = simulation.run(0..20) {
+///     eprintln!("{}: {}", failure.property, failure.witness);
+///     simulation.replay(failure.seed)?;
+/// }
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Failure {

@@ -29,6 +29,14 @@ pub(crate) const CLOSE_MAX: usize = 1000;
 pub(crate) type Headers = Vec<(String, Option<Bytes>)>;
 
 /// A key and a value at a time.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::Record;
+/// let order = Record::new("ann", 250, 1_000);
+/// let discounted = Record { value: order.value - 50, ..order };
+/// assert_eq!(discounted, Record::new("ann", 200, 1_000));
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record<K, V> {
     /// The key.

@@ -9,6 +9,22 @@ use crate::topology::{Graph, NodeId};
 use crate::{Error, Fault, Remedy, Result};
 
 /// The structure of a [`Topology`](crate::Topology). It prints as text, and serde can save it.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Builder, Description, Result};
+/// fn describe(store: &str) -> Result<Description> {
+///     let builder = Builder::new();
+///     builder.stream::<String, i64>("orders").group_by_key().count(store).to("order-counts");
+///     Ok(builder.build()?.describe())
+/// }
+///
+/// let deployed = describe("counts")?;
+/// assert!(describe("counts")?.check_upgrade_from(&deployed).is_ok());
+/// // Renaming a store would lose its state.
+/// assert!(describe("totals")?.check_upgrade_from(&deployed).is_err());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Description {
     sub_topologies: Vec<Vec<Operator>>,

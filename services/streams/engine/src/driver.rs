@@ -27,6 +27,21 @@ use crate::{Query, Record, Result, Rows, Session, Settings, Stats, Topology, Win
 
 /// Pipes records through a topology in a test. Each record is processed to its end, also through repartitions, before
 /// `pipe` returns.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Builder, Record, TestDriver};
+/// let builder = Builder::new();
+/// builder.stream::<String, i64>("orders").group_by_key().count("counts").to("order-counts");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// // The suffix matters: a plain 250 is an `i32`, which has other bytes.
+/// driver.pipe("orders", "ann", 250_i64, 1_000)?;
+///
+/// assert_eq!(driver.read("order-counts")?, [Record::new("ann".to_owned(), 1_i64, 1_000)]);
+/// assert_eq!(driver.get("counts", &"ann".to_owned())?, Some(1_i64));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct TestDriver {
     topology: Topology,
     /// The full name and the partition count of each topic.
@@ -54,6 +69,19 @@ impl TestDriver {
     ///
     /// # Errors
     /// Also if a key is invalid.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, TestDriver};
+    /// # let builder = Builder::new();
+    /// builder.stream::<String, i64>("orders").to("archive");
+    ///
+    /// let keys = [("deserialization.exception.handler", "skip")];
+    /// let mut driver = TestDriver::with_config(&builder.build()?, keys)?;
+    /// driver.pipe("orders", "ann", "not a number", 0)?;
+    /// assert!(driver.read::<String, i64>("archive")?.is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn with_config<'a>(topology: &Topology, keys: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Self> {
         let unlimited = i64::MAX.to_string();
         let defaults = [("application.id", "test".to_owned()), ("timestamp.after.max.ms", unlimited)];

@@ -44,6 +44,18 @@ use crate::topology::{Graph, Handler, Node, NodeId, Source, StoreId, StoreSpec, 
 use crate::{Dropped, Error, ErrorKind, Record, Result, Topology};
 
 /// Builds a [`Topology`]. Mistakes are reported by [`build`](Self::build).
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::Builder;
+/// let builder = Builder::new();
+/// let orders = builder.stream::<String, i64>("orders");
+/// orders.group_by_key().count("counts").to("order-counts");
+///
+/// let topology = builder.build()?;
+/// assert!(topology.to_string().contains("order-counts"));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Default)]
 pub struct Builder(Rc<RefCell<Draft>>);
 
@@ -73,6 +85,24 @@ impl Builder {
 
     /// Like [`table`](Self::table), and keeps the values of the last `history` of stream time. A stream that joins it
     /// sees it as of each record's timestamp.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # use highwater_streams_engine::{Builder, TestDriver};
+    /// # let builder = Builder::new();
+    /// let prices = builder.versioned_table::<String, i64>("prices", Duration::from_secs(3_600));
+    /// let sales = builder.stream::<String, i64>("sales");
+    /// sales.join_table("priced", &prices, |quantity, price| quantity * price).to("revenue");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("prices", "tea", 250_i64, 1_000)?;
+    /// driver.pipe("prices", "tea", 300_i64, 3_000)?;
+    /// // This sale arrives late, and gets the price of its own time.
+    /// driver.pipe("sales", "tea", 2_i64, 2_000)?;
+    /// assert_eq!(driver.read::<String, i64>("revenue")?[0].value, 500);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn versioned_table<K: Data, V: Data>(&self, topic: impl Into<Topic<K, V>>, history: Duration) -> Table<K, V> {
         let topic = topic.into();
         table::versioned(&self.updates(topic.clone()), topic.name(), history)
@@ -97,6 +127,23 @@ impl Builder {
 
     /// Lets stream time follow the wall clock in a task that has had no record for `idle`, so that its windows close.
     /// Each advance is written to a topic, and a replay advances at the same places.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # use highwater_streams_engine::{Builder, TestDriver, Windowed, Windows};
+    /// # let builder = Builder::new();
+    /// builder.advance_time_when_idle(Duration::from_secs(10));
+    /// let orders = builder.stream::<String, i64>("orders");
+    /// let minutes = Windows::tumbling(Duration::from_secs(60));
+    /// orders.group_by_key().windowed_by(minutes).final_results().count("counts").to("per-minute");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("orders", "ann", 250_i64, 0)?;
+    /// driver.advance_wall_clock(Duration::from_secs(120))?;
+    /// assert_eq!(driver.read::<Windowed<String>, i64>("per-minute")?.len(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn advance_time_when_idle(&self, idle: Duration) {
         self.0.borrow_mut().graph.idle_ms = Some(millis(idle).max(1));
     }

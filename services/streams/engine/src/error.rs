@@ -13,6 +13,18 @@ pub use self::fault::{Fault, Remedy};
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// An error, with a message that names what it is about.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Error, ErrorKind};
+/// // A handler may skip this record.
+/// let invalid = Error::record("the amount is negative");
+/// assert_eq!(invalid.kind(), ErrorKind::Record);
+///
+/// // This record is processed again.
+/// let outage = Error::new(ErrorKind::Unavailable, "the database is down");
+/// assert_eq!(outage.to_string(), "the database is down");
+/// ```
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Error {
     kind: ErrorKind,

@@ -26,6 +26,18 @@ pub(crate) type Decoded = (i64, Box<dyn Any>);
 const NAME_BYTES_MAX: usize = 100;
 
 /// What an application computes. It is cheap to clone, and [`Display`](fmt::Display) prints its operators.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::Builder;
+/// # let builder = Builder::new();
+/// builder.stream::<String, i64>("orders").to("archive");
+/// let topology = builder.build()?;
+///
+/// println!("{topology}");
+/// assert!(topology.describe().to_dot().starts_with("digraph"));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 pub struct Topology(pub(crate) Arc<Graph>);
 

@@ -46,6 +46,25 @@ pub enum DropReason {
 }
 
 /// A record that an operator has dropped. See [`Builder::dropped`](crate::Builder::dropped).
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_streams_engine::{Builder, DropReason, Dropped, TestDriver, Windows};
+/// # let builder = Builder::new();
+/// let orders = builder.stream::<String, i64>("orders");
+/// orders.group_by_key().windowed_by(Windows::tumbling(Duration::from_secs(60))).count("counts");
+/// builder.dropped().to("dropped-orders");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 90_000)?;
+/// driver.pipe("orders", "bob", 100_i64, 1_000)?;
+///
+/// let dropped = driver.read::<(), Dropped>("dropped-orders")?.remove(0).value;
+/// assert_eq!(dropped.reason, DropReason::Late);
+/// assert_eq!(dropped.key.as_deref(), Some("bob"));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Dropped {

@@ -83,6 +83,19 @@ impl<K: Data, V: Data> Stream<K, V> {
     /// Records in flight are committed in a store of this name. Each result takes effect exactly once, but a call is
     /// repeated after a failure or a rebalance. An error, a panic or a timeout goes to `processing.exception.handler`.
     /// After an [`ErrorKind::Unavailable`](crate::ErrorKind::Unavailable) the call is repeated instead.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use highwater_streams_engine::{Result, Stream};
+    /// # use highwater_streams_engine::Executor;
+    /// # async fn fetch_discount(_customer: &str) -> Result<i64> { Ok(50) }
+    /// # fn example(orders: Stream<String, i64>, calls: impl Executor) {
+    /// // `calls` is a `highwater_streams::Calls`, whose own example is complete.
+    /// let invoices = orders.map_values_async("discounts", calls, |customer, cents| async move {
+    ///     Ok(cents - fetch_discount(&customer).await?)
+    /// });
+    /// # }
+    /// ```
     pub fn map_values_async<W, F>(
         &self,
         name: &str,

@@ -49,6 +49,23 @@ struct Responder<F, R> {
 impl<K: Data, V: Data> Table<K, V> {
     /// Joins each row with the row of another table that its foreign key names. A change on either side updates the result,
     /// which is in a store of this name. The tables need not be co-partitioned.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, TestDriver};
+    /// # let builder = Builder::new();
+    /// let plans = builder.table::<String, String>("plans");
+    /// let prices = builder.table::<String, i64>("prices");
+    /// plans.join_on("fees", &prices, |_, plan| Some(plan.clone()), |_, price| price);
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("prices", "basic", 500_i64, 0)?;
+    /// driver.pipe("plans", "ann", "basic", 1)?;
+    /// // A new price reaches every customer with that plan.
+    /// driver.pipe("prices", "basic", 600_i64, 2)?;
+    /// assert_eq!(driver.get("fees", &"ann".to_owned())?, Some(600_i64));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn join_on<F: Data, R: Data, W: Data>(
         &self,
         name: &str,

@@ -20,6 +20,20 @@ type Keyed<K, V> = Rc<dyn Fn(&str) -> Stream<K, V>>;
 
 /// A stream that is grouped by key. An aggregation's name is that of its store, and of its repartition if one is needed.
 /// Records with a null key are dropped.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Builder, TestDriver};
+/// # let builder = Builder::new();
+/// let orders = builder.stream::<String, i64>("orders");
+/// orders.group_by_key().reduce("totals", |total, cents| total + cents);
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 0)?;
+/// driver.pipe("orders", "ann", 100_i64, 1)?;
+/// assert_eq!(driver.get("totals", &"ann".to_owned())?, Some(350_i64));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 #[must_use]
 pub struct Grouped<K, V> {
@@ -69,6 +83,19 @@ impl<K: Data, V: Clone + 'static> Grouped<K, V> {
     }
 
     /// Adds each value to its key's aggregate, which starts as `initial`. Null values are dropped.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, TestDriver};
+    /// # let builder = Builder::new();
+    /// let orders = builder.stream::<String, i64>("orders");
+    /// orders.group_by_key().aggregate("credit", 1_000_i64, |_, cents, credit| credit - cents);
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("orders", "ann", 250_i64, 0)?;
+    /// assert_eq!(driver.get("credit", &"ann".to_owned())?, Some(750_i64));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn aggregate<A: Data>(
         &self,
         name: &str,
@@ -79,6 +106,24 @@ impl<K: Data, V: Clone + 'static> Grouped<K, V> {
     }
 
     /// Groups two streams together, so that one aggregate takes the values of both.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, Either, TestDriver};
+    /// # let builder = Builder::new();
+    /// let deposits = builder.stream::<String, i64>("deposits").group_by_key();
+    /// let orders = builder.stream::<String, i64>("orders").group_by_key();
+    /// deposits.cogroup(&orders).aggregate("balances", 0_i64, |_, change, balance| match change {
+    ///     Either::Left(deposited) => balance + deposited,
+    ///     Either::Right(spent) => balance - spent,
+    /// });
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("deposits", "ann", 1_000_i64, 0)?;
+    /// driver.pipe("orders", "ann", 250_i64, 1)?;
+    /// assert_eq!(driver.get("balances", &"ann".to_owned())?, Some(750_i64));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn cogroup<W: Clone + 'static>(&self, other: &Grouped<K, W>) -> Grouped<K, Either<V, W>> {
         let number = self.streams + 1;
         let left_keyed = Rc::clone(&self.keyed);

@@ -15,6 +15,40 @@ use crate::{Record, Result};
 
 /// An operator with stores and a schedule. All tasks share one value of it, so whatever it remembers is in its stores, where
 /// it is committed and restored.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Builder, KeyValueStore, Processor, ProcessorContext};
+/// # use highwater_streams_engine::{Record, Result, Store, TestDriver};
+/// /// Forwards a value only if it differs from its key's last one.
+/// struct Changes {
+///     last: KeyValueStore<String, i64>,
+/// }
+///
+/// impl Processor<String, i64> for Changes {
+///     type Key = String;
+///     type Value = i64;
+///
+///     fn process(&self, context: &mut ProcessorContext<String, i64>, record: Record<String, i64>) -> Result<()> {
+///         if self.last.get(context, &record.key)? == Some(record.value) {
+///             return Ok(());
+///         }
+///         self.last.put(context, &record.key, Some(&record.value))?;
+///         context.forward(record)
+///     }
+/// }
+///
+/// let builder = Builder::new();
+/// let last = builder.key_value_store("last-prices");
+/// let prices = builder.stream::<String, i64>("prices");
+/// prices.process("changes", &[Store::from(last)], Changes { last }).to("price-changes");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("prices", "tea", 250_i64, 0)?;
+/// driver.pipe("prices", "tea", 250_i64, 1)?;
+/// assert_eq!(driver.read::<String, i64>("price-changes")?.len(), 1);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub trait Processor<K, V>: Send + Sync + 'static {
     /// The keys that it forwards.
     type Key: Clone + 'static;
@@ -46,6 +80,39 @@ pub trait Processor<K, V>: Send + Sync + 'static {
 }
 
 /// When a [`Processor`] is punctuated. Calls that were missed are skipped.
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_streams_engine::{Builder, Processor, ProcessorContext, Record, Result, Schedule, TestDriver};
+/// # let builder = Builder::new();
+/// struct Heartbeat;
+///
+/// impl Processor<String, i64> for Heartbeat {
+///     type Key = String;
+///     type Value = i64;
+///
+///     fn process(&self, _: &mut ProcessorContext<String, i64>, _: Record<String, i64>) -> Result<()> {
+///         Ok(())
+///     }
+///
+///     fn schedule(&self) -> Option<Schedule> {
+///         Some(Schedule::WallClock(Duration::from_secs(10)))
+///     }
+///
+///     fn punctuate(&self, context: &mut ProcessorContext<String, i64>, time: i64) -> Result<()> {
+///         context.forward(Record::new("stream-time".to_owned(), context.stream_time(), time))
+///     }
+/// }
+///
+/// builder.stream::<String, i64>("orders").process("heartbeat", &[], Heartbeat).to("heartbeats");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 1_000)?;
+/// driver.advance_wall_clock(Duration::from_secs(10))?;
+/// assert_eq!(driver.read::<String, i64>("heartbeats")?[0].value, 1_000);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Schedule {
     /// After a task's first record, and whenever its stream time has reached another multiple of this.
@@ -55,6 +122,29 @@ pub enum Schedule {
 }
 
 /// What a [`Processor`] works with. Its stores take it as their first argument.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Builder, Processor, ProcessorContext, Record, Result, TestDriver};
+/// # let builder = Builder::new();
+/// # struct Example;
+/// # impl Processor<String, i64> for Example {
+/// # type Key = String;
+/// # type Value = i64;
+/// # fn process(&self, context: &mut ProcessorContext<String, i64>, record: Record<String, i64>) -> Result<()> {
+/// // In `Processor::process`:
+/// if let Some((topic, partition, offset)) = context.origin() {
+///     let origin = format!("{topic}-{partition}@{offset}");
+///     context.headers().push(("origin".to_owned(), Some(origin.into())));
+/// }
+/// context.forward(record)
+/// # } }
+/// # builder.stream::<String, i64>("in").process("example", &[], Example).to("out");
+/// # let mut driver = TestDriver::new(&builder.build()?)?;
+/// # driver.pipe("in", "ann", 250_i64, 0)?;
+/// # assert_eq!(driver.read_all()["out"][0].headers, [("origin".to_owned(), Some("in-0@0".into()))]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct ProcessorContext<'a, 'b, K, V> {
     pub(super) cx: &'a mut Context<'b>,
     node: NodeId,
@@ -108,6 +198,7 @@ impl<'b, K, V> ProcessorContext<'_, 'b, K, V> {
 
 impl<K: Data, V: Data> Stream<K, V> {
     /// Passes the records through a processor that may use these stores. With stores, a changed key is repartitioned first.
+    /// [`Processor`] has an example.
     pub fn process<P: Processor<K, V>>(&self, name: &str, stores: &[Store], processor: P) -> Stream<P::Key, P::Value> {
         let ids: Vec<_> = stores.iter().map(|store| store.id).collect();
         let input = if ids.is_empty() { self.clone() } else { self.keyed(name) };

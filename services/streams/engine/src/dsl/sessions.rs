@@ -18,6 +18,23 @@ use crate::{DropReason, Record, Result};
 
 /// Sessions: a key's records with at most a gap between them. One is closed and forgotten once stream time is more than the
 /// gap and the grace period past its end.
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_streams_engine::{Builder, Session, Sessions, TestDriver};
+/// # let builder = Builder::new();
+/// let visits = Sessions::with_gap(Duration::from_secs(30));
+/// builder.stream::<String, i64>("orders").group_by_key().sessions(visits).count("counts");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 1_000)?;
+/// driver.pipe("orders", "ann", 100_i64, 20_000)?;
+///
+/// let visit = Session { key: "ann".to_owned(), start: 1_000, end: 20_000 };
+/// assert_eq!(driver.sessions("counts", &"ann".to_owned())?, [(visit, 2_i64)]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug)]
 #[must_use]
 pub struct Sessions {
@@ -25,7 +42,7 @@ pub struct Sessions {
     grace: i64,
 }
 
-/// A key in a session.
+/// A key in a session. [`Sessions`] has an example.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Session<K> {
     /// The key.
@@ -38,6 +55,26 @@ pub struct Session<K> {
 
 /// A stream that is grouped by key and session. A session that grows emits a deletion of each one that it replaces, and
 /// then itself.
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_streams_engine::{Builder, Session, Sessions, TestDriver};
+/// # let builder = Builder::new();
+/// let visits = Sessions::with_gap(Duration::from_secs(30)).grace(Duration::from_secs(60));
+/// let by_visit = builder.stream::<String, i64>("orders").group_by_key().sessions(visits);
+/// by_visit.aggregate("totals", 0_i64, |_, cents, total| total + cents, |earlier, later| earlier + later);
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 0)?;
+/// driver.pipe("orders", "ann", 100_i64, 50_000)?;
+/// // This record is within the gap of both sessions, so they merge.
+/// driver.pipe("orders", "ann", 50_i64, 25_000)?;
+///
+/// let visit = Session { key: "ann".to_owned(), start: 0, end: 50_000 };
+/// assert_eq!(driver.sessions("totals", &"ann".to_owned())?, [(visit, 400_i64)]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 #[must_use]
 pub struct SessionGrouped<K, V> {

@@ -20,7 +20,8 @@ use crate::{DropReason, Result};
 /// A time before all records, which advances no clock.
 const NO_TIME: i64 = -1;
 
-/// Any store, for the list of [`Stream::process`](crate::Stream::process).
+/// Any store, for the list of [`Stream::process`](crate::Stream::process). [`Processor`](crate::Processor) has an
+/// example.
 #[derive(Clone, Copy, Debug)]
 pub struct Store {
     pub(super) id: StoreId,
@@ -32,6 +33,7 @@ macro_rules! stores {
     ($($(#[$doc:meta])* $name:ident { $($field:ident: $ty:ty),* })*) => {$(
         $(#[$doc])*
         ///
+        /// # Errors
         /// Its methods fail if a key or value cannot be converted or is too large, or if the local disk is damaged. The
         /// processor must return that error.
         pub struct $name<K, V> {
@@ -58,12 +60,118 @@ macro_rules! stores {
 
 stores! {
     /// A value for each key.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, KeyValueStore, Processor, ProcessorContext};
+    /// # use highwater_streams_engine::{Record, Result, TestDriver};
+    /// # let builder = Builder::new();
+    /// let totals = builder.key_value_store::<String, i64>("totals");
+    ///
+    /// # struct Example { totals: KeyValueStore<String, i64> }
+    /// # impl Processor<String, i64> for Example {
+    /// # type Key = String;
+    /// # type Value = i64;
+    /// # fn process(&self, context: &mut ProcessorContext<String, i64>, record: Record<String, i64>) -> Result<()> {
+    /// // In `Processor::process`:
+    /// let total = self.totals.get(context, &record.key)?.unwrap_or(0) + record.value;
+    /// self.totals.put(context, &record.key, Some(&total))?;
+    /// context.forward(Record { value: total, ..record })
+    /// # } }
+    /// # builder.stream::<String, i64>("in").process("example", &[totals.into()], Example { totals }).to("out");
+    /// # let mut driver = TestDriver::new(&builder.build()?)?;
+    /// # driver.pipe("in", "ann", 250_i64, 60_000)?;
+    /// # driver.pipe("in", "ann", 100_i64, 120_000)?;
+    /// # assert_eq!(driver.read::<String, i64>("out")?[1].value, 350);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     KeyValueStore {}
     /// A value for each key and time. An entry expires when the store has had a time that is its retention later.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # use highwater_streams_engine::{Builder, Processor, ProcessorContext, Record};
+    /// # use highwater_streams_engine::{Result, TestDriver, WindowStore};
+    /// # let builder = Builder::new();
+    /// let recent = builder.window_store::<String, i64>("recent", Duration::from_secs(120));
+    ///
+    /// # struct Example { recent: WindowStore<String, i64> }
+    /// # impl Processor<String, i64> for Example {
+    /// # type Key = String;
+    /// # type Value = i64;
+    /// # fn process(&self, context: &mut ProcessorContext<String, i64>, record: Record<String, i64>) -> Result<()> {
+    /// // In `Processor::process`:
+    /// self.recent.put(context, &record.key, record.timestamp, Some(&record.value))?;
+    /// let last_minute = self.recent.fetch(context, &record.key, record.timestamp - 60_000, record.timestamp)?;
+    /// let total = last_minute.iter().map(|(_, cents)| cents).sum();
+    /// context.forward(Record { value: total, ..record })
+    /// # } }
+    /// # builder.stream::<String, i64>("in").process("example", &[recent.into()], Example { recent }).to("out");
+    /// # let mut driver = TestDriver::new(&builder.build()?)?;
+    /// # driver.pipe("in", "ann", 250_i64, 60_000)?;
+    /// # driver.pipe("in", "ann", 100_i64, 120_000)?;
+    /// # assert_eq!(driver.read::<String, i64>("out")?[1].value, 350);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     WindowStore {}
     /// A value for each key and session. An entry expires when the store has had an end that is its retention later.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # use highwater_streams_engine::{Builder, Processor, ProcessorContext, Record};
+    /// # use highwater_streams_engine::{Result, Session, SessionStore, TestDriver};
+    /// # let builder = Builder::new();
+    /// let bookings = builder.session_store::<String, i64>("bookings", Duration::from_secs(86_400));
+    ///
+    /// # struct Example { bookings: SessionStore<String, i64> }
+    /// # impl Processor<String, i64> for Example {
+    /// # type Key = String;
+    /// # type Value = i64;
+    /// # fn process(&self, context: &mut ProcessorContext<String, i64>, record: Record<String, i64>) -> Result<()> {
+    /// // In `Processor::process`:
+    /// let hour = Session { key: record.key.clone(), start: record.timestamp, end: record.timestamp + 3_600_000 };
+    /// let conflicts = self.bookings.find(context, &hour.key, hour.start, hour.end)?;
+    /// self.bookings.put(context, &hour, Some(&record.value))?;
+    /// context.forward(Record { value: conflicts.len() as i64, ..record })
+    /// # } }
+    /// # builder.stream::<String, i64>("in").process("example", &[bookings.into()], Example { bookings }).to("out");
+    /// # let mut driver = TestDriver::new(&builder.build()?)?;
+    /// # driver.pipe("in", "ann", 250_i64, 60_000)?;
+    /// # driver.pipe("in", "ann", 100_i64, 120_000)?;
+    /// # assert_eq!(driver.read::<String, i64>("out")?[1].value, 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     SessionStore {}
     /// The values of each key over time.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # use highwater_streams_engine::{Builder, Processor, ProcessorContext, Record};
+    /// # use highwater_streams_engine::{Result, TestDriver, VersionedStore};
+    /// # let builder = Builder::new();
+    /// let prices = builder.versioned_store::<String, i64>("prices", Duration::from_secs(3_600));
+    ///
+    /// # struct Example { prices: VersionedStore<String, i64> }
+    /// # impl Processor<String, i64> for Example {
+    /// # type Key = String;
+    /// # type Value = i64;
+    /// # fn process(&self, context: &mut ProcessorContext<String, i64>, record: Record<String, i64>) -> Result<()> {
+    /// // In `Processor::process`:
+    /// self.prices.put(context, &record.key, Some(&record.value), record.timestamp)?;
+    /// let minute_ago = self.prices.get(context, &record.key, Some(record.timestamp - 60_000))?;
+    /// let change = minute_ago.map_or(0, |(price, _)| record.value - price);
+    /// context.forward(Record { value: change, ..record })
+    /// # } }
+    /// # builder.stream::<String, i64>("in").process("example", &[prices.into()], Example { prices }).to("out");
+    /// # let mut driver = TestDriver::new(&builder.build()?)?;
+    /// # driver.pipe("in", "ann", 250_i64, 60_000)?;
+    /// # driver.pipe("in", "ann", 100_i64, 120_000)?;
+    /// # assert_eq!(driver.read::<String, i64>("out")?[1].value, -150);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     VersionedStore { versions: Versions }
 }
 

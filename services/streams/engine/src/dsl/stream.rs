@@ -15,6 +15,22 @@ use crate::{Record, Result};
 /// An unbounded sequence of records. Every operator can be called more than once, and each call gets all records.
 ///
 /// Functions must give the same result for the same arguments, since a record is processed again after a failure.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Builder, Record, TestDriver};
+/// # let builder = Builder::new();
+/// let orders = builder.stream::<String, i64>("orders");
+/// orders.to("archive");
+/// orders.filter(|_, cents| *cents >= 1_000).map_values(|_, cents| cents / 100).to("bonus-points");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 0)?;
+/// driver.pipe("orders", "bob", 1_200_i64, 1)?;
+/// assert_eq!(driver.read::<String, i64>("archive")?.len(), 2);
+/// assert_eq!(driver.read("bonus-points")?, [Record::new("bob".to_owned(), 12_i64, 1)]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 #[must_use = "a stream has no effect until it reaches a topic or a store"]
 pub struct Stream<K, V> {
@@ -45,6 +61,19 @@ impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
     }
 
     /// Replaces each value, or fails. An error goes to `processing.exception.handler`.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, Error, ErrorKind, TestDriver};
+    /// # let builder = Builder::new();
+    /// let forms = builder.stream::<String, String>("forms");
+    /// forms.try_map_values(|_, text| text.parse::<i64>().map_err(Error::record)).to("orders");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// let error = driver.pipe("forms", "ann", "plenty", 0).unwrap_err();
+    /// assert_eq!(error.kind(), ErrorKind::Record);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn try_map_values<W: Clone + 'static>(
         &self,
         map: impl Fn(&K, V) -> Result<W> + Send + Sync + 'static,
@@ -77,6 +106,20 @@ impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
     }
 
     /// Replaces each record with any number of records.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, Record, TestDriver};
+    /// # let builder = Builder::new();
+    /// let orders = builder.stream::<String, i64>("orders");
+    /// orders.flat_map(|customer, cents| [(customer, -cents), ("shop".to_owned(), cents)]).to("ledger");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("orders", "ann", 250_i64, 0)?;
+    /// let entries = driver.read::<String, i64>("ledger")?;
+    /// assert_eq!(entries, [Record::new("ann".to_owned(), -250, 0), Record::new("shop".to_owned(), 250, 0)]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn flat_map<L: Clone + 'static, W: Clone + 'static, I: IntoIterator<Item = (L, W)>>(
         &self,
         map: impl Fn(K, V) -> I + Send + Sync + 'static,
@@ -99,6 +142,20 @@ impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
     }
 
     /// The records that pass a test, and the others.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, TestDriver};
+    /// # let builder = Builder::new();
+    /// let (large, small) = builder.stream::<String, i64>("orders").split(|_, cents| *cents >= 1_000);
+    /// large.to("to-review");
+    /// small.to("approved");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("orders", "ann", 250_i64, 0)?;
+    /// assert_eq!(driver.read::<String, i64>("approved")?.len(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn split(&self, test: impl Fn(&K, &V) -> bool + Send + Sync + 'static) -> (Self, Self) {
         let split: Self = self.then("split", &[], move |cx, node, record| {
             let branch = cx.shared.graph.nodes[node].children[usize::from(!test(&record.key, &record.value))];
@@ -174,6 +231,18 @@ impl<K: Writable + Clone + 'static, V: Writable + Clone + 'static> Stream<K, V> 
 
     /// Writes each record to the topic that a function names. A missing topic is an error of the record, unless the
     /// brokers create topics automatically.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, TestDriver};
+    /// # let builder = Builder::new();
+    /// builder.stream::<String, i64>("orders").to_computed(|region, _| format!("orders-{region}"));
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("orders", "north", 250_i64, 0)?;
+    /// assert_eq!(driver.read::<String, i64>("orders-north")?.len(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn to_computed(&self, name: impl Fn(&K, &V) -> String + Send + Sync + 'static) {
         let topic = Topic::new("");
         _ = self.then::<K, V>("computed sink", &[], move |cx, _, record| {
@@ -192,6 +261,22 @@ impl<K: Writable + Clone + 'static, V: Writable + Clone + 'static> Stream<K, V> 
 impl<K: Data, V: Data> Stream<K, V> {
     /// Sends the records through the topic `APPLICATION-NAME-repartition`, to the partitions of their keys. Without a
     /// number of partitions, it has that of the topics that it is joined with, or else that of its input.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, TestDriver};
+    /// # let builder = Builder::new();
+    /// let orders = builder.stream::<String, i64>("orders");
+    /// // The two aggregations share one repartition topic.
+    /// let by_name = orders.select_key(|name, _| name.to_lowercase()).repartition("by-name", None);
+    /// by_name.group_by_key().count("counts");
+    /// by_name.group_by_key().reduce("largest", i64::max);
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("orders", "Ann", 250_i64, 0)?;
+    /// assert_eq!(driver.get("largest", &"ann".to_owned())?, Some(250_i64));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn repartition(&self, name: &str, partitions: Option<i32>) -> Self {
         self.through(name, partitions, false)
     }
@@ -203,6 +288,22 @@ impl<K: Data, V: Data> Stream<K, V> {
 
     /// Joins each record with its key's value in a table, and drops those without one. Only the stream triggers a
     /// result. `name` is for the repartition, if one is needed.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, Record, TestDriver};
+    /// # let builder = Builder::new();
+    /// let prices = builder.table::<String, i64>("prices");
+    /// let sales = builder.stream::<String, i64>("sales");
+    /// sales.join_table("priced", &prices, |quantity, price| quantity * price).to("revenue");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("prices", "tea", 250_i64, 0)?;
+    /// driver.pipe("sales", "tea", 2_i64, 1)?;
+    /// driver.pipe("sales", "milk", 1_i64, 2)?;
+    /// assert_eq!(driver.read("revenue")?, [Record::new("tea".to_owned(), 500_i64, 1)]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn join_table<T: Data, W: Clone + 'static>(
         &self,
         name: &str,
@@ -305,6 +406,21 @@ impl<K: Data, V: Data> Stream<K, V> {
 
 impl<K: Data, V: Data> Stream<K, Option<V>> {
     /// The last value of each key, in a store of this name. `None` deletes a key.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, TestDriver};
+    /// # let builder = Builder::new();
+    /// let levels = builder.stream::<String, i64>("stock-levels");
+    /// levels.map_values(|_, level| (level > 0).then_some(level)).to_table("in-stock");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("stock-levels", "tea", 3_i64, 0)?;
+    /// assert_eq!(driver.get("in-stock", &"tea".to_owned())?, Some(3_i64));
+    /// driver.pipe("stock-levels", "tea", 0_i64, 1)?;
+    /// assert_eq!(driver.get("in-stock", &"tea".to_owned())?, None::<i64>);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn to_table(&self, name: &str) -> Table<K, V> {
         table::stored(&if self.is_key_changed { self.through(name, None, true) } else { self.clone() }, name)
     }

@@ -22,6 +22,25 @@ const RIGHT: u8 = 0;
 const LEFT: u8 = 1;
 
 /// How far apart the timestamps of two joined records may be.
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_streams_engine::{Builder, JoinWindow, Record, TestDriver};
+/// # let builder = Builder::new();
+/// let orders = builder.stream::<String, i64>("orders");
+/// let payments = builder.stream::<String, i64>("payments");
+/// // A payment follows its order within a minute.
+/// let window = JoinWindow::between(Duration::ZERO, Duration::from_secs(60));
+/// orders.join("paid", &payments, window, |due, paid| paid - due).to("tips");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 1_000)?;
+/// driver.pipe("payments", "ann", 300_i64, 20_000)?;
+/// driver.pipe("payments", "ann", 900_i64, 90_000)?;
+/// assert_eq!(driver.read("tips")?, [Record::new("ann".to_owned(), 50_i64, 20_000)]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug)]
 #[must_use]
 pub struct JoinWindow {
@@ -74,6 +93,7 @@ impl JoinWindow {
 
 impl<K: Data, V: Data> Stream<K, V> {
     /// Joins each pair of records that have the same key and are within the window. `name` starts the stores' names.
+    /// [`JoinWindow`] has an example.
     pub fn join<R: Data, W: Clone + 'static>(
         &self,
         name: &str,
@@ -85,6 +105,26 @@ impl<K: Data, V: Data> Stream<K, V> {
     }
 
     /// Like [`join`](Self::join). A record of this stream without a partner is emitted when its window has closed.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # use highwater_streams_engine::{Builder, JoinWindow, Record, TestDriver};
+    /// # let builder = Builder::new();
+    /// let orders = builder.stream::<String, i64>("orders");
+    /// let payments = builder.stream::<String, i64>("payments");
+    /// let window = JoinWindow::within(Duration::from_secs(60));
+    /// orders.left_join("paid", &payments, window, |due, paid| due - paid.unwrap_or(0)).to("debts");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("orders", "ann", 250_i64, 0)?;
+    /// assert!(driver.read::<String, i64>("debts")?.is_empty());
+    ///
+    /// // A later record of any key closes the window.
+    /// driver.pipe("orders", "bob", 100_i64, 90_000)?;
+    /// assert_eq!(driver.read("debts")?, [Record::new("ann".to_owned(), 250_i64, 0)]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn left_join<R: Data, W: Clone + 'static>(
         &self,
         name: &str,

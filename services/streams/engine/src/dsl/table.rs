@@ -21,6 +21,21 @@ use crate::{DropReason, Record, Result};
 pub(super) type Lookup<K, V> = Arc<dyn Fn(&mut Context<'_>, &K, Option<i64>) -> Result<Option<(V, i64)>> + Send + Sync>;
 
 /// The current value of each key.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Builder, TestDriver};
+/// # let builder = Builder::new();
+/// let balances = builder.table::<String, i64>("balances");
+/// balances.filter(|_, cents| *cents < 0).materialize("overdrawn").to("overdrafts");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("balances", "ann", -250_i64, 0)?;
+/// assert_eq!(driver.get("overdrawn", &"ann".to_owned())?, Some(-250_i64));
+/// driver.pipe("balances", "ann", 100_i64, 1)?;
+/// assert_eq!(driver.get("overdrawn", &"ann".to_owned())?, None::<i64>);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 pub struct Table<K, V> {
     pub(super) changes: Stream<K, Change<V>>,
@@ -34,6 +49,21 @@ pub struct Table<K, V> {
 }
 
 /// A table that every thread has in full. See [`Builder::global_table`].
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Builder, Record, TestDriver};
+/// # let builder = Builder::new();
+/// let prices = builder.global_table::<String, i64>("prices");
+/// let purchases = builder.stream::<String, String>("purchases");
+/// purchases.join_global(&prices, |_, item| item.clone(), |_, price| price).to("charges");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("prices", "tea", 250_i64, 0)?;
+/// driver.pipe("purchases", "ann", "tea", 1)?;
+/// assert_eq!(driver.read("charges")?, [Record::new("ann".to_owned(), 250_i64, 1)]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 pub struct GlobalTable<K, V> {
     pub(super) builder: Builder,

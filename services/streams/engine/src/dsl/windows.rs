@@ -21,6 +21,25 @@ const OVERLAP_MAX: i64 = 10_000;
 
 /// Windows of a fixed size. A window takes records until stream time has passed its end by the grace period, which is
 /// zero unless it is set.
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_streams_engine::{Builder, TestDriver, Windowed, Windows};
+/// # let builder = Builder::new();
+/// let minutes = Windows::tumbling(Duration::from_secs(60)).grace(Duration::from_secs(10));
+/// builder.stream::<String, i64>("orders").group_by_key().windowed_by(minutes).count("counts");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 1_000)?;
+/// driver.pipe("orders", "bob", 100_i64, 65_000)?;
+/// // Out of order, but within the first window's grace period.
+/// driver.pipe("orders", "ann", 300_i64, 2_000)?;
+///
+/// let first_minute = Windowed { key: "ann".to_owned(), start: 0 };
+/// assert_eq!(driver.windows("counts", &"ann".to_owned())?, [(first_minute, 2_i64)]);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Copy, Debug)]
 #[must_use]
 pub struct Windows {
@@ -32,6 +51,21 @@ pub struct Windows {
 }
 
 /// A key in a window. Its bytes are Java's, which do not have the window's size.
+///
+/// # Examples
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_streams_engine::{Builder, TestDriver, Windows};
+/// # let builder = Builder::new();
+/// let orders = builder.stream::<String, i64>("orders");
+/// let counts = orders.group_by_key().windowed_by(Windows::tumbling(Duration::from_secs(60))).count("counts");
+/// counts.to_stream().select_key(|window, _| format!("{}@{}", window.key, window.start)).to("per-minute");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 70_000)?;
+/// assert_eq!(driver.read::<String, i64>("per-minute")?[0].key, "ann@60000");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Windowed<K> {
     /// The key.
@@ -41,6 +75,28 @@ pub struct Windowed<K> {
 }
 
 /// A stream that is grouped by key and window. Every record emits an update of each of its windows.
+///
+/// # Examples
+/// With [`final_results`](Self::final_results), only a window that closes is emitted:
+///
+/// ```
+/// # use std::time::Duration;
+/// # use highwater_streams_engine::{Builder, TestDriver, Windowed, Windows};
+/// # let builder = Builder::new();
+/// let orders = builder.stream::<String, i64>("orders");
+/// let by_minute = orders.group_by_key().windowed_by(Windows::tumbling(Duration::from_secs(60)));
+/// by_minute.final_results().reduce("totals", |total, cents| total + cents).to("per-minute");
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("orders", "ann", 250_i64, 1_000)?;
+/// driver.pipe("orders", "ann", 100_i64, 2_000)?;
+/// driver.pipe("orders", "bob", 300_i64, 61_000)?;
+///
+/// let totals = driver.read::<Windowed<String>, i64>("per-minute")?;
+/// assert_eq!(totals.len(), 1);
+/// assert_eq!(totals[0].value, 350);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 #[must_use]
 pub struct WindowGrouped<K, V> {
@@ -76,12 +132,46 @@ impl Windows {
     }
 
     /// Windows that start every `advance`, and overlap.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # use highwater_streams_engine::{Builder, TestDriver, Windows};
+    /// # let builder = Builder::new();
+    /// let windows = Windows::hopping(Duration::from_secs(60), Duration::from_secs(30));
+    /// builder.stream::<String, i64>("orders").group_by_key().windowed_by(windows).count("counts");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("orders", "ann", 250_i64, 70_000)?;
+    ///
+    /// let counts = driver.windows::<String, i64>("counts", &"ann".to_owned())?;
+    /// let starts: Vec<i64> = counts.iter().map(|(window, _)| window.start).collect();
+    /// assert_eq!(starts, [30_000, 60_000]);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn hopping(size: Duration, advance: Duration) -> Self {
         Self { advance: Some(millis(advance)), ..Self::sliding(size) }
     }
 
     /// A window for each distinct set of records that are at most `size` apart. Both ends are included: one window ends at
     /// each record, and one starts 1 ms after it if it has records.
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// # use highwater_streams_engine::{Builder, TestDriver, Windowed, Windows};
+    /// # let builder = Builder::new();
+    /// let windows = Windows::sliding(Duration::from_secs(60));
+    /// builder.stream::<String, i64>("orders").group_by_key().windowed_by(windows).count("counts");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("orders", "ann", 250_i64, 110_000)?;
+    /// driver.pipe("orders", "ann", 100_i64, 130_000)?;
+    ///
+    /// let last_minute = Windowed { key: "ann".to_owned(), start: 70_000 };
+    /// assert!(driver.windows("counts", &"ann".to_owned())?.contains(&(last_minute, 2_i64)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn sliding(size: Duration) -> Self {
         Self { size: millis(size), advance: None, grace: 0, retention: 0 }
     }

@@ -5,6 +5,16 @@ use serde::{Deserialize, Serialize};
 use super::ErrorKind;
 
 /// A change of an application's topics, offsets or topology with which its results would be wrong.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Error, Fault};
+/// fn has_lost_data(error: &Error) -> bool {
+///     matches!(error.fault(), Some(Fault::RecordsDeleted | Fault::ChangelogLost | Fault::RepartitionLost))
+/// }
+///
+/// assert!(!has_lost_data(&Error::record("the amount is negative")));
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Fault {
@@ -37,6 +47,16 @@ pub enum Fault {
 }
 
 /// What lets an application continue after a [`Fault`]. Each is followed by a new start.
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Error, Remedy};
+/// fn should_restart(error: &Error) -> bool {
+///     error.remedy() == Some(&Remedy::Restart)
+/// }
+///
+/// assert!(!should_restart(&Error::record("the amount is negative")));
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Remedy {

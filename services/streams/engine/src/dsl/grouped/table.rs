@@ -11,6 +11,23 @@ use crate::topology::NodeId;
 use crate::{DropReason, Record, Result, Stream, Table};
 
 /// A table that is grouped by a new key. See [`Table::group_by`].
+///
+/// # Examples
+/// ```
+/// # use highwater_streams_engine::{Builder, TestDriver};
+/// # let builder = Builder::new();
+/// let stock = builder.table::<String, i64>("stock");
+/// let all_items = stock.group_by(|_, quantity| ("all".to_owned(), quantity));
+/// all_items.reduce("totals", |total, added| total + added, |total, removed| total - removed);
+///
+/// let mut driver = TestDriver::new(&builder.build()?)?;
+/// driver.pipe("stock", "tea", 4_i64, 0)?;
+/// driver.pipe("stock", "milk", 2_i64, 1)?;
+/// // This subtracts the 4, and adds the 3.
+/// driver.pipe("stock", "tea", 3_i64, 2)?;
+/// assert_eq!(driver.get("totals", &"all".to_owned())?, Some(5_i64));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone)]
 #[must_use]
 pub struct GroupedTable<K, V>(pub(in crate::dsl) Stream<K, Regrouped<V>>);

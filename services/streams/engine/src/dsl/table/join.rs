@@ -18,6 +18,21 @@ enum Unmatched {
 
 impl<K: Data, V: Data> Table<K, V> {
     /// The keys that both tables have.
+    ///
+    /// # Examples
+    /// ```
+    /// # use highwater_streams_engine::{Builder, TestDriver};
+    /// # let builder = Builder::new();
+    /// let stock = builder.table::<String, i64>("stock");
+    /// let prices = builder.table::<String, i64>("prices");
+    /// stock.join(&prices, |quantity, price| quantity * price).materialize("worth").to("stock-worth");
+    ///
+    /// let mut driver = TestDriver::new(&builder.build()?)?;
+    /// driver.pipe("stock", "tea", 4_i64, 0)?;
+    /// driver.pipe("prices", "tea", 250_i64, 1)?;
+    /// assert_eq!(driver.get("worth", &"tea".to_owned())?, Some(1_000_i64));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn join<R: Data, W: Data>(
         &self,
         other: &Table<K, R>,
