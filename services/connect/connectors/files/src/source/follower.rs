@@ -1,5 +1,9 @@
 //! Follows a path from file to file.
 //!
+//! The *bookmark* is the source offset: a byte position, with the file's inode and a checksum of the bytes before it. A
+//! *sibling* is a file in the same folder whose name starts alike, such as `app.log.1`. The *successor* is the file to
+//! read after the current one.
+//!
 //! Invariants:
 //! * One file is read at a time, and the offset names it by inode and content. The offset alone says what comes next.
 //! * A file is left only at its end, after a later file has content and it has been unchanged for [`ROTATION_GRACE`].

@@ -42,7 +42,7 @@ impl Bookmark {
         let position: u64 = position.ok_or_else(|| Error::config("the offset must have a position of 0 or more"))?;
 
         let fingerprint = || {
-            // It repeats the position, so it lapses when a user changes only that.
+            // The fingerprint repeats the position, so it is ignored once a user edits only the position.
             let text = offset.get("fingerprint")?.as_str()?.strip_prefix(&format!("{position}:"))?;
             let (inode, checksum) = text.split_once(':')?;
             Some(Fingerprint { inode: inode.parse().ok()?, checksum: checksum.parse().ok()? })

@@ -33,7 +33,7 @@ pub(super) enum Naming {
     Other,
 }
 
-/// Orders files by their last write, the oldest first. Clocks are coarse, so a higher number counts as older.
+/// Orders files by their last write, the oldest first. Clocks are coarse, so on a tie `app.log.2` precedes `app.log.1`.
 pub(super) fn age(path: &Path, metadata: &Metadata) -> impl Ord + use<> {
     let number = path.extension().and_then(|extension| extension.to_str()?.parse::<u16>().ok());
     (metadata.mtime(), metadata.mtime_nsec(), Reverse(number), path.to_owned())
@@ -88,6 +88,7 @@ fn list(followed: &Path) -> Result<Vec<Sibling>> {
     Ok(siblings)
 }
 
+/// How `name` derives from the followed file's name. `None` if it is that name, or does not start with its stem.
 fn naming(followed: &Path, name: &str) -> Option<Naming> {
     let own = followed.file_name()?.to_str()?;
     let stem = followed.file_stem()?.to_str()?;

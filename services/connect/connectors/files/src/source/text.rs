@@ -18,7 +18,7 @@ pub(super) fn encoding(label: &str) -> std::result::Result<&'static Encoding, Pr
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Charset {
     encoding: &'static Encoding,
-    /// Whether nothing has declared it.
+    /// Whether UTF-8 is only the fallback: there is neither a byte order mark nor a configured encoding.
     is_assumed: bool,
 }
 
@@ -41,6 +41,7 @@ impl Charset {
         if BYTE_ORDER_MARKS.iter().any(|mark| mark.starts_with(head)) {
             return None;
         }
+        // In UTF-16, one of the two bytes of an ASCII character is zero.
         let encoding = given.unwrap_or(match head {
             [1..=0x7f, 0, ..] if may_guess => UTF_16LE,
             [0, 1..=0x7f, ..] if may_guess => UTF_16BE,
