@@ -1,4 +1,4 @@
-//! The keys of Aiven's connector.
+//! The configuration keys of Aiven's HTTP sink connector, and their translation into this sink's settings.
 
 use std::time::Duration;
 

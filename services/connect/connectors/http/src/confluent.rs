@@ -1,4 +1,4 @@
-//! The keys of Confluent's connector, as its manual describes them.
+//! The documented keys of Confluent's HTTP sink connector, and their translation into this sink's settings.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

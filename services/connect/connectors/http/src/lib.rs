@@ -21,7 +21,7 @@ use highwater_connect_api::{
 use self::settings::{Checked, Settings};
 use self::sink::HttpSink;
 
-/// The HTTP sink, once for each set of keys.
+/// The HTTP sink as two connectors: one with Aiven's class name and keys, and one with Confluent's.
 pub fn connectors() -> Vec<Arc<dyn Connector>> {
     vec![
         Arc::new(HttpConnector { description: aiven::DESCRIPTION, settings: aiven::settings }),

@@ -35,7 +35,8 @@ pub(crate) struct HttpSink {
     topic_ids: TopicIds,
     /// What the next flush reports.
     done: SinkOffsets,
-    /// It fails the task once `done` is reported. Otherwise every restart would repeat the requests before the failure.
+    /// An error that is held back until `done` is reported. Otherwise every restart would repeat the requests before
+    /// the failure.
     failure: Option<Error>,
 }
 
