@@ -1,5 +1,9 @@
 //! The checkpoint connector's task: it translates groups' offsets, writes checkpoints, and commits in the target.
 //!
+//! A *translation* maps a group's offset in the source cluster (*upstream*) to one in the copied partition of the
+//! target cluster (*downstream*). A *checkpoint* is the record that publishes it. It is computed from *offset syncs*:
+//! pairs of corresponding offsets, which the source connector writes to a compacted topic.
+//!
 //! Invariants:
 //! * A translation goes back only if the group has gone back in the source, although syncs thin out with age.
 //! * An offset in the target goes back only with such a translation, and only if it is the previous translation.

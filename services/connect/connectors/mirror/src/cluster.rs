@@ -1,4 +1,5 @@
-//! Administrative requests to one of the two clusters. All are idempotent, so transient errors are retried.
+//! Administrative requests to the source cluster or to the target, which is the workers' own. All are idempotent, so
+//! transient errors are retried.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The heartbeat connector's task.
+//! The heartbeat connector's task: at each interval it writes the two clusters' aliases and the time to the target's
+//! topic `heartbeats`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The class names and keys of the three connectors.
+//! The class names and configuration keys of MirrorMaker 2's source, checkpoint and heartbeat connectors.
 
 use highwater_connect_api::{Description, Importance, Key, KeyType};
 
@@ -10,7 +10,7 @@ const SECONDS: KeyType = KeyType::Integer(-1, i32::MAX as i64);
 const POSITIVE_SECONDS: KeyType = KeyType::Integer(1, i32::MAX as i64);
 const REPLICAS: KeyType = KeyType::Integer(-1, i16::MAX as i64);
 
-/// A table of the keys of all three connectors, and these.
+/// A table of the given keys and of those that all three connectors share.
 macro_rules! with_common {
     ($($key:expr),* $(,)?) => {
         &[ALIAS, $($key,)* TARGET_ALIAS, POLICY, SEPARATOR, INTERNAL_SEPARATOR, ENABLED, TARGET_SERVERS,

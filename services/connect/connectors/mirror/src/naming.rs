@@ -1,4 +1,7 @@
 //! Which topics are copied, and what they are called in the target.
+//!
+//! An *alias* is a cluster's configured name. The default policy copies `orders` from the cluster `a` to `a.orders`, so
+//! a name shows which clusters a topic has passed. The identity policy keeps the name.
 
 use highwater_connect_api::{Config, Pattern, Problem};
 

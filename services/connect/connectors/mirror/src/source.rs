@@ -1,5 +1,9 @@
 //! The source connector's task: it reads committed records, and hands them on for the same partition of the copy.
 //!
+//! The *copy* is the topic in the target cluster. An *offset sync* is a record that pairs a source offset with its
+//! offset in the copy, for translating groups' offsets. A *refresh* lists both clusters, creates missing copies, and
+//! assigns the task's partitions to its consumer.
+//!
 //! Invariants:
 //! * A batch's offsets name its last record in each partition.
 //! * A position applies only to the source topic whose id it has. One without an id is adopted, and stored again.

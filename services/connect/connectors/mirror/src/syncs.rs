@@ -1,5 +1,8 @@
 //! Offset syncs, which say where a source partition's records are in the target, and the translation with them.
 //!
+//! A sync pairs a partition's end offsets in both clusters after one transaction. Its *run* is the number of records
+//! before that end which are known to be contiguous in the target.
+//!
 //! Invariants:
 //! * A translated offset is never past the copy of a record at or after the original offset.
 //! * It is exact at a sync, and within a sync's run if the source has no gap between the offset and the sync.
