@@ -1,5 +1,8 @@
 //! The formats of objects.
 //!
+//! A *shape* is the encoding plan for one schema. An Avro or Parquet object holds rows of one shape. JSON and raw bytes
+//! have a single shape for all rows.
+//!
 //! A row is encoded when it arrives, so that a bad one can be rejected alone. An object is compressed when it is
 //! complete, so that an open one holds no compressor.
 

@@ -1,4 +1,4 @@
-//! The configuration keys.
+//! The configuration keys of the S3 sink, and the check for values that it does not support.
 
 use highwater_connect_api::Importance::{High, Low};
 use highwater_connect_api::KeyType::{Boolean, Choice, Class, Integer, List, Password, String as Text};

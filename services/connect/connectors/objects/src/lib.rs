@@ -86,6 +86,7 @@ impl Connector for S3Sink {
     }
 }
 
+/// Opens the store, and returns a new writer of the connector's offsets and staged objects in it.
 async fn ledger(context: &Context) -> Result<Ledger> {
     if context.is_trial {
         return Err(Error::config("this sink cannot run without writing to its store"));

@@ -1,5 +1,8 @@
 //! Paths in the store.
 //!
+//! The *root* is `topics.dir`. The *ledger* is the sink's own state below it: committed offsets, and objects that are
+//! *staged*, that is, uploaded but not yet renamed to their final paths.
+//!
 //! Invariant: text from a record, a topic or a connector's name becomes exactly one valid segment of a path, in S3 and
 //! on a local disk alike. A path that the store refuses would stop its partition after the commit.
 

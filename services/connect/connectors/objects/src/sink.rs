@@ -1,5 +1,8 @@
 //! The task: buffers the records of each topic partition in objects, and commits those when they are complete.
 //!
+//! An object is *open* while it takes records, and then *complete* until it is committed. The *ledger* commits objects
+//! atomically with the partition's offset. To *claim* a partition there fences its earlier owners.
+//!
 //! Invariants:
 //! * A partition has one open object for each folder and schema, so records that alternate between them cut nothing
 //!   short.
@@ -144,6 +147,7 @@ pub(crate) struct ObjectSink {
     settings: Settings,
     ledger: Ledger,
     partitions: BTreeMap<TopicPartition, Partition>,
+    /// The task's part of the memory budget that all these sinks in the process share.
     share: Share,
     /// Milliseconds since the epoch.
     clock: Box<dyn Fn() -> i64>,
@@ -192,7 +196,7 @@ impl ObjectSink {
         Ok(Partition::new(claim, name_suffix))
     }
 
-    /// Buffers a record. Returns whether that has left no room for another.
+    /// Buffers a record. Returns whether its partition has so many complete objects that they must be committed now.
     fn add(&mut self, record: Record, origin: &Origin, now_ms: i64) -> Result<bool> {
         let Self { settings, partitions, share, warnings, .. } = self;
         let partition = partitions.get_mut(&origin.partition).expect("records come only from open partitions");

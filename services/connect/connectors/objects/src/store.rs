@@ -1,4 +1,4 @@
-//! What a commit needs from a store, and the choice between the two that there are.
+//! The operations that the sink needs from an object store, and the choice between a local folder and an S3 bucket.
 
 mod folder;
 mod s3;

@@ -1,5 +1,7 @@
 //! Parquet files of one row group.
 //!
+//! The *plan* is the schema as a tree of nodes, with one column for each leaf. To *shred* a row is to walk that tree.
+//!
 //! A row is split into its columns on arrival, each value with its definition and repetition level.
 //!
 //! Sources: Melnik et al., "Dremel" (2010), section 4; `LogicalTypes.md` of the Parquet format.

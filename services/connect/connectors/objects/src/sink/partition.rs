@@ -1,4 +1,7 @@
 //! The objects of one topic partition that are not committed yet.
+//!
+//! An *open* object still takes records, and a *complete* one waits for the next commit. The *claim* is this task's
+//! ownership of the partition in the store, and holds the committed offset.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

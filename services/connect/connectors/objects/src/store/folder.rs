@@ -16,7 +16,7 @@ use highwater_connect_net::allowed_path;
 use super::{READ_BYTES_MAX, Store, Version};
 use crate::{names, unblock};
 
-/// A swap waits this often and this long for another process's.
+/// How often, and how far apart, a compare-and-swap tries a lock that another process holds.
 const LOCK_ATTEMPTS_MAX: usize = 1000;
 const LOCK_INTERVAL: Duration = Duration::from_millis(10);
 /// The subfolder for the lock and the next content of a file that is swapped.

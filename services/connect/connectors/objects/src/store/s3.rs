@@ -1,5 +1,7 @@
 //! A bucket of S3, or of a store that speaks its protocol.
 //!
+//! A configuration is *restricted* if the operator limits the files or hosts that it may name.
+//!
 //! Invariants:
 //! * The client is always given credentials: without any, `object_store` would ask the cloud's metadata service.
 //! * That service is asked only if the operator has enabled instance credentials.

@@ -39,7 +39,7 @@ impl HttpService for Transport {
         let limits = Limits { timeout, response_bytes_max: READ_BYTES_MAX };
         match self.0.send(Request::from_parts(head, body), limits).await {
             Ok(response) => Ok(response.map(Into::into)),
-            // This kind is always retried, and a commit allows for that with every request.
+            // `object_store` always retries this kind. The commit protocol tolerates the repetition of any request.
             Err(error) if error.kind == ErrorKind::Unavailable => Err(HttpError::new(HttpErrorKind::Request, error)),
             Err(error) => Err(HttpError::new(HttpErrorKind::InvalidRequest, error)),
         }

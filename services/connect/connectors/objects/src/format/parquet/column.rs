@@ -1,4 +1,8 @@
-//! The values of one column, packed as bytes.
+//! The values of one Parquet column, packed as bytes until the file is written.
+//!
+//! A value's *definition level* counts the optional and repeated fields on its path that are present. Below the maximum
+//! it stands for a null or an empty list, which has no bytes. Its *repetition level* says which enclosing list has
+//! moved to its next element.
 
 use bytes::{Buf, Bytes};
 use highwater_connect_api::model::{CodecError, Value};

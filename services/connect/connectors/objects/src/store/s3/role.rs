@@ -44,7 +44,7 @@ const VARIABLES: [(&str, AmazonS3ConfigKey); 8] = [
 
 /// The provider that the environment selects. It sends no request yet.
 pub(super) fn provider(bucket: &Bucket, environment: &Environment) -> Result<AwsCredentialProvider> {
-    // It has a client of its own, since the configuration must not reach these services itself.
+    // The provider has its own HTTP client, since the connector's must not reach the credential services.
     let client = Client::new(Arc::new(environment.services.clone()), &Properties::new())?;
     let identity = WEB_IDENTITY.map(|name| environment.variable(name).is_some());
     if identity == [true, true] {
