@@ -1,4 +1,7 @@
-//! What the stream does not say about tables and types.
+//! Queries of PostgreSQL's system catalogs, for what the replication stream does not say about tables and types.
+//!
+//! The *filters* are the include and exclude lists for schemas and tables. A *view* is a transaction's MVCC snapshot.
+//! OIDs below 16384 belong to built-in objects.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,9 @@
 //! Turns the changes of one transaction into records.
+//!
+//! The snapshot reads tables in key order, interleaved with the replication stream, and its *cursor* is how far it has
+//! read. A change is dropped if the snapshot's record of that row includes it, or will. A *repeated* snapshot writes to
+//! topics that may have rows already, and drops no change. Operations have Debezium's codes: `c` for an insert, `u` for
+//! an update, `d` for a delete, and `t` for a truncation.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,7 @@
 //! PostgreSQL's simple query protocol, with the replication mode that `tokio-postgres` lacks.
+//!
+//! The tags of the server's messages: `R` is an authentication request, `S` ParameterStatus, `D` DataRow, `E`
+//! ErrorResponse, and `Z` ReadyForQuery, whose status `I` means that no transaction is open.
 
 use std::fmt::Display;
 use std::str::FromStr;

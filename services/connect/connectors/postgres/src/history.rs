@@ -1,5 +1,9 @@
 //! The shape of each captured table as of the stream's position, and whether its topic lacks changes.
 //!
+//! A *shape* is a table's definition: its name, columns, key and partitions. A *migration* is a DDL statement, which
+//! the connector's event trigger reports in the replication stream. A *survey* is a periodic read of the catalog. A
+//! *gap* is a difference between a table and its topic that only a snapshot repairs.
+//!
 //! Each table has an offset of its own, which is committed with the records and written only when it changes. Shapes
 //! come from the event trigger at their exact place in the stream, and from surveys of the catalog.
 

@@ -15,7 +15,7 @@ pub struct Offset {
     /// Every transaction that has committed before this position is delivered.
     pub resume: Lsn,
     pub partial: Option<Partial>,
-    /// There until the snapshot is complete and the stream has passed it.
+    /// The snapshot's progress, kept until the snapshot is complete and the stream has passed it.
     pub snapshot: Option<Progress>,
     /// A hash of the filters by which the history's tables were chosen. `None` if there is no history yet.
     pub filters: Option<String>,

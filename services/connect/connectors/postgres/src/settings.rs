@@ -1,4 +1,4 @@
-//! The keys, and what they mean together.
+//! The PostgreSQL source's configuration keys, and their parsing into checked settings and filters.
 
 use std::convert::identity;
 use std::time::Duration;

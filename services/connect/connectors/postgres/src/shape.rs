@@ -1,4 +1,8 @@
 //! A table's definition at one moment, and what a change of it does to the rows.
+//!
+//! A *shape* is that definition as the catalog has it. A *relation* is the replication stream's description of a table,
+//! whose columns have names but no numbers. An added column's *constant* is the default that PostgreSQL stores once for
+//! all existing rows, in `attmissingval`.
 
 use highwater_connect_api::Result;
 use serde::{Deserialize, Serialize};

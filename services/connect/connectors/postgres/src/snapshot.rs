@@ -1,4 +1,8 @@
-//! Reads the rows that the tables have, in slices. `progress` says how they meet the stream.
+//! The snapshot: reads the existing rows of the captured tables, in slices between which the stream catches up.
+//!
+//! A *slice* is one database transaction, and its *view* is its MVCC snapshot with a WAL position. Tables are read by
+//! *rank*: small ones first, then by OID. Rows are sorted by key, or else by a hash, and a *bound* is a place in that
+//! order. The *cursor* is the rank and the bound reached so far. A *mark* is a record's `source.snapshot`.
 
 mod order;
 mod progress;
@@ -130,6 +134,7 @@ impl Slice {
 
             // Without a stream the view has no position, and one slice reads everything.
             let is_over = self.view.lsn != Lsn(0) && since.elapsed() >= limit;
+            // A query in hash order has no LIMIT, so it returns the whole rest of the table.
             let is_table_read = scan.order.is_hashed || scan.rows < CHUNK_ROWS;
             if is_table_read {
                 self.finish(scan, shared, progress, batch).await?;

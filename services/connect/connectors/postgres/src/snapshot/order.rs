@@ -1,7 +1,8 @@
-//! The order in which a table's rows are read.
+//! The order in which the snapshot reads a table's rows. A *place* in it is a row's sort values, and a *bound* is a
+//! place that the offset stores, with the columns' names and collations.
 //!
-//! It depends only on columns that every change has, so a change can be placed in it. A table with a key is read by its
-//! index. Other tables are sorted by a hash of the whole row.
+//! The order depends only on columns that every change has, so a change can be placed in it. A table with a key is read
+//! by its index. Other tables are sorted by a hash of the whole row.
 
 use std::cmp::Ordering;
 
@@ -38,6 +39,7 @@ impl Order {
         }
         columns.sort_by_key(|(_, column)| column.order_position);
 
+        // For a type that is not built in, `<` need not mean the order of the index, so such a key is hashed too.
         let is_hashed = columns.is_empty() || columns.iter().any(|(_, column)| !column.is_builtin);
         Self { columns: if columns.is_empty() { all().collect() } else { columns }, is_hashed }
     }

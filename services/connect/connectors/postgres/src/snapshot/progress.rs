@@ -1,7 +1,7 @@
-//! Where the snapshot and the stream meet.
+//! How far the snapshot has read, and which changes of the replication stream its rows already include.
 //!
-//! The snapshot reads tables by [rank](Progress::rank) and rows by key, in slices. Each slice has its own [`View`] of the database. For a
-//! change of a row, the slice that has the row's key decides:
+//! The snapshot reads tables by [rank](Progress::rank) and rows by key, in slices. A slice is one database transaction,
+//! with its own [`View`] of the database. For a change of a row, the slice that has the row's key decides:
 //! * If the slice's view includes the change's transaction, the row was sent with the change. The change is dropped.
 //! * If not, the change is sent.
 //! * If no slice has reached the key yet, the change is dropped. That is safe because the stream only advances over
