@@ -1,4 +1,8 @@
 //! Follows the slot's transactions, and keeps the offset in step with the records.
+//!
+//! A view is the MVCC snapshot in which the next rows of the tables are read. The stream pauses at the first
+//! transaction that the view does not include, so that those rows are sent before it. The history stores each captured
+//! table's definition (its shape), and notes a gap when the table needs a new snapshot.
 
 use std::time::Duration;
 
@@ -103,6 +107,7 @@ impl Stream {
 
         loop {
             match self.replication.input.buffered()? {
+                // The protocol's tags: `d` is CopyData, `c` is CopyDone, and `C` is CommandComplete.
                 Some((b'd', message)) => return Ok(Some(message)),
                 Some((b'c' | b'C', _)) => {
                     return Err(Error::unavailable("PostgreSQL has ended the stream, since it shuts down")
@@ -181,7 +186,7 @@ impl Stream {
             return Ok(());
         }
 
-        // It fails if one publication would reveal what the other hides.
+        // Only the check is needed: the call fails if one publication would reveal what the other hides.
         shared.publications.restriction(&mut shared.connection, &relation.schema, &relation.name).await?;
 
         let description = Description::read(&mut shared.connection, relation).await?;
@@ -189,7 +194,8 @@ impl Stream {
         Ok(())
     }
 
-    /// A change that was delivered is written and removed again, so that the transaction's counts include it.
+    /// Adds a change's records to the batch. Those that an earlier task has delivered are written and removed again, so
+    /// that the transaction's counts include them.
     async fn handle_change(
         &mut self,
         lsn: Lsn,
@@ -237,6 +243,7 @@ impl Stream {
     fn pass_delivered(&mut self, begin: &Begin, lsn: Lsn, record_count: usize) -> bool {
         match &mut self.delivered {
             Some(Partial::Counted { commit, changes }) => begin.commit == *commit && self.changes <= *changes,
+            // An offset from Debezium covers the changes before `last`, and the first `changes` of those at it.
             Some(Partial::Inherited { xid, lsn: last, changes })
                 if *xid == begin.xid && lsn == *last && *changes > 0 =>
             {

@@ -1,5 +1,8 @@
 //! A periodic look at the catalog. It publishes new tables, reports what is not captured, and finds the migrations that
 //! no event trigger has logged.
+//!
+//! A shape is a table's definition at one moment. The history stores each captured table's shape as of the stream's
+//! position, and notes a gap when the table's topic may lack changes and so needs a new snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,11 @@
 //! A captured table: its topic, its schemas, and its rows as values.
+//!
+//! A relation is pgoutput's description of a table. A column's index is its position in a row; its number is the
+//! catalog's `attnum`, which survives a rename. An old row is the image before an update or a delete.
+//!
+//! Headers carry what Debezium's envelope cannot: `__highwater.columns` identifies the columns, `__highwater.unchanged`
+//! lists the TOAST values that were not sent, and `__highwater.exact` has the text of values that their fields only
+//! approximate.
 
 mod layout;
 
@@ -29,7 +36,7 @@ pub struct Table {
     /// The header with those numbers.
     pub columns_header: Option<Header>,
     warnings: Warnings,
-    /// Starts the names of its schemas.
+    /// The prefix of the names of the table's schemas.
     stem: String,
     key_schema: Option<Arc<Schema>>,
     key: Vec<Column>,
@@ -104,6 +111,7 @@ impl Table {
         for (index, (attribute, ty)) in layout.relation.columns.iter().zip(types).enumerate() {
             let is_key = key.contains(&index);
             let is_captured = layout.is_captured(index);
+            // A key needs all its columns, so one of an unknown type is sent as text.
             let Some(mapping) = Mapping::new(ty, config).or(is_key.then_some(Mapping::Text(""))) else {
                 if is_captured {
                     omitted.push(format!("{} (needs include.unknown.datatypes)", attribute.name));

@@ -1,4 +1,8 @@
 //! The one task of a connector. It alternates between the snapshot and the stream until all rows are read.
+//!
+//! A slice is a part of the snapshot that is read in one view (an MVCC snapshot), once the stream has caught up with
+//! that view. A survey is a periodic read of the catalog. The history stores each captured table's definition in an
+//! offset of its own, and notes a gap when the table needs a new snapshot.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -122,6 +126,7 @@ impl Capture {
         {
             if slice.read(shared, progress, batch).await? == snapshot::Stop::Slice {
                 self.slice = None;
+                // The position stays, but this ends the snapshot if all is read and the stream has passed every slice.
                 offset.advance(offset.resume);
                 // The next view may take a while, so these rows are committed first.
                 return Ok(false);

@@ -3,6 +3,8 @@
 //! It looks only at the tables that the statement has changed. It keeps them in the right publications, and writes
 //! their new shapes to the WAL as logical messages. Any user can write such a message, so they are signed with a
 //! number that only superusers can read. A sequence holds it, since no publication includes one with its tables.
+//!
+//! A migration is a DDL statement, and a shape is a table's definition in the catalog at one moment.
 
 use highwater_connect_api::Result;
 use highwater_connect_net::postgres::quote;

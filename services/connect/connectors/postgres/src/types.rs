@@ -88,6 +88,7 @@ impl Mapping {
             ("int8" | "oid", _) => Self::Int64,
             ("float4", _) => Self::Float32,
             ("float8", _) => Self::Float64,
+            // A declared modifier is 4 plus a number with the precision in its upper 16 bits.
             ("numeric", ..4) => decimal(Self::VariableDecimal),
             ("numeric", modifier) => {
                 let precision = Some((modifier - 4).cast_unsigned() >> 16);
@@ -118,7 +119,7 @@ impl Mapping {
         Some(if ty.is_array { Self::Array(Box::new(element)) } else { element })
     }
 
-    /// The required type of its values.
+    /// The Connect type of the mapped values. It is not optional.
     pub fn ty(&self, structs: &mut SchemaBuilder) -> Type {
         let with = |ty: Type, name: &str, value: String| Type { parameters: [(name.to_owned(), value)].into(), ..ty };
         match self {

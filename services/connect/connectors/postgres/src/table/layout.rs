@@ -1,6 +1,11 @@
 //! Which columns a table's records have, as of one position of the stream.
 //!
 //! A key is whole or absent: a key without one of its columns would merge different rows.
+//!
+//! A relation is pgoutput's description of a table, and has no column numbers (`attnum`, which survives a rename). They
+//! come from a shape, the table's definition in the catalog at one moment: either the current one, or the one in the
+//! table's entry in the connector's history, which also has former names. A column's index is its position in a row. A
+//! column is marked if the relation flags it as part of a replica identity other than FULL.
 
 use highwater_connect_api::{Pattern, WarningKind, Warnings};
 

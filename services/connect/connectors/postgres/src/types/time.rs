@@ -74,7 +74,7 @@ impl Temporal {
         }
     }
 
-    /// The text of its zero.
+    /// PostgreSQL's text for this type's zero: the Unix epoch, midnight, or an empty interval.
     pub fn epoch(self) -> &'static str {
         match self {
             Self::Date { .. } => "1970-01-01",
