@@ -1,4 +1,4 @@
-//! What a program says about itself.
+//! The manifest: a connector program's response to `describe`, with its class, capabilities and configuration keys.
 
 use std::collections::BTreeSet;
 

@@ -186,6 +186,7 @@ impl Process {
             // If the program has closed its input, its output or its exit status says why.
             _ = self.stdin.write_all(request).await;
             is_sent = true;
+            // The end of the write must not end the `select!`, which waits for the response.
             std::future::pending().await
         };
         // The program's children may keep its output open.
@@ -306,7 +307,7 @@ impl Group {
     }
 
     fn kill(&self) {
-        // It fails only if all have ended already.
+        // The call fails only if every process of the group has ended already.
         _ = kill_process_group(self.id, Signal::KILL);
     }
 }

@@ -1,4 +1,7 @@
 //! The connector that a program stands for.
+//!
+//! A program is an executable in `plugin.path` that responds to JSON requests on its standard input. Its manifest is
+//! its response to `describe`. Each task, and each `describe` or `plan` request, gets a process of its own.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! A source's requests: `poll` and `confirm`.
+//!
+//! Each `poll` gives the connector program a credit: the records and bytes that it may return. `confirm` reports the
+//! offsets that the worker has committed.
 
 use std::time::Duration;
 
