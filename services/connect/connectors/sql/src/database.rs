@@ -1,4 +1,4 @@
-//! A session with either database, and the description of its tables.
+//! A session with PostgreSQL or MySQL, and the description of its tables.
 //!
 //! A session is in UTC, at READ COMMITTED, and never reconnects: a task that loses it starts again from its offsets.
 

@@ -17,10 +17,10 @@ use super::{Class, Column, Purpose, Row};
 use crate::dialect::{Dialect, TableName, excerpt};
 use crate::url::{Tls, Url};
 
-/// Strict mode turns truncation into an error, and a key of 0 must not draw a new one. The server waits for a reader
-/// whose brokers are slow.
+/// Starts every session. The long `net_write_timeout` makes the server wait for a reader whose brokers are slow.
 const SETUP: &str = "SET NAMES utf8mb4; SET SESSION time_zone = '+00:00', autocommit = 1, lock_wait_timeout = 60, \
     net_write_timeout = 3600; SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
+/// Strict mode turns truncation into an error, and a key of 0 must not draw a new `AUTO_INCREMENT` value.
 const WRITER_SETUP: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION'";
 const READER_SETUP: &str = "SET SESSION TRANSACTION READ ONLY";
 const KEEPALIVE: Duration = Duration::from_secs(20);
@@ -115,12 +115,14 @@ impl MySql {
             let name = Some(column.name.as_str());
             let Some(row) = attributes.iter().find(|row| row.text(0) == name) else { continue };
             let text = |index| row.text(index).unwrap_or_default();
+            // SHOW FULL COLUMNS has Type at 1, Null at 3, Key at 4, Extra at 6 and Comment at 8.
             column.type_name = text(1).to_owned();
             column.is_nullable = text(3) != "NO";
             column.is_primary = text(4) == "PRI";
             column.is_generated = text(6).contains(" GENERATED");
             column.comment = text(8).to_owned();
 
+            // SHOW INDEX has Key_name at 2 and Column_name at 4.
             let own_indexes = indexes.iter().filter(|index| index.text(4) == name);
             column.unique_indexes = own_indexes.filter_map(|index| index.text(2)).map(str::to_owned).collect();
         }

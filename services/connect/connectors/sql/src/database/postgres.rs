@@ -121,6 +121,7 @@ impl Postgres {
             list.push(if built_in_type(&types, index).is_some() { alias } else { "NULL::text" });
         }
 
+        // Only the extended protocol gives the driver type modifiers. The transaction keeps the setup in effect for it.
         self.execute("BEGIN").await?;
         let typed = self.client.query_typed(&format!("SELECT {} FROM {nulls}", list.join(", ")), &[]).await;
         self.client.batch_execute("ROLLBACK").await.map_err(explain)?;

@@ -1,4 +1,7 @@
 //! What a record asks of a table, whatever columns the table has.
+//!
+//! A record is either a plain row or Debezium's envelope, with `op`, `before`, `after` and `source`. Hints are the
+//! `__highwater.*` headers from change data capture. Their lineage identifies the source's columns across renames.
 
 use highwater_connect_api::model::{Codec, Kind, Schema, Value};
 use highwater_connect_api::{Data, Error, Record, Result};

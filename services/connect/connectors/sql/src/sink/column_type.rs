@@ -1,4 +1,4 @@
-//! The types of the columns that the sink creates.
+//! The types of the columns that the sink creates, and when an existing column is too narrow for a value.
 
 use highwater_connect_api::model::{Kind, Value};
 
@@ -62,6 +62,7 @@ fn widened_decimal(dialect: Dialect, column: &Class, field: &Kind) -> Option<Str
     // The digits before and after the point, of the column and of the field.
     let (held_whole, held_scale) = match *column {
         Class::Decimal(Some((precision, scale))) => (i64::from(precision) - i64::from(scale), scale),
+        // A bit is about 0.3 decimal digits.
         Class::Integer(bits) => (i64::from(bits) * 3 / 10 + 1, 0),
         _ => return None,
     };

@@ -29,7 +29,7 @@ pub enum Logical {
     ZonedTimestamp,
     ZonedTime,
     Interval,
-    /// With the name of its column type.
+    /// ISO 8601 text, with the name of its column type: `date`, `time` or `timestamp`.
     Iso(&'static str),
     Json,
     Uuid,
@@ -39,7 +39,9 @@ pub enum Logical {
     Point,
 }
 
+/// The nanoseconds in a millisecond.
 pub const MILLI: i64 = 1_000_000;
+/// The nanoseconds in a microsecond.
 pub const MICRO: i64 = 1_000;
 
 impl<'a> Datum<'a> {

@@ -1,4 +1,8 @@
 //! The SQL that defines a new table or column for the fields of a change.
+//!
+//! A change is one record's effect on a table. Its lineage, from a header of change data capture, describes the
+//! source's columns; `missing` has the value of a column in the rows that are older than it. A mark is a column comment
+//! that names the source column.
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
@@ -98,7 +102,8 @@ fn mark_clause(dialect: Dialect, mark: Option<Mark>) -> String {
     mark.filter(|_| dialect == Dialect::MySql).map(|mark| comment_clause(&mark.to_string())).unwrap_or_default()
 }
 
-/// The field's default, which the rows that the source had before the field got without an event.
+/// The `DEFAULT` clause for a field. When the source adds a column, its existing rows get the default without any
+/// event, so the target has to fill them too.
 pub fn default_clause(settings: &Settings, ty: &str, datum: Datum<'_>) -> Result<String> {
     let default = datum.ty().and_then(|ty| ty.default.as_ref()).unwrap_or(&Value::Null);
     let class = match (default, ty) {

@@ -52,6 +52,7 @@ pub async fn isolate(connection: &mut Connection, entries: &[Entry]) -> Result<F
 
     let mut remaining: Vec<_> = (0..entries.len()).collect();
     loop {
+        // A pass may write the rows that deferred writes wait for, so passes repeat while they make progress.
         let count = remaining.len();
         let failures = pass(connection, entries, remaining).await?;
         remaining = failures.deferred.values().flatten().copied().collect();
@@ -128,6 +129,7 @@ impl Failures {
     fn must_follow(&self, entries: &[Entry], position: usize) -> bool {
         let Entry { write, origin } = &entries[position];
         let Some(deferred) = self.deferred.get(&origin.partition) else { return false };
+        // The insert of a changed key copies values from the row under the old key, which `overlaps` does not compare.
         let reads_old_key = write.reads && !write.after.is_empty();
         let precedes = |earlier: &Write| earlier.overlaps(write) || (reads_old_key && earlier.action != Action::Delete);
         deferred.len() >= DEFERRED_MAX || deferred.iter().any(|earlier| precedes(&entries[*earlier].write))

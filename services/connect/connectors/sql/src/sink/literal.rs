@@ -17,7 +17,7 @@ use crate::dialect::{Dialect, excerpt, hex};
 
 /// Debezium's infinite timestamps are beyond this in any unit, and PostgreSQL's finite ones that fit are below.
 const INFINITE_TIMESTAMP: u64 = 9_223_372_036_825_200_000;
-/// Likewise for days.
+/// A date at least this many days from the epoch stands for infinity.
 const INFINITE_DATE: u64 = 2_145_042_906;
 /// The milliseconds of the year 10000. A larger number without a schema is in another unit.
 const PLAUSIBLE_MILLIS_MAX: u64 = 253_402_300_800_000;

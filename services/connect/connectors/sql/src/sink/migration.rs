@@ -3,6 +3,9 @@
 //! * A column's comment names the source column that it copies, so it changes atomically with the column.
 //! * No statement loses a value: types only widen, and a column whose name is needed gets another name.
 //! * Each step is planned from the table's description alone, so any task can continue after any step.
+//!
+//! Such a comment is a mark. A change is one record's effect on a table, and its lineage gives each field the id of its
+//! source column, which survives a rename. A table follows the source table that its marks name.
 
 use std::collections::BTreeSet;
 use std::fmt;

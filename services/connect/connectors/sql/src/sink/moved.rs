@@ -12,7 +12,7 @@ use super::tables::{self, Table};
 use crate::database::{Class, Connection};
 use crate::dialect::{Dialect, TableName, hex};
 
-/// What the table's name has after that of the offsets.
+/// The table of saved values is named after the offsets table, with this suffix.
 pub const SUFFIX: &str = "_moved";
 
 /// A change of one row's key. `old` and `new` are the conditions that select it.

@@ -3,6 +3,8 @@
 //! Only neighbours share a statement, so the order of the records holds across keys and tables, as foreign keys and
 //! unique indexes need. The exception is an upsert in PostgreSQL, which must not meet a key twice: the later row takes
 //! the earlier one's place. If that violates a constraint, the task retries in smaller parts.
+//!
+//! A write is one record's effect on a table, with its values as SQL. A run is the adjacent writes of one statement.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -360,7 +360,7 @@ fn offsets_table(config: &Config, dialect: Dialect) -> Result<TableName, Problem
     let text = config.string("offsets.table.name");
     let (schema, name) = text.split_once('.').map_or((None, text), |(schema, name)| (Some(schema), name));
 
-    // The table of moved values has this name with a suffix.
+    // The table that saves large values while a row's key changes has this name with a suffix.
     let moved_name = format!("{name}{}", super::moved::SUFFIX);
     for part in schema.into_iter().chain([name, moved_name.as_str()]) {
         dialect.check_name(part).map_err(|error| Problem::new("offsets.table.name", error.cause))?;

@@ -2,6 +2,9 @@
 //!
 //! Definitions change outside the transaction of the rows, because MySQL would commit it. Tasks race to make them, so
 //! a statement that fails counts only if a new description still lacks what it should have added.
+//!
+//! A change is one record's effect on a table, and its lineage gives each field the id of its source column. A mark is
+//! a column comment that stores this id, so that the column is found after a rename in the source.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -97,6 +100,7 @@ impl Tables {
             }
         };
 
+        // `ByLogicalTableRouter` adds a field to keys. A table without that column does not merge several sources.
         for key in [&mut change.key].into_iter().chain(&mut change.other_key) {
             key.retain(|(name, _)| *name != ROUTER_FIELD || table.position(name).is_some());
         }

@@ -102,6 +102,7 @@ impl SinkTask {
             let has_advanced = self.queue.advance(&prepared.ends);
             self.committed.extend(prepared.ends);
             self.last_used = Instant::now();
+            // Another transaction follows only for records that had to wait for this commit to alter their table.
             if !has_advanced || !prepared.precedes_migration {
                 return Ok(());
             }
@@ -147,6 +148,7 @@ impl SinkTask {
 
     /// Ends each partition before its first violation of a foreign key.
     fn postpone(&self, prepared: &mut Prepared, violations: &[(usize, Error)]) {
+        // In reverse, so that a partition's first violation sets its end last.
         for (position, error) in violations.iter().rev() {
             let origin @ Origin { partition, offset } = &prepared.entries[*position].origin;
             prepared.ends.insert(TopicPartition::clone(partition), *offset);
@@ -252,7 +254,7 @@ impl Sink for SinkTask {
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
             let stored = self.offsets.take_over(&mut self.writer.connection, partitions, topic_ids).await?;
-            // The earlier owner may have ended between its two commits.
+            // The earlier owner may have committed to the database, and ended before it committed the group's offsets.
             self.committed.extend(stored.clone());
             Ok(stored)
         })

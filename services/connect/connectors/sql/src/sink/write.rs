@@ -1,4 +1,8 @@
 //! A change as literals for the columns of its table.
+//!
+//! A change is one record's effect on a table. Change data capture omits large values that have not changed, so their
+//! columns keep what is stored. It sends a change of a row's key as two halves, a delete and an insert, each with the
+//! other's key. An exact value is the source's own text, from a header, for a field that only approximates it.
 
 use std::rc::Rc;
 

@@ -5,6 +5,8 @@
 //! key, or of the whole row. Rows that are equal even then are counted.
 //!
 //! A finished poll leaves an offset in Java's format. The other fields exist only while a poll is under way.
+//!
+//! A bound is the upper limit of one poll's timestamps or counters.
 
 use highwater_calendar::sql::{self, HOUR_US, SECOND_US};
 use highwater_calendar_zoned::{instant_us, wall_clock_us};
@@ -16,7 +18,7 @@ use super::settings::Settings;
 use crate::database::{Class, Column, Row, find_column};
 use crate::dialect::Dialect;
 
-/// A row's place in the order. As a position, all rows up to there are read, also those that differ in missing parts.
+/// A row's sort key. In a position, a missing counter or digest means that all rows of the timestamp are read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     /// Microseconds since the epoch.

@@ -2,6 +2,11 @@
 //!
 //! Each poll is one query for each table, whose rows are streamed: memory holds two batches, whatever the table's size.
 //! Every batch ends at a position from which a successor can resume.
+//!
+//! A place is a row's sort key: its timestamp, its counter (the incrementing column) or a digest that breaks ties. A
+//! position is the place up to which rows are read, and a bound is the upper limit of one poll. The horizon is the set
+//! of open transactions that could still commit rows below the bound; a poll waits for them or stays before their
+//! start.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -142,7 +142,9 @@ pub struct Settings {
 
 /// Which tables are read.
 pub struct Filter {
+    /// The names in `table.whitelist`.
     pub listed: Vec<String>,
+    /// The names in `table.blacklist`.
     pub unlisted: Vec<String>,
     pub included: Vec<Pattern>,
     pub excluded: Vec<Pattern>,

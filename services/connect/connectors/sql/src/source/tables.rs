@@ -35,7 +35,8 @@ fn name_at(row: &Row, column: usize) -> Option<TableName> {
     Some(TableName { schema: Some(row.text(column)?.to_owned()), name: row.text(column + 1)?.to_owned() })
 }
 
-/// PostgreSQL lists a partition as a table of its own, and has the rows of its parents there.
+/// The partitions of excluded tables. PostgreSQL lists each as a table of its own, which would expose the excluded
+/// rows.
 async fn partitions_of_excluded(connection: &mut Connection, settings: &Settings) -> Result<BTreeSet<TableName>> {
     let has_exclusions = !settings.filter.unlisted.is_empty() || !settings.filter.excluded.is_empty();
     if settings.dialect != Dialect::Postgres || !has_exclusions {

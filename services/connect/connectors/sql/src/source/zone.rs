@@ -3,6 +3,8 @@
 //! The server fills such a column from its own wall clock. If that is behind the clock of `db.timezone`, every row seems
 //! to be hours old, and the reader would pass open transactions. So the bound follows the server's clock, unless the
 //! column has values between the two clocks, which the server's cannot have produced.
+//!
+//! The bound is the timestamp below which a poll reads rows, in microseconds since the epoch.
 
 use highwater_calendar::sql::{HOUR_US, SECOND_US};
 use highwater_calendar_zoned::wall_clock_us;
@@ -27,6 +29,7 @@ impl LocalColumn<'_> {
     /// Moves a bound back by as much as the column's clock is behind that of `db.timezone`.
     pub async fn safe_bound(&self, bound: i64, connection: &mut Connection, warnings: &Warnings) -> Result<i64> {
         let offset_at = |instant| (wall_clock_us(instant, self.zone) - instant) / SECOND_US;
+        // Each zone's UTC offset is sampled twice, since a daylight saving transition may be near.
         let configured = offset_at(bound).min(offset_at(bound + 2 * HOUR_US));
         let mut offsets = connection.default_zone_offsets().await?;
         offsets.sort_unstable();
