@@ -4,6 +4,10 @@
 //! * Only what the registry says about a record or its schema is a data error. An outage or a denial is not, so that
 //!   `errors.tolerance` never skips a record for one.
 //! * The registry is asked once for each schema and topic that is written, and once for each id and topic that is read.
+//!
+//! A derived schema is generated from the record's Connect schema. A target is the schema that a record is written
+//! with: the derived one, or one from the registry. A closure is a schema with all the schemas that it references.
+//! Message indexes select a message in a Protobuf schema.
 
 mod client;
 mod keys;
@@ -75,7 +79,7 @@ enum Choice {
     Latest {
         lifetime: Option<Duration>,
     },
-    /// Its own, with the id 0.
+    /// For `connect try`, which registers nothing: the derived schema, with the id 0.
     Trial,
 }
 
@@ -324,6 +328,7 @@ fn unusable(error: Error) -> Error {
     Error { kind, ..error }.about("the configured schema")
 }
 
+/// The position in `RegistryConverter::implied` of the schema for a value that has none.
 fn implied_position(value: &Value) -> usize {
     match value {
         Value::Boolean(_) => 0,

@@ -1,4 +1,5 @@
-//! `JsonConverter`.
+//! Kafka's `JsonConverter`: its configuration, and the choice between plain JSON and the envelope, an object with
+//! `schema` and `payload`.
 
 use std::sync::Arc;
 

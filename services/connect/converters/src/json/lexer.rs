@@ -134,7 +134,7 @@ impl<'a> Lexer<'a> {
         self.eat_any(&[byte])
     }
 
-    /// Without skipping white space.
+    /// Consumes the next byte if it is one of `bytes`, without skipping white space.
     fn eat_any(&mut self, bytes: &[u8]) -> bool {
         let is_next = self.bytes.get(self.position).is_some_and(|next| bytes.contains(next));
         self.position += usize::from(is_next);

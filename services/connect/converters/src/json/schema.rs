@@ -1,4 +1,4 @@
-//! The `schema` of an envelope.
+//! Prints and parses the `schema` in `JsonConverter`'s envelope, `{"schema":…,"payload":…}`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -155,11 +155,11 @@ pub(super) fn parse(text: &[u8], options: Options) -> Result<Option<Arc<Schema>>
     Ok(Some(Arc::new(parser.builder.finish(root))))
 }
 
-/// Its recursion is that of a [`Json`], which is bounded.
+/// Builds a schema from its JSON. It needs no depth limit, since the nesting of a [`Json`] is bounded.
 struct Parser {
     builder: SchemaBuilder,
     options: Options,
-    /// What is left for the defaults within all defaults together.
+    /// The bytes that filling in missing fields may still add to the schema's defaults, all together.
     filled_bytes_left: usize,
 }
 

@@ -1,4 +1,4 @@
-//! The keys of the three converters.
+//! The configuration keys of the Avro, Protobuf and JSON Schema converters.
 
 use highwater_connect_api::KeyType::{Boolean, Choice, Class, Integer, List, Password, String};
 use highwater_connect_api::{Config, Description, Error, Key, KeyType, Result};
@@ -13,7 +13,7 @@ const SCRUBBED: &str = "Characters that the language does not allow in a name ar
 const UNSUPPORTED: [&str; 5] =
     ["rule.", "use.latest.with.metadata", "context.name.strategy", "key.schema.id.", "value.schema.id."];
 
-/// The keys of all three, and then these.
+/// The keys that the three converters share, followed by the given ones.
 macro_rules! keys {
     ($($own:expr,)*) => {&[
         Key::new("schema.registry.url", List, "The registry's URLs. They are tried in turn.").required(),
