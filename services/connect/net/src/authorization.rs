@@ -19,7 +19,7 @@ pub struct Authorization {
 }
 
 impl Authorization {
-    /// Always this value.
+    /// Sends `value` verbatim as the header of every request.
     pub fn fixed(value: &str) -> Result<Self> {
         Ok(Self { value: Some(header_value(&Credentials::verbatim(value))?), ..Self::default() })
     }
@@ -30,7 +30,7 @@ impl Authorization {
         Self { value: Some(value), ..Self::default() }
     }
 
-    /// Always this bearer token.
+    /// Sends the same bearer token with every request.
     pub fn bearer(token: &str) -> Result<Self> {
         Ok(Self { value: Some(header_value(&Credentials::bearer(token))?), ..Self::default() })
     }
