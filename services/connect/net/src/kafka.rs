@@ -56,6 +56,7 @@ pub fn with_overrides(keys: &Properties, overrides: &Properties, access: &Access
     Ok(merged)
 }
 
+/// Whether a key counts as a SASL credential. The token URL does only if it names a local file.
 fn is_credential(key: &str, value: &str) -> bool {
     match key {
         "sasl.mechanism" | "sasl.mechanisms" | "sasl.oauthbearer.scope" => false,

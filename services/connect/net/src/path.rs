@@ -1,4 +1,4 @@
-//! Paths from a configuration.
+//! Resolves a path from a configuration, and checks it against the folders that the operator allows.
 
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
@@ -9,6 +9,7 @@ use highwater_connect_api::{Access, Error, Result};
 pub fn allowed_path(access: &Access, path: impl AsRef<Path>) -> Result<PathBuf> {
     let path = path.as_ref();
     let invalid = |error| Error::config(format_args!("cannot resolve the path {}: {error}", path.display()));
+    // Resolved one component at a time, because `canonicalize` fails for a path that does not exist yet.
     let mut resolved = PathBuf::new();
     for component in std::path::absolute(path).map_err(invalid)?.components() {
         if component == Component::ParentDir {

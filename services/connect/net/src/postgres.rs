@@ -60,6 +60,7 @@ impl Server {
     pub async fn connect(&self, access: &Access, application_name: &str, options: &str) -> Result<Client> {
         let mut config = tokio_postgres::Config::new();
         config.user(&self.user).password(&self.password).dbname(&self.database);
+        // `open` negotiates TLS, so the library must not ask for it again.
         config.application_name(application_name).ssl_mode(tokio_postgres::config::SslMode::Disable);
         // PgBouncer rejects this parameter even if it is empty.
         if !options.is_empty() {
@@ -118,7 +119,7 @@ pub fn explain_state(state: &str, message: &str) -> Error {
     }
 }
 
-/// An identifier in quotes, which keep any name a name.
+/// Quotes an identifier, so that no part of it is read as SQL.
 pub fn quote(identifier: &str) -> String {
     format!("\"{}\"", identifier.replace('"', "\"\""))
 }

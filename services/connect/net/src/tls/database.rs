@@ -53,6 +53,7 @@ impl ServerCertVerifier for DatabaseVerifier {
             trust.verify_chain(&chain, Side::Server, now)?;
         }
 
+        // The Web PKI does not apply name constraints to a common name, so that needs a chain without any.
         let is_named = || has_common_name(&certificate, name) && verify_plain_chain(trust, &chain, now).is_ok();
         if self.checks_name && !is_named() {
             let parsed = ParsedCertificate::try_from(own).map_err(|_| CertificateError::NotValidForName)?;
@@ -153,7 +154,7 @@ fn has_signed(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -
         && certificate.verify_signature(Some(issuer.public_key())).is_ok()
 }
 
-/// The common name counts only if there is no alternative name of the host's kind.
+/// Whether the common name matches the host. It counts only if there is no alternative name of the host's kind.
 fn has_common_name(certificate: &X509Certificate<'_>, name: &ServerName<'_>) -> bool {
     let host = name.to_str();
     let is_address = host.parse::<IpAddr>().is_ok();
