@@ -64,6 +64,7 @@ pub(crate) async fn reset(call: &Call<'_>) -> Outcome {
     ok(&json!({ "message": "The offsets for this connector have been reset successfully" }))
 }
 
+/// Changes the connector's offsets, or with `None` deletes all of them.
 async fn apply(call: &Call<'_>, change: Option<OffsetChange>) -> Result<(), Failure> {
     let plugins = call.worker.plugins();
     let config = call.worker.info(call.connector())?.config;

@@ -30,7 +30,7 @@ pub enum Permission {
     WriteTopic(String),
     /// `Read` on a topic whose name nobody can predict, and on each topic that the worker can list.
     ReadAllTopics,
-    /// `Write` on the same topics.
+    /// `Write` on a topic whose name nobody can predict, and on each topic that the worker can list.
     WriteAllTopics,
     /// `Read` on a consumer group, which need not exist.
     ReadGroup(String),

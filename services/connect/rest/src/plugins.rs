@@ -1,4 +1,7 @@
 //! The installed plug-ins, their keys, and the validation of a configuration.
+//!
+//! Clients build a configuration form from these responses. Each plug-in declares its keys in a table, one row for each
+//! key. An `Outline` lists the tables that a configuration selects by its class names.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +26,7 @@ struct Field<'a> {
     name: String,
     key: &'a Key,
     group: &'a str,
-    /// From 1.
+    /// The position within `group`, from 1.
     order: usize,
 }
 

@@ -54,7 +54,7 @@ pub(crate) enum Operation {
 }
 
 impl Operation {
-    /// What its caller needs in any case.
+    /// The permission that every caller of this operation needs. Its handler may require more.
     pub fn permission(self) -> Option<Permission> {
         match self {
             Self::DescribeWorker | Self::CheckHealth | Self::DescribeApi => None,

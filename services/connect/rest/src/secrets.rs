@@ -1,5 +1,9 @@
 //! Masking the secrets of a configuration, and keeping them when the masks are sent back.
 //!
+//! A secret is *kept* if a caller sends back its masked value, and the stored value takes its place. A *destination* is
+//! a key that decides where or how secrets are sent, such as a host or a TLS setting. If one changes, the secrets of
+//! its connection must be sent again, or callers could redirect them to servers of their own.
+//!
 //! Invariants:
 //! * Restoring a masked configuration gives the stored one.
 //! * A kept secret stays under its key, stays masked, and is sent to the same place in the same way.
@@ -101,7 +105,7 @@ pub(crate) fn redact_failure(plugins: &Plugins, config: &Properties, rejection: 
 
 /// The parts of a value that are secret.
 fn spans(outline: &Outline, name: &str, value: &str) -> Vec<Range<usize>> {
-    // A row that stands for many keys, or for one that is ignored, does not tell their types.
+    // A wildcard key or an ignored key declares no reliable type, so its name decides, as for an unknown key.
     let is_secret = match outline.key(name) {
         Some(key) if key.ty == KeyType::Password => true,
         Some(key) if key.has_effect() && key.names().all(|own| !own.ends_with('*')) => false,

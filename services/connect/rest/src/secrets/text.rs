@@ -7,7 +7,7 @@ use highwater_security::HIDDEN;
 /// A name that contains one of these is a secret's.
 const SECRET_STEMS: &[&str] =
     &["password", "passwd", "passphrase", "secret", "token", "credential", "apikey", "authorization", "jaas"];
-/// So is one that ends in one of these.
+/// A name that ends in one of these is a secret's.
 const SECRET_ENDINGS: &[&str] = &[
     ".pwd",
     ".pass",
