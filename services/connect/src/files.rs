@@ -24,7 +24,7 @@ pub(crate) enum Contents {
 /// One connector.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ConnectorFile {
-    /// It has a `name`, which by default is that of the file.
+    /// The connector's keys. They always include `name`, by default the file's name without its extension.
     pub config: Properties,
     /// The JSON's `initial_state` (KIP-980).
     pub initial_state: Option<String>,

@@ -22,7 +22,8 @@ use tokio::task::{LocalSet, spawn_local};
 use crate::providers::Providers;
 use highwater_terminal::sanitize::one_line;
 
-/// As much as the main thread has, so that a value that can be validated can also be converted.
+/// The stack size of a plug-in's thread. It equals the main thread's, so that a value that can be validated can also be
+/// converted.
 const STACK_BYTES: usize = 8 << 20;
 /// The events of one client's connections that wait for it. When there are more, its sockets are not read.
 const EVENTS_MAX: usize = 16;

@@ -1,5 +1,7 @@
 //! Config providers: `${file:PATH:KEY}`, `${directory:FOLDER:FILE}` and `${env:NAME}` (KIP-297, KIP-632, KIP-887).
 //!
+//! `is_operators` marks a configuration from the operator's own files, as opposed to one from the REST API.
+//!
 //! Invariants:
 //! * Only the names in `config.providers` are providers. Any other `${...}` stays as it is.
 //! * What a provider returns is not searched for references.
@@ -35,10 +37,11 @@ pub(crate) struct Providers {
 
 #[derive(Debug)]
 enum Provider {
-    /// With its `allowed.paths`.
+    /// Reads a key of a `.properties` file. Holds the provider's `allowed.paths`.
     File(Option<Vec<PathBuf>>),
+    /// Reads a whole file. Holds the provider's `allowed.paths`.
     Directory(Option<Vec<PathBuf>>),
-    /// With its `allowlist.pattern`.
+    /// Reads an environment variable. Holds the provider's `allowlist.pattern`.
     Environment(Option<Pattern>),
 }
 

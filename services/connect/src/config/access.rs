@@ -1,4 +1,7 @@
-//! What a connector from the REST API may name.
+//! Decides which files and hosts a connector from the REST API may name.
+//!
+//! A *protected* path is denied even inside an allowed folder. The operator's configuration files, the secrets that
+//! they refer to, and the installation are protected. `providers` resolve references such as `${file:PATH:KEY}`.
 
 use std::path::{Path, PathBuf};
 

@@ -40,13 +40,14 @@ impl Environment {
             defaults.insert(BOOTSTRAP_KEY.to_owned(), servers.clone());
         }
 
+        // The environment's credentials are for its own brokers, and must not be sent to another cluster.
         let both = worker.get(BOOTSTRAP_KEY).zip(defaults.get(BOOTSTRAP_KEY));
         let is_other_cluster = flagged.is_none() && both.is_some_and(|(own, default)| own.trim() != default.trim());
         Ok(if is_other_cluster { Properties::new() } else { defaults })
     }
 }
 
-/// Other keys are left out, since a consumer's `group.id` means something else to a worker.
+/// The client keys in `file`. Others are left out, since a consumer's `group.id` means something else to a worker.
 fn client_keys(file: &Path) -> Result<Properties, Failure> {
     let unreadable = |error| Failure::usage(format_args!("{}: {error}", file.display()));
     let text = text_file::read(file, FILE_BYTES_MAX).map_err(unreadable)?;

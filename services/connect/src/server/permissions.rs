@@ -18,9 +18,9 @@ use tokio::sync::Mutex;
 pub(super) struct BrokerPermissions<'a> {
     callers: &'a Callers,
     caller: Rc<Caller>,
-    /// Of the worker's own clients.
+    /// The worker's own client keys, with which all topics are listed.
     client_keys: &'a Properties,
-    /// With the caller's credentials; opened by the first check that is not cached.
+    /// A session with the caller's credentials, opened by the first check that is not cached.
     session: Mutex<Option<Session>>,
 }
 
