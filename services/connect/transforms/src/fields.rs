@@ -41,7 +41,9 @@ pub(crate) struct Entries<'a>(pub &'a mut Vec<(Value, Value)>);
 /// What a field that is null stands for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Nulls {
+    /// The default of the field's schema, if there is one.
     Default,
+    /// Null, unless the field is required and has a default.
     Null,
 }
 

@@ -9,8 +9,11 @@ use highwater_connect_api::model::{Kind, Value};
 use highwater_connect_api::{Data, Record, Result, Setup, Side, Transform, WarningKind, Warnings};
 use serde_json::Value as Json;
 
+/// Describes the table's columns. Its member `missing` has the constants that added columns have in older rows.
 const COLUMNS: &str = "__highwater.columns";
+/// A hint: a JSON object with PostgreSQL's text of each value that its field cannot hold exactly.
 const EXACT: &str = "__highwater.exact";
+/// A hint: a JSON array with the names of large columns that an update has not changed, and whose values are absent.
 const UNCHANGED: &str = "__highwater.unchanged";
 /// The other key of a row whose key has changed.
 const OTHER_KEYS: [&str; 2] = ["__debezium.oldkey", "__debezium.newkey"];
@@ -18,7 +21,7 @@ const OTHER_KEYS: [&str; 2] = ["__debezium.oldkey", "__debezium.newkey"];
 /// A transform that changes fields, and the headers with them.
 pub(crate) struct WithHints {
     inner: Box<dyn Transform>,
-    /// Those of `ReplaceField$Value`.
+    /// The new name by the old one, if `inner` is `ReplaceField$Value`.
     renames: BTreeMap<String, String>,
     side: Side,
     warnings: Warnings,
@@ -56,6 +59,7 @@ impl WithHints {
         names.find(|name| column(after, name).is_some_and(is_same)).map(str::to_owned)
     }
 
+    /// A hint's content for the transformed record `after`; `None` if the header is malformed.
     fn rewrite(&self, header: &Value, before: &Record, after: &Record) -> Option<Json> {
         let Value::String(text) = header else { return None };
         let surviving = |name: &str| {
@@ -71,7 +75,7 @@ impl WithHints {
             Json::Object(texts) => {
                 Some(texts.into_iter().filter_map(|(name, text)| Some((surviving(&name)?, text))).collect())
             }
-            // A value that has not changed has not changed after a conversion either.
+            // A column that the update has not changed stays listed, even if the transform converts it.
             Json::Array(names) => {
                 let names = names.iter().filter_map(Json::as_str);
                 Some(names.map(|name| surviving(name).unwrap_or_else(|| name.to_owned())).collect())

@@ -1,4 +1,7 @@
-//! `ExtractNewRecordState`.
+//! `ExtractNewRecordState`, which replaces a Debezium change event with the changed row.
+//!
+//! The event's value is the *envelope*: a struct with the row's *images* `before` and `after`, and with metadata such
+//! as `op` and `source`. A delete has no `after`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
 //! `outbox.EventRouter`, which turns the rows inserted into an outbox table into events.
+//!
+//! "Envelope" has two meanings, both Debezium's. The function `envelope` recognizes the incoming change event. The
+//! placement `envelope` makes the outgoing value a struct of the payload and additional columns.
 
 use std::sync::Arc;
 

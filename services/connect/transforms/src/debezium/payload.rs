@@ -6,7 +6,7 @@ use highwater_formats::json::Json;
 
 use crate::fields::struct_type;
 
-/// What is done with JSON that has no type.
+/// Whether nulls and empty arrays, from which no type can be inferred, become fields or are left out.
 #[derive(Clone, Copy)]
 pub(super) struct Expansion {
     pub keeps_nulls: bool,
