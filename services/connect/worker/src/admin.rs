@@ -47,6 +47,7 @@ impl Admin {
             if described.error_code == ErrorCode::UnknownTopicOrPartition.code() {
                 self.create(topic).await?;
             }
+            // After a creation, `described` still has its retriable error, so the next attempt reads the layout.
             Layout::of(&described)
         };
         self.retry(attempt).await.map_err(|error| error.about(format_args!("topic {}", topic.name)))

@@ -1,4 +1,4 @@
-//! Which worker runs which job.
+//! Which worker runs which job. A job is a connector or one of its tasks.
 //!
 //! Invariants:
 //! * No job is assigned to one worker while another still has it. A job that moves is left out for one rebalance.

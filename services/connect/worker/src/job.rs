@@ -1,5 +1,9 @@
 //! Supervises the jobs that this worker owns: starts each when the configuration topic says so, stops it, and restarts
 //! it with backoff when it fails.
+//!
+//! A job is a connector or one of its tasks. Each has a `Supervisor`, which derives a `Directive` from the stored
+//! state, and interrupts the job when that changes. An `Order` is the configuration for one run. A task runs only once
+//! it is planned for the current configuration, and the tasks that it replaces are fenced.
 
 mod planner;
 mod runner;
@@ -40,7 +44,7 @@ pub(crate) struct Owned {
     status: Status,
     /// Written by the task's thread. It lasts across restarts.
     report: watch::Sender<Report>,
-    /// Likewise, and copied to `status` without secrets.
+    /// Raised by the job's plug-ins. They last across restarts, and are copied to `status` without secrets.
     warnings: Warnings,
     pub revocation: Option<Revocation>,
 }
@@ -59,14 +63,14 @@ pub(crate) enum Revocation {
 enum Directive {
     Exit,
     Idle(State),
-    /// With the offset of the record that it runs by.
+    /// Holds the offset of the connector's configuration, or of the commit of its tasks. A new offset restarts the job.
     Run(i64, Target),
 }
 
 struct Supervisor {
     node: Rc<Node>,
     job: Job,
-    /// The offset of the last request for a restart that it has seen.
+    /// The offset in the configuration topic up to which requests for a restart have been handled.
     restart_seen: Option<i64>,
     /// The offset of the connector's configuration that it has seen last.
     version_seen: Option<i64>,
@@ -255,6 +259,7 @@ impl Supervisor {
     }
 
     fn note_restart(&mut self) {
+        // The first call only sets the offset: requests from before this worker got the job do not apply.
         if self.restart_seen.is_some() && self.is_restart_requested(&self.node.read()) {
             change_status(&self.node, &self.job, |status| status.state = State::Restarting);
             warnings::dismiss(&self.node, &self.job);

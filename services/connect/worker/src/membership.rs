@@ -1,4 +1,4 @@
-//! A worker as a member of its group.
+//! A worker as a member of its group, which shares out the jobs: the connectors and their tasks.
 //!
 //! A rebalance stops only the jobs that move. Their owner stops them and joins again, and that second rebalance gives
 //! them to their new owners (KIP-415). The group's leader starts a rebalance when the set of jobs changes.
@@ -30,6 +30,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Metadata {
+    /// The offset up to which the member has read the configuration topic.
     config_end: i64,
     owned: BTreeSet<Job>,
 }
@@ -75,6 +76,7 @@ pub(crate) async fn participate(node: Rc<Node>, session: Session) {
     node.change(|shared| shared.has_stopped = true);
 }
 
+/// Runs every job on this worker, which is standalone and joins no group.
 async fn run_all(node: &Rc<Node>) {
     node.change(|shared| shared.is_member = true);
     loop {

@@ -24,7 +24,7 @@ pub(crate) struct Node {
     pub plugins: Arc<Plugins>,
     /// For everything but fetches and the group, whose requests wait at the broker.
     pub session: Session,
-    /// Fetches the three topics.
+    /// Fetches the configuration, offsets and status topics.
     pub reader: Session,
     /// For records that need no transaction.
     pub producer: Producer,
@@ -34,7 +34,7 @@ pub(crate) struct Node {
     changed: Notify,
 }
 
-/// What changes.
+/// The worker's mutable state.
 #[derive(Default)]
 pub(crate) struct Shared {
     pub stores: Stores,
@@ -72,7 +72,7 @@ impl Node {
         open(&self.host, &self.settings, purpose)
     }
 
-    /// It must not be held across an await.
+    /// Borrows the state. The borrow must not be held across an await.
     pub fn read(&self) -> Ref<'_, Shared> {
         self.shared.borrow()
     }
@@ -103,6 +103,7 @@ impl Node {
     /// What it takes to run a connector's configuration, or with `planned` that of one of its tasks.
     pub fn order(&self, config: &Properties, planned: Option<(u32, &Properties)>) -> Order {
         let mut additions = planned.map(|(_, of_task)| of_task.clone()).unwrap_or_default();
+        // A task's stored configuration repeats the connector's. Only what differs was planned for the task.
         additions.retain(|key, value| config.get(key) != Some(value));
         Order {
             settings: Arc::clone(&self.settings),

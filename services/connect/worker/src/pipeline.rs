@@ -40,7 +40,7 @@ pub(crate) struct Pipeline {
 
 struct Step {
     transform: Instance<dyn Transform>,
-    /// With the result for which the transform applies.
+    /// The predicate, and the result of it for which the transform applies.
     condition: Option<(Instance<dyn Predicate>, bool)>,
 }
 

@@ -1,4 +1,7 @@
 //! Finds keys that seem to restrict, mask or secure, and that nothing would obey.
+//!
+//! Such a key is called *protective*, for example `column.exclude.list`. Other unknown keys only cause a warning, but
+//! ignoring a protective one could expose data, so it makes the configuration invalid.
 
 use highwater_base::config::error::nearest;
 use highwater_base::config::secrets::shown_name;
@@ -7,9 +10,10 @@ use highwater_connect_api::{Key, Problem, Properties, asks_for_protection, is_pr
 /// What is in front of client keys, in a connector's configuration and in the worker's.
 const CLIENT_PREFIXES: [&str; 6] =
     ["producer.override.", "consumer.override.", "admin.override.", "producer.", "consumer.", "admin."];
-/// How the client keys start that the client checks itself, or whose effect it always has.
+/// The prefixes of the client keys that the client checks itself, or whose effect it always has.
 const OBEYED_BY_CLIENTS: [&str; 5] = ["security.protocol", "ssl.", "sasl.", "enable.ssl.", "exclude.internal.topics"];
-/// How the keys of components start that a worker lacks and that handle no records, and those that JSON comments out.
+/// The prefixes of keys that are safe to ignore: those of components that a worker lacks and that handle no records,
+/// and `_` and `#`, with which a key is commented out in JSON.
 const WITHOUT_DATA: [&str; 11] = [
     "confluent.license",
     "confluent.monitoring.",

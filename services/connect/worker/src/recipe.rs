@@ -1,4 +1,7 @@
 //! A connector's or a task's configuration, resolved and checked: everything that is needed to run it.
+//!
+//! An `Order` is the configuration as it is stored. Resolving its references to config providers, such as
+//! `${file:PATH:KEY}`, and parsing the result gives a `Recipe`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,10 +31,11 @@ const SECRET_BYTES_MIN: usize = 4;
 pub(crate) struct Order {
     pub settings: Arc<Settings>,
     pub plugins: Arc<Plugins>,
-    /// The connector's, unresolved.
+    /// The connector's configuration, with its references unresolved.
     pub config: Properties,
     /// The keys that the connector has planned for a task. They may quote the other system, so they are never resolved.
     pub planned: Properties,
+    /// Whether the configuration is from the operator's files, and so is free of the limits of the REST API.
     pub is_operators: bool,
     pub task: u32,
     pub warnings: Warnings,
@@ -43,9 +47,9 @@ pub(crate) struct Recipe {
     pub plugins: Arc<Plugins>,
     pub connector: Arc<dyn Connector>,
     pub context: Context,
-    /// By [`COMMON_KEYS`].
+    /// The values of [`COMMON_KEYS`].
     pub common: Config,
-    /// By the worker's keys for sources or for sinks.
+    /// The values of the keys that all sources have, or all sinks, by the connector's direction.
     pub directed: Config,
     /// The keys that the connector has added for a task.
     planned: Properties,
@@ -107,7 +111,7 @@ impl Order {
         problems
     }
 
-    /// Puts the references to providers back in the place of the values that a message has from them.
+    /// Replaces the values in a message that providers have supplied with the names of their keys.
     pub fn redact(&self, host: &dyn Host, message: &str) -> String {
         self.secrets(host).redact(message)
     }
@@ -235,7 +239,7 @@ impl Recipe {
         problems
     }
 
-    /// The pipeline checks the keys of its own plug-ins.
+    /// Finds keys that seem to restrict, mask or secure but have no effect. The pipeline checks those of its plug-ins.
     fn check_protections(&self) -> Vec<Problem> {
         let converters = ["key.converter", "value.converter", "header.converter"].into_iter();
         let plugins = converters.filter(|key| self.common.optional(key).is_some()).chain(["transforms", "predicates"]);

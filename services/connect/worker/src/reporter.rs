@@ -34,7 +34,8 @@ pub(crate) async fn keep_reporting(node: Rc<Node>) {
     }
 }
 
-/// Writes what differs.
+/// Writes the statuses and used topics that the status topic lacks. A change of a task's counters or lag alone is
+/// written only `with_progress`.
 pub(crate) async fn report(node: &Node, with_progress: bool) -> Result<()> {
     let wall_ms = node.host.now().wall.0;
     let mut entries = node.change(|shared| used_topics(shared, wall_ms));

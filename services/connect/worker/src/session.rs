@@ -45,7 +45,7 @@ pub(crate) struct Producer {
 }
 
 impl Session {
-    /// The keys below all that an operator or a connector sets.
+    /// The default client keys. Those that an operator or a connector sets take precedence.
     pub fn default_keys(client_id: &str, more: &[(&str, &str)]) -> Properties {
         let keys = DEFAULT_KEYS.iter().chain(more).copied().chain([("client.id", client_id)]);
         keys.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
@@ -124,7 +124,7 @@ impl Producer {
         self.session.operate(Operation::Command(call));
     }
 
-    /// Takes a step. If the future is dropped early, the producer must be dropped too.
+    /// Starts the producer, or ends its transaction. If the future is dropped early, the producer must be dropped too.
     pub async fn transact(&self, step: TransactionStep) -> Result<()> {
         let event = self.session.submit(self.handle.0, Operation::Transact { producer: self.handle, step }).await;
         let Event::Transacted { outcome, .. } = event else { unreachable!("a step ends in its result") };

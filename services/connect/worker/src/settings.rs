@@ -39,7 +39,7 @@ pub struct Settings {
     pub is_exactly_once: bool,
     /// `session.timeout.ms`, of the workers' group and by default of sinks' groups.
     pub session_timeout: Duration,
-    /// `heartbeat.interval.ms`, likewise.
+    /// `heartbeat.interval.ms`, of the workers' group and by default of sinks' groups.
     pub heartbeat_interval: Duration,
     /// `offset.flush.interval.ms`: the default length of a transaction with `transaction.boundary=interval`.
     pub offset_flush_interval: Duration,

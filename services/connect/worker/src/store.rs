@@ -1,5 +1,8 @@
 //! The workers' state in three compacted topics, and every worker's copy of it.
 //!
+//! The topics, or *stores*, hold configurations, source offsets and statuses. A *barrier* is a tombstone that is
+//! written only to learn where its partition ends.
+//!
 //! Invariants:
 //! * The copy has only committed records.
 //! * After [`catch_up`] it has everything that was committed before the call. The end of a partition is found by
@@ -52,7 +55,7 @@ pub(crate) enum Store {
     Statuses,
 }
 
-/// A record of one of them.
+/// A record of one of the three topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub store: Store,

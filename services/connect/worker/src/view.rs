@@ -1,4 +1,4 @@
-//! What a worker tells about connectors and tasks.
+//! What a worker reports about its jobs. A job is a connector, which plans its tasks, or one of these tasks.
 
 use highwater_connect_api::{Direction, Error, Lag, Problem, Properties, SinkOffsets, SourceOffsets};
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,8 @@
 //! A connector's job: it splits the work into tasks, stores them, and fences the tasks that they replace.
 //!
+//! A *plan* is the list of task configurations, and its *generation* is the offset of its commit in the configuration
+//! topic. The *fencing record* says that all earlier tasks are fenced, and how many producers the next plan must fence.
+//!
 //! New tasks wait for the fencing record. An old task either has started its producer before the new tasks were
 //! committed, and is fenced here, or finds them when it checks its generation, and does not start (KIP-618).
 
@@ -85,6 +88,7 @@ async fn plan(node: &Node, job: &Job, order: Order) -> Result<(Vec<Properties>, 
     }
 }
 
+/// Fences the producers of the previous tasks and writes the fencing record, unless the current tasks have one.
 async fn fence(node: &Node, name: &str) -> Result<()> {
     let stored = node.read().stores.configs.connector(name).filter(|stored| !stored.is_fenced()).cloned();
     let Some(stored) = stored.filter(|stored| stored.generation.is_some()) else { return Ok(()) };

@@ -107,6 +107,7 @@ fn skipped(node: &Node, job: &Job) -> u64 {
     node.read().owned[job].report.borrow().progress.skipped
 }
 
+/// Whether a warning of this kind reports a past event, and so outlasts the run that has raised it.
 fn is_lasting(kind: WarningKind) -> bool {
     match kind {
         WarningKind::SnapshotNeeded | WarningKind::LostInput | WarningKind::SkippedRecord => true,

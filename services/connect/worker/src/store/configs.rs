@@ -1,5 +1,8 @@
 //! The configuration topic, in Java's format.
 //!
+//! Task configurations take effect together, at the `commit-` record that follows them. A later `tasks-fencing-` record
+//! says that the producers of all earlier tasks are fenced (KIP-618).
+//!
 //! Compaction keeps the order of the records that remain, so offsets tell which of two records is the later one. It
 //! may remove a connector's first record but keep its target state, so nothing here relies on the connector existing.
 
@@ -41,6 +44,7 @@ pub(crate) struct Stored {
     pub fenced: Option<(u32, i64)>,
     /// The last request for a restart, with its offset.
     pub restart: Option<(RestartRequest, i64)>,
+    /// The task configurations that wait for their `commit-` record, by task number.
     uncommitted: BTreeMap<u32, Properties>,
 }
 
@@ -218,6 +222,7 @@ impl Entry {
     }
 
     pub fn target(name: &str, target: Target) -> Self {
+        // Java workers from before KIP-875 read only `state`, and do not know `STOPPED`.
         let first_version = if target == Target::Stopped { Target::Paused } else { target };
         Self::json(Store::Configs, format!("target-state-{name}"), &json!({"state": first_version, "state.v2": target}))
     }

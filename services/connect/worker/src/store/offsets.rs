@@ -1,5 +1,7 @@
 //! The topic of source offsets, in Java's format.
 //!
+//! *Inherited* offsets are those from the file of Java's standalone worker.
+//!
 //! Java finds an offset by the bytes of its key, whose fields are in the order of a hash map. So keys are compared
 //! after parsing, and written back with the bytes that were found.
 

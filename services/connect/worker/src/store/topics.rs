@@ -1,4 +1,4 @@
-//! Creates the three topics, and keeps checking that they can hold the workers' state.
+//! Creates the configuration, offsets and status topics, and keeps checking that they can hold the workers' state.
 //!
 //! Invariants:
 //! * Only a starting worker creates a topic. One that is deleted or replaced later is a [`Damage`].

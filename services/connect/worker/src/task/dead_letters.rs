@@ -26,10 +26,11 @@ const EXCEPTION_CLASS: &str = "org.apache.kafka.connect.errors.DataException";
 /// See the [module](self).
 pub(super) struct DeadLetters<'a> {
     run: &'a Run,
-    /// With the topic, if there is one.
+    /// The producer and the dead-letter topic; `None` if the connector has no such topic.
     producer: Option<(Producer, Arc<str>)>,
     unsent: Vec<OutgoingRecord>,
-    /// The bytes of the current batch and of backlogs, in case the sink rejects a record.
+    /// The raw records that the sink may still reject: those of the current batch, and of its backlogs, which are the
+    /// records that it has neither written nor rejected yet.
     batch: BTreeMap<(i64, Arc<TopicPartition>), Record>,
 }
 

@@ -59,13 +59,16 @@ struct Partition {
     topic_id: Option<TopicId>,
     /// Whether `position` was out of range, and nothing has been read since.
     is_reset: bool,
+    /// The records that the sink has been given, and has neither written nor rejected.
     backlog: Option<Backlog>,
     /// The offset after the last record that was read.
     position: Option<i64>,
     end: Option<i64>,
     /// The timestamp of the last record that was read.
     timestamp: Option<i64>,
+    /// The offset below which the sink's target has stored everything durably.
     durable: Option<i64>,
+    /// The consumer group's offset.
     committed: Option<i64>,
 }
 
@@ -377,6 +380,7 @@ impl Reader<'_> {
         }
     }
 
+    /// Records the sink's backlogs, and pauses each partition for as long as its backlog is full.
     fn note_backlogs(&mut self) {
         let backlogs = self.sink.backlogs();
         self.dead_letters.forget(&backlogs);

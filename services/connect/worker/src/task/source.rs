@@ -75,6 +75,7 @@ struct Transaction {
     topics: BTreeSet<Arc<str>>,
     offsets: BTreeMap<SourcePartition, Option<Object>>,
     ends: BTreeMap<TopicPartition, i64>,
+    /// Whether the last batch has ended inside a transaction of the source's own system.
     is_partial: bool,
 }
 

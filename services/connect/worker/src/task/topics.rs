@@ -16,7 +16,7 @@ pub(crate) struct TopicRules {
 struct Group {
     include: Vec<Pattern>,
     exclude: Vec<Pattern>,
-    /// Without its name.
+    /// The template for the group's topics. Its name is empty.
     topic: StorageTopic,
 }
 
