@@ -1,4 +1,7 @@
 //! Reading and changing a connector's offsets (KIP-875).
+//!
+//! A source's offsets are in Connect's offset store, and a sink's are those of its consumer group. An `Order` is a
+//! connector's stored configuration, and a `Recipe` is that configuration resolved and parsed.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -80,6 +83,7 @@ impl Worker {
         self.tell_connector(order, change).await
     }
 
+    /// Passes a change to the connector's own `alter_offsets`, which may reject it.
     async fn tell_connector(&self, order: Order, change: OffsetChange) -> Result<(), Rejection> {
         let host = &*self.0.host;
         let for_redacting = order.clone();
@@ -115,6 +119,7 @@ fn stopped<'a>(stores: &'a Stores, name: &str) -> Result<&'a Stored, Rejection> 
     })
 }
 
+/// Whether the connector has no tasks, and all its earlier tasks are fenced.
 fn is_quiet(stored: &Stored) -> bool {
     stored.tasks.is_empty() && stored.is_fenced()
 }
