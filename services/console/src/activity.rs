@@ -51,7 +51,7 @@ pub(crate) struct Reading<'a> {
     lag: Lag,
 }
 
-/// The edges between topics and groups.
+/// The latest lag of each group in each topic that it consumes.
 pub(crate) async fn lags(call: &Call) -> Outcome {
     let activity = Activity::read(call).await?;
     ok(&json!({"lags": activity.readings(), "silent": activity.silent}))

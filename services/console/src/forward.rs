@@ -70,7 +70,7 @@ struct Statement {
 struct Service<'a> {
     name: &'static str,
     upstream: Option<&'a dyn Upstream>,
-    /// A path that needs credentials if any does.
+    /// A path that is requested without credentials. A 401 shows that the service authenticates its callers.
     probe: &'static str,
 }
 
@@ -101,7 +101,8 @@ pub(crate) async fn statements(call: &Call) -> Outcome {
     Service::sql(call).collect(call, statement.request("/ksql")).await
 }
 
-/// The server runs only SELECT and PRINT on this route. Its progress reports reveal a browser that has gone.
+/// Streams the result of a query. Read-only mode allows it, since the SQL server runs only SELECT and PRINT on this
+/// route. Writing the server's progress reports detects a browser that has disconnected.
 pub(crate) async fn query(call: &Call, stream: &mut dyn Stream) -> Result<(), Failure> {
     let request = call.body::<Statement>()?.request("/query-stream").with_header("highwater-progress", "true");
     let (status, mut body) = Service::sql(call).send(call, request).await?;
@@ -145,7 +146,8 @@ fn enclosed_request(call: &Call, is_harmless: fn(&Request) -> bool) -> Result<Re
     })
 }
 
-/// A semicolon inside a text makes it false too, which only errs on the side of refusing.
+/// Whether `sql` is a single statement that changes nothing. A semicolon in a string literal counts as a separator,
+/// which only errs on the side of rejecting.
 fn is_inspection(sql: &str) -> bool {
     let statement = sql.trim().trim_end_matches(';');
     let first = statement.split_whitespace().next().unwrap_or_default();

@@ -23,6 +23,7 @@ use crate::topics;
 #[derive(Serialize)]
 struct List<'a> {
     groups: Vec<Row<'a>>,
+    /// The brokers that have not responded, so that groups or lags may be missing.
     silent: Vec<i32>,
 }
 
@@ -81,7 +82,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
         }
     }
 
-    // Those that have missed both requests are in the list already.
+    // A broker that has responded to neither request is in `silent` already.
     silent.extend(activity.silent.iter().filter(|id| responses.iter().any(|(responded, _)| responded == *id)));
     ok(&List { groups: rows.into_values().collect(), silent })
 }
@@ -127,7 +128,7 @@ pub(crate) async fn committed(call: &Call, id: &str) -> Result<(Offsets, Vec<Met
     Ok((offsets, topics))
 }
 
-/// FindCoordinator would create the offsets topic. Without that, any broker reports that there is no such group.
+/// The coordinator of a group. Without the offsets topic no group exists, and FindCoordinator would create that topic.
 async fn locate(call: &Call, id: &str) -> Result<Target, Failure> {
     if call.host().image().topic(OFFSETS_TOPIC).is_none() {
         return Err(Failure::new(404, "The cluster has no groups."));
@@ -149,6 +150,7 @@ async fn membership(call: &Call, id: &str) -> Result<Membership, Failure> {
         return Ok(Membership::of_consumer_protocol(group));
     }
 
+    // ConsumerGroupDescribe reports a classic group as not found.
     let mut request = groups::describe_classic([id]);
     request.include_authorized_operations = true;
     let group = only(session.call(target, request).await?.groups)?;

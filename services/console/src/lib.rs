@@ -53,7 +53,7 @@ pub struct Settings {
     pub is_read_only: bool,
     /// The REST API of Connect.
     pub connect: Option<Box<dyn Upstream>>,
-    /// That of SQL.
+    /// The REST API of SQL.
     pub sql: Option<Box<dyn Upstream>>,
 }
 

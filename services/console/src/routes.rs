@@ -8,8 +8,9 @@ use self::Effect::{Changes, Reads, Varies};
 use crate::call::{Call, JSON, Outcome};
 use crate::{access, activity, cluster, forward, groups, offsets, search, topics, transactions};
 
+/// A handler that returns a complete response.
 pub(crate) type Whole = for<'a> fn(&'a Call) -> Task<'a, Outcome>;
-/// It returns a failure only if it has not begun the response.
+/// A handler that streams its response. It returns a failure only if it has not begun the response.
 pub(crate) type Streamed = for<'a> fn(&'a Call, &'a mut dyn Stream) -> Task<'a, Result<(), Failure>>;
 
 #[derive(Clone, Copy)]
@@ -18,6 +19,7 @@ pub(crate) struct Operation {
     pub handler: Handler,
 }
 
+/// Whether a route changes anything. Read-only mode rejects those that do.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     Reads,

@@ -52,7 +52,7 @@ struct Query {
     topic: String,
     partition: Option<i32>,
     from: Start,
-    /// From the end of the same search.
+    /// The offset at which to continue in each partition, from the last line of this search's previous response.
     cursor: Option<BTreeMap<i32, i64>>,
     #[serde(flatten)]
     texts: filter::Texts,
@@ -239,13 +239,13 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// A round has a session of its own, so that no fetch of the last one is taken for its own.
+    /// A new consumer for one round, so that a late fetch response of the previous round cannot reach this one.
     fn fetcher(&self, windows: &BTreeMap<i32, Window>) -> Fetcher {
         let host = self.call.host();
         let mut config = client_config(&**host);
         config.client_id = "console".to_owned();
         config.consumer.isolation = self.query.isolation();
-        // Retention may pass a search.
+        // Retention may delete offsets before they are scanned.
         config.consumer.out_of_range = OutOfRange::Earliest;
         config.consumer.fetch_sessions = false;
         if self.query.from != Start::Live {

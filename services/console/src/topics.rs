@@ -19,6 +19,7 @@ use crate::offsets;
 #[derive(Serialize)]
 struct List<'a> {
     topics: Vec<Row<'a>>,
+    /// The brokers that have not responded, so that traffic and lags may be too low.
     silent: &'a [i32],
 }
 
@@ -30,7 +31,7 @@ struct Row<'a> {
     unhealthy: usize,
     /// `None` until the topic has been sampled.
     traffic: Option<Traffic>,
-    /// That of the group that is furthest behind.
+    /// The lag, in records, of the group that is furthest behind.
     lag: Option<i64>,
 }
 

@@ -12,7 +12,7 @@ use super::text;
 
 const TEXT_BYTES_MAX: usize = 1000;
 
-/// An empty one is in every record.
+/// The texts to search for. An empty text matches every record.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Texts {

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 
 use super::text::readable;
 
-/// The bytes of a key's, a value's or a header's text in a record that is shortened, and its headers.
+/// The most bytes of a key's, a value's or a header's text in a shortened record.
 const TEXT_BYTES_MAX: usize = 4096;
+/// The most headers in a shortened record.
 const HEADERS_MAX: usize = 16;
 
 /// Turns the parts of one record into texts.
@@ -75,7 +76,7 @@ fn text_of(format: Format, json: &str) -> String {
     readable(json)
 }
 
-/// Small binary numbers are valid UTF-8 too.
+/// Whether a character marks a header as binary. Valid UTF-8 is no proof of text: small binary numbers are valid too.
 fn is_unprintable(character: char) -> bool {
     character.is_control() && !matches!(character, '\t' | '\n' | '\r')
 }
