@@ -4,6 +4,10 @@
 //! the records only if its log ends where that state does. A registry that loses such a race reads the winner's records
 //! and decides again. So every record in the log was decided with knowledge of all records before it.
 //!
+//! Calls are numbered as they arrive. The state is *confirmed* for a call once it has reached a log end that was
+//! requested from the leader after the call arrived. A *step* is one request to a broker. A *job* decides a call with
+//! much schema text on another thread. An append is *in doubt* from when it is sent until its outcome is known.
+//!
 //! Invariants:
 //! * The state is the result of the committed records below [`Replica::end`].
 //! * A call is answered from a state that has every write which was acknowledged before the call arrived. The exception

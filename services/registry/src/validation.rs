@@ -77,6 +77,7 @@ struct Field<'a> {
 
 enum Problem {
     Invalid(String),
+    /// No verdict yet: a shard leaves the batch to the registry, and the registry waits for a newer state.
     Unknown,
 }
 
@@ -192,7 +193,7 @@ impl<'a> Field<'a> {
 }
 
 impl Problem {
-    /// What a state that may be stale does not have, a newer one may.
+    /// Turns a rejection into `Unknown` unless the state is confirmed as up to date: a newer one may have the schema.
     fn unless(self, is_confirmed: bool) -> Self {
         if is_confirmed { self } else { Self::Unknown }
     }

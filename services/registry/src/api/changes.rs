@@ -3,6 +3,8 @@
 //! * Before the last record that shows an id can disappear, a `NOOP` record keeps the context's highest id.
 //! * A `DELETE_SUBJECT` record replaces the previous one, so it covers every version that the previous one did.
 //! * A tombstone is written for every spelling of its key that the topic has.
+//!
+//! A *spelling* of a key is one JSON encoding of it. Registries differ in theirs, and compaction compares bytes.
 
 use bytes::Bytes;
 
@@ -36,6 +38,8 @@ impl<'a> Changes<'a> {
         if !context.is_default() && !self.state.is_declared(context) {
             self.put(Record::Context(context.clone()));
         }
+
+        // The new record replaces an unreadable or cleared one, which may be the last to show its id.
         if self.state.is_hidden(at) {
             self.keep_ids(context);
         }
@@ -49,7 +53,8 @@ impl<'a> Changes<'a> {
 
     /// Soft-deletes a subject whose highest version, soft-deleted or not, is `last`.
     pub(super) fn soft_delete_subject(&mut self, last: &SubjectVersion) {
-        // They were cleared because an earlier `DELETE_SUBJECT` had deleted them, and this one replaces it.
+        // `CLEAR_SUBJECT` removed these versions only because an earlier `DELETE_SUBJECT` had soft-deleted them. The
+        // new record replaces that one, so they need tombstones to stay removed after compaction.
         let state = self.state;
         for at in state.cleared(&last.subject) {
             self.remove_version(at);
@@ -78,7 +83,7 @@ impl<'a> Changes<'a> {
         )))
     }
 
-    /// A decision changes one subject, so once is enough.
+    /// Writes the `NOOP` record with the context's highest id. A decision changes one subject, so once is enough.
     fn keep_ids(&mut self, context: &ContextName) {
         if !std::mem::replace(&mut self.has_kept_ids, true) {
             self.put(Record::IdMax(context.clone(), self.state.id_max(context)));

@@ -1,4 +1,6 @@
 //! Compares a new schema with earlier versions, as the subject's compatibility level requires.
+//!
+//! The *candidate* is the request's schema, with its subject and the configuration in effect there.
 
 use highwater_formats::ParsedSchema;
 use serde_json::json;
@@ -92,6 +94,7 @@ impl<'a> Handler<'a> {
     }
 }
 
+/// Whether a version agrees with the candidate in the metadata property that `compatibilityGroup` names, if it is set.
 fn is_in_group(candidate: &Candidate, (_, registration): Found<'_>) -> bool {
     let group = candidate.config.compatibility_group.as_deref();
     group.is_none_or(|group| candidate.stored.property(group) == registration.schema.property(group))

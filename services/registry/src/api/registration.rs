@@ -1,4 +1,8 @@
 //! Registering a schema under a subject, and finding one that is registered.
+//!
+//! A *spelling* is one of the texts that print the same schema. A version is *live* unless it is soft-deleted, and
+//! *foreign* if its record has no timestamp, like those of Karapace, which reorders the text. A *nonstandard* schema is
+//! invalid in a way that other registries accept; its *flaw* is the parser's error.
 
 use highwater_security::acl::Operation;
 
@@ -174,6 +178,8 @@ impl<'a> Handler<'a> {
             .last()
     }
 
+    /// A recent version that has one of the `wanted` schemas in another spelling.
+    ///
     /// Another registry prints a schema differently, and earlier versions may not be normalized. A version with the
     /// candidate's order of keys and declarations takes precedence over one that another registry has reordered.
     fn find_respelled(

@@ -1,4 +1,6 @@
 //! Reads under `/schemas`: by id, by GUID, and the list.
+//!
+//! Ids are unique only within a context. A subject's *namesake* is the subject of the same name in another context.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

@@ -1,4 +1,7 @@
 //! Configurations and modes, of a subject, a context or the registry.
+//!
+//! Each of the three is a *scope*, and has the type `Subject`. A scope inherits what it does not set from the enclosing
+//! ones. Changes do not alter the state that a handler reads, so a deletion responds with the previous value.
 
 use serde_json::json;
 
@@ -80,7 +83,7 @@ impl Handler<'_> {
         self.mode()
     }
 
-    /// The global routes always have an answer: the default, if nothing is set.
+    /// Whether the response includes inherited values and defaults: on the global routes, or with `defaultToGlobal`.
     fn asks_for_inherited(self) -> bool {
         self.named_subject() == self.call.base || self.flag("defaultToGlobal")
     }

@@ -1,6 +1,8 @@
 //! A registry's connections to brokers, with one request in progress at a time.
 //!
 //! A request that gets no response is simply forgotten. After a backoff the registry works out anew what to send.
+//!
+//! A *step* says what a request is for. The *leader* is that of the one partition of `_schemas`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,6 +39,7 @@ pub(super) struct Link {
     wake_at: Option<Instant>,
 }
 
+/// The step in progress, with its request and then its response.
 struct Exchange {
     step: Step,
     to: BrokerId,
@@ -196,6 +199,7 @@ impl Link {
 
     /// Sends what can be sent, and hands the effects to the driver.
     pub(super) fn drive(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        // Only the step in progress needs a connection, and `maybe_transmit` requests that one again.
         self.network.forget_wishes();
         if let Err(error) = self.maybe_transmit(now) {
             self.exchange = None;

@@ -1,4 +1,7 @@
 //! A call that has no response yet.
+//!
+//! The registry's state machine decides a call inline if that takes little parsing, and otherwise in a *job* on another
+//! thread. A state is *confirmed* for a call if it is known to have every write acknowledged before the call arrived.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +21,7 @@ const SLOW_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// See the [module](self).
 pub(super) struct Pending {
     pub(super) id: RequestId,
+    /// The call's position in the order of arrival.
     pub(super) number: u64,
     pub(super) call: Call,
     pub(super) arrived_at: Instant,
@@ -36,7 +40,7 @@ pub(super) enum Stage {
     Inline,
     /// It waits for a job.
     Queued,
-    /// Its job runs, until this start time is dropped.
+    /// Its job has run since this time. The job holds a weak reference, so dropping the `Arc` interrupts it.
     Running(Arc<Instant>),
     /// A job has decided it on the state up to this offset, and has records to append.
     Decided(Offset, Box<Decision>),

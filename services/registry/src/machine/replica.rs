@@ -1,4 +1,7 @@
 //! A registry's copy of the topic: the state, and how far it has been read.
+//!
+//! The topic is `_schemas`. API calls are numbered as they arrive. A call is *confirmed* once the state is known to
+//! have every write acknowledged before it arrived. The state is *loaded* once it has first reached the end of the log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -199,7 +202,7 @@ impl Append {
     }
 }
 
-/// A copy of the header, which would otherwise keep a whole fetch response in memory.
+/// A record's offset and its `APPEND_HEADER`. The value is copied, or it would keep a whole fetch response in memory.
 fn append_of(record: &Record) -> Option<(Offset, Bytes)> {
     let (_, value) = record.headers.iter().find(|(name, _)| name == APPEND_HEADER)?;
     Some((Offset(record.offset), Bytes::copy_from_slice(value.as_deref().unwrap_or_default())))

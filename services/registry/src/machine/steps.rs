@@ -1,4 +1,9 @@
 //! The requests that a registry sends to brokers, and what it does with their responses.
+//!
+//! Every broker's registry writes to `_schemas`. The leader accepts an append only at its base offset, so registries
+//! race for each offset. An append is *in doubt* from when it is sent until a response or a fetch shows its outcome.
+//! The replica's *goal* is a log end to read up to. Reaching it *confirms* the calls that arrived before that end was
+//! requested: the state is new enough for them.
 
 use std::time::Duration;
 
@@ -57,6 +62,7 @@ pub(super) enum Step {
     Fetch,
     /// A fetch that waits for records.
     AwaitRecords,
+    /// Looks for the group of a running Confluent registry or Karapace, which makes this registry read-only.
     ListGroups(BrokerId),
     Append {
         calls: u64,

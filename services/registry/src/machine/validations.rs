@@ -1,4 +1,8 @@
 //! The batches that shards could not judge, until the state is new enough to do it.
+//!
+//! A broker's shards check produced batches against a copy of the *validator*, the schemas accepted so far, and pass on
+//! the batches that they cannot decide. A schema is rejected as missing only by a *confirmed* state: one known to have
+//! every write acknowledged before the batch arrived.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Metadata and rule sets, which Confluent calls a data contract. The registry stores them; clients act on them.
+//!
+//! The *digest* is the MD5 hash of a schema with its metadata and rules, which is the schema's default GUID.
 
 use std::collections::{BTreeMap, BTreeSet};
 

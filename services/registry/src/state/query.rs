@@ -1,4 +1,6 @@
 //! Questions to the state. Each is answered from an index.
+//!
+//! A *scope* is what a setting applies to: a subject, a context or the whole registry. All have the type `Subject`.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -127,6 +129,7 @@ impl State {
         self.subjects.len() + self.configs.len() + self.modes.len()
     }
 
+    /// Whether the context has a `CONTEXT` record.
     pub(crate) fn is_declared(&self, context: &ContextName) -> bool {
         self.declared_contexts.contains(context)
     }
@@ -136,10 +139,12 @@ impl State {
         self.cleared.contains(at) || self.unreadable.contains(at)
     }
 
+    /// The versions that a `CLEAR_SUBJECT` record has removed, while their own records are still in the topic.
     pub(crate) fn cleared(&self, subject: &Subject) -> impl Iterator<Item = &SubjectVersion> {
         self.cleared.range(all_versions(subject))
     }
 
+    /// The JSON encodings of a key, other than this registry's, that have a value in the topic.
     pub(crate) fn other_spellings(&self, key: &Key) -> impl Iterator<Item = &Bytes> {
         self.spellings.get(key).into_iter().flatten()
     }

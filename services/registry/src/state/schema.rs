@@ -1,4 +1,4 @@
-//! A schema as it is stored, and the two names by which records point to it.
+//! A schema as it is stored, and the two names by which records point to it: its id and its GUID.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! Decides whether a topic accepts a schema.
+//!
+//! The schema that a record's key or value names must be registered under the subject that the topic's subject name
+//! strategy gives. With `TopicName` a *namesake* counts too: the subject of the same name in another context.
 
 use std::sync::Arc;
 
@@ -31,6 +34,8 @@ impl<'a> Lookup<'a> {
             namesake.or_else(|| self.first_from(schema, &Subject::default())).ok_or_else(unknown)?;
 
         let kind = registration.schema.kind;
+
+        // A Protobuf schema can have several messages, each with its own codec and record name.
         let is_by_message =
             kind == SchemaType::Protobuf && (checks_payload || field.strategy != SubjectNameStrategy::TopicName);
         let indexes = if is_by_message { field.framed.payload(kind)?.0 } else { Vec::new() };
