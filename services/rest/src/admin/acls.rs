@@ -1,4 +1,4 @@
-//! ACLs.
+//! The v3 routes that search, create and delete ACLs. The API has names where Kafka's protocol has codes.
 
 use std::str::FromStr;
 

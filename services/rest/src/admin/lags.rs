@@ -28,6 +28,7 @@ struct Lag<'a> {
     consumer: &'a Consumer,
     current_offset: i64,
     log_end_offset: i64,
+    /// The offset from which the partition has only transaction markers and aborted records. From there the lag is 0.
     records_end: Option<i64>,
 }
 

@@ -1,4 +1,4 @@
-//! Topics.
+//! The v3 routes that list, describe, create and delete topics, and add partitions.
 
 use highwater_client_machine::admin::topics::{self, name_of};
 use highwater_http::Response;

@@ -18,7 +18,7 @@ const MEDIA_TYPES: &[&str] = &[
     "application/vnd.kafka.jsonschema.v2+json",
     "application/vnd.kafka.protobuf.v2+json",
 ];
-/// Those that name a format.
+/// The media types that name a record format.
 pub(super) const RECORD_MEDIA_TYPES: &[&str] = MEDIA_TYPES.split_at(3).1;
 
 const GROUP: Parameter = Parameter::new("group_name", ParameterType::Text, "The name of the consumer group.");

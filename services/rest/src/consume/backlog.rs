@@ -17,7 +17,7 @@ use crate::workers::Lane;
 
 /// The most memory for one decompressed batch.
 const BATCH_BYTES_MAX: usize = 64 << 20;
-/// The limits with which decompression is tried.
+/// The memory limits with which decompression is tried, each with where it runs: inline or on a worker thread.
 const ATTEMPTS: [(usize, Lane); 3] =
     [(64 << 10, Lane::Inline), (SMALL_BYTES_MAX, Lane::Decompression), (BATCH_BYTES_MAX, Lane::Heavy)];
 /// The most memory for the headers of one record, which are parsed and converted on the proxy's thread.
@@ -30,7 +30,7 @@ pub(super) const HEADER_COST: usize = 64;
 pub struct Backlog {
     partition: TopicPartition,
     position: Offset,
-    /// Whole batches. The first has the position.
+    /// Whole batches, as they were fetched. Reading continues in the first.
     batches: Bytes,
     open: Option<OpenBatch>,
 }

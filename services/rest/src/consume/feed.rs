@@ -1,5 +1,8 @@
 //! An instance's session, with the records that it has fetched and its positions.
 //!
+//! An *instance* is a consumer of the v2 API. A partition's *position* is the offset of the next record to hand out to
+//! the HTTP caller. The caller has processed everything below the *acknowledged* offset, which automatic commits store.
+//!
 //! Invariants:
 //! * A partition's position passes a record only when that is handed out, or by a seek or a reset.
 //! * An acknowledged offset is an earlier position, so a commit never skips a buffered record.

@@ -2,6 +2,9 @@
 //!
 //! The size of a fetch is unknown until it arrives. If there is no memory for it then, it is dropped, and repeated once
 //! that much is reserved.
+//!
+//! While a partition is behind its end, fetches are likely to be full and need *slots*: permits that limit how many
+//! such fetches the whole proxy has in flight.
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
@@ -179,6 +182,8 @@ impl Fetcher {
     /// Keeps batches if there is memory for them, and otherwise begins to wait for it.
     fn admit(&mut self, partition: TopicPartition, fetched: &[Record]) -> Option<Backlog> {
         let start = Offset(fetched.first()?.offset);
+
+        // The session does not decode batches: the value of each `Record` is a whole batch.
         let batches: Vec<&[u8]> = fetched.iter().filter_map(|batch| batch.value.as_deref()).collect();
         let bytes: usize = batches.iter().map(|batch| batch.len()).sum();
 

@@ -2,6 +2,9 @@
 //!
 //! With automatic commits, records are acknowledged by the first request for records, or the deletion, that arrives
 //! after they were handed out. A rebalance, a new subscription and expiry commit only what is acknowledged.
+//!
+//! Requests queue in the *inbox*. The *feed* is the Kafka consumer with its buffered records; other work is awaited
+//! through `Feed::during`, so that heartbeats and fetches continue. A *page* is the response to a request for records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
@@ -113,6 +116,8 @@ impl Instance {
             };
 
             let is_last = matches!(action, Action::Delete);
+
+            // An early request arrived before the latest records were handed out, so it cannot acknowledge them.
             if !is_early && matches!(action, Action::Delete | Action::Records { .. }) {
                 self.feed.acknowledge();
             }
@@ -398,7 +403,7 @@ impl Instance {
         let proxy = &self.cluster.proxy;
         let start = cursor.position();
         let has_rows = !page.is_empty();
-        // A page that waited for memory would keep its own from those who wait for that.
+        // A page with rows holds memory, so it must not wait for more: requests could end up waiting for each other.
         let is_unwanted = || responder.is_abandoned() || has_rows && proxy.memory.is_short();
 
         let Some(next) = self.feed.during(unless(is_unwanted, cursor.next(proxy))).await else { return Ok(false) };

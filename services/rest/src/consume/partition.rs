@@ -3,6 +3,8 @@
 //! A read has a session of its own, which is not polled while the response is blocked. It therefore holds one fetch
 //! and one chunk. The response begins after the first fetch, so that a denial is still an HTTP error.
 //!
+//! A *follower* here is a read that waits for new records, not a replica.
+//!
 //! Sources: the HTML standard, section 9.2 (server-sent events).
 
 use std::cell::Cell;
@@ -308,6 +310,8 @@ impl Reader<'_> {
         let (key_format, key) = self.decode(record, Part::Key).await?.unzip();
         let (value_format, value) = self.decode(record, Part::Value).await?.unzip();
         let failed = |failure: Failure| failure.at_record(&self.query.partition, record.offset);
+
+        // Keeps the memory of the decoded key and value reserved until they are written.
         let _converted = self.decoder.finish_record().map_err(failed)?;
 
         let parts = [&key, &value].into_iter().flatten().map(|json| json.get().len());

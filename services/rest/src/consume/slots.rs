@@ -1,5 +1,6 @@
 //! Limits the fetches in flight that are likely to be full. Their responses take memory before any budget sees them.
 //!
+//! A *slot* is a permit for one such fetch, from a semaphore that all of the proxy's readers share.
 //! A reader at the end of its partitions needs no slot: its long polls would keep one without using memory.
 
 use std::sync::Arc;
