@@ -1,4 +1,7 @@
 //! Keys and values: between their JSON form in the API and their bytes in a topic.
+//!
+//! A *transcoder* converts between JSON and the bytes of one registered schema. *Framed* bytes name their schema, in a
+//! prefix or a record header. A conversion runs in a *lane*: on the proxy's thread if it is cheap, else on a worker.
 
 mod choice;
 mod cost;

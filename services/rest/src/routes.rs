@@ -29,7 +29,7 @@ pub(crate) struct Operation {
 #[derive(Clone, Copy)]
 pub(crate) enum Handler {
     Whole(fn(Call) -> Task<'static, Outcome>),
-    /// It returns a failure only if it has not begun the response.
+    /// A handler that reads and writes the bodies itself. It returns a failure only if it has not begun the response.
     Streamed(for<'a> fn(Call, &'a mut dyn Stream) -> Task<'a, Result<(), Failure>>),
 }
 

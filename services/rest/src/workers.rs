@@ -1,5 +1,7 @@
 //! Keeps slow work off the proxy's thread, which serves every HTTP request.
 //!
+//! A *lane* is a queue for jobs of one kind or size, so that a small job does not wait behind a large one.
+//!
 //! Invariants:
 //! * Each lane runs one job at a time, which bounds the threads and the working memory of all jobs.
 //! * A job whose request is dropped before its turn never runs. One that has started keeps its lane until it ends.

@@ -19,7 +19,7 @@ use crate::session::Lease;
 
 /// The memory that a record takes beyond its bytes, until its outcome is reported.
 const RECORD_COST: usize = 256;
-/// The same for a header.
+/// The memory that a header takes beyond its name and value.
 const HEADER_COST: usize = 64;
 /// The most bytes of a record's error message, which may quote the record.
 const MESSAGE_BYTES_MAX: usize = 1000;
@@ -40,6 +40,7 @@ pub(super) struct Producer<T> {
 struct Entry<T> {
     id: CommandId,
     cost: usize,
+    /// What the handler keeps about the record, or why the record has failed.
     tag: Result<T, Failure>,
     produced: Option<Produced>,
 }
@@ -70,7 +71,7 @@ impl<T> Producer<T> {
         })
     }
 
-    /// As it was when the request began.
+    /// The topic's partition count when the request began.
     pub(super) fn partition_count(&self) -> usize {
         self.partition_count
     }

@@ -1,5 +1,8 @@
 //! v3's stream: records in, receipts out, both in one request of any length.
 //!
+//! A *receipt* is one line of JSON with a record's offset or error. The *window* limits the memory of the records whose
+//! receipts are not sent yet.
+//!
 //! Invariants:
 //! * The nth receipt belongs to the nth record.
 //! * The body is read only while the records without a sent receipt fit into a window.
@@ -21,7 +24,8 @@ use crate::failure::Failure;
 
 /// The [cost](Producer::cost) of the records without a sent receipt, at which reading pauses.
 const WINDOW_COST_MAX: usize = 2 << 20;
-/// The same once half of the memory for all producers is used. The other half has room for 256 such windows.
+/// The smaller window that applies once half of the memory for all producers is used. The other half has room for 256
+/// such windows.
 const CROWDED_WINDOW_COST_MAX: usize = 48 << 10;
 /// The bytes of receipts at which a chunk of the response is complete.
 const CHUNK_BYTES_MAX: usize = 64 << 10;

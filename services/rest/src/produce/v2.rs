@@ -19,7 +19,7 @@ const AVRO: &str = "application/vnd.kafka.avro.v2+json";
 const JSON_SCHEMA: &str = "application/vnd.kafka.jsonschema.v2+json";
 const PROTOBUF: &str = "application/vnd.kafka.protobuf.v2+json";
 
-/// Those that name no format mean binary.
+/// The accepted content types. Those that name no format mean binary.
 pub(super) const MEDIA_TYPES: &[&str] = &[
     EMBEDDED_JSON,
     "application/vnd.kafka.binary.v2+json",

@@ -17,7 +17,7 @@ use crate::Proxy;
 use crate::failure::Failure;
 use crate::workers::Lane;
 
-/// The text of the schemas that are kept.
+/// The most bytes of schema text in the cache.
 const CACHE_BYTES_MAX: usize = 16 << 20;
 
 /// The parsed schemas of all callers.
@@ -70,6 +70,7 @@ impl Registry<'_> {
 
     async fn parse(self, closure: Closure) -> Result<Rc<RefCell<Transcoder>>, RegistryError> {
         let cache = &self.proxy.schemas.0;
+        // A builder that always fails makes this a plain lookup.
         let cached = || cache.borrow_mut().get_or_build(closure.clone(), |_| Err(())).ok().cloned();
         if let Some(transcoder) = cached() {
             return Ok(transcoder);
