@@ -1,4 +1,7 @@
 //! Translates a query's place in a chain into the topics and application ids that Streams knows.
+//!
+//! Queries form a *chain* when one reads the topic that another writes. The writers report how far their event time has
+//! got in a *progress topic*, so that a reader can merge their records by time.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,8 @@
 //! The command topic, from which every server builds the catalog, and the topic of the processing log.
 //!
+//! A *command* has one statement's changes to the catalog. The catalog's *sequence* counts the commands that have taken
+//! effect. The *processing log* has the errors of queries.
+//!
 //! A command names the sequence of the catalog that it was planned on, and takes effect only on that. Every reader
 //! therefore rejects the same commands, and a command can be sent again until its author has read it back. That needs
 //! neither a leader nor transactions. A reader is up to date once it has read a command that it has sent since its
@@ -51,7 +54,7 @@ pub enum Decision {
     Applied,
     /// Another statement has come first, and they never take effect.
     Outdated,
-    /// With the cause. They may still take effect.
+    /// No outcome was read back, for the given reason. The changes may still take effect.
     Unknown(String),
 }
 
@@ -68,7 +71,7 @@ struct Command {
 struct Pending {
     value: Vec<u8>,
     send_at: Instant,
-    /// From its first sending.
+    /// When the author gives up, counted from the first attempt to send.
     deadline: Option<Instant>,
 }
 
@@ -80,7 +83,7 @@ pub(crate) struct CommandLog {
     log_topic: String,
     replication_factor: i16,
     catalog: Arc<Catalog>,
-    /// The id of its own start's command, until it has read it.
+    /// The id of the empty command that marks this reader's start, until it is read back.
     start: Option<u64>,
     /// The next offset to read.
     position: Offset,

@@ -1,6 +1,10 @@
 //! One thread of a SQL server, as a machine: it follows the cluster's catalog, and runs its share of every persistent
 //! query.
 //!
+//! For each query the thread has a *runner*, which starts and restarts the query's *member* of its Streams group. An
+//! *owner* is the number by which responses and flushes find their member, or the reader of the command topic. The
+//! catalog's *sequence* counts the statements that have changed it.
+//!
 //! Each query is a Streams application, so its tasks spread over the servers and move between them by themselves.
 //!
 //! Invariants:
@@ -47,11 +51,11 @@ const COMMAND_LOG: u64 = 0;
 pub struct Config {
     /// Servers with the same one form a cluster.
     pub service_id: String,
-    /// Of the service's own clients.
+    /// The configuration of the service's own Kafka clients.
     pub client: ClientConfig,
     /// The keys of Streams, other than `application.id`.
     pub streams: BTreeMap<String, String>,
-    /// Of all queries on this thread.
+    /// The memory limit of all queries on this thread together.
     pub memory_bytes: usize,
     /// Identifies the folder of state, so it stays the same across restarts.
     pub process: String,
@@ -63,7 +67,7 @@ pub struct Config {
     pub services: Services,
     /// For the queries' state.
     pub folders: Box<dyn Folders>,
-    /// As in the settings of Streams.
+    /// Overrides the most steps of a task between two polls of the network, and the pause after them.
     pub slice: Option<(usize, Duration)>,
     /// For the simulator.
     pub bug: Option<Bug>,
@@ -71,9 +75,9 @@ pub struct Config {
 
 /// The local state of a thread's queries.
 pub trait Folders {
-    /// That of one query.
+    /// The state directory of one query.
     fn of_query(&self, id: &str) -> Box<dyn Directory>;
-    /// Deletes that of all queries but some.
+    /// Deletes the state of every query whose id `is_kept` rejects.
     fn retain(&self, is_kept: &dyn Fn(&str) -> bool);
 }
 
@@ -89,7 +93,7 @@ pub struct Node {
     /// The owner of the last member's connections and flushes.
     last_owner: u64,
     driver: Arc<dyn Driver>,
-    /// No slow query takes a step before.
+    /// Until this time, the queries that have lately blocked the thread process no records.
     rest_until: Instant,
     collect_at: Instant,
     is_stopping: bool,
@@ -120,6 +124,7 @@ impl Node {
     /// A node that starts with its first input.
     pub fn new(mut config: Config) -> Self {
         let pool = Pool::new(&config.client);
+        // The pool authenticates the connections, so the clients that share them must not.
         config.client.login = None;
         Self {
             log: CommandLog::new(&config),
@@ -156,12 +161,12 @@ impl Node {
         self.log.report(entries);
     }
 
-    /// Of a query, on this thread.
+    /// The status of a query on this thread.
     pub fn status(&self, query: &str) -> QueryStatus {
         self.runners.get(query).map(Runner::status).unwrap_or_default()
     }
 
-    /// Those of each query that runs.
+    /// The statistics of each running query, with its id.
     pub fn stats(&self) -> impl Iterator<Item = (&str, Stats)> {
         self.runners.iter().filter_map(|(id, runner)| Some((id.as_str(), runner.member()?.1.stats())))
     }

@@ -192,7 +192,8 @@ impl Pool {
         self.effects.append(&mut out.effects);
     }
 
-    /// The idle connections to the same broker may be dead without a sign, and each would cost a request's timeout.
+    /// Removes a broken connection. If it was leased, the idle connections to the same broker are closed too: they may
+    /// be dead without a sign, and each would cost a request's timeout.
     fn fail(&mut self, id: ConnectionId, reason: String) {
         self.idle.remove(&id);
         let Some(Real { address, lease: Some(lease), .. }) = self.real.remove(&id) else { return };

@@ -1,4 +1,7 @@
 //! One persistent query on one thread: starts its member, replaces it, and starts it again after a failure.
+//!
+//! A query is a Streams application, and the *member* is this thread's instance of it. Its *links* are the topics that
+//! it shares with other queries, and its *neighbours* describe the queries at their other ends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +24,7 @@ const FIXED_KEYS: [(&str, &str); 2] =
 
 #[derive(Default)]
 pub(crate) struct Runner {
-    /// Of its member's connections and flushes.
+    /// The number that tags the current member's connections and flushes.
     pub owner: u64,
     /// When it needs [`start`](Self::start) if it has no member, and else a timeout.
     pub due: Option<Instant>,
@@ -68,6 +71,7 @@ impl Runner {
         self.neighbours = neighbours;
     }
 
+    /// Sets the version of the query to run, or none. A member of another version is stopped at its next input.
     pub fn want(&mut self, query: Option<&Arc<PersistentQuery>>, memory_bytes: usize) {
         self.memory_bytes = memory_bytes;
         if let Some(Ok(running)) = &mut self.running {
@@ -81,7 +85,7 @@ impl Runner {
         }
     }
 
-    /// A timeout must follow.
+    /// Creates a member for the wanted query. The caller must then pass a timeout, which also reports a failed start.
     pub fn start(&mut self, owner: u64, config: &Config, driver: &Arc<dyn Driver>) {
         self.owner = owner;
         self.running = self.wanted.clone().map(|query| Running::new(query, self, config));

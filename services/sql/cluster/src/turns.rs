@@ -1,5 +1,8 @@
 //! How the queries of a thread share its time.
 //!
+//! A *slice* is the time for which queries process records before the network is served again. A query is *slow* if one
+//! of its steps has lately blocked the thread. While it *rests*, it only serves its connections.
+//!
 //! One timeout has the time of one slice for all of them, and the query that has waited longest goes first. After a
 //! query has blocked the thread, all slow queries rest, so that every transaction on the thread can commit.
 
