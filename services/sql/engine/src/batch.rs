@@ -160,6 +160,7 @@ impl Execution<'_> {
             }
         })?;
 
+        // `IN (SELECT ...)` expects a sorted array.
         values.sort_by(compare);
         Ok(match wanted {
             Wanted::Exists => Value::Boolean(!values.is_empty()),
@@ -168,7 +169,8 @@ impl Execution<'_> {
         })
     }
 
-    /// With a limit it holds at most twice the rows that are kept.
+    /// Each key is a column, whether it is descending, and whether NULL comes first. With a limit of `kept` rows, the
+    /// sort holds about twice as many, or about 1024 if that is more.
     fn sort(&self, keys: &[(usize, bool, bool)], kept: Option<u64>, input: &Step, sink: Sink<'_>) -> Flow {
         let order = |one: &Row, other: &Row| compare_rows(one, other, keys);
         let kept = kept.and_then(|kept| kept.try_into().ok()).unwrap_or(usize::MAX);
@@ -232,6 +234,7 @@ fn compare_rows(one: &Row, other: &Row, keys: &[(usize, bool, bool)]) -> Orderin
     for &(at, is_descending, has_nulls_first) in keys {
         let order = compare(&one[at], &other[at]);
         if order.is_ne() {
+            // `compare` puts NULL last, and the place of NULL does not depend on the direction.
             let is_reversed = if is_null(&one[at]) || is_null(&other[at]) { has_nulls_first } else { is_descending };
             return if is_reversed { order.reverse() } else { order };
         }
@@ -247,7 +250,7 @@ fn weight_of(row: &[Value]) -> usize {
     ROW_BYTES + row.iter().map(weight).sum::<usize>()
 }
 
-/// Equal for equal rows, where NULL equals NULL.
+/// A hash key: bytes that are equal for equal rows, where NULL equals NULL.
 fn identity<'a>(values: impl IntoIterator<Item = &'a Value>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for part in values {

@@ -31,7 +31,8 @@ pub struct Catalog {
     pub types: BTreeMap<String, Type>,
     /// The names of the sources that a query has ever written.
     pub sinks: BTreeSet<String>,
-    /// Their topics, for as long as any source has them. These topics have progress.
+    /// The topics of `sinks`, for as long as any source has them. Each has a progress topic, in which its writers
+    /// report their event time.
     pub written_topics: BTreeSet<String>,
 }
 

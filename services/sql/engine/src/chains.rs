@@ -1,4 +1,7 @@
 //! Chains of persistent queries: whose progress a query waits for, and who depends on its own.
+//!
+//! Queries form a *chain* when one reads the topic that another writes. A writer's *progress* is how far its event time
+//! has got. A reader waits for it, so that a slow writer's records are not late for a window or a join.
 
 use std::collections::{BTreeMap, BTreeSet};
 

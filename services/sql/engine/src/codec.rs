@@ -1,4 +1,7 @@
 //! The formats: between the bytes of a key or a value and its columns.
+//!
+//! Columns are *wrapped* if they are the fields of a record, and not one bare value. They are *inferred* if they come
+//! from a sample of an undeclared topic. *Native* bytes are those of Java's serializers, as in the format KAFKA.
 
 mod envelope;
 mod model;
@@ -36,7 +39,8 @@ pub(crate) struct Codec {
     encoding: Encoding,
     /// A struct of all columns, or the type of a single one that is not wrapped.
     written: Type,
-    /// The same with the columns in use, followed by those that differ from one of them only in case.
+    /// The type to decode: `written` with only the columns in use, followed by those that differ from one of them only
+    /// in case.
     read: Type,
     /// The number of columns in use.
     width: usize,

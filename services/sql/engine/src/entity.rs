@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entity(pub Value);
 
-/// Each column's name, and its place in a row.
+/// Each column's name, and the JSON pointer to its value within a row.
 type Places = &'static [(&'static str, &'static str)];
 
 /// By `@type`: where the rows are, and their columns.

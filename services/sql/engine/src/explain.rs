@@ -25,7 +25,8 @@ impl Step {
         }
     }
 
-    /// A step that passes every row on does not count them in a streaming query.
+    /// The rows that have left this step. A streaming query does not count them where a step passes every row on, so
+    /// there they are derived from the input.
     fn rows(&self, counts: &Counts) -> u64 {
         match self.operation {
             Operation::Project(_) | Operation::Rekey { .. } | Operation::Repartition => {

@@ -1,5 +1,8 @@
 //! What a running query counts, and its entries for the processing log. Neither is part of a transaction.
 //!
+//! The *processing log* is the topic in which users read the errors of queries. A *summary* adds entries with the
+//! totals since the previous one. A record is *misplaced* if others with its key may be in another partition.
+//!
 //! Invariant: every error and every dropped record gets into an entry, by itself or in the sum of the next summary.
 
 mod counts;
@@ -25,7 +28,7 @@ const ENTRIES_MAX: usize = 100;
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(1);
 const MESSAGE_CHARS_MAX: usize = 500;
 
-/// Is shared by the operators of one query.
+/// The counters and pending log entries of one query, which its operators share.
 pub struct Observer {
     query: String,
     /// The sink comes after the last step.

@@ -33,9 +33,9 @@ const ALL: u8 = MURMUR2 | CRC32 | EITHER;
 pub(crate) enum Partitioning {
     /// The user vouches for them, and they are not checked.
     Trusted,
-    /// Those of Java's partitioner, which is enough for a join.
+    /// Keys are where Java's partitioner puts them, which is enough for a join.
     Java,
-    /// One for each key, which is enough for an aggregation.
+    /// Each key is in only one partition, which is enough for an aggregation.
     Consistent,
     /// A key may be in several.
     Scattered,
@@ -101,6 +101,7 @@ impl PlacementChecks {
                 }
                 _ => continue,
             };
+            // Streams places rows with murmur2, so the sources that meet those rows must use it too.
             let candidates = if origins.contains(&None) { MURMUR2 } else { ALL };
             let check = Arc::new(PlacementCheck { candidates: candidates.into(), is_join: origins.len() > 1 });
 

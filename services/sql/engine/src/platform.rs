@@ -24,7 +24,7 @@ pub trait Platform {
     /// Applies a statement's changes to the catalog of this sequence. Returns false, and has a newer one, if that is
     /// outdated.
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool>;
-    /// Of a persistent query, on this server.
+    /// The status of a persistent query on this server.
     fn status(&self, query: &str) -> QueryStatus;
     /// Reads a store of a persistent query, on whichever server has the key.
     fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows>;
@@ -84,7 +84,7 @@ pub struct NewTopic {
     pub name: String,
     /// Its partitions.
     pub partitions: i32,
-    /// Without it, the brokers' default.
+    /// The replication factor, or `None` for the brokers' default.
     pub replicas: Option<i32>,
     /// Its configuration.
     pub configs: Vec<(&'static str, String)>,
@@ -115,7 +115,7 @@ pub trait Feed {
 
 /// The result of [`Feed::poll`].
 pub enum Polled {
-    /// Of one partition, with the offset of whatever comes next.
+    /// A partition's index, its records, and the next offset to fetch.
     Records(usize, Vec<RawRecord>, i64),
     /// Nothing has come.
     Idle,
@@ -160,7 +160,7 @@ pub enum QueryState {
     Stopped,
     /// It runs, or waits for its tasks.
     Running,
-    /// With the cause. It is started again after a pause.
+    /// The query has failed for this reason, and is started again after a pause.
     Failed(String),
 }
 

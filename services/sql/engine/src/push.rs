@@ -1,5 +1,7 @@
 //! A push query. It runs its topology in memory, on the caller's own connection, and creates no topic.
 //!
+//! A push query is a `SELECT ... EMIT` that streams its rows to the client.
+//!
 //! The query scans records itself, merges them by event time, and passes each row to the task of its key. So neither
 //! the producers' partitioner nor a new partition matters to the topology.
 
@@ -248,6 +250,7 @@ fn subscribe<'a>(plan: &'a Plan, extent: Extent, platform: &'a dyn Platform) -> 
     for source in sources {
         let partitions: Vec<_> = (0..topics::partition_count(platform, &source.topic)?).collect();
         let ends = platform.offsets(&source.topic, &partitions, Position::Latest)?;
+        // Also a query that starts now needs a table's earlier rows, to filter, join or aggregate its changes.
         let is_read_whole = extent != Extent::FromNow || keeps_tables && source.kind == SourceKind::Table;
         let starts = if is_read_whole {
             platform.offsets(&source.topic, &partitions, Position::Earliest)?

@@ -229,6 +229,7 @@ impl Writer {
         }
 
         let Some(mut bytes) = self.key.encode(key)? else { return Ok(None) };
+        // A session's key ends in its end and then its start. Other windows have only their start.
         for bound in bounds.iter().take(self.window_bytes() / 8).rev() {
             bytes.extend(value::integer(bound).unwrap_or(0).to_be_bytes());
         }

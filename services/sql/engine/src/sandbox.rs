@@ -34,7 +34,7 @@ struct State {
     /// The topic, partition and offset of every record, in the order of their writing.
     written: Vec<(String, usize, usize)>,
     queries: BTreeMap<String, Running>,
-    /// Those of the last statement that had any.
+    /// The catalog changes of the last statement that had any.
     submitted: Vec<Change>,
 }
 
@@ -42,7 +42,7 @@ struct Running {
     query: Arc<PersistentQuery>,
     driver: TestDriver,
     observer: Arc<Observer>,
-    /// Into `written`.
+    /// The index in `State::written` of the next record to process.
     position: usize,
 }
 

@@ -59,7 +59,7 @@ pub struct Session {
 /// What the operator has decided for all sessions.
 #[derive(Clone)]
 pub struct Settings {
-    /// Of one plain SELECT or push query.
+    /// The memory limit of one plain SELECT or push query.
     pub memory_bytes: usize,
     /// Which statements there can be.
     pub venue: Venue,

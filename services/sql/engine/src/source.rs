@@ -39,7 +39,7 @@ pub struct Source {
     pub kind: SourceKind,
     /// Its topic.
     pub topic: String,
-    /// Of the topic, when the source was created.
+    /// The topic's partition count when the source was created.
     pub(crate) partitions: i32,
     pub(crate) columns: Vec<Column>,
     pub(crate) key: Format,
@@ -72,7 +72,7 @@ pub(crate) enum KeyWindow {
     Session,
 }
 
-/// Of keys or values.
+/// How the keys or the values of a source are serialized.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Format {
     pub encoding: Encoding,
@@ -160,7 +160,7 @@ impl Source {
         format!("{}-{}", self.topic, part.name())
     }
 
-    /// Those of its key columns, and of the bounds of its window.
+    /// The types of the key columns, and of the window's bounds.
     pub(crate) fn key_types(&self) -> Vec<Type> {
         self.layout()
             .into_iter()

@@ -1,4 +1,6 @@
 //! What a filter says about single columns, for seeks and lookups.
+//!
+//! A *slot* says where in a record a column comes from. The *pseudocolumns* are its time, partition and offset.
 
 use highwater_sql_expr::value::{compare, integer};
 use highwater_sql_expr::{Compiled, Context, Expr, Function, Op, Value};

@@ -11,7 +11,7 @@ use super::{Execution, Flow, Held, MORE, ROW_BYTES, Row, Sink, each, evaluate, i
 use crate::plan::{Aggregation, Step};
 use crate::topology::Accumulators;
 
-/// In the order of their first rows.
+/// The groups of one aggregation, in the order of their first rows.
 struct Groups<'a> {
     calls: Accumulators,
     positions: HashMap<Vec<u8>, usize>,
@@ -70,6 +70,7 @@ impl Execution<'_> {
             match (shape, evaluate(&time, &row)?.first().and_then(integer)) {
                 (None, _) => groups.add(&key, None, &row)?,
                 (Some(Shape::Hopping { size, advance }), Some(time)) => {
+                    // The start of the earliest window that contains `time`. Windows start at multiples of `advance`.
                     let first = time.saturating_sub(size - advance).max(0) / advance * advance;
                     for start in (first..=time).step_by(advance as usize) {
                         self.tick()?;

@@ -1,4 +1,7 @@
 //! A pull query: the rows of some keys, from the store of the query that writes their table.
+//!
+//! The store of an aggregation has a *state* for each aggregate call, so the lookup computes the results and repeats
+//! the later filters and projections. A large state, such as a collected list, has its *elements* in a second store.
 
 use std::borrow::Cow;
 
@@ -75,6 +78,7 @@ impl Execution<'_> {
             return Ok(None);
         }
 
+        // `WINDOWSTART` follows the key's own columns.
         let starts = conditions.bounds(Slot::Key(key_width));
         let lookup = Lookup { platform: self.platform, context: &self.context, query: &query.id, plan: &plan, starts };
         let mut rows = Vec::new();
@@ -116,7 +120,8 @@ impl Lookup<'_> {
         Ok(Some(found))
     }
 
-    /// Elements are in another store. They belong to the states if these are the same before and after.
+    /// Reads a key's states and their elements. A commit may come between the two reads, so the result counts only if
+    /// the states are unchanged afterwards.
     fn read_with_elements(
         &self,
         store: &str,

@@ -1,4 +1,6 @@
 //! The remedies of Streams, as statements that a user of SQL can run.
+//!
+//! An error of Streams may name a *fault*, which is what has gone wrong, and a *remedy*, which is how to recover.
 
 use highwater_sql_syntax::Quoted;
 use highwater_streams_engine::{Error, Fault, Remedy};

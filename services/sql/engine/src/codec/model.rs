@@ -1,4 +1,6 @@
 //! Between SQL's types and Connect's view of a schema. Fields are matched by name, in any case.
+//!
+//! The *view* is an Avro, Protobuf or JSON schema in Kafka Connect's data model. A `Model` is one type within it.
 
 use highwater_formats::model::{Field, Kind, Schema, SchemaBuilder, Type as Model};
 use highwater_sql_expr::logical::{self, ConnectSchema};

@@ -1,4 +1,7 @@
 //! Between SQL's values and those of Connect's view of a schema.
+//!
+//! The *view* is a schema in Kafka Connect's data model, and a `Model` is one type within it. As in Avro, the
+//! *writer's* schema is the one that a record was written with, and the *reader's* supplies aliases and defaults.
 
 use std::sync::Arc;
 
@@ -109,6 +112,7 @@ impl Conversion<'_> {
         match value {
             Value::Int8(number) => cast(Value::Int32(number.into()), &from, ty),
             Value::Int16(number) => cast(Value::Int32(number.into()), &from, ty),
+            // By way of its text, 0.1 stays 0.1 and does not become 0.10000000149.
             Value::Float32(number) => cast(Value::Float64(number.to_string().parse().unwrap_or(f64::NAN)), &from, ty),
             // Its own scale and digits may be others than those of the schema's type.
             Value::Decimal(number) => cast(Value::String(number.to_string()), &Type::String, ty),

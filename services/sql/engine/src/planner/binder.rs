@@ -1,4 +1,6 @@
 //! Gives an expression its columns, functions and types.
+//!
+//! The *scope* is the list of input columns that a name can refer to. A bound expression reads them by position.
 
 use highwater_sql_expr::{Aggregate, Expr, Op, Value, common_type};
 use highwater_sql_syntax::ast::{self, ExprKind, Name, Query, unit_ms};
@@ -180,6 +182,7 @@ impl<'p, 'a> Binder<'p, 'a> {
     }
 
     fn aggregate(&mut self, aggregate: &'static Aggregate, args: &'a [ast::Expr], is_distinct: bool) -> Result<Expr> {
+        // `calls` stays `None` while the arguments are bound, which rejects a nested aggregate.
         let Some(mut calls) = self.calls.take().filter(|_| self.variables.is_empty()) else {
             fail!(
                 "{} is an aggregate, which can only be in the columns, HAVING and ORDER BY, and not in another",

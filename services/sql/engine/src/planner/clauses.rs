@@ -1,4 +1,6 @@
 //! Binds the columns, `HAVING`, `ORDER BY` and `GROUP BY` of one `SELECT`.
+//!
+//! To *bind* an expression is to resolve its names to column positions, and to check its types.
 
 use highwater_sql_expr::{Aggregate, Expr, Op};
 use highwater_sql_syntax::ast::{self, ExprKind, Item, Name, Order, Select};
@@ -21,6 +23,7 @@ pub(super) struct Selected {
 pub(super) struct Clauses {
     /// The columns of the result, and then what is only sorted by.
     pub selected: Vec<Selected>,
+    /// How many of `selected` are columns of the result.
     pub visible: usize,
     pub sort_keys: Vec<usize>,
     pub group: Vec<Expr>,
@@ -95,6 +98,7 @@ impl Clauses {
         self.visible += 1;
     }
 
+    /// Adds the projection, and restates each part of the key as the result columns that have its value.
     pub fn project(&self, input: Relation) -> Relation {
         let visible = &self.selected[..self.visible];
         let exprs = self.selected.iter().map(|column| column.expr.clone()).collect();

@@ -1,4 +1,7 @@
 //! Decides whether the input of a streaming join or aggregation needs a repartition.
+//!
+//! Rows are *in place* if equal keys are already in one partition, and for a join in the same partition as on the other
+//! side, the *partner*. The *layout* is stored with the plan, and records what was assumed about each topic.
 
 use highwater_sql_expr::Expr;
 use highwater_sql_syntax::Result;

@@ -1,4 +1,7 @@
 //! The result of a part of a query while it is planned: its steps, its columns and its key.
+//!
+//! A row's *internal key* is the bytes by which Streams stores and partitions it. A source's records are taken to have
+//! these bytes only if their key format is KAFKA and they have no window.
 
 use highwater_sql_expr::{Expr, Op, common_type};
 use highwater_sql_syntax::ast::{Name, SourceKind};
@@ -18,7 +21,7 @@ pub(super) struct Relation {
     /// For each part of the key, the expressions that have its value.
     pub key: Vec<Vec<Expr>>,
     pub placement: Placement,
-    /// The last two parts of the key are then its bounds.
+    /// With a window, the last two parts of the key are its bounds.
     pub window: Option<KeyWindow>,
 }
 
@@ -34,11 +37,11 @@ pub(crate) struct Column {
 /// Which partitions the rows are in.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Placement {
-    /// Those of their internal keys, in a topic with this many.
+    /// Partitioned by internal key, in a topic with this many partitions.
     Fixed(i32),
-    /// The same in a repartition topic, which gets as many as its partner in a join.
+    /// Partitioned by internal key in a repartition topic, which gets as many partitions as the other side of a join.
     Repartitioned,
-    /// Those of other bytes.
+    /// Not partitioned by internal key, so a join or an aggregation needs a repartition.
     Elsewhere,
 }
 

@@ -90,7 +90,7 @@ impl<'a> Planner<'a> {
         Ok(Some(key))
     }
 
-    /// Also moves the clauses onto the columns of the aggregation.
+    /// Adds the aggregation and `HAVING`, and rewrites the clauses to read the aggregation's columns.
     fn aggregate(
         &mut self,
         select: &Select,
@@ -156,6 +156,7 @@ fn regroup(expr: &mut Expr, group: &[Expr], width: usize, is_whole: bool) -> Res
     }
 
     match &mut expr.op {
+        // Window bounds and aggregates are bound after the input's columns, and now follow the group's.
         Op::Column(at, _) if *at >= width => *at = *at - width + group.len(),
         Op::Column(_, name) => {
             fail!("{name} must be in GROUP BY, or inside an aggregate such as LATEST_BY_OFFSET({name})")

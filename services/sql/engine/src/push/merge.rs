@@ -1,5 +1,8 @@
 //! Merges the partitions of a push query by event time, each in its own order.
 //!
+//! A *reading* asks the brokers for the end offsets of all partitions. A record is *held* while it waits for readings,
+//! which show whether a partition with an empty queue has records that could be older.
+//!
 //! Invariants:
 //! * No record is taken while a partition with an empty queue is known to have more.
 //! * If order matters, a record is taken only when every partition has one, or when the partitions' ends were read at

@@ -1,4 +1,7 @@
 //! `CREATE ... AS SELECT` and `INSERT INTO ... SELECT`.
+//!
+//! Each creates a *persistent query*, which runs on the servers and writes to a stream or table, its *sink*. A *queries
+//! file* has the fixed statements of a headless server.
 
 use highwater_sql_syntax::ast::{Create, Name, Properties, Query, Role, SourceKind};
 use highwater_sql_syntax::{Error, Quoted, Result, fail};
@@ -162,6 +165,7 @@ impl<'a> Execution<'a> {
             source.key.encoding = if fits_kafka { Encoding::Kafka } else { Encoding::Json };
         }
 
+        // Pull queries read the store of a last aggregation, so only a table without one needs a store for its result.
         let is_materialized = planned.kind == SourceKind::Table
             && planned.window.is_none()
             && planned.is_placed

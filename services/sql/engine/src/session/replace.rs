@@ -1,4 +1,6 @@
 //! What `CREATE OR REPLACE` may change. A new version of a query continues from the state and offsets of the old one.
+//!
+//! A *signature* describes one piece of a plan's state as text. The old and the new plan must have the same signatures.
 
 use highwater_sql_expr::Expr;
 use highwater_sql_syntax::ast::{Role, SourceKind};
@@ -78,6 +80,7 @@ fn state_signature(step: &Step) -> Option<String> {
     }
 }
 
+/// Whether a step yields a table that has no store yet. A filter gives it one, to delete rows that no longer pass.
 fn is_unstored_table(step: &Step) -> bool {
     match &step.operation {
         Operation::Scan(source, _) => source.kind == SourceKind::Table,

@@ -78,7 +78,7 @@ fn records(file: &str, field: &str) -> Result<Vec<Record>> {
     serde_json::from_str(array.get()).map_err(|error| malformed(&error))
 }
 
-/// That of the query that writes the topic, if there is one.
+/// A stream or table over this topic, preferably one that a query has created.
 fn source_of(sandbox: &Sandbox, topic: &str) -> Result<Source> {
     let catalog = sandbox.catalog();
     let sources = catalog.sources.values().filter(|source| source.topic == topic);

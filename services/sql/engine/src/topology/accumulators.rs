@@ -1,4 +1,8 @@
 //! The calls of an aggregation, and how rows change their states.
+//!
+//! A *call* is one aggregate in a query, such as `SUM(x)`, and has a *state* in each group. A state starts *inline*, in
+//! the group's entry of the store. One that *grows* with its group, such as a collected list, *moves out* when it is
+//! too large: it becomes a *collection*, which has an entry for each *element*.
 
 use std::borrow::Cow;
 
@@ -21,7 +25,7 @@ const EMITTED_INLINE_BYTES_MAX: usize = 128 << 10;
 /// The calls of an aggregation. A group has a state for each.
 pub(crate) struct Accumulators(Vec<Accumulator>);
 
-/// The same on Streams, where a failing call is logged and large states have an entry for each element.
+/// The calls of a streaming aggregation. A failing call is logged, and large states have an entry for each element.
 pub(super) struct StoredAccumulators {
     pub calls: Accumulators,
     pub observer: StepObserver,
@@ -35,6 +39,7 @@ struct Accumulator {
     aggregate: &'static Aggregate,
     args: Vec<Compiled>,
     call: Call,
+    /// How the state grows, and its limit on elements. `None` if it has a fixed size.
     growth: Option<(Growth, i64)>,
 }
 
@@ -269,6 +274,7 @@ impl Accumulator {
         fetch: impl FnOnce(&Collection) -> streams::Result<Entries>,
     ) -> streams::Result<()> {
         let Some(collection) = self.collection(state) else { return Ok(()) };
+        // The result of a distinct count is the number of elements, so they need not be fetched.
         *state = if matches!(self.growth, Some((Growth::Distinct, _))) {
             Value::Int64(collection.len)
         } else {

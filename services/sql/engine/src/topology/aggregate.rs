@@ -1,4 +1,6 @@
 //! `GROUP BY` on Streams. A store has the states of the calls, and their results are computed from it.
+//!
+//! A *call* is one aggregate, such as `SUM(x)`. It *can grow* if its state collects values, which are its *elements*.
 
 use std::sync::Arc;
 

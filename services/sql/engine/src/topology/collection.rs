@@ -1,5 +1,8 @@
 //! The state of an aggregate call that has an entry for each element.
 //!
+//! The call's *growth* says which values it keeps as elements: the `First`, `Last` or `Greatest` up to a limit, or each
+//! distinct one, in the order of arrival (`Set`), with its count (`Counts`), or only to count them (`Distinct`).
+//!
 //! A state starts *inline*, as an array or a map in its group's entry. The first update that finds it too large moves
 //! its elements out, and leaves a struct in its place. Both forms are stored formats.
 //!
