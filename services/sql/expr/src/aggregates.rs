@@ -47,6 +47,7 @@ pub enum Growth {
     },
 }
 
+/// An aggregate's algorithm. A variant's comment describes its state, and that of the uncommented variants after it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     /// The state is the count.
@@ -56,6 +57,7 @@ enum Kind {
     /// The count, and the sum.
     Sum,
     Average,
+    /// The least or the greatest value so far.
     Extreme(Ordering),
     /// The values in their order.
     List,
@@ -195,6 +197,7 @@ impl Aggregate {
 
     /// Whether a row with these arguments has no effect, because of a NULL.
     pub fn ignores(&self, args: &[Cow<'_, Value>]) -> bool {
+        // A further argument of `false` makes `EARLIEST_BY_OFFSET` and `LATEST_BY_OFFSET` keep NULL.
         let takes_null = matches!(self.kind, Kind::List | Kind::Set)
             || args.iter().skip(1).any(|arg| **arg == Value::Boolean(false));
         !takes_null && args.iter().any(|arg| is_null(arg))

@@ -97,7 +97,7 @@ pub(crate) fn is_same_name(one: &str, other: &str) -> bool {
     one.as_bytes().first() == other.as_bytes().first() && one == other
 }
 
-/// Between numbers and times.
+/// Converts between numeric, date and time types. `None` if there is no such conversion.
 fn convert(value: &Value, to: &Type) -> Result<Option<Value>> {
     let whole = match (value, to) {
         (Value::Float64(_) | Value::Decimal(_), Type::Decimal(..)) => {
@@ -136,7 +136,7 @@ fn from_integer(number: i128, to: &Type) -> Result<Option<Value>> {
     }))
 }
 
-/// Reads the text of a value without parts.
+/// Parses the text of a scalar: any value but an array, a map or a struct.
 pub(crate) fn parse(text: &str, to: &Type) -> Result<Value> {
     let trimmed = text.trim();
     let parsed = match to {

@@ -39,6 +39,7 @@ enum Node {
     Column(usize),
     Constant(Value),
     Variable(usize),
+    /// A call that evaluates its own arguments, such as `CASE` or a function with a lambda.
     Lazy(fn(&[Compiled], Frame<'_>) -> Result<Value>, Vec<Compiled>),
     Eager(Box<Call>),
 }
@@ -53,6 +54,7 @@ struct Call {
     evaluate: Evaluate,
 }
 
+/// The parts of a call that are the same for every row.
 pub(crate) struct About {
     name: &'static str,
     /// Of the result.
@@ -212,7 +214,7 @@ impl Frame<'_> {
     }
 }
 
-/// For a function that would make a result of this size.
+/// Fails if `bytes` exceeds the budget of one evaluation. Functions call this before they allocate a large result.
 pub(crate) fn check_size(bytes: usize) -> Result<()> {
     if bytes > WORK_BYTES_MAX {
         fail!("the expression handles more than {} MiB for one row", WORK_BYTES_MAX >> 20);
@@ -237,7 +239,7 @@ impl Args<'_> {
         if let Value::String(text) = self.get(index) { text } else { "" }
     }
 
-    /// Also those of a string.
+    /// The bytes of a BYTES or STRING argument.
     pub fn bytes(&self, index: usize) -> &[u8] {
         if let Value::Bytes(bytes) = self.get(index) { bytes } else { self.text(index).as_bytes() }
     }

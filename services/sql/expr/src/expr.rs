@@ -27,7 +27,7 @@ pub struct Expr {
 pub enum Op {
     /// A value of the input row, by its position. The name is for people.
     Column(usize, String),
-    /// The text of a value without parts, or NULL.
+    /// The text of a scalar, or `None` for NULL.
     Literal(Option<String>),
     /// The result of a subquery: an index into [`Context::subqueries`](crate::Context::subqueries).
     Subquery(usize),
@@ -43,12 +43,12 @@ pub enum Op {
 type Stored = (Op, Type, usize);
 
 impl Expr {
-    /// One without operands.
+    /// An expression without operands.
     pub fn leaf(op: Op, ty: Type) -> Self {
         Self { op, ty, args: Vec::new() }
     }
 
-    /// A value without parts.
+    /// The literal for a scalar: any value but an array, a map or a struct.
     pub fn literal(value: &Value, ty: Type) -> Self {
         Self::leaf(Op::Literal((!is_null(value)).then(|| Text(value, &ty).to_string())), ty)
     }

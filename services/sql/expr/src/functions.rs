@@ -43,6 +43,7 @@ pub struct Function {
 pub(crate) enum Body {
     /// The result is NULL if an argument is.
     Strict(fn(&Args<'_>) -> Result<Value>),
+    /// The function is called for NULL arguments too.
     Lenient(fn(&Args<'_>) -> Result<Value>),
     /// It evaluates its arguments itself.
     Lazy(fn(&[Compiled], Frame<'_>) -> Result<Value>),

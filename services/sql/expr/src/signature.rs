@@ -158,6 +158,7 @@ impl<'a> Variables<'a> {
 
         let fits = |(pattern, arg): &(&str, &Expr)| {
             let ty = variables.instantiate(pattern);
+            // `coerce` consumes its expression but ignores the operands, so a copy without them is enough for a trial.
             let probe = Expr::leaf(arg.op.clone(), arg.ty.clone());
             is_text(arg) && is_variable(pattern) || probe.coerce(&ty).is_ok()
         };

@@ -58,7 +58,7 @@ pub fn map(mut entries: Vec<(Value, Value)>) -> Value {
     Value::Map(entries)
 }
 
-/// Roughly its bytes in memory.
+/// A value's approximate size in memory, in bytes.
 pub fn weight(value: &Value) -> usize {
     size_of::<Value>()
         + match value {
@@ -86,6 +86,7 @@ pub fn encode(value: &Value, out: &mut Vec<u8>) {
         Value::Boolean(truth) => out.push(1 + u8::from(*truth)),
         Value::Int32(number) => put(3, (*number).into(), out),
         Value::Int64(number) => put(4, *number, out),
+        // The low bytes of a round number are zero, so swapping them to the top shortens the varint.
         Value::Float64(number) => put(5, number.to_bits().swap_bytes().cast_signed(), out),
         Value::String(text) => put_bytes(6, text.as_bytes(), out),
         Value::Bytes(bytes) => put_bytes(7, bytes, out),
@@ -144,6 +145,7 @@ pub fn decode_all(mut bytes: &[u8]) -> Result<Vec<Value>> {
     Ok(values)
 }
 
+/// Appends a tag, and a number as a zigzag varint.
 fn put(tag: u8, number: i64, out: &mut Vec<u8>) {
     out.push(tag);
     let mut rest = ((number << 1) ^ (number >> 63)).cast_unsigned();

@@ -88,7 +88,8 @@ pub(crate) fn parts_of(key: &Key, types: &[Type]) -> Vec<Value> {
     parts.filter(|parts| parts.len() == types.len()).unwrap_or_else(|| vec![Value::Null; types.len()])
 }
 
-/// The `kept` columns of a row with the first element of each array, then with the second, and so on.
+/// The rows of `EXPLODE`: the `kept` columns with the first element of each array, then with the second, and so on.
+/// Shorter arrays are padded with NULL.
 pub(crate) fn explode(arrays: Vec<Value>, row: &[Value], kept: &[usize]) -> impl Iterator<Item = Vec<Value>> + use<> {
     let kept: Vec<_> = kept.iter().filter_map(|at| row.get(*at).cloned()).collect();
     let elements = |array| if let Value::Array(parts) = array { parts.into_iter() } else { Default::default() };

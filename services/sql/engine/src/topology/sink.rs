@@ -12,7 +12,7 @@ use crate::records::Writer;
 
 /// Where a push query's rows go, with their internal keys. It never leaves the process.
 pub(crate) const RESULT_TOPIC: &str = "__push_query_result";
-/// Has the rows of a table whose last step has no store.
+/// The store that materializes a result table whose last step has no store of its own.
 pub(crate) const RESULT_STORE: &str = "result";
 
 /// A key whose last `WINDOW` bytes do not count for its partition.
@@ -48,6 +48,7 @@ impl Assembly<'_> {
         self.builder.require_outputs();
         let writer = Writer::new(source, &self.services.registry)?;
         let encoder = Encoder { writer, key, values: values.clone(), topic: source.topic.clone(), observer };
+        // A key ends in 8 bytes for a time window and 16 for a session. Streams takes that length from the key's type.
         match encoder.writer.window_bytes() {
             0 => write::<0>(&changes, encoder),
             8 => write::<8>(&changes, encoder),

@@ -1,4 +1,7 @@
 //! Arrays, maps and lambdas.
+//!
+//! A `strict` function returns NULL if any argument is NULL, a `Lenient` one is called with NULL too, and a `Lazy` one
+//! evaluates its own arguments.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -137,6 +140,7 @@ fn of_entries(args: &Args<'_>, map: fn(&(Value, Value)) -> Value) -> Result<Valu
     Ok(Value::Array(args.entries(0).iter().map(map).collect()))
 }
 
+/// Bytes that are equal for equal values, for use as the key of a set.
 fn identity(value: &Value) -> Vec<u8> {
     let mut bytes = Vec::new();
     value::encode_key(value, &mut bytes);
@@ -192,7 +196,7 @@ fn series(args: &Args<'_>) -> Result<Value> {
     Ok(Value::Array((0..=steps).map(|index| number(first + index * step)).collect()))
 }
 
-/// The array of all rows, from all NULL to none.
+/// The rows of `CUBE_EXPLODE` as one array: every way to replace elements with NULL, starting with all of them.
 fn cube(args: &Args<'_>) -> Result<Value> {
     let mut rows = vec![Vec::new()];
     let weight = value::weight(args.get(0));

@@ -84,6 +84,7 @@ fn contains(args: &Args<'_>) -> Result<Value> {
     let read_as = if ty.is_number() { &Type::Double } else { ty };
     let wanted = crate::cast(args.get(1).clone(), ty, read_as)?;
     let is_equal = |item: &&RawValue| {
+        // `json::read` converts between strings and numbers, but here `"1"` must not equal `1`.
         (item.get() == "null" || item.get().starts_with('"') == (*ty == Type::String))
             && json::read(item.get().as_bytes(), read_as).is_ok_and(|element| compare(&element, &wanted).is_eq())
     };

@@ -1,4 +1,6 @@
 //! Arithmetic and mathematics.
+//!
+//! In a signature, `N` is the common numeric type of its arguments. An *exact* number is an integer or a decimal.
 
 use highwater_sql_syntax::{Result, Type, fail};
 

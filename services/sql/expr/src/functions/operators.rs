@@ -1,4 +1,7 @@
 //! Operators, and the functions that choose among their arguments.
+//!
+//! A `strict` function returns NULL if any argument is NULL, a `Lenient` one is called with NULL too, and a `Lazy` one
+//! evaluates its own arguments, so it can short-circuit.
 
 use std::cmp::Ordering;
 
@@ -79,7 +82,7 @@ fn ordered(args: &Args<'_>, test: fn(Ordering) -> bool) -> Result<Value> {
     Ok(Value::Boolean(test(compare(args.get(0), args.get(1)))))
 }
 
-/// Unless it is decided, NULL if an operand was.
+/// Three-valued logic: `decided` if an operand has decided the result, else NULL if one was NULL, else `!decided`.
 fn verdict(is_decided: bool, has_null: bool, decided: bool) -> Result<Value> {
     Ok(if is_decided || !has_null { Value::Boolean(is_decided == decided) } else { Value::Null })
 }
@@ -102,6 +105,7 @@ fn is_in(args: &[Compiled], frame: Frame<'_>) -> Result<Value> {
     verdict(false, has_null, true)
 }
 
+/// `IN` for the result of a subquery, which is sorted with NULL last.
 fn is_in_sorted(args: &Args<'_>) -> Result<Value> {
     let wanted = args.get(0);
     let all = args.array(1);
@@ -109,6 +113,7 @@ fn is_in_sorted(args: &Args<'_>) -> Result<Value> {
     verdict(is_found, all.last().is_some_and(|last| is_null(last) || is_null(wanted)), true)
 }
 
+/// `AND` or `OR`. `decisive` is the operand that ends the evaluation: false for `AND`, true for `OR`.
 fn logic(args: &[Compiled], frame: Frame<'_>, decisive: bool) -> Result<Value> {
     let mut has_null = false;
     for arg in args {

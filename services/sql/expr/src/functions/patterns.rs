@@ -1,5 +1,8 @@
 //! `LIKE` and regular expressions. Matching is linear, except for look-around and backreferences, whose steps are
 //! limited.
+//!
+//! `Body::Regex` takes the indexes of the arguments that form the pattern, a function that compiles it, and one that
+//! applies it. A pattern of literals is compiled once, and any other for each row.
 
 use fancy_regex::{Captures, Regex, RegexBuilder};
 use highwater_sql_syntax::{Error, Result, fail};

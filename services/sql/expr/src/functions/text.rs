@@ -235,13 +235,15 @@ fn uuid(args: &Args<'_>) -> Result<Value> {
     let bits = if args.has(0) {
         u128::from_be_bytes(big_endian(args)?)
     } else {
+        // The fixed bits are a random UUID's version (4) and variant (binary 10).
         (random() << 64 | random()) & !(0xf << 76 | 3 << 62) | 4 << 76 | 2 << 62
     };
     let digits = format!("{bits:032x}");
     string([0..8, 8..12, 12..16, 16..20, 20..32].map(|range| &digits[range]).join("-"))
 }
 
-/// The replacements are the arguments from `first` on. `is_masked` gets the characters before and after one.
+/// Masks a string, with the arguments from `first` on as replacements. `is_masked` selects a character by the number of
+/// characters before it and after it.
 fn mask(args: &Args<'_>, first: usize, is_masked: impl Fn(i64, i64) -> bool) -> Result<Value> {
     if args.from(0).take(first).any(is_null) {
         return Ok(Value::Null);

@@ -1,4 +1,6 @@
 //! Dates and times.
+//!
+//! A `Timed` function gets a compiled pattern, made from its second argument and the optional zone in its third.
 
 use highwater_calendar::DAY_MS;
 use highwater_calendar_zoned::{time_zone, zoned};
