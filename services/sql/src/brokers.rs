@@ -1,5 +1,8 @@
 //! The engine's platform on real brokers, with one caller's credentials. It blocks, while another thread serves its
 //! sockets.
+//!
+//! `Platform` is the trait through which the SQL engine does I/O. A *lookup* reads a key from the table of a persistent
+//! query.
 
 mod context;
 mod feed;

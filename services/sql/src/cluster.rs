@@ -1,4 +1,7 @@
 //! Where a statement finds the catalog and the persistent queries: on the server's threads, or in a shell's own memory.
+//!
+//! The *catalog* lists the streams, tables, types and queries. Servers share it through the command topic, except a
+//! *headless* one, which builds it from a file. Each thread drives a `Node`, which runs its share of every query.
 
 mod command_topic;
 mod lookup;
@@ -31,6 +34,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The part of the engine's platform that the brokers do not have.
 pub(crate) trait Cluster: Send + Sync {
     fn catalog(&self) -> Arc<Catalog>;
+    /// Applies changes to the catalog of version `sequence`. Returns false if that version is outdated.
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool>;
 
     fn check_catalog(&self) -> Result<()> {
@@ -62,7 +66,7 @@ pub(crate) struct Workers {
     threads: Vec<tokio::sync::mpsc::Sender<Request<Worker>>>,
     /// The catalog; `None` until it is up to date.
     pub catalog: tokio::sync::watch::Receiver<Option<Arc<Catalog>>>,
-    /// What each thread has last published, so that a probe need not wait for it.
+    /// The status that each thread has last published, so that `/ready` need not wait for a blocked thread.
     monitors: Vec<Monitor>,
     /// `None` on a headless server.
     command_topic: Option<Arc<CommandTopic>>,

@@ -57,9 +57,9 @@ enum LoginError {
 #[derive(Clone)]
 struct Shared {
     server: Arc<Server>,
-    /// To the main thread, if callers need credentials.
+    /// Sends credentials to the main thread, which authenticates them. `None` if callers need no credentials.
     checks: Option<tokio::sync::mpsc::UnboundedSender<(Authorization, IpAddr, mpsc::Sender<Verdict>)>>,
-    /// By the key of a connection: what cancels its statement.
+    /// The flag that cancels each connection's running statement, by the key in a `CancelRequest`.
     cancellations: Arc<Mutex<BTreeMap<BackendKey, Arc<AtomicBool>>>>,
 }
 

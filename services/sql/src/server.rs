@@ -1,4 +1,6 @@
 //! `sql serve`: a server from its start to its shutdown.
+//!
+//! A *headless* server builds a fixed catalog from a queries file. Any other reads its catalog from the command topic.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;

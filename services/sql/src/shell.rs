@@ -136,6 +136,8 @@ impl Shell {
 }
 
 impl Backend {
+    /// Uses `--server` if given. Otherwise uses the default server if it responds, unless `--bootstrap` or `--config`
+    /// is given or the environment names another cluster. In all other cases statements run in this process.
     fn choose(args: &Args, config: &Config, runtime: tokio::runtime::Handle) -> Result<Self, Failure> {
         let remote = |url| Remote::new(url, args.user.as_deref(), config);
         if let Some(url) = &args.server {

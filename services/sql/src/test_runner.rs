@@ -1,4 +1,4 @@
-//! `sql test`.
+//! `sql test`: runs SQL scripts without a broker, and compares their output or their records with the expected ones.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -57,6 +57,7 @@ fn check_script(path: &Path, updates: bool) -> Result<Option<String>, Failure> {
         Ok(found) => found,
         Err(error) => return Ok(Some(error.message)),
     };
+    // The sentinel makes a difference in length visible, since `zip` stops at the shorter text.
     let [expected, found] = [&expected, &found].map(|text| text.lines().map(str::trim_end).chain(["the end"]));
     let difference = expected.zip(found).zip(1..).find(|((expected, found), _)| expected != found);
     Ok(difference

@@ -57,6 +57,7 @@ impl Identity {
 
     /// Sends JSON to another service, as this caller.
     pub fn send(&self, to: &Endpoint, method: &str, path: &str, body: Option<Vec<u8>>) -> Result<(u16, Vec<u8>)> {
+        // An endpoint is private if its requests are encrypted or stay on this machine.
         if self.is_remote() && !to.is_private() {
             fail!("{} would get the caller's credentials without TLS", to.url());
         }

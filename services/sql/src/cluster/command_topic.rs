@@ -154,7 +154,7 @@ impl CommandTopic {
     }
 }
 
-/// The setting that must replace one that discards commands. They have no keys, so compaction keeps none.
+/// The setting that must replace one that discards commands. Commands have no keys, so compaction keeps none.
 fn repair(key: &str, value: &str) -> Option<&'static str> {
     let is_limited = value.trim().parse().is_ok_and(|limit: i64| (0..i64::MAX).contains(&limit));
     match key {

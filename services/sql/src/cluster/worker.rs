@@ -1,4 +1,7 @@
 //! The threads that run persistent queries.
+//!
+//! Each thread drives a `Node`, the state machine that follows the catalog and runs a share of every query. A
+//! *decision* is the outcome of a submitted catalog change: applied, outdated or unknown.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -8,7 +8,7 @@ use highwater_sql_engine::{Catalog, Columns, Source, Type, Value};
 
 use super::values;
 
-/// They are reported when a connection starts.
+/// The server parameters that are reported when a connection starts.
 pub(super) const SETTINGS: [(&str, &str); 7] = [
     ("server_version", "15.0"),
     ("server_encoding", "UTF8"),
@@ -25,6 +25,7 @@ const CONSTANTS: [(&str, &str); 5] = [
     ("show transaction isolation level", "read committed"),
     ("show transaction_isolation", "read committed"),
 ];
+/// The first words of statements that return no rows, each with its tag for `CommandComplete`.
 const TAGS: [(&str, &str); 10] = [
     ("begin", "BEGIN"),
     ("start transaction", "BEGIN"),

@@ -1,6 +1,9 @@
 //! Simple and extended queries on a connection that has authenticated.
 //!
 //! A parameter is a value, and never part of a statement's text.
+//!
+//! A *portal* is a prepared statement with bound parameters. A *tag* is the text of `CommandComplete`, such as `SELECT
+//! 3`. An `Entity` is the JSON result of a statement other than a query.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -26,7 +29,7 @@ use super::wire::{Wire, sqlstate};
 use super::{Login, values};
 use crate::brokers::Brokers;
 
-/// Prepared statements and portals of a connection, and the bytes of their texts and parameters.
+/// Limits on a connection's prepared statements and portals: their number, and the bytes of texts and parameters.
 const NAMED_MAX: usize = 1000;
 const NAMED_BYTES_MAX: usize = 32 << 20;
 
@@ -212,7 +215,7 @@ impl Connection {
             Some(Builtin::Tag(_)) => Ok(None),
             None => match self.session.parse(piece)?.1 {
                 Statement::Explain { .. } => Ok(Some(vec![("QUERY PLAN".to_owned(), Type::String)])),
-                // They change nothing, so they can run twice.
+                // Only running these statements shows their columns. They change nothing, so they can run twice.
                 Statement::Show(_)
                 | Statement::Describe(_)
                 | Statement::DescribeAll(_)
@@ -307,6 +310,7 @@ impl Connection {
         Ok(format!("SELECT {}", rows.len()))
     }
 
+    /// Handles transaction and session commands. Nothing can be undone, so `ROLLBACK` fails after a change.
     fn control(&mut self, tag: &'static str) -> Result<String> {
         match tag {
             "BEGIN" => _ = self.transaction.get_or_insert(false),

@@ -22,7 +22,7 @@ pub(super) struct Rows<'a> {
     pub login: &'a Login,
     pub is_cancelled: &'a AtomicBool,
     pub formats: &'a [i16],
-    /// A simple query describes its own rows.
+    /// Whether to send a `RowDescription` before the rows, as a simple query does.
     pub describes: bool,
     /// Where the rows go instead of to the client, and their bytes so far.
     pub held: Option<(&'a mut VecDeque<DataRow>, usize)>,

@@ -17,7 +17,7 @@ const EPOCH_DAYS: i32 = 10_957;
 const EPOCH_MS: i64 = EPOCH_DAYS as i64 * 86_400_000;
 const NEGATIVE: u16 = 0x4000;
 
-/// The ids and names of its types. The first for one of ours is that of results.
+/// PostgreSQL's type OIDs and names, each with our type. A result column uses the first entry for its type.
 const TYPES: [(u32, &str, Type); 13] = [
     (16, "boolean", Type::Boolean),
     (23, "integer", Type::Int),
@@ -42,7 +42,7 @@ pub(super) fn type_of(ty: &Type) -> (u32, &'static str) {
     }
 }
 
-/// A single format is that of all.
+/// Whether the column or parameter `at` is in binary format. A single format code applies to all.
 pub(super) fn is_binary(formats: &[i16], at: usize) -> bool {
     formats.get(if formats.len() == 1 { 0 } else { at }) == Some(&1)
 }
@@ -136,7 +136,7 @@ fn read_numeric(bytes: &[u8]) -> Option<String> {
     Some(format!("{}{whole}.{}", if *sign == 0 { "" } else { "-" }, &fraction[..usize::from(*scale)]))
 }
 
-/// Text of a type that is not given, or that we do not have, is a string.
+/// Decodes a bound parameter. Text of an unspecified or unsupported type becomes a string.
 pub(super) fn parameter(bytes: Option<&[u8]>, oid: u32, is_binary: bool) -> Result<Parameter> {
     let ty = TYPES.iter().find(|(known, ..)| *known == oid).map(|(.., ty)| ty.clone());
     let Some(bytes) = bytes else { return Ok((Value::Null, ty.unwrap_or(Type::Null))) };

@@ -13,12 +13,14 @@ use pgwire::messages::{
 };
 use rustls::{ServerConfig, ServerConnection};
 
-/// The library would take a gigabyte.
+/// The limit on an incoming message. `pgwire` alone would accept a gigabyte.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
 const FLUSH_BYTES: usize = 64 << 10;
-/// For everything up to the authentication, for a client to read, and between two statements.
+/// The time in which a new connection must authenticate.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a write waits for the client to read.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long an authenticated connection may be idle.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8 * 3600);
 
 /// The codes of errors and notices, from appendix A of PostgreSQL's manual.
@@ -40,7 +42,7 @@ pub(super) struct Wire {
     context: DecodeContext,
     input: BytesMut,
     output: BytesMut,
-    /// Until it has authenticated.
+    /// When the client must have authenticated; `None` once it has.
     deadline: Option<Instant>,
 }
 
@@ -78,7 +80,7 @@ impl Wire {
         Ok(())
     }
 
-    /// Sends what is buffered before it waits.
+    /// Returns the client's next message. Buffered output is flushed before any wait.
     pub fn receive(&mut self) -> io::Result<Frontend> {
         loop {
             if let Some(message) = Frontend::decode(&mut self.input, &self.context).map_err(io::Error::other)? {

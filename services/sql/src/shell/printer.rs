@@ -33,7 +33,7 @@ pub(super) struct Printer {
     is_interrupted: Arc<AtomicBool>,
     out: BufWriter<Stdout>,
     columns: Columns,
-    /// Until the table's head is printed.
+    /// The first rows of a table, held back until the column widths are computed from them.
     sample: Vec<Vec<String>>,
     widths: Option<Vec<usize>>,
     rows: u64,

@@ -19,7 +19,7 @@ use crate::brokers::Brokers;
 use crate::config::Config;
 use crate::rest::PROGRESS_HEADER;
 
-/// A push query has no end.
+/// The request timeout is practically unlimited, since a push query has no end.
 const TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const INFO_TIMEOUT: Duration = Duration::from_secs(15);
@@ -27,7 +27,7 @@ const LINE_BYTES_MAX: u64 = 256 << 20;
 
 pub(super) struct Remote {
     endpoint: Endpoint,
-    /// Of the last statement that has changed the catalog, so that any server has that change.
+    /// The sequence number of this shell's last catalog change. A server waits for it before it runs a request.
     sequence: u64,
 }
 
@@ -79,7 +79,7 @@ impl Remote {
 
     pub fn execute(&mut self, session: &mut Session, piece: Piece<'_>, output: &mut dyn Output) -> Result<Outcome> {
         let is_query = match session.parse(piece)?.1 {
-            // They need no platform.
+            // These only change the shell's session, so an empty sandbox stands in for the brokers.
             Statement::Set(..) | Statement::Define(..) => {
                 return session.execute(&Sandbox::default(), piece, &[], output);
             }
