@@ -40,7 +40,7 @@ pub enum Statement {
         name: Name,
         if_exists: bool,
     },
-    /// Of all queries, if it names none.
+    /// `TERMINATE`, `PAUSE` or `RESUME` of the named query, or of all with `None`.
     Control(Control, Option<Name>),
     Show(Listing),
     Describe(Name),
@@ -65,14 +65,14 @@ pub enum Statement {
     RunScript(String),
 }
 
-/// In capitals, unless it was quoted.
+/// An identifier: in capitals, unless it was quoted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Name {
     pub text: String,
     pub span: Span,
 }
 
-/// Of a `WITH` clause. A quoted key keeps its case.
+/// The keys and values of a `WITH` clause. A quoted key keeps its case.
 pub type Properties = Vec<(Name, String)>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -271,7 +271,7 @@ pub enum Shape {
 pub struct Expr {
     pub kind: ExprKind,
     pub span: Span,
-    /// Its levels, without those of subqueries.
+    /// The height of the expression's tree, not counting subqueries.
     pub depth: usize,
 }
 

@@ -57,7 +57,7 @@ impl<'a> Parser<'a> {
         self.tokens.get(self.position + ahead).map_or(&Token::End, |(token, _)| token)
     }
 
-    /// Of the next token.
+    /// The span of the next token.
     fn span(&self) -> Span {
         self.tokens[self.position].1
     }
@@ -145,7 +145,7 @@ impl<'a> Parser<'a> {
         if self.is_name(0) { self.word() } else { Err(self.expected("a name")) }
     }
 
-    /// A name where a reserved word is one too.
+    /// Parses a name in a position where reserved words are allowed too.
     fn word(&mut self) -> Result<Name> {
         let (Token::Word(text) | Token::Quoted(text)) = self.peek(0) else { return Err(self.expected("a name")) };
         let name = Name { text: text.clone(), span: self.span() };

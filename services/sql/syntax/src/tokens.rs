@@ -43,7 +43,7 @@ pub(crate) fn tokenize(text: &str) -> Result<Vec<(Token, Span)>> {
             Raw::Word(word) => Token::Word(word.value.to_uppercase()),
             Raw::Number(digits, _) => Token::Number(digits),
             Raw::SingleQuotedString(text) => Token::Text(text),
-            // It closes two types.
+            // `>>` closes two nested types, as in `ARRAY<ARRAY<INT>>`.
             Raw::ShiftRight => {
                 tokens.push((Token::Symbol(">".to_owned()), Span { end: span.start + 1, ..span }));
                 span.start += 1;
@@ -64,7 +64,7 @@ impl Token {
         matches!(self, Self::Word(text) | Self::Symbol(text) if text == wanted)
     }
 
-    /// 0 for `$1`.
+    /// The index of a parameter placeholder: 0 for `$1`.
     pub fn parameter(&self) -> Option<usize> {
         let Self::Symbol(symbol) = self else { return None };
         symbol.strip_prefix('$')?.parse::<u16>().ok()?.checked_sub(1).map(usize::from)

@@ -52,7 +52,7 @@ impl Type {
         matches!(self, Self::Int | Self::BigInt | Self::Double | Self::Decimal(..))
     }
 
-    /// Whether it has parts.
+    /// Whether the type is an array, a map or a struct.
     pub fn is_nested(&self) -> bool {
         matches!(self, Self::Array(_) | Self::Map(..) | Self::Struct(_))
     }
@@ -67,10 +67,10 @@ impl Type {
         }
     }
 
-    /// The same with each part replaced.
+    /// This type with `map` applied to its element, key, value or field types.
     ///
     /// # Errors
-    /// The first of `map`.
+    /// The first error that `map` returns.
     pub fn map_parts<E>(&self, mut map: impl FnMut(&Self) -> Result<Self, E>) -> Result<Self, E> {
         Ok(match self {
             Self::Array(element) => Self::Array(map(element)?.into()),

@@ -15,7 +15,7 @@ impl Parser<'_> {
         self.nested(|parser| parser.chain("OR", |parser| parser.chain("AND", Self::negation)))
     }
 
-    /// A chain of any length is one level.
+    /// Parses `a AND b AND c`, or the same with `OR`, into one node, so that its length does not count as depth.
     fn chain(&mut self, operator: &'static str, operand: fn(&mut Self) -> Result<Expr>) -> Result<Expr> {
         let start = self.span();
         let mut operands = vec![operand(self)?];

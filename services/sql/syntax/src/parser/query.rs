@@ -71,6 +71,7 @@ impl Parser<'_> {
         if self.take("AS") {
             return self.word().map(Some);
         }
+        // PARTITION and OFFSET are not reserved, and would otherwise be taken for an alias.
         let is_clause = self.peek(1).is("BY") || self.peek(0).is("OFFSET");
         (self.is_name(0) && !is_clause).then(|| self.name()).transpose()
     }

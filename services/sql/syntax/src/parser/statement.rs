@@ -154,7 +154,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// Every description is the extended one.
+    /// Parses `DESCRIBE`. `EXTENDED` is accepted and ignored, since every description is extended.
     fn describe(&mut self) -> Result<Statement> {
         // Without a second name, FUNCTION, CONNECTOR or EXTENDED is the name of a source.
         let has_two_names = self.is_name(1) && !self.peek(1).is("EXTENDED");
