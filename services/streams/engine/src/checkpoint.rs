@@ -1,7 +1,11 @@
-//! What a task commits with its offsets, as their metadata.
+//! The checkpoint: JSON that a task commits as the metadata of its offsets.
 //!
-//! It has the end of each changelog, so restoration needs no broker's word on where a log ends. It also has every
+//! A checkpoint records each changelog's end offset, so restoration need not ask a broker for it. It also has every
 //! clock, so a task that moves drops and emits the same records as one that stays. Topics are named with their ids.
+//!
+//! A *clock* is a store's stream time and next sequence number. A *short id* is the low 32 bits of a topic id, and
+//! reveals a recreated topic. A *progress topic* carries the event time of another topic's writers. The *checkpoint
+//! log* is a compacted topic with a copy of each task's last commit.
 
 mod log;
 mod resume;
@@ -69,7 +73,7 @@ impl Committed {
 }
 
 impl Checkpoint {
-    /// That of a task at a stream time. `stores` has the end of each store's changelog, and its clock.
+    /// A task's checkpoint at a stream time. `stores` has the end of each store's changelog, and its clock.
     pub fn new(
         shared: Shared<'_>,
         task: TaskId,

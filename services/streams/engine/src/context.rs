@@ -1,4 +1,6 @@
 //! What an operator works with while it handles a record.
+//!
+//! A *step* is a task's unit of work, such as one input record with all that it causes. Commits fall between steps.
 
 mod failure;
 mod output;
@@ -65,7 +67,7 @@ pub(crate) struct Context<'a> {
     /// The input record, if there is one.
     pub origin: Option<(TopicId, &'a Fetched)>,
     pub headers: Headers,
-    /// Set by an operator that has more to close.
+    /// Set by an operator that has left expired entries for a later step.
     pub has_backlog: bool,
     /// The reason to count if the current error is skipped.
     pub failure: DropReason,

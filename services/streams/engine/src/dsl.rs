@@ -185,7 +185,8 @@ impl Builder {
         Stream { is_key_changed: has_key_serde, ..updates }
     }
 
-    /// Keys in another format than their own are in other partitions than their own bytes would be.
+    /// Adds a source. With a custom key serde the key counts as changed, since its bytes in the topic may hash to
+    /// another partition than its `Data` encoding.
     fn source<K: Data, V: Data>(&self, id: TopicId, topic: Topic<K, V>, is_table: bool) -> Stream<K, V> {
         let has_key_serde = topic.has_key_serde();
         let stream = self.decoding(id, is_table, move |_, record| {

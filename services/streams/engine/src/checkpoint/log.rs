@@ -5,6 +5,9 @@
 //!
 //! Its keys are `task/FIRST_INPUT/PARTITION` for a [`LoggedCommit`], and `topic/NAME` for each internal topic.
 //! `highwater streams reset` reads both.
+//!
+//! A sub-topology's *dependents* are the changelogs and repartitions that must be gone before its tasks can start over.
+//! A *short id* is the low 32 bits of a topic id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -5,6 +5,10 @@
 //! * No record reaches a store that already includes it.
 //! * A task continues only if the changelogs and repartitions of its last commit still exist. It starts over only if
 //!   none of them does.
+//!
+//! A *checkpoint* is the metadata that a task commits with its offsets: stream times, changelog ends and topic ids. The
+//! *checkpoint log* is a compacted topic with a copy of each task's last commit. *Tick* and *progress* topics carry
+//! time instead of data. A *queue* is a repartition topic or its progress topic.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! What tasks have produced, and their member has yet to send or count.
+//!
+//! The *member* is the consumer group member that runs the tasks. A *step* is a task's unit of work, such as one input
+//! record; its output can be undone until it ends. A *channel* is a topic whose writers report their event time, and a
+//! *lane* is a sequence of its records that keeps its order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -106,7 +110,7 @@ impl Output {
         self.arena.split().freeze()
     }
 
-    /// `write` returns false for null.
+    /// Encodes a key or a value into the arena. The closure returns false for null, which gives `None`.
     #[inline]
     pub(super) fn write(&mut self, write: impl FnOnce(&mut Vec<u8>) -> Result<bool>) -> Result<Option<Bytes>> {
         let mut scratch = std::mem::take(&mut self.scratch);

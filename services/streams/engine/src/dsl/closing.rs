@@ -2,6 +2,8 @@
 //!
 //! The rest follows in later steps, before the next record. Where a step ends depends on the clock, so it ends early
 //! only where no operator can notice the difference.
+//!
+//! A *step* is a task's unit of work between possible commits. A *unit of failure* is undone and skipped on its own.
 
 use std::collections::BTreeSet;
 
@@ -44,6 +46,7 @@ pub(super) trait Closing {
             cx.isolate(node, |cx| self.emit_closed(cx, node, entry), bytes)?;
             closed += 1;
 
+            // Stopping early is considered only once, when the time slice runs out.
             if let Some(is_last) = is_last.take_if(|_| cx.shared.settings.is_slice_over(start))
                 && cx.shared.graph.is_sole_feeder(node)
                 && is_last(cx)?
@@ -62,6 +65,7 @@ impl Graph {
     /// The operators that the records of `from` reach without passing `barrier`, including `from`.
     pub fn reached_from(&self, from: NodeId, barrier: Option<NodeId>) -> BTreeSet<NodeId> {
         let mut reached = BTreeSet::from([from]);
+        // One pass is enough, since a child's id is greater than its parent's.
         for (id, node) in self.nodes.iter().enumerate().skip(from) {
             if reached.contains(&id) {
                 reached.extend(node.children.iter().filter(|child| Some(**child) != barrier));

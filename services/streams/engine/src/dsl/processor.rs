@@ -209,6 +209,7 @@ impl<K: Data, V: Data> Stream<K, V> {
         let after_record = Arc::clone(&expiring);
         let output = input.then(&format!("process {name}"), &ids, move |cx, node, record| {
             processor.process(&mut ProcessorContext { cx, node, is_punctuation: false, types: PhantomData }, record)?;
+            // The time -1 advances no store's clock, so entries expire by the times that the store has already seen.
             expire_all(&after_record, cx, -1)
         });
         self.builder.edit(output.node, |node| node.timing.retimes = true);

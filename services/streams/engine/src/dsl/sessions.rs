@@ -1,4 +1,6 @@
-//! Aggregations in sessions.
+//! Aggregations in session windows.
+//!
+//! In the store, an entry's `time` is its session's end, and `extra` is its start.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -199,6 +201,7 @@ impl<K: Data, V, A: Data> Aggregation<K, V, A> {
             let (aggregate, _) = cx.unstamp::<A>(self.store, &entry.value)?;
             let replaced = self.fold.load(cx, (!self.is_final).then(|| aggregate.clone()))?;
             merged = Some(self.fold.merge(cx, &key, aggregate, merged)?);
+            // A session of a single instant keeps its bounds, so it is updated without a deletion.
             if start == end {
                 old = replaced;
             } else {

@@ -1,4 +1,7 @@
 //! The stores of processors, and what the other operators share with them.
+//!
+//! In a session store, an entry's `time` is the session's end and `extra` its start. A store's *clock* is the highest
+//! time that it has seen, and decides what has expired.
 
 mod timed;
 mod versions;

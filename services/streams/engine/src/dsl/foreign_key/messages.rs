@@ -1,4 +1,7 @@
-//! Subscriptions and responses, with Java's bytes.
+//! The messages of a foreign-key join (KIP-213), in the wire format of Kafka Streams.
+//!
+//! A left row sends a *subscription* to its foreign key's partition. The *response* carries the right row, and repeats
+//! the left row's hash so that a stale response can be dropped.
 
 use highwater_serdes::{Data, Form, SerdeError};
 
