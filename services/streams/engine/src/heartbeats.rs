@@ -19,7 +19,7 @@ use crate::{Input, Level, Outbox};
 /// Sends heartbeats in place of blocked members, for `max.poll.interval.ms` at most.
 pub struct Heartbeats {
     client: Client,
-    /// The place of each is the id of its request.
+    /// A session's index is also the id of its request.
     sessions: Vec<Session>,
 }
 

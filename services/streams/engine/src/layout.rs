@@ -1,4 +1,7 @@
 //! The names and partitions of an application's topics, and so its tasks.
+//!
+//! A *part* is a sub-topology. A *tick* is a record that an idle task writes to a topic of its own, to advance its
+//! stream time. A *channel* is a topic whose writing tasks report their event time in a companion progress topic.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,12 +24,12 @@ pub(crate) struct TaskId {
     pub partition: i32,
 }
 
-/// Each list is by [`TopicId`].
+/// The topics of an application. Each list is indexed by [`TopicId`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Layout {
     pub names: Vec<Arc<str>>,
     pub partitions: Vec<i32>,
-    /// They tell a topic from an earlier one of its name.
+    /// Kafka's topic ids, which distinguish a topic from an earlier one of its name.
     pub ids: Vec<u128>,
 }
 

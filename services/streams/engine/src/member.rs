@@ -1,5 +1,8 @@
 //! One thread of an application: a member of its group, with its tasks, its consumer and its transactional producer.
 //!
+//! A *replica* is a member's local copy of one task's state. A *checkpoint* is the metadata committed with a task's
+//! offsets, such as its stream time and changelog ends.
+//!
 //! Invariants:
 //! * Outputs, changelog records and offsets of all its tasks commit in one transaction, with the group's generation. The
 //!   coordinator therefore rejects the transaction of a member that has lost its tasks (KIP-447).
@@ -321,7 +324,7 @@ impl Member {
         }
     }
 
-    /// The memory of each layer of the state.
+    /// The memory of the state's changes, by layer: open, committing, committed, and being flushed.
     fn state_bytes(&self) -> [usize; 4] {
         let add = |sums: [usize; 4], bytes: [usize; 4]| std::array::from_fn(|layer| sums[layer] + bytes[layer]);
         self.replicas.values().map(|replica| replica.state.bytes()).fold([0; 4], add)

@@ -3,6 +3,9 @@
 //! Such a topic has a co-partitioned *progress topic*. With each commit, the writers report there how far their time has
 //! got, and which offsets each of them wrote. A reader separates the records by writer, and merges them by time.
 //!
+//! A *channel* is a topic whose writing tasks report their event time in a companion progress topic. A *lane* is the
+//! sequence of records that one upstream task has written to a partition.
+//!
 //! Invariants:
 //! * A reader takes a record only when every other writer has reached its timestamp, or is idle. So a record that is
 //!   not late in its source partition is not late for the reader.

@@ -64,7 +64,7 @@ pub struct Settings {
     pub application: String,
     pub threads: usize,
     pub state_dir: String,
-    /// Of one thread.
+    /// One thread's share of `state.memory.bytes`.
     pub memory_bytes: usize,
     pub flush_interval: Duration,
     pub cleanup_delay: Duration,

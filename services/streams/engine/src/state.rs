@@ -37,9 +37,9 @@ const UNCOMMITTED_LAYERS: usize = 2;
 /// How a store's keys relate to those of its changelog.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shape {
-    /// They are the same.
+    /// The store and its changelog have the same keys.
     Plain,
-    /// The same, and the changelog is a global table's topic.
+    /// The keys are those of a global table's topic, which serves as the changelog.
     Global,
     /// The changelog has the key, the window's start and a sequence number of 32 bits.
     Window,
@@ -257,7 +257,7 @@ impl State {
         }
     }
 
-    /// Nothing lies below the committed layer then, so it keeps no deletions.
+    /// Commits a state that has no disk. Nothing lies below its committed layer, so that keeps no deletions.
     pub fn commit_without_disk(&mut self) {
         for (_, store) in self.own_mut() {
             for (key, value) in std::mem::take(&mut store.committing).entries {

@@ -1,5 +1,9 @@
 //! One partition number of one sub-topology: which record comes next, and what happens if it fails.
 //!
+//! A *step* is one unit of work: a record, a punctuation, the result of an asynchronous call, or closing some windows.
+//! A *tick* is a record that an idle task writes to a topic of its own, to advance its stream time. A *merge* orders
+//! the records of one input partition by time across the tasks that wrote them.
+//!
 //! Invariants:
 //! * Between two steps, the positions, the stream time and the state are a whole, and can be committed.
 //! * Given the same records in its inputs, a task takes the same steps wherever it was interrupted.

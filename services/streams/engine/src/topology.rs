@@ -78,7 +78,7 @@ pub(crate) struct Node {
     pub timing: Timing,
 }
 
-/// Takes the partition too.
+/// Decodes a fetched record, given the number of its partition.
 type Decoder = Box<dyn Fn(i32, &Fetched) -> Result<Decoded> + Send + Sync>;
 
 pub(crate) struct Source {
@@ -113,7 +113,8 @@ pub(crate) enum TopicRole {
     Ticks,
     /// The progress of the writers of a repartition.
     Progress,
-    /// The same for an external topic. All its writers and readers share it, so its name lacks the application's id.
+    /// The progress of the writers of an external topic. All its writers and readers share it, so its name lacks the
+    /// application's id.
     SharedProgress,
     /// A copy of each task's last commit.
     CheckpointLog,
@@ -305,7 +306,7 @@ impl Graph {
     }
 
     fn divide(&self) -> Vec<SubTopology> {
-        // Stores follow the nodes in this forest, whose roots are the lowest members of their trees.
+        // Union-find over the nodes, with the stores numbered after them. A set's root is its lowest member.
         let mut parents: Vec<_> = (0..self.nodes.len() + self.stores.len()).collect();
         let root = |parents: &[usize], mut member: usize| {
             while parents[member] != member {

@@ -55,7 +55,7 @@ type Joiner<L, R, W> = Box<dyn Fn(Option<L>, Option<R>) -> Option<W> + Send + Sy
 
 struct Join<K, L, R, W> {
     window: JoinWindow,
-    /// By side.
+    /// Indexed by `RIGHT` and `LEFT`, so the right side comes first.
     stores: [StoreId; 2],
     /// By side: whether a record without a partner has a result.
     preserved: [bool; 2],

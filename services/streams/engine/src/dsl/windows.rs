@@ -359,6 +359,7 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
         let new =
             if update.has_record { Some(self.fold.add(cx, &record.key, record.value.clone(), base)?) } else { base };
         for store in self.stores() {
+            // A separate store of pending results may lack the window, so its index entry is always written.
             let is_new = update.is_new || store != self.store;
             put_timed(cx, store, Slot { key, time: start, extra: 0 }, new.as_ref(), timestamp, is_new)?;
         }

@@ -2,6 +2,8 @@
 //!
 //! The *target* spreads the tasks evenly and moves as few as it can. A task with state goes there only once the copy there is
 //! warm (KIP-441). Until then it stays, or runs where its best copy is. A task that moves has no owner for one rebalance.
+//!
+//! A *copy* is a member's local state of a task. It is *warm* if it is a standby within `acceptable.recovery.lag`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,5 +1,8 @@
 //! Reads the checkpoint log, for tasks whose offsets lack their checkpoint.
 //!
+//! A *checkpoint* is the metadata committed with a task's offsets, such as its stream time and changelog ends. The
+//! *checkpoint log* is a compacted topic with a copy of each task's last commit.
+//!
 //! A read serves only the tasks that were waiting when it began, and ends at a high watermark from after that. So it
 //! has every commit of their former owners, even behind the open transaction of another member.
 

@@ -3,6 +3,10 @@
 //! A commit seals the tasks' changes and sends them to the changelogs, waits until all records are acknowledged, and then
 //! commits the offsets with the ends of the changelogs. Meanwhile the tasks go on, and their records wait for the next
 //! transaction.
+//!
+//! To *seal* a task is to set its changes aside for the commit, apart from those that it makes afterwards. A
+//! *checkpoint* is the metadata committed with a task's offsets, such as its stream time and changelog ends. During a
+//! *search* for a record that the brokers reject, transactions are only trials and never commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -124,7 +128,7 @@ impl Member {
         }
     }
 
-    /// Gives up the tasks too.
+    /// Gives up all work since the last commit, and the ownership of all tasks.
     pub(super) fn abandon(&mut self, now: Now) {
         self.discard_producer(now);
         self.reset_tasks(now, false);

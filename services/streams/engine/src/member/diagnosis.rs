@@ -127,6 +127,7 @@ impl Member {
 
     pub(super) fn handle_trial_accepted(&mut self) {
         let Some(investigation) = &mut self.diagnosis.investigation else { return };
+        // Each part was accepted by itself, so the batch was too large and no record is at fault.
         if investigation.search.handle_accepted() && is_about_size(investigation.last_code) {
             self.writer.config.batch_bytes = self.writer.config.batch_bytes.div_ceil(2);
             investigation.search.remove(|_| true);

@@ -1,5 +1,7 @@
 //! Searches for records that an earlier topology has left in a repartition or a buffer that this one lacks.
 //!
+//! A *buffer* is an internal store of records that wait for a slower upstream task.
+//!
 //! Their inputs are committed, so nothing would process them. The search runs whenever a member gets tasks after
 //! having had none: only then have the instances with another topology stopped writing.
 

@@ -1,4 +1,7 @@
 //! Finds the last commit of each new task, and deletes what is committed of repartition topics.
+//!
+//! A *checkpoint* is the metadata committed with a task's offsets, such as its stream time and changelog ends. The
+//! *checkpoint log* is a compacted topic with a copy of each task's last commit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -194,7 +197,7 @@ impl Member {
                     continue;
                 }
                 let partition = layout.partition(*topic, task.partition);
-                // It would hold up the requests behind it while it waits for the followers.
+                // The timeout is 0: waiting for the followers would hold up the requests behind this one.
                 let request = admin::partitions::delete_records([(&partition, *offset)], 0);
                 self.requests.call(Target::Leader(partition), request);
             }

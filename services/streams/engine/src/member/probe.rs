@@ -1,5 +1,8 @@
 //! Asks the brokers where the partitions of some topics end.
 //!
+//! A *probe* is one Metadata request, followed by a ListOffsets to each leader. An upstream task (a *writer*) counts as
+//! idle only if its sources still end where it has reported.
+//!
 //! Each probe looks the leaders up anew, since a deposed one would report an old end and make a writer seem idle.
 
 use std::collections::{BTreeMap, BTreeSet};

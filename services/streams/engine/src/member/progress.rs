@@ -1,5 +1,9 @@
 //! What a member asks the brokers so that its tasks can go by event time: whether their writers are idle, and how far
 //! their peers have got. Neither is asked while no task could wait for it.
+//!
+//! A task's *writers* are the upstream tasks that produce its inputs. A *probe* asks the brokers for high watermarks,
+//! to confirm that a partition has not grown. *Peers* are the tasks of one sub-topology. A task's *pace* is the event
+//! time that it commits so that its peers do not run far ahead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! A member's copy of one task's state, in whatever role: it follows the changelogs, runs the task, or only keeps its file.
 //!
+//! A *checkpoint* is the metadata committed with a task's offsets, such as its stream time and changelog ends. A *mark*
+//! is its entry for one store.
+//!
 //! The copy stays open when its role changes, so no two databases ever have the same file.
 //!
 //! Invariants, asserted by [`Replica::check`]:

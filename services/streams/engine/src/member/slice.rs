@@ -1,5 +1,8 @@
 //! When a member's tasks take steps, and for how long.
 //!
+//! A *step* is a task's unit of work, such as processing one record. A *slice* is a series of steps during which the
+//! member does not serve its connections.
+//!
 //! A slice ends by time, by steps or by memory. One step can still block the thread for longer than a transaction may
 //! stay open. After such a step the member counts as *slow* for a while: it sends records only with their commit, and
 //! takes no step during a commit or a rebalance. So at most the first slow step costs a transaction.
@@ -77,6 +80,7 @@ impl Member {
         let mut budget = Budget { start: self.settings.driver.elapsed(), steps };
         self.output.rejections.wall_ms = now.wall.0;
 
+        // Taken out of the map, so that tasks can read the global tables while their own replicas are borrowed mutably.
         let globals = self.replicas.remove(&GLOBALS);
         let outcome = self.run_slice(now, &mut budget, globals.as_ref());
         self.replicas.extend(globals.map(|replica| (GLOBALS, replica)));

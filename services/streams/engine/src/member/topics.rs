@@ -1,5 +1,8 @@
 //! Finds and creates an application's topics, checks that its state still has a use, and then watches the topics.
 //!
+//! A *layout* has the name, id and partition count of each topic. The *checkpoint log* is a compacted topic with a copy
+//! of each task's last commit.
+//!
 //! Invariants:
 //! * A layout is handed out only when all its topics exist, are listed in the checkpoint log, and keep their records.
 //! * A topic keeps its id for as long as the member runs. If it is replaced, the member stops.

@@ -1,5 +1,7 @@
 //! A member's transactional producer, and what it has sent in its open transaction.
 //!
+//! To *seal* a task is to set its changes aside for the commit, apart from those that it makes afterwards.
+//!
 //! Invariants, asserted by [`Writer::check`]:
 //! * Records are in flight only while there is a producer that has started.
 //! * Only a transaction that has begun has records.
@@ -24,7 +26,7 @@ use crate::topology::StoreId;
 
 pub(super) struct Writer {
     pub handle: ProducerHandle,
-    /// That of the next producer.
+    /// The configuration with which the next producer starts.
     pub config: ProducerConfig,
     pub phase: Phase,
     pub transaction: Transaction,

@@ -1,5 +1,7 @@
 //! The waiting records of one lane, as a queue in a store.
 //!
+//! A *lane* is the sequence of records that one upstream task has written to a partition.
+//!
 //! The records form a stream of bytes that is cut into chunks, each of which is an entry of the store. Only the first is
 //! kept in memory, so a long wait costs disk and not memory. A chunk that comes and goes within one transaction never
 //! reaches the changelog.

@@ -1,4 +1,6 @@
 //! The record that a task would take next, and the snapshot of its inputs that lets that record pass an idle partition.
+//!
+//! That snapshot is a *horizon*. A *lane* is the sequence of records that one upstream task has written to a partition.
 
 use highwater_base::time::Instant;
 

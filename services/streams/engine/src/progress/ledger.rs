@@ -1,5 +1,9 @@
 //! Works out which offsets each lane has written in a transaction, and makes its progress records.
 //!
+//! A *channel* is a topic whose writing tasks report their event time in a companion progress topic. A *lane* is the
+//! sequence of records that one upstream task has written to a partition. A *run* is a range of consecutive offsets of
+//! one lane.
+//!
 //! One producer writes for all tasks of a member, in order within each partition. So the acknowledged offsets of a
 //! partition, sorted, belong to its records in the order in which they were sent.
 

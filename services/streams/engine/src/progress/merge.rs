@@ -1,5 +1,13 @@
 //! The reader's side of a channel: the records of one partition, separated into lanes, and how far each lane has got.
 //!
+//! A *channel* is a topic whose writing tasks report their event time in a companion progress topic. A *lane* is the
+//! sequence of records that one upstream task has written to a partition. A join's unmatched records may have a second,
+//! *overtaken* lane, since later matches are emitted before them.
+//!
+//! A *horizon* is a snapshot of the offsets and timestamps that the reading task's inputs had reached. A *probe* asks
+//! the brokers for high watermarks, to confirm that a partition has not grown. A lane whose sources have not grown is
+//! *idle*, and does not hold back the records within the probe's horizon.
+//!
 //! Invariants, asserted by [`Merge::check`]:
 //! * Lanes are sorted by their keys, so that ties are broken alike after a restart.
 //! * A lane's time is at least that of every record that it has buffered.
@@ -31,7 +39,7 @@ const LANES_KEY: &[u8] = b"lanes";
 const CHUNK_BYTES_MIN: usize = 1 << 10;
 /// How long a record waits for its report in a topic that may have other producers.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same in a repartition, where only the records of an earlier version have none.
+/// How long a record waits for its report in a repartition, where only those of an earlier version have none.
 const OWN_REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Merge {
@@ -43,6 +51,7 @@ pub(crate) struct Merge {
     is_changed: bool,
     attribution: Attribution,
     is_external: bool,
+    /// Whether records wait for a slower writer indefinitely, and not only while that writer has a backlog.
     is_strict: bool,
     /// Whether the brokers set the timestamps. They then ascend with the offsets, and the writers' times do not apply.
     has_append_time: bool,

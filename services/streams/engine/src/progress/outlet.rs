@@ -1,4 +1,8 @@
 //! The writer's side of a channel: what one task has written to it, and what it has reported.
+//!
+//! A *channel* is a topic whose writing tasks report their event time in a companion progress topic. A *lane* is the
+//! sequence of records that one upstream task has written to a partition. A join's unmatched records may have a second,
+//! *overtaken* lane, since later matches are emitted before them.
 
 use std::sync::Arc;
 use std::time::Duration;

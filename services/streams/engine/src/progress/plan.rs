@@ -1,4 +1,7 @@
 //! Decides which topics of a topology carry progress, and adds their progress topics and buffers.
+//!
+//! *Progress* is the event time that each task writing a topic has reached. A *buffer* is an internal store of records
+//! that wait for a slower upstream task.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

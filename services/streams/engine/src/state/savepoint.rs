@@ -1,4 +1,7 @@
 //! Makes a part of a step undoable by itself.
+//!
+//! A *step* is a task's unit of work, such as processing one record. The *journal* is its undo log: the stores' clocks,
+//! and the previous value of each changed entry.
 
 use super::{Journal, State};
 

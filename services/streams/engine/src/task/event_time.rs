@@ -1,4 +1,12 @@
 //! How far event time has got at each operator of a task, so that windows close without a record.
+//!
+//! A *channel* is a topic whose writing tasks report their event time in a companion progress topic. An *outlet* is a
+//! task's writing end of one. A *merge* orders the records of one input partition by time across the tasks that wrote
+//! them. A *lineage* sums up what is upstream of an operator: its source topics, and the stores that delay results.
+//!
+//! A *horizon* is a snapshot of the offsets and timestamps that the reading task's inputs had reached. A *probe* asks
+//! the brokers for high watermarks, to confirm that a partition has not grown. A *confirmation* tracks whether the
+//! brokers have confirmed the end of an input without a progress topic.
 
 mod idleness;
 mod reporting;

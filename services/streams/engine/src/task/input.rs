@@ -15,7 +15,7 @@ use crate::topology::{Decoded, Graph, NodeId, TopicId, TopicRole};
 
 /// Roughly the memory of a header besides its name and value.
 const HEADER_BYTES: usize = 64;
-/// Fewer records than this are copied, since they would keep the records of all partitions of their fetch in memory.
+/// Records that total fewer bytes are copied, since they would keep their whole fetch response in memory.
 const SHARED_BYTES_MIN: usize = 512 << 10;
 
 pub(crate) struct Input {
@@ -32,7 +32,7 @@ pub(crate) struct Input {
     queue: VecDeque<Fetched>,
     /// Roughly the memory of `queue`.
     pub bytes: usize,
-    /// The same with the records that were taken from it, whose fetch stays in memory until its last record goes.
+    /// `bytes` plus the records already taken, whose fetch stays in memory until its last record goes.
     pub pinned_bytes: usize,
     /// The first record of `queue`, once it was read.
     head: Option<Result<Decoded>>,

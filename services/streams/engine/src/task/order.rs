@@ -1,5 +1,9 @@
 //! Chooses a task's next record: the earliest one, unless an earlier one may be on its way.
 //!
+//! A *merge* orders the records of one input partition by time across the tasks that wrote them. A *lane* is the
+//! sequence of records that one upstream task has written to a partition. A *tick* is a record that an idle task writes
+//! to a topic of its own, to advance its stream time.
+//!
 //! An input that feeds a cycle does not wait for what comes back through that cycle. It would wait for itself, and
 //! advance by one record for each round trip.
 

@@ -1,4 +1,7 @@
 //! The steps that time causes: closing windows, ticks and punctuation.
+//!
+//! A *tick* is a record that an idle task writes to a topic of its own, to advance its stream time. Advancing to the
+//! time -1 moves no clock, and only closes the windows that are already due.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

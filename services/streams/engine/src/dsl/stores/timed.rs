@@ -1,4 +1,6 @@
 //! The entries of window and session stores, which also have an index by time.
+//!
+//! A slot's `time` is a window's start or a session's end. Its `extra` is a sequence number or the session's start.
 
 use std::ops::ControlFlow;
 

@@ -1,5 +1,8 @@
 //! What a replica reads: its task's inputs while it runs, and otherwise its changelogs.
 //!
+//! A *replica* is a member's local copy of one task's state. A *feed* is a partition of a changelog or global table
+//! that a replica is restored from.
+//!
 //! Changelogs and repartitions are read from offset 0 and never from their earliest offset. Compaction leaves the log
 //! start offset alone, so the brokers reject that fetch exactly if records were deleted.
 

@@ -1,4 +1,7 @@
 //! A replica's file in the state folder: finding it, loading it, and flushing to it.
+//!
+//! A *replica* is a member's local copy of one task's state. The file's *marks* say which changelog topics and offsets
+//! its entries correspond to.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,7 +40,7 @@ pub struct Flush {
 
 /// The outcome of a [`Flush`].
 pub struct Flushed {
-    /// That of the [`Flush`].
+    /// The `owner` of the [`Flush`].
     pub owner: u64,
     id: CommandId,
     outcome: Result<(), DiskError>,

@@ -1,4 +1,7 @@
 //! The review of a member's replicas: starts those that are restored, and replaces those that cannot be trusted.
+//!
+//! A *replica* is a member's local copy of one task's state. A *feed* is a partition of a changelog or global table
+//! that a replica is restored from.
 
 use highwater_base::time::Now;
 

@@ -1,4 +1,6 @@
 //! Checks the configuration that the topics with state really have, whoever has created or altered them.
+//!
+//! A *linked input* is a topic whose writers are other applications that report their event time in a progress topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 

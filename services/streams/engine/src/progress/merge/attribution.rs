@@ -1,5 +1,9 @@
 //! Matches the reports of a progress topic with the records that they name.
 //!
+//! A *lane* is the sequence of records that one upstream task has written to a partition. A *run* is a range of
+//! consecutive offsets of one lane. An *entry* is a record of the progress topic: one transaction's reports, each with
+//! a lane's event time and runs.
+//!
 //! The two topics are fetched independently, and transactions report in another order than they have written. So either
 //! may wait for the other. None of this is stored: the progress topic is read again from the first entry not applied.
 

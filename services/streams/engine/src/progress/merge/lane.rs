@@ -1,4 +1,8 @@
 //! What a reader knows of one lane: its waiting records, its time, and whether it is idle.
+//!
+//! A *lane* is the sequence of records that one upstream task has written to a partition. A *horizon* is a snapshot of
+//! the offsets and timestamps that the reading task's inputs had reached. A *probe* asks the brokers for high
+//! watermarks, to confirm that a partition has not grown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +23,9 @@ pub(super) struct Lane {
     pub buffer: Buffer,
     /// The highest of its reported times and of the timestamps that it has buffered, or -1.
     pub time: i64,
-    /// From its last report.
+    /// The writer's source offsets, if its last report says that it has processed all input that it knows of.
     pub caught_up: Option<Positions>,
+    /// Whether the last reported time is that of a result which the writer has yet to emit.
     pub is_held: bool,
     /// Since when its sources may have ended at `caught_up`. `None` once they are known to have grown.
     #[serde(skip)]
@@ -28,7 +33,7 @@ pub(super) struct Lane {
     /// Whether other lanes wait for it.
     #[serde(skip)]
     pub is_awaited: bool,
-    /// What may pass it whatever its time.
+    /// The records within this horizon need not wait for the lane, whatever its time.
     #[serde(skip)]
     horizon: Option<Arc<Horizon>>,
 }

@@ -1,4 +1,9 @@
 //! How a task finds out which of its writers are idle, and which of its inputs are at their ends.
+//!
+//! A task's *writers* are the upstream tasks that produce its inputs. A *probe* asks the brokers for high watermarks,
+//! to confirm that a partition has not grown. A *horizon* is a snapshot of the offsets and timestamps that the reading
+//! task's inputs had reached. It is taken before the probe, whose result applies only to the records within it. The
+//! *idle time* is `partition.idle.ms`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,9 @@
 //! What a task reports: its progress to its readers, and its pace to its peers.
+//!
+//! A *channel* is a topic whose writing tasks report their event time in a companion progress topic. An *outlet* is a
+//! task's writing end of one. A *lineage* sums up what is upstream of an operator: its source topics, and the stores
+//! that delay results. *Peers* are the tasks of one sub-topology. A task's *pace* is the event time that it commits so
+//! that its peers do not run far ahead.
 
 use std::time::Duration;
 
@@ -142,7 +147,8 @@ impl Task {
         times.fold(self.event_time.committed_time, i64::max)
     }
 
-    /// An input with a progress topic needs no such care, since its writers' time advances all the same.
+    /// Watches for inputs that advance without a processed record. An input with a progress topic is exempt, since its
+    /// writers' time advances all the same.
     fn observe_skipping(&mut self, shared: Shared<'_>, now: Instant) {
         let idle = shared.settings.partition_idle.unwrap_or_default();
         for place in 0..self.event_time.outlets.len() {
