@@ -135,7 +135,7 @@ impl Drop for Reply {
     }
 }
 
-/// It never ends, since a pool of connections that was opened on it may outlive any topology.
+/// The default runtime for calls. It never ends, since a connection pool opened on it may outlive any topology.
 fn shared_runtime() -> Result<Handle> {
     static SHARED: Mutex<Option<Handle>> = Mutex::new(None);
     let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);

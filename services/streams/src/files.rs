@@ -14,17 +14,18 @@ use crate::{Error, ErrorKind, Result};
 pub struct StateDir {
     path: PathBuf,
     _lock: fs::File,
-    /// It stays the same across restarts, so a new process ends the transactions of the last.
+    /// A random id within the transactional ids. It survives restarts, so a new process ends the last one's
+    /// transactions.
     pub process: String,
 }
 
-/// That of one thread.
+/// The state folder of one thread.
 pub struct Folder(pub PathBuf);
 
 struct LocalFile(fs::File);
 
 impl StateDir {
-    /// Also deletes the state of threads that there no longer are.
+    /// Creates and locks the folder, and deletes the state of threads beyond `num.stream.threads`.
     ///
     /// # Errors
     /// It cannot be created, or another process has it.

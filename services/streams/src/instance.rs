@@ -176,6 +176,7 @@ impl Streams {
             .threads
             .drain(..)
             .map(|thread| thread.join().unwrap_or_else(|_| Err(unavailable("a thread has panicked"))));
+        // The first `collect` joins every thread, even after one has failed.
         outcomes.collect::<Vec<_>>().into_iter().collect()
     }
 }
@@ -222,7 +223,7 @@ fn advertised(settings: &Settings, listener: Option<&TcpListener>) -> Result<Str
     Ok(address)
 }
 
-/// The blocking threads flush state and resolve names.
+/// A single-threaded runtime, whose blocking threads flush state and resolve names.
 ///
 /// # Errors
 /// The system has no resources for it.

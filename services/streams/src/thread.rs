@@ -22,7 +22,7 @@ pub type Request<M> = Box<dyn FnOnce(&mut M) + Send>;
 pub struct Thread<M> {
     /// For its connections.
     pub connector: Connector,
-    /// The machine gets a timeout after them.
+    /// Requests from other threads. The machine gets a timeout after them.
     pub requests: mpsc::Receiver<Request<M>>,
     /// True stops it.
     pub stop: watch::Receiver<bool>,
@@ -34,7 +34,7 @@ impl<M: Machine> Thread<M> {
     /// Returns when the machine has ended. `observe` is called after each input, with the lines for the log.
     ///
     /// # Errors
-    /// That of the machine.
+    /// The machine has ended with an error, or a flush has panicked.
     pub async fn run(mut self, mut machine: M, mut observe: impl FnMut(&mut M, Vec<(Level, String)>)) -> Result<()> {
         let activity = self.watchdog.activity();
         let clock = activity.clock;

@@ -1,5 +1,7 @@
 //! A second thread beside each thread that runs tasks, for what cannot wait until the application's code returns.
 //!
+//! A *slice* is the time for which tasks run before their thread serves its connections again.
+//!
 //! It advances the clock that ends slices, sends heartbeats during a long call, and reports that call.
 
 use std::fmt::{self, Write as _};
@@ -26,7 +28,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(250);
 /// How often the warning about a blocked thread is repeated.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Its thread ends when it is dropped.
+/// The handle of a watchdog thread, which ends when this is dropped.
 pub struct Watchdog(Arc<Activity>);
 
 /// What a thread is doing, as other threads see it.
