@@ -14,6 +14,7 @@ mod error;
 mod pattern;
 mod plugin;
 mod record;
+mod redaction;
 mod sink;
 mod source;
 mod warning;
@@ -34,6 +35,7 @@ pub use self::plugin::{
     Converter, Description, HeaderConverter, Plugin, Plugins, Predicate, Setup, Side, Transform, find_plugin,
 };
 pub use self::record::{Data, Header, Origin, Record};
+pub use self::redaction::replace_secrets;
 pub use self::sink::{Backlog, Flush, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds};
 pub use self::source::{Committed, Lag, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition};
 pub use self::warning::{Warning, WarningKind, Warnings};

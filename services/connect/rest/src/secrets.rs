@@ -85,17 +85,21 @@ fn exposure(outline: &Outline, key: &str, stored: &str, masked: &str, moved: &[S
 pub(crate) fn redact(plugins: &Plugins, config: &Properties, message: &str) -> String {
     let outline = Outline::of(plugins, config);
     let shown = mask(plugins, config);
-    let mut message = text::hide(message, &text::embedded_secrets(message));
+
+    // All secrets are located before any is replaced, since one may contain or overlap another.
+    let mut found = text::embedded_secrets(message);
     for (key, value) in config {
         for secret in spans(&outline, key, value).into_iter().map(|span| &value[span]) {
             // Hiding a word that is also the user's name would tell that the two are equal.
             let is_public = || shown.values().any(|shown| shown.contains(secret));
             if secret.len() >= REDACTED_BYTES_MIN && message.contains(secret) && !is_public() {
-                message = message.replace(secret, HIDDEN);
+                found.extend(message.match_indices(secret).map(|(start, _)| start..start + secret.len()));
             }
         }
     }
-    message
+
+    found.sort_by_key(|span| span.start);
+    text::hide(message, &found)
 }
 
 pub(crate) fn redact_failure(plugins: &Plugins, config: &Properties, rejection: Rejection) -> Failure {
@@ -188,6 +192,7 @@ mod tests {
         let check = |given, message, expected| assert_eq!(redact(&plugins(), &config(given), message), expected);
         check(STORED, "long-secret is wrong", "[hidden] is wrong");
         check(STORED, "cannot reach y://you:pw@db", "cannot reach y://you:[hidden]@db");
+        check("a.password=long-secret pin=long-secret-too", "long-secret-too is wrong", "[hidden] is wrong");
         check(STORED, "offset 1234", "offset 1234");
         check("host=postgres pin=postgres", "cannot reach postgres", "cannot reach postgres");
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use highwater_client_machine::{GroupConfig, Position, Topics};
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Direction, Error, Pattern, Plugins, Problem, Properties, Warnings,
-    with_prefix,
+    replace_secrets, with_prefix,
 };
 
 use crate::keys::COMMON_KEYS;
@@ -309,11 +309,7 @@ impl Recipe {
 impl Secrets {
     /// The message with the name of a key in the place of its value.
     pub fn redact(&self, message: &str) -> String {
-        let mut text = message.to_owned();
-        for (key, value) in &self.0 {
-            text = text.replace(value, &format!("[the value of {key}]"));
-        }
-        text
+        replace_secrets(message, self.0.iter().map(|(key, value)| (value, format!("[the value of {key}]"))))
     }
 }
 

@@ -11,7 +11,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use highwater_connect_api::{Error, ErrorKind, Result, Warnings};
+use highwater_connect_api::{Error, ErrorKind, Result, Warnings, replace_secrets};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -285,11 +285,8 @@ impl Process {
 
     /// Text without secrets, also as JSON writes them, and without characters that would control a terminal.
     fn redact(&self, bytes: &[u8]) -> String {
-        let mut text = String::from_utf8_lossy(bytes).into_owned();
-        for secret in &self.secrets {
-            let quoted = serde_json::Value::from(secret.as_str()).to_string();
-            text = text.replace(&quoted[1..quoted.len() - 1], "[hidden]").replace(secret, "[hidden]");
-        }
+        let masks = self.secrets.iter().flat_map(|secret| spellings(secret)).map(|secret| (secret, "[hidden]"));
+        let text = replace_secrets(&String::from_utf8_lossy(bytes), masks);
         text.trim().replace(|character: char| character.is_control() && character != '\n', "\u{fffd}")
     }
 }
@@ -349,6 +346,32 @@ impl Drop for Tail {
     }
 }
 
+/// A secret as it is, as JSON, and as JSON in printable ASCII, which Python's `json.dumps` writes by default.
+fn spellings(secret: &str) -> [String; 3] {
+    let quoted = serde_json::Value::from(secret).to_string();
+    let json = &quoted[1..quoted.len() - 1];
+
+    let mut ascii_json = String::new();
+    for unit in json.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte @ b' '..=b'~') => ascii_json.push(byte.into()),
+            _ => ascii_json += &format!("\\u{unit:04x}"),
+        }
+    }
+    [secret.to_owned(), json.to_owned(), ascii_json]
+}
+
 fn lock(bytes: &Mutex<VecDeque<u8>>) -> MutexGuard<'_, VecDeque<u8>> {
     bytes.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A password with an umlaut was shown if a Python program logged its configuration.
+    #[test]
+    fn a_secret_is_also_recognized_with_unicode_escapes() {
+        assert_eq!(spellings("p\"ä𝄞"), ["p\"ä𝄞", r#"p\"ä𝄞"#, r#"p\"\u00e4\ud834\udd1e"#]);
+    }
 }
