@@ -92,7 +92,14 @@ impl Server {
             return Err(Error::config("the URL must start with http:// or https:// and a host"));
         };
         let is_https = scheme == "https";
-        Ok(Self { is_https, host: host.to_owned(), port: uri.port_u16().unwrap_or(if is_https { 443 } else { 80 }) })
+
+        // `Uri` reports an invalid port as absent.
+        let port = match host_and_port(uri).strip_prefix(host) {
+            Some("" | ":") if is_https => 443,
+            Some("" | ":") => 80,
+            _ => uri.port_u16().ok_or_else(|| Error::config("the URL's port must be a number up to 65535"))?,
+        };
+        Ok(Self { is_https, host: host.to_owned(), port })
     }
 }
 
@@ -105,12 +112,38 @@ impl fmt::Display for Server {
 /// Moves the URI's host to the `Host` header, and drops its user information.
 fn in_origin_form(request: Request<Bytes>) -> Result<Request<Bytes>> {
     let (mut head, body) = request.into_parts();
-    let authority =
-        head.uri.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default();
-    let host = HeaderValue::from_str(authority).map_err(Error::config)?;
+    let host = HeaderValue::from_str(host_and_port(&head.uri)).map_err(Error::config)?;
     head.headers.entry(header::HOST).or_insert(host);
 
     let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
     head.uri = format!("{}{query}", head.uri.path()).parse().map_err(Error::config)?;
     Ok(Request::from_parts(head, body))
+}
+
+/// The URI's authority without its user information.
+fn host_and_port(uri: &Uri) -> &str {
+    uri.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A URL with an invalid port was sent to the default port of its scheme.
+    #[test]
+    fn only_a_url_without_a_port_gets_the_default() {
+        for (url, expected) in [
+            ("http://host/", Some(80)),
+            ("http://host:/", Some(80)),
+            ("https://me:1@host/", Some(443)),
+            ("http://[::1]/", Some(80)),
+            ("http://[::1]:65535/", Some(65535)),
+            ("http://host:99999/", None),
+            ("https://host:44x/", None),
+            ("http://[::1]:65536/", None),
+        ] {
+            let server = url.parse().ok().and_then(|uri| Server::of(&uri).ok());
+            assert_eq!(server.map(|server| server.port), expected, "{url}");
+        }
+    }
 }
