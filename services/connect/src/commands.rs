@@ -26,7 +26,7 @@ pub(crate) enum Command {
     Create(Connected<CreateArgs>),
     /// Show a connector's tasks with their lag, warnings and failures. Exits 1 if it or a task has failed.
     Status(Connected<Named>),
-    /// Pause a connector. Its tasks keep their connections.
+    /// Pause a connector. Its tasks stay assigned, and close their connections.
     Pause(Connected<Named>),
     /// Resume a paused or stopped connector.
     Resume(Connected<Named>),
