@@ -62,8 +62,7 @@ impl Codec {
         let format = source.format(part);
         let columns = format.inferred.clone().unwrap_or_else(|| source.columns_in(&part.role()));
 
-        let is_message = matches!(format.encoding, Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::Delimited);
-        let is_wrapped = columns.len() != 1 || is_message || format.wraps && format.encoding != Encoding::Kafka;
+        let is_wrapped = format.is_wrapped(columns.len());
         let written = if is_wrapped { Type::Struct(columns.clone()) } else { columns[0].1.clone() };
         let read = match used {
             Some(used) if is_wrapped => Type::Struct(columns_to_read(&columns, used)),

@@ -292,6 +292,12 @@ impl Format {
     pub fn new(encoding: Encoding, wraps: bool) -> Self {
         Self { encoding, wraps, delimiter: ',', schema_id: None, schema_name: None, inferred: None }
     }
+
+    /// Whether this many columns are serialized as the fields of a record, and not as one bare value.
+    pub fn is_wrapped(&self, column_count: usize) -> bool {
+        let is_message = matches!(self.encoding, Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::Delimited);
+        column_count != 1 || is_message || self.wraps && self.encoding != Encoding::Kafka
+    }
 }
 
 impl Encoding {

@@ -37,7 +37,7 @@ impl<'a> Execution<'a> {
         let writer = self.check_source(&sink.source)?;
         let mut plan = Plan { sink: Some(sink.clone()), ..planned.plan };
         if let Some(old) = self.catalog.sources.get(&name.text) {
-            replace::check_source(old, &sink.source)?;
+            replace::check_sink(old, &sink.source)?;
         }
         if let Some(old) = &old_plan {
             replace::check_state(old, &plan).map_err(|error| error.at(name.span))?;

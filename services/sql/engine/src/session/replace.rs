@@ -13,10 +13,13 @@ use crate::{Plan, Source};
 
 /// The records that the topic has must stay readable.
 pub(super) fn check_source(old: &Source, new: &Source) -> Result<()> {
-    match obstacle(old, new) {
-        Some(obstacle) => fail!("{} cannot be replaced: {obstacle}. Drop it, or use another name", old.name),
-        None => Ok(()),
-    }
+    maybe_reject(old, obstacle(old, new))
+}
+
+/// A query's sink must also keep its delimiters and wrapping. A declaration may change them, to correct a mistake.
+pub(super) fn check_sink(old: &Source, new: &Source) -> Result<()> {
+    check_source(old, new)?;
+    maybe_reject(old, sink_obstacle(old, new))
 }
 
 /// The state that the query has must keep its meaning.
@@ -28,6 +31,13 @@ pub(super) fn check_state(old: &Plan, new: &Plan) -> Result<()> {
     let old = old.get(at).map_or("nothing", String::as_str);
     let new = new.get(at).map_or("nothing", String::as_str);
     fail!("the query's state cannot be kept. It has {old}; the new query needs {new}. Drop it, or use another name")
+}
+
+fn maybe_reject(old: &Source, obstacle: Option<String>) -> Result<()> {
+    match obstacle {
+        Some(obstacle) => fail!("{} cannot be replaced: {obstacle}. Drop it, or use another name", old.name),
+        None => Ok(()),
+    }
 }
 
 fn obstacle(old: &Source, new: &Source) -> Option<String> {
@@ -50,6 +60,21 @@ fn obstacle(old: &Source, new: &Source) -> Option<String> {
 
     let is_retyped = |old: &&Column| new.columns.iter().any(|new| new.name == old.name && new.ty != old.ty);
     old.columns.iter().find(is_retyped).map(|column| format!("the column {} is {}", column.name, column.ty))
+}
+
+fn sink_obstacle(old: &Source, new: &Source) -> Option<String> {
+    for (property, old, new) in [("KEY_DELIMITER", &old.key, &new.key), ("VALUE_DELIMITER", &old.value, &new.value)] {
+        if old.encoding == Encoding::Delimited && old.delimiter != new.delimiter {
+            return Some(format!("its {property} is {:?}", old.delimiter));
+        }
+    }
+
+    let is_wrapped = |source: &Source| source.value.is_wrapped(source.columns_in(&Role::Value).len());
+    match (is_wrapped(old), is_wrapped(new)) {
+        (true, false) => Some("its values are wrapped in records".to_owned()),
+        (false, true) => Some("its values are one unwrapped column".to_owned()),
+        (true, true) | (false, false) => None,
+    }
 }
 
 fn state_signatures(plan: &Plan) -> Vec<String> {
