@@ -52,14 +52,20 @@ impl Registry for Remote {
     }
 
     fn latest(&self, subject: &str) -> Result<Option<i32>, SerdeError> {
-        match self.0.client().version(subject, Version::Latest, false) {
-            Ok(version) => Ok(Some(version.id)),
-            Err(error) if is_missing(&error) => Ok(None),
-            Err(error) => Err(SerdeError::transient(format_args!(
-                "cannot get the subject {subject} from the registry: {}",
-                explain(&error)
-            ))),
+        let version = unless_missing(self.0.client().version(subject, Version::Latest, false), subject)?;
+        Ok(version.map(|version| version.id))
+    }
+
+    fn has_id(&self, subject: &str, id: i32) -> Result<bool, SerdeError> {
+        let client = self.0.client();
+        let versions = unless_missing(client.versions(subject, false), subject)?.unwrap_or_default();
+        for number in versions.into_iter().rev() {
+            let version = unless_missing(client.version(subject, Version::Number(number), false), subject)?;
+            if version.is_some_and(|version| version.id == id) {
+                return Ok(true);
+            }
         }
+        Ok(false)
     }
 
     fn delete(&self, subject: &str) -> Result<(), SerdeError> {
@@ -110,6 +116,18 @@ fn is_in_other_context(qualified: &str, subject: &str) -> bool {
 
 fn is_missing(error: &RegistryError) -> bool {
     error.code().is_some_and(|code| NOT_FOUND.contains(&code.0))
+}
+
+/// The response to a request about a subject, or `None` if the subject or its version does not exist.
+fn unless_missing<T>(response: Result<T, RegistryError>, subject: &str) -> Result<Option<T>, SerdeError> {
+    match response {
+        Ok(found) => Ok(Some(found)),
+        Err(error) if is_missing(&error) => Ok(None),
+        Err(error) => Err(SerdeError::transient(format_args!(
+            "cannot get the subject {subject} from the registry: {}",
+            explain(&error)
+        ))),
+    }
 }
 
 #[cfg(test)]

@@ -27,6 +27,8 @@ pub trait Registry: Send + Sync {
     fn schema(&self, schema: SchemaRef, subject: &str) -> Result<ParsedSchema>;
     /// The id of a subject's latest version.
     fn latest(&self, subject: &str) -> Result<Option<i32>>;
+    /// Whether a live version of a subject has the schema with this id.
+    fn has_id(&self, subject: &str, id: i32) -> Result<bool>;
     /// Registers a schema, and returns its id.
     fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32>;
     /// Deletes a subject, if it exists. Its schemas keep their ids.

@@ -44,6 +44,10 @@ impl Registry for Memory {
         Ok(self.schemas().iter().rposition(|(other, _)| other == subject).map(|at| at as i32 + 1))
     }
 
+    fn has_id(&self, subject: &str, id: i32) -> Result<bool, SerdeError> {
+        Ok(self.schemas().iter().zip(1..).any(|((name, _), known)| name == subject && id == known))
+    }
+
     fn delete(&self, subject: &str) -> Result<(), SerdeError> {
         for (name, _) in self.schemas().iter_mut().filter(|(name, _)| name == subject) {
             name.clear();

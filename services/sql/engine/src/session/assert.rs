@@ -55,16 +55,15 @@ impl Execution<'_> {
 
     fn has_schema(&self, subject: Option<&str>, id: Option<u64>) -> Result<bool> {
         let registry = &self.platform.services().registry;
-        if let Some(subject) = subject
-            && registry.latest(subject).map_err(Error::new)?.is_none()
-        {
-            return Ok(false);
-        }
-
-        let Some(id) = id else { return Ok(true) };
-        match registry.schema(SchemaRef::Id(id.try_into().unwrap_or(-1)), subject.unwrap_or_default()) {
-            Err(error) if error.is_transient() => Err(Error::new(error)),
-            found => Ok(found.is_ok()),
+        let id = id.map(|id| i32::try_from(id).unwrap_or(-1));
+        match (subject, id) {
+            (Some(subject), Some(id)) => registry.has_id(subject, id).map_err(Error::new),
+            (Some(subject), None) => Ok(registry.latest(subject).map_err(Error::new)?.is_some()),
+            (None, Some(id)) => match registry.schema(SchemaRef::Id(id), "") {
+                Err(error) if error.is_transient() => Err(Error::new(error)),
+                found => Ok(found.is_ok()),
+            },
+            (None, None) => Ok(true),
         }
     }
 }

@@ -98,7 +98,8 @@ cases! {
     Statement::Connector(Connector::List(_)) => { "SHOW CONNECTORS": "Connect GET", }
     Statement::Assert(Assert { object: Asserted::Topic(..), .. }) => { "ASSERT TOPIC 'S'": "", }
     Statement::Assert(Assert { object: Asserted::Schema { .. }, .. }) => {
-        "ASSERT SCHEMA SUBJECT 'HIDDEN-value' ID 2": "Subject HIDDEN-value, Schema 2",
+        "ASSERT SCHEMA SUBJECT 'HIDDEN-value' ID 2": "Subject HIDDEN-value",
+        "ASSERT SCHEMA ID 2": "Schema 2",
     }
     Statement::RunScript(_) => { "RUN SCRIPT 'a.sql'": "a shell", }
 }
@@ -189,6 +190,11 @@ impl Registry for Guard {
     fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32, SerdeError> {
         self.change("Register", subject).map_err(SerdeError::transient)?;
         self.registry.register(subject, schema)
+    }
+
+    fn has_id(&self, subject: &str, id: i32) -> Result<bool, SerdeError> {
+        self.require("Subject", subject).map_err(SerdeError::transient)?;
+        self.registry.has_id(subject, id)
     }
 
     fn delete(&self, subject: &str) -> Result<(), SerdeError> {
