@@ -142,12 +142,13 @@ impl Session {
     /// # Errors
     /// There are too many.
     pub fn define(&mut self, name: &str, value: Option<String>) -> Result<()> {
+        let name = name.to_uppercase();
         match value {
-            Some(_) if self.variables.len() >= VARIABLES_MAX => {
+            Some(_) if self.variables.len() >= VARIABLES_MAX && !self.variables.contains_key(&name) => {
                 fail!("a session has at most {VARIABLES_MAX} variables")
             }
-            Some(value) => self.variables.insert(name.to_uppercase(), value),
-            None => self.variables.remove(&name.to_uppercase()),
+            Some(value) => self.variables.insert(name, value),
+            None => self.variables.remove(&name),
         };
         Ok(())
     }

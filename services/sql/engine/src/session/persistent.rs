@@ -118,7 +118,7 @@ impl<'a> Execution<'a> {
         if self.session.settings.venue == Venue::Shell {
             fail!("a persistent query needs a server: start one with `highwater sql serve`");
         }
-        if self.catalog.queries.len() >= QUERIES_MAX {
+        if old.is_none() && self.catalog.queries.len() >= QUERIES_MAX {
             fail!("a cluster has at most {QUERIES_MAX} persistent queries");
         }
 
@@ -253,4 +253,29 @@ fn inserted_values(target: &Source, planned: &StreamingPlan) -> Result<Vec<usize
         fail!("the values of {} are ({}), and those of the query ({})", target.name, list(wanted), list(given));
     }
     Ok(values)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Platform as _;
+    use crate::fixture::Fixture;
+
+    #[test]
+    fn a_query_can_be_replaced_at_the_limit() {
+        let mut fixture = Fixture::default();
+        fixture.run("CREATE STREAM s (n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
+        fixture.run("CREATE STREAM copy AS SELECT * FROM s;");
+        let query = fixture.query_of("COPY");
+        let others = (1..QUERIES_MAX).map(|number| PersistentQuery {
+            id: format!("Q{number}"),
+            owns_sink: false,
+            ..query.clone()
+        });
+        fixture.sandbox.submit(0, others.map(Change::PutQuery).collect()).unwrap();
+
+        fixture.run("CREATE OR REPLACE STREAM copy AS SELECT * FROM s WHERE n > 0;");
+        let error = fixture.try_rows("CREATE OR REPLACE STREAM another AS SELECT * FROM s;").unwrap_err();
+        assert!(error.contains("at most 1000 persistent queries"), "{error}");
+    }
 }

@@ -72,3 +72,15 @@ fn a_stall_on_any_thread_is_a_warning() {
     status.add(QueryStatus::default());
     assert_eq!(super::describe::query_warnings(&status), ["stalled: no commit"]);
 }
+
+#[test]
+fn a_variable_can_be_redefined_at_the_limit() {
+    let mut fixture = Fixture::default();
+    for number in 0..1000 {
+        fixture.run(&format!("DEFINE v{number} = 'old';"));
+    }
+
+    fixture.run("DEFINE v0 = 'new';");
+    assert_eq!(fixture.rows("SELECT '${v0}';"), ["new"]);
+    assert!(fixture.try_rows("DEFINE another = 'new';").unwrap_err().contains("at most 1000 variables"));
+}
