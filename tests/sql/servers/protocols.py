@@ -3,6 +3,8 @@
 import asyncio
 import datetime
 import json
+import socket
+import struct
 import threading
 from decimal import Decimal
 
@@ -82,6 +84,22 @@ def psycopg_works(server):
         assert connection.execute("SELECT total FROM totals WHERE item = %s", ("tea",)).fetchall() == [(7,)]
 
 
+def suspended_portals_share_a_memory_limit(server):
+    """Portals that were all bound before the first ran escaped the limit of 96 MiB. Each of these holds 40 MB."""
+    query = b"SELECT EXPLODE(GENERATE_SERIES(1, 400)), LPAD('a', 100000, 'b') FROM orders WHERE item = 'rum'"
+    portals = (b"a\0", b"b\0", b"c\0")
+    messages = [(b"", struct.pack("!i", 3 << 16) + b"user\0a\0\0"), (b"P", b"\0" + query + bytes(3))]
+    messages += [(b"B", portal + bytes(7)) for portal in portals]
+    messages += [(b"E", portal + struct.pack("!i", 1)) for portal in portals]
+    messages += [(b"S", b""), (b"H", b""), (b"X", b"")]
+
+    with socket.create_connection(("127.0.0.1", server.postgres_port), timeout=30) as client:
+        client.sendall(b"".join(kind + struct.pack("!i", len(body) + 4) + body for kind, body in messages))
+        response = client.makefile("rb").read()
+    suspended = response.count(b"s\0\0\0\x04")
+    assert suspended == 2 and b"too many prepared statements and portals" in response, (suspended, response[-200:])
+
+
 def keys_of_another_partitioner_are_found(broker, server):
     """librdkafka hashes keys with CRC32 by default."""
     server.run(declare("clicks", "page STRING KEY, n INT", 4) +
@@ -104,6 +122,7 @@ def main():
         the_client_ksql_python_ng_works(server)
         the_server_describes_itself(server)
         psycopg_works(server)
+        suspended_portals_share_a_memory_limit(server)
         keys_of_another_partitioner_are_found(broker, server)
         all_is_there_after_a_kill(server)
     print("ksqldb, ksql-python-ng and psycopg worked")

@@ -54,6 +54,8 @@ struct Portal {
     /// After a run with a limit on its rows: the rest, and the tag.
     suspended: Option<(VecDeque<DataRow>, String)>,
     bytes: usize,
+    /// The size of a suspended result. All of it counts until its last row is sent.
+    result_bytes: usize,
 }
 
 impl Connection {
@@ -157,6 +159,7 @@ impl Connection {
             formats: bind.result_column_format_codes,
             suspended: None,
             bytes,
+            result_bytes: 0,
         };
 
         self.check_limits(bytes)?;
@@ -176,7 +179,7 @@ impl Connection {
     /// Fails unless the connection can keep another statement or portal of `added_bytes`.
     fn check_limits(&self, added_bytes: usize) -> Result<()> {
         let statement_bytes = self.statements.values().map(|(text, types)| text.len() + 4 * types.len());
-        let portal_bytes = self.portals.values().map(|portal| portal.bytes);
+        let portal_bytes = self.portals.values().map(|portal| portal.bytes + portal.result_bytes);
         if self.statements.len() + self.portals.len() >= NAMED_MAX
             || statement_bytes.chain(portal_bytes).sum::<usize>() + added_bytes > NAMED_BYTES_MAX + SUSPENDED_BYTES_MAX
         {
@@ -242,7 +245,10 @@ impl Connection {
             (None, Some(piece)) => {
                 let mut rows = VecDeque::new();
                 let tag = self.statement(*piece, &portal, false, (*max_rows > 0).then_some(&mut rows))?;
-                portal.bytes += rows.iter().map(|row| row.data.len()).sum::<usize>();
+                if rows.len() > *max_rows as usize {
+                    portal.result_bytes = rows.iter().map(|row| size_of::<DataRow>() + row.data.len()).sum();
+                    self.check_limits(portal.bytes + portal.result_bytes)?;
+                }
                 (rows, tag)
             }
         };
@@ -253,6 +259,10 @@ impl Connection {
         }
 
         let is_complete = rows.is_empty();
+        if is_complete {
+            rows.shrink_to_fit();
+            portal.result_bytes = 0;
+        }
         self.portals.insert(name.clone(), Portal { suspended: Some((rows, tag.clone())), ..portal });
         if is_complete { self.complete(tag) } else { self.send(Backend::PortalSuspended(PortalSuspended::new())) }
     }
