@@ -100,6 +100,18 @@ def suspended_portals_share_a_memory_limit(server):
     assert suspended == 2 and b"too many prepared statements and portals" in response, (suspended, response[-200:])
 
 
+def deallocate_frees_a_statement(server):
+    """It freed nothing, so a driver that evicts statements from its cache reached the limit of 1,000."""
+    with server.connect(autocommit=True) as connection:
+        libpq = connection.pgconn
+        libpq.prepare(b"kept", b"SELECT 1")
+        for name, written in ((b"_pg3_0", "_pg3_0"), (b"lower", "PREPARE LOWER;"), (b'A "b', '"A ""b"')):
+            assert not libpq.prepare(name, b"SELECT 1").error_message
+            connection.execute(f"DEALLOCATE {written}")
+            assert b"no such prepared statement" in libpq.exec_prepared(name, []).error_message, name
+        assert libpq.exec_prepared(b"kept", []).ntuples == 1
+
+
 def keys_of_another_partitioner_are_found(broker, server):
     """librdkafka hashes keys with CRC32 by default."""
     server.run(declare("clicks", "page STRING KEY, n INT", 4) +
@@ -123,6 +135,7 @@ def main():
         the_server_describes_itself(server)
         psycopg_works(server)
         suspended_portals_share_a_memory_limit(server)
+        deallocate_frees_a_statement(server)
         keys_of_another_partitioner_are_found(broker, server)
         all_is_there_after_a_kill(server)
     print("ksqldb, ksql-python-ng and psycopg worked")

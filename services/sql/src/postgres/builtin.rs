@@ -26,7 +26,7 @@ const CONSTANTS: [(&str, &str); 5] = [
     ("show transaction_isolation", "read committed"),
 ];
 /// The first words of statements that return no rows, each with its tag for `CommandComplete`.
-const TAGS: [(&str, &str); 10] = [
+const TAGS: [(&str, &str); 11] = [
     ("begin", "BEGIN"),
     ("start transaction", "BEGIN"),
     ("commit", "COMMIT"),
@@ -36,6 +36,7 @@ const TAGS: [(&str, &str); 10] = [
     ("reset", "RESET"),
     ("discard all", "DISCARD ALL"),
     ("deallocate all", "DEALLOCATE ALL"),
+    ("deallocate prepare all", "DEALLOCATE ALL"),
     ("deallocate", "DEALLOCATE"),
 ];
 const PATTERN_BYTES_MAX: usize = 256;
@@ -61,6 +62,15 @@ pub(super) fn recognize(statement: &str, catalog: &Catalog) -> Option<Builtin> {
     }
     let tag = TAGS.into_iter().find(|(words, _)| starts_with(words)).map(|(_, tag)| Builtin::Tag(tag));
     tag.or_else(|| catalog_query(&statement, catalog))
+}
+
+/// The name in `DEALLOCATE [PREPARE] name`. As in PostgreSQL, it is folded to lower case unless it is quoted.
+pub(super) fn deallocated_name(statement: &str) -> String {
+    let statement = statement.trim_end_matches(';').trim_end();
+    match statement.strip_suffix('"').and_then(|rest| rest.split_once('"')) {
+        Some((_, quoted)) => quoted.replace("\"\"", "\""),
+        None => statement.split_whitespace().next_back().unwrap_or_default().to_ascii_lowercase(),
+    }
 }
 
 /// The row for a statement, in lower case, that asks for one of [`SETTINGS`] or [`CONSTANTS`].

@@ -290,7 +290,7 @@ impl Connection {
         };
 
         let (columns, rows) = match builtin::recognize(piece.text, &self.brokers.catalog()) {
-            Some(Builtin::Tag(tag)) => return self.control(tag),
+            Some(Builtin::Tag(tag)) => return self.control(tag, piece.text),
             Some(Builtin::Rows(columns, rows)) => (columns, rows),
             None => match self.session.execute(&self.brokers, piece, &portal.parameters, &mut output)? {
                 Outcome::Rows(_) => return Ok(format!("SELECT {}", output.count)),
@@ -321,13 +321,14 @@ impl Connection {
     }
 
     /// Handles transaction and session commands. Nothing can be undone, so `ROLLBACK` fails after a change.
-    fn control(&mut self, tag: &'static str) -> Result<String> {
+    fn control(&mut self, tag: &'static str, text: &str) -> Result<String> {
         match tag {
             "BEGIN" => _ = self.transaction.get_or_insert(false),
             "ROLLBACK" if self.transaction.take() == Some(true) => {
                 fail!("there are no transactions: each statement has taken effect, and stays")
             }
             "COMMIT" => self.transaction = None,
+            "DEALLOCATE" => _ = self.statements.remove(&Some(builtin::deallocated_name(text))),
             "DEALLOCATE ALL" | "DISCARD ALL" => self.statements.clear(),
             _ => {}
         }
