@@ -33,7 +33,7 @@ pub(super) enum Owner {
     Topic(String),
 }
 
-/// A value in a request. Kafka's values are text, and Confluent's proxy converts the others.
+/// A value in a request. Kafka takes only text, so numbers and Booleans are converted, as in Confluent's proxy.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "a value must be a string, a number or a Boolean")]
 pub(super) enum ConfigValue {
@@ -197,6 +197,7 @@ impl Owner {
             "synonyms": config.synonyms.iter().map(synonym).collect::<Value>(),
         });
 
+        // The URL ends in `configs/NAME`, the resource name in `config=NAME`, and the JSON field `name` holds NAME.
         let below = |owner: Resource| owner.child("configs", "config", "name", &*config.name);
         match self {
             Self::Cluster => {

@@ -80,6 +80,7 @@ impl Fetcher {
                 self.behind.remove(partition);
             }
         }
+        // Only `poll_session` turns fetching on, after it has checked the retry and the slots.
         self.session.set_fetching(false);
         self.session.submit(commands);
     }
@@ -101,7 +102,8 @@ impl Fetcher {
         }
     }
 
-    /// Waits until a stream takes a chunk. If memory is short meanwhile, `backlog` is emptied and fetched again.
+    /// Waits until the stream to the HTTP client is writable. If memory is short meanwhile, `backlog` is emptied, and
+    /// its records are fetched again later.
     pub async fn wait_for_client(&mut self, stream: &mut dyn Stream, backlog: &mut Backlog) -> Result<(), StreamError> {
         let host = Rc::clone(&self.proxy.host);
         let mut timer = None;
@@ -129,7 +131,7 @@ impl Fetcher {
         self.is_paused = is_paused;
     }
 
-    /// See [`Session::rewind`].
+    /// Makes later polls fetch a partition again from `offset`, unless it has failed or been revoked.
     pub(super) fn rewind(&mut self, partition: &TopicPartition, offset: Offset) {
         self.behind.insert(partition.clone());
         self.session.set_fetching(false);
@@ -145,7 +147,8 @@ impl Fetcher {
         }
         let completion = self.session.poll_consuming(context, may_fetch);
 
-        // After a completion, the next poll may be a long time away.
+        // Slots are held only for a fetch in flight. A completion also ends the wait for slots, since the next poll may
+        // be a long time away.
         self.slots.maybe_release(context, self.session.has_fetch_in_flight(), needs_slots && completion.is_pending());
         completion
     }
@@ -166,6 +169,7 @@ impl Fetcher {
         }
     }
 
+    /// Advances the wait for memory. A pause or an expired grant drops the retry, which frees its memory.
     fn drive_retry(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {
         let Some(retry) = self.retry.take().filter(|_| !self.is_paused) else { return Ok(()) };
         let now = self.proxy.host.now().mono;
