@@ -15,10 +15,10 @@ const METADATA_ADDRESSES: [IpAddr; 2] =
 /// The files and hosts that a configuration may name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// The folders whose contents may be read and written, without symbolic links. `None` allows all.
+    /// The folders whose contents may be read and written, as paths with symbolic links resolved. `None` allows all.
     pub folders: Option<Vec<PathBuf>>,
-    /// Files and folders that are excluded from `folders`: the worker's own configuration, keys and programs. What
-    /// they lead to at the time of a check is excluded under all its names.
+    /// Files and folders that are excluded from `folders`: the worker's own configuration, keys and programs. Any other
+    /// path to the same inode is excluded too.
     pub protected: Vec<PathBuf>,
     /// The hosts that may be connected to.
     pub hosts: Hosts,
@@ -42,8 +42,8 @@ impl Access {
     pub const OPERATOR: Self =
         Self { folders: None, protected: Vec::new(), hosts: Hosts::Any, has_instance_credentials: false };
 
-    /// Whether the configuration is someone else's than the operator's. It must then not use the worker's environment or
-    /// standard streams.
+    /// Whether files or hosts are limited, as for a configuration that the operator has not written. Such a
+    /// configuration must not use the worker's environment or standard streams.
     pub fn is_restricted(&self) -> bool {
         self.folders.is_some() || self.hosts != Hosts::Any
     }
@@ -97,7 +97,8 @@ impl Access {
 
     /// Whether the path or a folder above it has the inode of a protected one.
     ///
-    /// A hard link or a bind mount gives a file a second name, and the rotation of a mounted secret redirects a link.
+    /// A hard link or a bind mount gives a file a second name. The inodes are read at every check, because rotating a
+    /// mounted secret points its symbolic link at a new file.
     fn is_alias_of_protected(&self, path: &Path) -> bool {
         let identity = |path: &Path| path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()));
         let protected: Vec<_> = self.protected.iter().filter_map(|path| identity(path)).collect();

@@ -17,7 +17,8 @@ use crate::session::Session;
 use crate::waiting::{Backoff, sleep};
 use crate::{Host, StorageTopic};
 
-/// How long transient errors are retried. It outlasts the session of a member that has vanished.
+/// How long transient errors are retried. It outlasts the worker's default session timeout, after which a vanished
+/// member is removed from its group.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 const CREATE_TIMEOUT_MS: i32 = 10_000;
@@ -79,7 +80,7 @@ impl Admin {
         self.retry(attempt).await
     }
 
-    /// The value of a topic's key, if the client may read it.
+    /// The value of a key in a topic's configuration, if the client may read it.
     pub async fn topic_config(&self, topic: &str, key: &str) -> Result<Option<String>> {
         let request = configs::describe([Resource::Topic(topic)], Some(&[key]));
         let response = self.retry(async || self.session.call(Target::Any, request.clone()).await).await?;
@@ -141,6 +142,7 @@ impl Admin {
         self.retry(attempt).await
     }
 
+    /// Commits one offset, and returns the error code of its partition.
     async fn commit(&self, group: &str, partition: &TopicPartition, topic_id: Uuid, offset: i64) -> Result<i16> {
         let offsets = vec![group_offsets::offset(partition.index.0, offset, None)];
         let request = group_offsets::commit(group, [(partition.topic.clone(), topic_id, offsets)]);
@@ -207,7 +209,8 @@ impl Layout {
     }
 }
 
-/// Classifies a broker's error, and adds a remedy.
+/// Classifies a broker's error, for an administrative or a produce request, as transient (`unavailable`) or as a
+/// mistake in the configuration. Some errors get a remedy.
 pub(crate) fn error_of(code: ErrorCode, message: Option<&str>) -> Error {
     let cause =
         format!("{} ({})", message.filter(|message| !message.is_empty()).unwrap_or(code.description()), code.name());
@@ -237,7 +240,8 @@ fn check(code: i16, message: Option<&str>) -> Result<()> {
     }
 }
 
-/// For a change of a group's offsets, which has to wait until the stopped tasks have left.
+/// Checks the error code of a change to a group's offsets. A group that still has members gives a transient error,
+/// since the stopped tasks may not have left yet.
 fn check_change(code: i16) -> Result<()> {
     match ErrorCode::try_from(code) {
         Ok(ErrorCode::GroupIdNotFound) => Ok(()),

@@ -1,8 +1,9 @@
 //! The SQL that defines a new table or column for the fields of a change.
 //!
-//! A change is one record's effect on a table. Its lineage, from a header of change data capture, describes the
-//! source's columns; `missing` has the value of a column in the rows that are older than it. A mark is a column comment
-//! that names the source column.
+//! A *change* is one record's effect on a table. A record from change data capture has a header with its *lineage*,
+//! which describes the source's columns. If a column was added with a default, the lineage's `missing` has the value,
+//! as text, that the existing rows got. A *mark* is a comment on a target column that identifies its source column
+//! across renames.
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
@@ -16,7 +17,7 @@ use super::settings::Settings;
 use crate::database::Class;
 use crate::dialect::Dialect;
 
-/// The statement that creates the table of a change.
+/// The statement that creates the table of a change. `options` are MySQL's table options, as SQL.
 ///
 /// Columns outside the key are nullable, so that the source may drop a field or make it optional.
 pub fn create_statement(settings: &Settings, change: &Change<'_>, options: &str) -> Result<String> {
@@ -49,6 +50,7 @@ pub fn create_statement(settings: &Settings, change: &Change<'_>, options: &str)
 
 /// Fails if two fields differ only in case, unless the table's columns may do so too.
 fn check_distinct_names(settings: &Settings, change: &Change<'_>) -> Result<()> {
+    // `new_name` changes "A" only if the settings fold names to lower case.
     let is_case_sensitive = settings.dialect == Dialect::Postgres && settings.new_name("A")? == "A";
     if is_case_sensitive {
         return Ok(());
@@ -62,7 +64,7 @@ fn check_distinct_names(settings: &Settings, change: &Change<'_>) -> Result<()> 
     Ok(())
 }
 
-/// The definition of a column outside the key. A null without a schema has none.
+/// The definition of a column outside the key. `None` for a null without a schema, whose type is unknown.
 pub fn definition(
     settings: &Settings,
     change: &Change<'_>,
@@ -73,19 +75,23 @@ pub fn definition(
     let dialect = settings.dialect;
     let Some(ty) = column_type(dialect, datum) else { return Ok(None) };
 
-    // The schema has the default of today, which older rows need not have.
+    // The default fills the target's existing rows. The schema's default may have changed since the source added the
+    // column, so the lineage takes precedence.
     let default = match change.lineage.map(|lineage| lineage.missing.get(name)) {
+        // The source has no value for its older rows.
         Some(None) => String::new(),
         Some(Some(text)) if dialect == Dialect::Postgres && is_notation_of(&ty, text) => {
             format!(" DEFAULT {}", dialect.text(text))
         }
+        // The target cannot parse the source's value, or there is no lineage.
         Some(Some(_)) | None => default_clause(settings, &ty, datum)?,
     };
     let name = dialect.name(&settings.new_name(name)?);
     Ok(Some(format!("{name} {ty}{default}{}", mark_clause(dialect, mark))))
 }
 
-/// Whether a column reads the source's text. It does not where `hstore` has become JSON, or `money` a number.
+/// Whether the source's `text` is valid input for the PostgreSQL type `ty`. It may not be where the target has another
+/// type: JSON for `hstore`, or a number for `money`.
 fn is_notation_of(ty: &str, text: &str) -> bool {
     match ty {
         "jsonb" => is_json(text),
@@ -106,6 +112,7 @@ fn mark_clause(dialect: Dialect, mark: Option<Mark>) -> String {
 /// event, so the target has to fill them too.
 pub fn default_clause(settings: &Settings, ty: &str, datum: Datum<'_>) -> Result<String> {
     let default = datum.ty().and_then(|ty| ty.default.as_ref()).unwrap_or(&Value::Null);
+    // A class is a group of column types whose literals are written alike.
     let class = match (default, ty) {
         (Value::Null, _) => return Ok(String::new()),
         (Value::Array(_), ty) if ty.ends_with("[]") => Class::Array(Box::new(Class::Other)),
