@@ -1,9 +1,10 @@
 //! PostgreSQL's protocol, version 3.0. Each connection has a thread, and a session.
 //!
-//! The password is that of a Kafka user. It is checked again for each statement, like that of a request.
+//! The password is that of a Kafka user. It is checked again for each statement, as it is for each HTTP request.
 //!
 //! Source: the chapter "Frontend/Backend Protocol" of PostgreSQL's manual.
-//! Deliberately absent: transactions, which are only reported, and COPY.
+//! Deliberately absent: COPY and transactions. `BEGIN` and `COMMIT` are accepted, but each statement takes effect at
+//! once, and `ROLLBACK` fails after a change.
 
 mod builtin;
 mod connection;
@@ -34,7 +35,7 @@ use crate::brokers::Identity;
 use crate::cluster::lock;
 use crate::server::{Admission, Server};
 
-/// The connections that have not authenticated yet.
+/// The most connections that may be open without having authenticated.
 const STARTING_MAX: usize = 64;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// The major version is in the upper 16 bits.
@@ -53,7 +54,7 @@ enum LoginError {
     Stopping,
 }
 
-/// What a connection's thread has of the listener.
+/// The state that the listener shares with every connection's thread.
 #[derive(Clone)]
 struct Shared {
     server: Arc<Server>,
@@ -168,6 +169,7 @@ impl Shared {
 
         let is_cancelled = Arc::<AtomicBool>::default();
         lock(&self.cancellations).insert(key, Arc::clone(&is_cancelled));
+        // `authenticated` replaces the deadline for the startup with the idle timeout.
         let outcome = wire
             .authenticated()
             .and_then(|()| Connection::new(wire, login, server.platform(identity), is_cancelled).run());
@@ -212,6 +214,7 @@ impl Shared {
 }
 
 impl Login {
+    /// Blocks until the main thread has checked the credentials. If callers need none, they act as the service itself.
     fn check(&self) -> Verdict {
         let Some(checks) = &self.shared.checks else {
             return Ok(self.shared.server.context.own.clone());

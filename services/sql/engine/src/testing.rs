@@ -21,8 +21,8 @@ struct Lines {
     lines: Vec<String>,
 }
 
-/// The script with each statement's output in lines that start with `-->`, in the place of those that it had. A test
-/// passes if that changes nothing. Push queries start at the beginning.
+/// Runs a script, and returns it with its `-->` lines replaced by each statement's actual output. A test passes if that
+/// changes nothing. Push queries start at the earliest offset.
 ///
 /// # Errors
 /// The script cannot be divided into statements.
@@ -53,6 +53,7 @@ pub fn transcript(script: &str) -> Result<String> {
 fn output_of(session: &mut Session, sandbox: &Sandbox, text: &str) -> Vec<String> {
     let mut output = Lines::default();
     match session.execute(sandbox, Piece { text, line: 1 }, &[], &mut output) {
+        // An entity is a response in ksqlDB's JSON. `currentStatus` only acknowledges a statement such as `CREATE`.
         Ok(Outcome::Entity(entity)) if entity.0["@type"] != "currentStatus" => {
             output.lines.push(entity.text());
             output.lines.extend(entity.table().into_iter().flat_map(|(_, rows)| rows).map(|row| row.join(" | ")));
@@ -67,6 +68,7 @@ impl Output for Lines {
     fn begin(&mut self, columns: &[(String, Type)], _: bool) -> Result<()> {
         self.types = columns.iter().map(|(_, ty)| ty.clone()).collect();
         let names: Vec<_> = columns.iter().map(|(name, _)| name.as_str()).collect();
+        // The planner calls unnamed columns `KSQL_COL_n`. A header of only such names is left out.
         if names.iter().any(|name| !name.starts_with("KSQL_COL_")) {
             self.lines.push(names.join(" | "));
         }

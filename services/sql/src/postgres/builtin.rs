@@ -1,7 +1,9 @@
 //! What psql and drivers send in PostgreSQL's own language: transactions, settings, and queries of `pg_catalog`.
 //!
-//! Such a query is not planned. Its first table decides about its rows, and each selected item gets the value of the
-//! column that it mentions. That is enough for `\dt` and `\d`. `information_schema` has real views.
+//! A query of `pg_catalog` is matched as text, not planned. The first table after `FROM` determines the rows: one for
+//! each *source* (a stream or table) in `pg_class`, one for each column in `pg_attribute`, and otherwise none. Each
+//! *item* of the select list gets the value of the column that it mentions. That is enough for `\dt` and `\d`.
+//! `information_schema` is not handled here: it has real views.
 
 use fancy_regex::Regex;
 use highwater_sql_engine::{Catalog, Columns, Source, Type, Value};
@@ -39,6 +41,7 @@ const TAGS: [(&str, &str); 11] = [
     ("deallocate prepare all", "DEALLOCATE ALL"),
     ("deallocate", "DEALLOCATE"),
 ];
+/// The longest regular expression for a relation's name. A longer one is ignored.
 const PATTERN_BYTES_MAX: usize = 256;
 const ITEMS_MAX: usize = 100;
 
@@ -47,6 +50,7 @@ pub(super) enum Builtin {
     Rows(Columns, Vec<Vec<Value>>),
 }
 
+/// The response to a statement, or `None` if this module does not handle it.
 pub(super) fn recognize(statement: &str, catalog: &Catalog) -> Option<Builtin> {
     let statement = statement.trim_end_matches(';').split_whitespace().collect::<Vec<_>>().join(" ");
     let text = statement.to_ascii_lowercase().replace("pg_catalog.", "");
@@ -92,6 +96,7 @@ fn catalog_query(statement: &str, catalog: &Catalog) -> Option<Builtin> {
 
     let row = |value_of: &dyn Fn(&str) -> String| items.iter().map(|item| Value::String(value_of(item))).collect();
     let rows = match table {
+        // A join with `pg_inherits` asks for a table's parents or children, and a source has neither.
         "pg_class" if !from.contains("pg_inherits") => {
             sources.map(|source| row(&|item| of_class(item, source))).collect()
         }
@@ -159,6 +164,7 @@ fn oid(source: &Source) -> String {
     (source.name.bytes().fold(5381_u32, |hash, byte| hash.wrapping_mul(33) ^ u32::from(byte)) | 1 << 30).to_string()
 }
 
+/// The value of a selected item in a source's row of `pg_class`. It is empty for an unknown item.
 fn of_class(item: &str, source: &Source) -> String {
     let fixed = [
         ("nspname", "public"),
@@ -179,6 +185,7 @@ fn of_class(item: &str, source: &Source) -> String {
     }
 }
 
+/// The value of a selected item in a column's row of `pg_attribute`. `format_type` gives PostgreSQL's name of the type.
 fn of_attribute(item: &str, name: &str, ty: &Type) -> String {
     match (item, ty) {
         ("a.attname", _) => name.to_owned(),
