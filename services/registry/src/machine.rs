@@ -1,4 +1,7 @@
-//! One broker's registry: queues calls, keeps up with the topic `_schemas`, and appends what calls decide.
+//! One broker's schema registry: queues calls, keeps up with the topic `_schemas`, and appends their records to it.
+//!
+//! A *call* is a parsed HTTP request. To *decide* it is to compute its response, and any records to append, from the
+//! state.
 //!
 //! There is no leader among the registries. Each decides a write on its own state, and the partition's leader appends
 //! the records only if its log ends where that state does. A registry that loses such a race reads the winner's records
@@ -7,6 +10,7 @@
 //! Calls are numbered as they arrive. The state is *confirmed* for a call once it has reached a log end that was
 //! requested from the leader after the call arrived. A *step* is one request to a broker. A *job* decides a call with
 //! much schema text on another thread. An append is *in doubt* from when it is sent until its outcome is known.
+//! An *early* call needs no confirmed state: a static route, a denial, or a lookup by id or GUID that finds its schema.
 //!
 //! Invariants:
 //! * The state is the result of the committed records below [`Replica::end`].
@@ -53,7 +57,7 @@ use crate::validation::Validator;
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The most calls that wait at once.
 const CALLS_MAX: usize = 4096;
-/// How often an idle registry looks for new records, so that lookups by id find them and miss deleted ones.
+/// How often an idle registry looks for new records, so that lookups by id reflect new and deleted schemas.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Confluent's error codes for a failing store, a timeout, and a write that is not permitted.
@@ -95,7 +99,7 @@ pub struct Outbox {
     pub job: Option<Job>,
     /// A verdict for each batch of an [`Input::Validate`].
     pub verdicts: Vec<(RequestId, Vec<Verdict>)>,
-    /// The validator that the shards should use from now on.
+    /// The validator with which the broker's shards should check produced batches from now on.
     pub validator: Option<Arc<Validator>>,
     /// What an operator should know.
     pub events: Vec<Event>,
@@ -129,8 +133,9 @@ pub struct Registry {
     default_compatibility: Compatibility,
     link: Link,
     replica: Replica,
+    /// Parsed schemas, for the calls that are decided on this thread.
     cache: Cache,
-    /// `None` while a job has it.
+    /// Parsed schemas for jobs. `None` while a job runs, so only one runs at a time.
     job_cache: Option<Cache>,
     quotas: Quotas,
     /// Oldest first, so their numbers ascend.
@@ -141,7 +146,7 @@ pub struct Registry {
     confirmed_calls: u64,
     /// The batch whose outcome is not known yet.
     append: Option<Append>,
-    /// The brokers that have no group of another registry, as of an end of the log.
+    /// A log end, and the brokers found since then to coordinate no group of a Confluent registry or Karapace.
     cleared_brokers: (Offset, Vec<BrokerId>),
     refresh_at: Instant,
 }
@@ -237,6 +242,7 @@ impl Registry {
             arrived_at: now.mono,
             job_time: Duration::ZERO,
             is_early,
+            // An early call gets here only with too much schema text for this thread, so it is queued for a job.
             stage: if is_early { Stage::Queued } else { Stage::Inline },
         });
         self.next_call += 1;
@@ -359,7 +365,7 @@ impl Registry {
         }
     }
 
-    /// Lets consumers keep decoding while the state cannot be confirmed.
+    /// Makes some waiting lookups by id early while requests to brokers fail, so that consumers can keep decoding.
     fn maybe_serve_stale(&mut self, now: Now) {
         let Some(state) = self.replica.loaded_state().filter(|_| self.link.last_error().is_some()) else { return };
         let context = context(&self.image, self.default_compatibility, now);
@@ -383,7 +389,8 @@ impl Registry {
             return Some(step);
         }
 
-        // No write can proceed, so the state is confirmed: for waiting calls, or as a periodic refresh.
+        // No write can proceed, so ask for a confirmation: for waiting calls, or as a periodic refresh. It will cover
+        // the calls that have arrived so far.
         let calls = self.next_call;
         let is_waited_for = self.calls.back().is_some_and(|pending| pending.number >= self.confirmed_calls)
             || self.validations.deadline().is_some();
@@ -416,6 +423,7 @@ impl Registry {
             }
 
             if !is_confirmed {
+                // The write has no records on this state, so it is not decided again until the state is confirmed.
                 pending.may_append = false;
                 return None;
             }
@@ -437,7 +445,7 @@ impl Registry {
         self.append_step()
     }
 
-    /// The position of the call that later writes wait for. They overtake slow reads.
+    /// The position of the oldest call that later writes must wait for: any call but a read that awaits a job.
     fn head(&self) -> Option<usize> {
         self.calls.iter().position(|pending| pending.call.is_write() || !pending.awaits_job())
     }
@@ -446,9 +454,10 @@ impl Registry {
         Step::Append { calls: self.next_call }
     }
 
-    /// A broker that may coordinate another registry's group. Such a registry does not expect other writers, so this
-    /// one only reads while it runs. Every registry writes a record when it starts, so the question arises only if the
-    /// last record is not Highwater's.
+    /// The next broker to ask whether it coordinates the group of a Confluent registry or Karapace.
+    ///
+    /// Those expect no other writers, so Highwater's registry is read-only while one runs. They write a record when
+    /// they start, so no broker is asked if the last record is Highwater's.
     fn unchecked_broker(&mut self) -> Option<BrokerId> {
         if self.replica.ends_with_own_record() {
             return None;
