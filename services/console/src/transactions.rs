@@ -20,10 +20,11 @@ const OPEN: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpo
 const LISTED_MAX: usize = 500;
 
 pub(crate) async fn list(call: &Call) -> Outcome {
-    // In this order, a transaction that holds a partition back is listed unless it has ended meanwhile.
+    // Partitions are read before transactions, so a transaction that holds one back is listed unless it has ended.
     let held = held_back(call, &topics::all(call).await?).await?;
 
     let request = transactions::list(OPEN.map(String::from).into(), Vec::new());
+    // `silent` has the ids of the brokers that have not responded, whose transactions are missing from the list.
     let (responses, silent) = call.send_to_all(request).await?;
     let mut open = Vec::new();
     for (broker, listed) in responses {
@@ -53,7 +54,8 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     ok(&json!({"open": open.collect::<Value>(), "held_back": held, "now": call.host().now().wall.0, "silent": silent}))
 }
 
-/// The partitions whose last stable offset is below their high watermark. The producer is unknown without Read.
+/// The partitions whose last stable offset is below their high watermark. `producer_id` is null if the caller lacks
+/// the Read permission on the topic, which `DescribeProducers` needs.
 async fn held_back(call: &Call, topics: &[MetadataResponseTopic]) -> Result<Vec<Value>, Failure> {
     // The end is read first, or every partition that is written to meanwhile would seem held back.
     let ends = offsets::list(call, topics, LATEST, Isolation::ReadUncommitted).await?;
