@@ -55,8 +55,8 @@ use bytes::Bytes;
 use highwater_base::ids::{CommandId, ConnectionId};
 use highwater_client_machine::Event as ClientEvent;
 use highwater_client_machine::{
-    Address, CallError, Client, ClientConfig, Command, Completion, Effect, Input, Operation, Output, ProducerHandle,
-    Target, TopicPartition,
+    Address, Answer, CallError, Client, ClientConfig, Command, Completion, Effect, Input, Operation, Output,
+    ProducerHandle, Target, TopicPartition, admin,
 };
 #[doc(inline)]
 pub use highwater_tls as tls;
@@ -293,8 +293,29 @@ impl Session {
     where
         R: RequestMessage + Into<AnyRequest>,
     {
+        if target == Target::Any && !self.has_response {
+            self.find_serving_broker().await?;
+        }
+        Ok(self.exchange(target, request.into()).await?.decode::<R>()?)
+    }
+
+    /// Moves past the bootstrap servers that accept a connection but close it at a request, as a broker with a blocked
+    /// disk does. It probes with a request of its own, since the caller's may not be safe to repeat.
+    async fn find_serving_broker(&mut self) -> Result<(), SessionError> {
+        // The last server has no alternative, so it needs no probe.
+        for _ in 1..self.bootstrap.len() {
+            match self.exchange(Target::Any, admin::cluster::metadata().into()).await {
+                Ok(_) => break,
+                Err(SessionError::Call(CallError::Unanswered(_))) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    async fn exchange(&mut self, target: Target, request: AnyRequest) -> Result<Answer, SessionError> {
         let id = self.next_id();
-        self.command(Command::Call { id, target, request: Box::new(request.into()) });
+        self.command(Command::Call { id, target, request: Box::new(request) });
         let mut others = VecDeque::new();
         let response = loop {
             match self.next_event().await {
@@ -311,7 +332,7 @@ impl Session {
         }
         others.append(&mut self.pending);
         self.pending = others;
-        Ok(response?.decode::<R>()?)
+        response
     }
 
     /// What [`next_event`](Self::next_event) would return without waiting.

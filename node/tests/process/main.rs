@@ -5,6 +5,7 @@
 mod access;
 mod bad_input;
 mod bearer;
+mod bootstrap;
 mod broker;
 mod cli;
 mod cluster;

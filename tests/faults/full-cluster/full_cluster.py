@@ -14,7 +14,7 @@ import time
 import urllib.request
 from pathlib import Path
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from live import FINISH_S, Broker, read_topic
 from ports import free_ports
@@ -101,7 +101,12 @@ class Cluster:
         return {node for node in NODES if self.metric(node, "highwater_disk_full")}
 
     def is_isr(self, nodes):
-        partitions = self.admin.list_topics("orders", FINISH_S).topics["orders"].partitions
+        try:
+            partitions = self.admin.list_topics("orders", FINISH_S).topics["orders"].partitions
+        except KafkaException as error:
+            # A broker whose metadata is blocked closes the connection, and librdkafka does not repeat this request.
+            assert error.args[0].code() == KafkaError._TRANSPORT, error
+            return False
         return all(set(partition.isrs) == nodes for partition in partitions.values())
 
     def create(self, topic):
