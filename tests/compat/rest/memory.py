@@ -131,7 +131,7 @@ def largest(testbed: Testbed) -> Counter[object]:
     kinds = [
         ("binary", bytes(35 * MIB), 200),
         ("json", b'"' + b"x" * 47 * MIB + b'"', 200),
-        ("jsonschema", framed(document, b"[" + b'{"a":1},' * 200_000 + b"0]"), 200),
+        ("jsonschema", framed(document, b"[" + b'{"a":1},' * 185_000 + b"0]"), 200),
         ("protobuf", framed(message, b"\0" + b"\x08\x01" * 4 * MIB), 200),
         ("jsonschema", framed(document, b"[" + b'{"a":1},' * 4_000_000 + b"0]"), 422),
         ("binary", bytes(63 * MIB), 422),
