@@ -82,7 +82,9 @@ class Operator:
         whole = hashlib.sha256()
         for path in sorted(glob.glob(f"{self.log_of(broker)}/*.log")):
             with open(path, "rb") as file:
-                whole.update(file.read())
+                while (head := file.read(12)).strip(b"\0"):
+                    whole.update(head + file.read(int.from_bytes(head[8:], "big")))
+                assert not file.read().strip(b"\0"), f"{path} has more than padding after its last batch"
         return whole.hexdigest()
 
 
