@@ -1,6 +1,8 @@
 //! A process may have only so many files and connections open at once.
 
+use std::io::Read;
 use std::net::TcpStream;
+use std::time::Duration;
 
 use highwater_tests::client::Client;
 use highwater_wire::Records;
@@ -77,6 +79,12 @@ fn connections_are_refused_while_files_can_still_be_opened() {
     let mut leaked: Vec<_> = (0..DESCRIPTORS).map(|_| TcpStream::connect(broker.address()).unwrap()).collect();
     let refused = broker.wait_for_log("connection from 127.0.0.1 refused");
     assert!(refused["reason"].as_str().unwrap().contains("limit of 256 (ulimit -n)"), "{refused}");
+
+    // Connections that still wait in the listener's queue would take the freed descriptors.
+    let mut last = leaked.pop().unwrap();
+    last.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    assert_eq!(last.read(&mut [0]).unwrap(), 0, "the broker closes it");
+
     leaked.drain(..100);
     let created = create_topic(&broker, "t", "20");
     assert_eq!(created.code, Some(0), "{created:?}");
