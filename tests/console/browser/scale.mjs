@@ -12,7 +12,8 @@ const GIGABYTE_RECORDS = 1_000_000;
 const GROWTH_MIB_MAX = 64;
 
 await check(async () => {
-  const platform = await dev();
+  // The scrub would count as reading by a search that has stopped.
+  const platform = await dev("--set", "log.scrub.bytes.per.second=0");
   const user = await User.of(platform);
   const [broker] = readFileSync(`/proc/${platform.pid}/task/${platform.pid}/children`, "utf8").split(" ");
   const mib = () => Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${broker}/status`, "utf8"))[1]) / 1024;
