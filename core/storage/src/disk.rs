@@ -66,7 +66,7 @@ impl LogPath {
     pub fn join(&self, name: &str) -> Self {
         assert!(!matches!(name, "" | "." | ".."), "{name:?} does not name an entry");
         assert!(!name.contains(['/', '\0']), "{name:?} would leave its directory");
-        if self.0.is_empty() { Self(name.to_owned()) } else { Self(format!("{}/{name}", self.0)) }
+        if self.0.is_empty() { Self(name.to_owned()) } else { Self([&self.0, "/", name].concat()) }
     }
 
     /// The path that [`Self::as_str`] shows like this; none if the text is no path of an entry.

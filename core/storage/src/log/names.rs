@@ -1,5 +1,7 @@
 //! The names of a log's files.
 
+use std::fmt::Write as _;
+
 use highwater_base::ids::Offset;
 
 use crate::disk::LogPath;
@@ -27,19 +29,25 @@ impl Generation {
 
 /// The batches of the segment that begins at `base`.
 pub(super) fn log(dir: &LogPath, base: Offset, generation: Generation) -> LogPath {
-    dir.join(&format!("{}log", stem(base, generation)))
+    segment_file(dir, base, generation, "log")
 }
 
 /// The index of the segment that begins at `base`.
 pub(super) fn index(dir: &LogPath, base: Offset, generation: Generation) -> LogPath {
-    dir.join(&format!("{}index", stem(base, generation)))
+    segment_file(dir, base, generation, "index")
 }
 
-fn stem(base: Offset, generation: Generation) -> String {
-    match generation {
-        Generation::ORIGINAL => format!("{:020}.", base.0),
-        Generation(rewritten) => format!("{:020}.{rewritten}.", base.0),
-    }
+fn segment_file(dir: &LogPath, base: Offset, generation: Generation, extension: &str) -> LogPath {
+    const NAME_BYTES_MAX: usize = 40;
+
+    // Every WAL write names its segments, and `format!` would grow the string several times.
+    let mut name = String::with_capacity(NAME_BYTES_MAX);
+    let written = match generation {
+        Generation::ORIGINAL => write!(name, "{:020}.{extension}", base.0),
+        Generation(rewritten) => write!(name, "{:020}.{rewritten}.{extension}", base.0),
+    };
+    written.expect("a string takes any text");
+    dir.join(&name)
 }
 
 /// The producers' state before `offset`.
@@ -49,7 +57,7 @@ pub(super) fn snapshot(dir: &LogPath, offset: Offset) -> LogPath {
 
 /// The file of the deleted segment that began at `base`, kept for reuse.
 pub(super) fn spare(dir: &LogPath, base: Offset) -> LogPath {
-    dir.join(&format!("{}spare", stem(base, Generation::ORIGINAL)))
+    segment_file(dir, base, Generation::ORIGINAL, "spare")
 }
 
 /// What a file in a log's directory is.
