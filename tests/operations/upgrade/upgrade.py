@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -48,6 +48,8 @@ class Load:
     def __exit__(self, *_):
         self.stop_writing.set()
         self.stop_reading.set()
+        # The clients must close while the brokers still run, or they keep the process from exiting.
+        wait([*self.writers, self.reader], FINISH_S)
 
     def numbers(self):
         return itertools.takewhile(lambda _: not self.stop_writing.is_set(), itertools.count())
