@@ -25,6 +25,8 @@ FILE_SYSTEM = sys.argv[3]
 NODES = {1, 2, 3}
 DISK_BYTES = 300 << 20
 PARTITIONS = 6
+# A broker that has just become full may get space back from its WAL and its preallocation within this time.
+RELEASE_S = 2
 
 
 def wait_for(what, condition):
@@ -115,13 +117,17 @@ class Cluster:
     def fill(self, topic, partition, is_done):
         errors = set()
         producer = Producer({**self.client, "retries": 0})
+        full_since = time.monotonic()
 
         def write():
+            nonlocal full_since
             for _ in range(12):
                 producer.produce(topic, bytes(500_000), partition=partition,
                                  on_delivery=lambda error, _: errors.add(error and error.code()))
             producer.flush(FINISH_S)
-            return is_done() and KafkaError.KAFKA_STORAGE_ERROR in errors
+            if not is_done():
+                full_since = time.monotonic()
+            return time.monotonic() >= full_since + RELEASE_S and KafkaError.KAFKA_STORAGE_ERROR in errors
 
         wait_for(f"{topic}-{partition} rejects records", write)
 
