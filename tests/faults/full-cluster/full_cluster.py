@@ -37,6 +37,16 @@ def wait_for(what, condition):
     print(f"full-cluster, {FILE_SYSTEM}: {what} ({time.monotonic() - began:.1f} s)", flush=True)
 
 
+@contextlib.contextmanager
+def tolerating_redirects():
+    """A broker whose metadata is blocked closes the connection, and librdkafka does not repeat an admin request."""
+    try:
+        yield
+    except KafkaException as error:
+        if error.args[0].code() != KafkaError._TRANSPORT:
+            raise
+
+
 def mount_disk(node):
     image = WORK / f"image-{node}"
     with image.open("wb") as file:
@@ -103,16 +113,19 @@ class Cluster:
         return {node for node in NODES if self.metric(node, "highwater_disk_full")}
 
     def is_isr(self, nodes):
-        try:
+        with tolerating_redirects():
             partitions = self.admin.list_topics("orders", FINISH_S).topics["orders"].partitions
-        except KafkaException as error:
-            # A broker whose metadata is blocked closes the connection, and librdkafka does not repeat this request.
-            assert error.args[0].code() == KafkaError._TRANSPORT, error
-            return False
-        return all(set(partition.isrs) == nodes for partition in partitions.values())
+            return all(set(partition.isrs) == nodes for partition in partitions.values())
+        return False
 
     def create(self, topic):
-        self.admin.create_topics([topic])[topic.topic].result()
+        def is_created():
+            with tolerating_redirects():
+                self.admin.create_topics([topic])[topic.topic].result()
+                return True
+            return False
+
+        wait_for(f"the topic {topic.topic} is created", is_created)
 
     def fill(self, topic, partition, is_done):
         errors = set()
