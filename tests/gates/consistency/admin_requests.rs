@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use highwater_wire::ApiKey;
 
+use crate::repository::{files_ending_with, root};
+
 const PRODUCT_FOLDERS: [&str; 4] = ["client", "services", "node", "jepsen"];
 /// The files of this module count as one place.
 const ADMIN_API: &str = "client/machine/src/admin";
@@ -54,11 +56,14 @@ fn only_literals_outside_comments_and_tests_count() {
 
 /// The places with a literal of each request, by the name of its API.
 fn places_by_request() -> BTreeMap<String, BTreeSet<PathBuf>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut places: BTreeMap<String, BTreeSet<PathBuf>> = BTreeMap::new();
 
-    for file in PRODUCT_FOLDERS.iter().flat_map(|folder| product_files(&root.join(folder))) {
-        let path = file.strip_prefix(root).unwrap();
+    for file in files_ending_with(".rs") {
+        let path = file.strip_prefix(root()).unwrap();
+        if !is_product(path) {
+            continue;
+        }
+
         let place = if path.starts_with(ADMIN_API) { Path::new(ADMIN_API) } else { path };
         for name in literals(&std::fs::read_to_string(&file).unwrap()) {
             places.entry(name.to_owned()).or_default().insert(place.to_owned());
@@ -67,23 +72,11 @@ fn places_by_request() -> BTreeMap<String, BTreeSet<PathBuf>> {
     places
 }
 
-/// The Rust files below a folder, without tests and build output.
-fn product_files(folder: &Path) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_stem().unwrap().to_string_lossy();
-        if name == "tests" || name.ends_with("_tests") || name == "target" {
-            continue;
-        }
-
-        if path.is_dir() {
-            files.extend(product_files(&path));
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            files.push(path);
-        }
-    }
-    files
+/// Whether a source file, given relative to the root, belongs to the product and not to its tests.
+fn is_product(path: &Path) -> bool {
+    let is_test =
+        path.with_extension("").iter().any(|name| name == "tests" || name.to_string_lossy().ends_with("_tests"));
+    !is_test && PRODUCT_FOLDERS.iter().any(|folder| path.starts_with(folder))
 }
 
 /// The `Name` of each literal `NameRequest { … }` above a file's tests.
