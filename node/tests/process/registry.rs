@@ -86,6 +86,31 @@ fn the_topic_cannot_be_made_unusable_and_a_deleted_one_is_forgotten() {
 }
 
 #[test]
+fn a_lowered_size_limit_stops_only_writes_and_the_advice_of_their_error_works() {
+    for is_inherited in [false, true] {
+        let fixture = start();
+        fixture.lines(&["topic", "create", "_schemas", "-p", "1", "-c", "cleanup.policy=compact"]);
+        assert_eq!(register(&fixture.broker, "a", "int").1["id"], 1);
+        let flags: &[&str] = if is_inherited {
+            &["--set", "message.max.bytes=100"]
+        } else {
+            fixture.lines(&["topic", "alter", "_schemas", "-c", "max.message.bytes=100"]);
+            &[]
+        };
+        let fixture = Fixture::over(fixture.kill(), flags);
+
+        let (status, error) = register(&fixture.broker, "b", "long");
+        assert_eq!((status, &error["error_code"]), (500, &json!(50001)));
+        assert_eq!(get(&fixture.broker, "/subjects"), json!(["a"]));
+        assert_eq!(register(&fixture.broker, "a", "int").1["id"], 1);
+
+        let command = error["message"].as_str().unwrap().split('`').nth(1).unwrap();
+        fixture.lines(&command.split(' ').skip(1).collect::<Vec<_>>());
+        assert_eq!(register(&fixture.broker, "b", "long").1["id"], 2);
+    }
+}
+
+#[test]
 fn a_web_page_cannot_reach_the_registry() {
     let fixture = start();
     for header in ["Host: evil.example\r\n", "Origin: https://evil.example\r\n"] {

@@ -260,7 +260,8 @@ impl Registry {
             Err(Failure::Code(code)) if !code.retriable() => {
                 let append = self.append.take().expect("the step is for this append");
                 let detail = row.error_message.map(|message| format!(": {message}")).unwrap_or_default();
-                let message = format!("The topic {SCHEMAS_TOPIC} rejects the change with {code}{detail}");
+                let advice = if code == ErrorCode::MessageTooLarge { size_advice() } else { String::new() };
+                let message = format!("The topic {SCHEMAS_TOPIC} rejects the change with {code}{detail}{advice}");
                 self.respond(append.request, api::error(500, STORE_ERROR, &message), out);
                 return Ok(());
             }
@@ -278,6 +279,16 @@ impl Registry {
         }
         Ok(())
     }
+}
+
+/// The topic's own limit takes precedence, so this also helps if the brokers' default was lowered.
+fn size_advice() -> String {
+    let setting = SCHEMAS_TOPIC_CONFIGS.into_iter().find(|(key, _)| *key == "max.message.bytes");
+    let (key, value) = setting.expect("the topic is created with a size limit");
+    format!(
+        ". Its {key}, which defaults to the brokers' message.max.bytes, is too low. An administrator can raise it \
+         with `highwater topic alter {SCHEMAS_TOPIC} -c {key}={value}`"
+    )
 }
 
 fn create(image: &Image, validate_only: bool) -> AnyRequest {
