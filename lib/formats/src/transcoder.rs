@@ -104,6 +104,19 @@ impl FramingEncoder {
         self.conversion.encode(text, &mut framed).map(|()| framed)
     }
 
+    /// Like [`encode`](Self::encode), but [`JsonForm::Plain`] does not fall back to the standard form.
+    pub fn encode_strictly(&self, text: &[u8]) -> Result<Vec<u8>, CodecError> {
+        let mut framed = self.prefix.clone();
+        match &*self.conversion {
+            Conversion::PlainAvro { plain, .. } => plain.encode(text, &mut framed)?,
+            Conversion::PlainProtobuf { plain, exact, .. } => {
+                plain.encode(text, &mut framed).or_else(|error| exact.encode(text, &mut framed).map_err(|_| error))?;
+            }
+            Conversion::Avro(_) | Conversion::Protobuf(_) | Conversion::Document(_) => return self.encode(text),
+        }
+        Ok(framed)
+    }
+
     /// Whether a text that was encoded as `framed` from the plain form is another value in the standard form.
     pub fn is_ambiguous(&self, text: &[u8], framed: &[u8]) -> bool {
         let Ok(text) = json::utf8(text) else { return false };

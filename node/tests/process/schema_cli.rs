@@ -162,3 +162,24 @@ fn keys_have_their_own_schema_and_a_record_without_one_stops_the_decoding() {
     assert_fails(&done, DAMAGED, "cannot decode the value at offset 1 of t-0");
     assert_eq!(done.stdout.lines().count(), 1, "what precedes it is printed");
 }
+
+#[test]
+fn a_flag_chooses_the_meaning_of_an_ambiguous_text() {
+    let fixture = Fixture::new();
+    fixture.write("union.avsc", r#"["null", {"type": "map", "values": "string"}, "string"]"#);
+    for (topic, flag, stored) in [
+        ("default", "", json!({"map": {"string": "a"}})),
+        ("plain", " --plain-json", json!({"map": {"string": "a"}})),
+        ("standard", " --standard-json", json!({"string": "a"})),
+    ] {
+        let done = fixture.run(&format!("produce {topic} --value-schema file:union.avsc{flag}"), r#"{"string":"a"}"#);
+        assert_eq!(done.stderr.contains("--plain-json or --standard-json"), flag.is_empty(), "{done:?}");
+        assert_eq!(fixture.json(&format!("consume {topic} -e --decode --standard-json"))["value"], stored);
+    }
+
+    fixture.write("bytes.avsc", r#""bytes""#);
+    let only_standard = r#""\u0001""#;
+    assert_eq!(fixture.run("produce t --value-schema file:bytes.avsc", only_standard).code, 0);
+    assert_fails(&fixture.run("produce t --schema --plain-json", only_standard), FAILED, "does not fit");
+    assert_eq!(fixture.run("produce t --schema --plain-json --standard-json", "").code, USAGE);
+}

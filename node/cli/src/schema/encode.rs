@@ -36,6 +36,9 @@ pub struct EncodeOptions {
     /// Read only Avro's JSON encoding or the proto3 JSON mapping. Avro's bytes are then not base64.
     #[arg(long)]
     standard_json: bool,
+    /// Read only plain JSON [default: plain JSON, and standard JSON for a text that does not fit].
+    #[arg(long, conflicts_with = "standard_json")]
+    plain_json: bool,
     #[command(flatten)]
     registry: RegistryOption,
 }
@@ -79,6 +82,8 @@ impl Source {
 pub struct RecordEncoder {
     key: Option<FramingEncoder>,
     value: Option<FramingEncoder>,
+    /// Whether a flag has chosen the form of the JSON.
+    is_form_explicit: bool,
     has_warned_of_ambiguity: bool,
 }
 
@@ -115,6 +120,7 @@ impl RecordEncoder {
         Ok(Self {
             key: options.key_schema.as_ref().map(|source| encoder("key", source, &options.key_message)).transpose()?,
             value: value.map(|source| encoder("value", source, &options.value_message)).transpose()?,
+            is_form_explicit: options.plain_json || options.standard_json,
             has_warned_of_ambiguity: false,
         })
     }
@@ -128,10 +134,15 @@ impl RecordEncoder {
     pub fn encode(&mut self, key: &mut Option<Bytes>, value: &mut Option<Bytes>) -> Result<(), SchemaMismatch> {
         for (part, encoder, bytes) in [("key", &self.key, key), ("value", &self.value, value)] {
             let Some((encoder, bytes)) = encoder.as_ref().zip(bytes.as_mut()) else { continue };
-            let framed = encoder.encode(bytes).map_err(|error| SchemaMismatch { part, error })?;
-            if !self.has_warned_of_ambiguity && encoder.is_ambiguous(bytes, &framed) {
+            let framed = if self.is_form_explicit { encoder.encode_strictly(bytes) } else { encoder.encode(bytes) };
+            let framed = framed.map_err(|error| SchemaMismatch { part, error })?;
+
+            if !self.is_form_explicit && !self.has_warned_of_ambiguity && encoder.is_ambiguous(bytes, &framed) {
                 self.has_warned_of_ambiguity = true;
-                eprintln!("warning: a {part} is read as plain JSON, and would be another with --standard-json");
+                eprintln!(
+                    "warning: a {part} has different meanings as plain and as standard JSON. It and any later ones are \
+                     read as plain JSON; choose the form with --plain-json or --standard-json"
+                );
             }
             *bytes = framed.into();
         }
