@@ -85,7 +85,7 @@ impl Format {
         if self.schema.kind() == SchemaType::Protobuf {
             write_message_indexes(FIRST_MESSAGE, &mut prefix);
         }
-        let codec = self.schema.codec(FIRST_MESSAGE).map_err(SerdeError::new)?;
+        let codec = exact_codec(&self.schema, FIRST_MESSAGE)?;
         Ok(self.encoder.get_or_init(|| Encoder { prefix, codec }))
     }
 
@@ -175,11 +175,19 @@ impl WriterSchema {
             return Ok(Arc::clone(codec));
         }
 
-        let codec: Arc<dyn Codec> = self.schema.codec(&indexes).map_err(SerdeError::new)?.into();
+        let codec: Arc<dyn Codec> = exact_codec(&self.schema, &indexes)?.into();
         if self.codecs.len() == MESSAGES_MAX {
             self.codecs.clear();
         }
         self.codecs.insert(indexes, Arc::clone(&codec));
         Ok(codec)
+    }
+}
+
+/// The usual codec of a Protobuf message would lose the nanoseconds of its timestamps.
+fn exact_codec(schema: &ParsedSchema, indexes: &[usize]) -> Result<Box<dyn Codec>, SerdeError> {
+    match schema {
+        ParsedSchema::Protobuf(schema) => Ok(Box::new(schema.exact_codec(indexes).map_err(SerdeError::new)?)),
+        ParsedSchema::Avro(_) | ParsedSchema::Json(_) => schema.codec(indexes).map_err(SerdeError::new),
     }
 }

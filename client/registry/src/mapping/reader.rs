@@ -11,7 +11,7 @@ use serde::de::value::{MapAccessDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, Error as _, IntoDeserializer, MapAccess, Visitor};
 use serde::forward_to_deserialize_any;
 
-use super::time::{self, SECOND_NS, Temporal};
+use super::time::{self, MILLISECOND_NS, SECOND_NS, Temporal};
 use super::{Error, RAW_PREFIX, is_named_after};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -81,7 +81,17 @@ impl<'a> Reader<'a> {
                 Some(symbols.number(position).map_or(position as i128, i128::from))
             }
             (_, Value::String(text)) if self.is_key => text.parse().ok(),
+            (_, Value::String(_)) => Some(self.nanoseconds()?.div_euclid(MILLISECOND_NS)),
             _ => None,
+        }
+    }
+
+    /// Of a date, a time or a timestamp: the nanoseconds since the Unix epoch, or since midnight.
+    fn nanoseconds(self) -> Option<i128> {
+        let temporal = Temporal::of(self.ty)?;
+        match self.value {
+            Value::String(text) => temporal.parse_ns(text),
+            _ => Some(self.integer()? * temporal.unit_ns),
         }
     }
 
@@ -124,6 +134,9 @@ impl<'a> Reader<'a> {
             Value::Decimal(_) if let Some(digits) = self.text() => visit_decimal(&digits, visitor),
             Value::Bytes(_) if is_native => self.deserialize_seq(visitor),
             Value::Date(_) | Value::Time(_) | Value::Timestamp(_) if is_native => self.deserialize_i128(visitor),
+            Value::String(_) if is_native && let Some(ns) = self.nanoseconds() => {
+                visit_integer(ns.div_euclid(MILLISECOND_NS), visitor)
+            }
             _ => self.visit_text(visitor),
         }
     }
@@ -280,11 +293,17 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         }
 
         let bare = self.bare();
-        if let Some(temporal) = Temporal::of(bare.ty)
-            && let Some(names) = time::STRUCTS.into_iter().find(|names| names == fields)
-            && let Some(units) = bare.integer()
+        if let (Kind::Struct(id), Value::Struct(values)) = (&bare.ty.kind, bare.value)
+            && time::is_protobuf_duration(&self.schema[*id])
+            && fields == time::DURATION_FIELDS
         {
-            let ns = units * temporal.unit_ns;
+            let parts = self.schema[*id].fields().iter().zip(values).map(|(field, value)| self.part(&field.ty, value));
+            return visitor.visit_map(MapDeserializer::new(time::DURATION_FIELDS.into_iter().zip(parts)));
+        }
+
+        if let Some(names) = time::STRUCTS.into_iter().find(|names| names == fields)
+            && let Some(ns) = bare.nanoseconds()
+        {
             let parts = [ns.div_euclid(SECOND_NS) as i64, ns.rem_euclid(SECOND_NS) as i64];
             return visitor.visit_map(MapDeserializer::new(names.into_iter().zip(parts)));
         }

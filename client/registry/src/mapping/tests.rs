@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, NaiveDate, Utc};
 use highwater_client::{Serde, SerdeError};
@@ -113,6 +113,7 @@ fn protobuf(ty: &str) -> Case {
 fn message(fields: &str) -> Case {
     let text = format!(
         r#"syntax = "proto3"; import "google/protobuf/timestamp.proto"; import "confluent/type/decimal.proto";
+        import "google/protobuf/duration.proto";
         message Row {{ {fields} }} message Card {{ int32 id = 1; }} enum Size {{ Small = 0; Large = 7; }}"#
     );
     Case::new(SchemaType::Protobuf, &text)
@@ -180,7 +181,43 @@ fn a_time_is_truncated_only_to_the_precision_of_its_schema() {
     let time = "1970-01-01T01:00:00.0019+01:00".to_owned();
     let millis = logical("long", "timestamp-millis");
     assert_eq!(millis.read(&millis.write(time.clone()).unwrap()), Ok(1));
-    protobuf("google.protobuf.Timestamp").check_error(time, "whole milliseconds");
+
+    let nanos = protobuf("google.protobuf.Timestamp");
+    let bytes = nanos.write(time).unwrap();
+    assert_eq!(nanos.read(&bytes), Ok("1970-01-01T00:00:00.001900Z".to_owned()));
+    assert_eq!(nanos.read(&bytes), Ok(1));
+}
+
+#[test]
+fn a_protobuf_timestamp_keeps_its_nanoseconds() {
+    let time = UNIX_EPOCH + Duration::new(1, 2);
+    let json = r#""1970-01-01T00:00:01.000000002Z""#;
+    protobuf("repeated google.protobuf.Timestamp").check([time], &format!("[{json}]"));
+    protobuf("map<int32, google.protobuf.Timestamp>").check(BTreeMap::from([(1, time)]), &format!(r#"{{"1":{json}}}"#));
+    message("oneof field { google.protobuf.Duration after = 1; google.protobuf.Timestamp at = 2; }").check(time, json);
+
+    let case = protobuf("google.protobuf.Timestamp");
+    case.check(time, json);
+    case.check(None::<SystemTime>, "null");
+    case.check(DateTime::from_timestamp_nanos(-1), r#""1969-12-31T23:59:59.999999999Z""#);
+    case.check_error("soon".to_owned(), "expected a timestamp");
+    case.check_error(Duration::MAX, "out of range");
+    assert!(case.read::<SystemTime>(&case.write(-1).unwrap()).is_err());
+}
+
+#[test]
+fn a_duration_is_a_protobuf_duration_within_the_range_of_both() {
+    let json = r#"{"seconds":90,"nanos":1}"#;
+    let oneof = message("oneof field { google.protobuf.Timestamp at = 1; google.protobuf.Duration after = 2; }");
+    oneof.check(Duration::new(90, 1), json);
+
+    let case = protobuf("google.protobuf.Duration");
+    case.check(Duration::new(90, 1), json);
+    case.check(Some(Duration::ZERO), r#"{"seconds":0,"nanos":0}"#);
+    case.check_error(Duration::MAX, "at most 315576000000 seconds at $.field");
+    for negative in [(-1, 0), (0, -1)] {
+        assert!(case.read::<Duration>(&case.write(negative).unwrap()).is_err());
+    }
 }
 
 #[test]

@@ -1,16 +1,21 @@
 //! Dates, times and timestamps as ISO 8601, which is the serde form of the usual libraries, and as structs.
 
 use highwater_calendar::iso;
-use highwater_formats::model::{Kind, Type};
+use highwater_formats::model::{Kind, Struct, Type};
 
 pub(super) const SECOND_NS: i128 = 1_000_000_000;
-const MILLISECOND_NS: i128 = 1_000_000;
+pub(super) const MILLISECOND_NS: i128 = 1_000_000;
 const MICROSECOND_NS: i128 = 1000;
 const DAY_NS: i128 = 86_400 * SECOND_NS;
 
 /// The fields of `SystemTime`, `Duration` and Protobuf's `Timestamp`.
 pub(super) const STRUCTS: [[&str; 2]; 3] =
-    [["secs_since_epoch", "nanos_since_epoch"], ["secs", "nanos"], ["seconds", "nanos"]];
+    [["secs_since_epoch", "nanos_since_epoch"], DURATION_FIELDS, PROTOBUF_FIELDS];
+pub(super) const DURATION_FIELDS: [&str; 2] = ["secs", "nanos"];
+const PROTOBUF_FIELDS: [&str; 2] = ["seconds", "nanos"];
+
+/// The longest `google.protobuf.Duration`: 10,000 years.
+pub(super) const DURATION_SECONDS_MAX: i128 = 315_576_000_000;
 
 /// A type whose values count units of time.
 #[derive(Clone, Copy)]
@@ -37,6 +42,7 @@ impl Temporal {
             (Kind::Int64, Some("timestamp-micros")) => (Meaning::Instant, MICROSECOND_NS),
             (Kind::Int64, Some("local-timestamp-millis")) => (Meaning::LocalTimestamp, MILLISECOND_NS),
             (Kind::Int64, Some("local-timestamp-micros")) => (Meaning::LocalTimestamp, MICROSECOND_NS),
+            _ if is_protobuf_timestamp(ty) => (Meaning::Instant, MILLISECOND_NS),
             _ => return None,
         };
         Some(Self { meaning, unit_ns })
@@ -69,4 +75,20 @@ impl Temporal {
             Meaning::LocalTimestamp => Some(format!("{date}T{time}{micros}")),
         }
     }
+}
+
+/// Whether the values are timestamps in ISO 8601, with nanoseconds. As integers they count milliseconds.
+pub(super) fn is_protobuf_timestamp(ty: &Type) -> bool {
+    ty.name.as_deref() == Some("google.protobuf.Timestamp") && ty.kind == Kind::String
+}
+
+pub(super) fn is_protobuf_duration(declared: &Struct) -> bool {
+    let names = declared.fields().iter().map(|field| field.name.as_str());
+    declared.name() == "google.protobuf.Duration" && names.eq(PROTOBUF_FIELDS)
+}
+
+/// Nanoseconds since the Unix epoch in ISO 8601. `None` if they are out of range.
+pub(super) fn print_instant(ns: i128) -> Option<String> {
+    let ms = ns.div_euclid(MILLISECOND_NS).try_into().ok()?;
+    Some(iso::with_nanos(iso::print_timestamp(ms), ns.rem_euclid(MILLISECOND_NS) as i64))
 }

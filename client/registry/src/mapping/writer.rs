@@ -6,7 +6,7 @@ use highwater_formats::{DEPTH_MAX, SchemaType};
 
 use super::datum::{Datum, Origin};
 use super::is_named_after;
-use super::time::{self, SECOND_NS, Temporal};
+use super::time::{self, DURATION_SECONDS_MAX, MILLISECOND_NS, SECOND_NS, Temporal};
 
 /// The most branches that are tried for one record. Nested unions would take exponential time.
 const ATTEMPTS_MAX: usize = 1 << 22;
@@ -47,10 +47,20 @@ impl<'a> Writer<'a> {
             (Kind::Struct(id), Datum::Sequence(tuple)) if tuple.len() == schema[*id].fields().len() => {
                 self.elements(schema[*id].fields().iter().map(|field| &field.ty), tuple).map(Value::Struct)
             }
+            (Kind::Struct(id), _)
+                if time::is_protobuf_duration(&schema[*id])
+                    && let Some((time::DURATION_FIELDS, ns)) = time_struct(datum) =>
+            {
+                protobuf_duration(ns)
+            }
             (Kind::Struct(id), Datum::Object(_, entries)) => self.fields(&schema[*id], entries),
             (Kind::Map(key, value), Datum::Object(_, entries)) => self.map(key, value, entries),
-            (_, Datum::Text(_) | Datum::Object(..)) if let Some(temporal) = Temporal::of(ty) => {
-                self.time(&ty.kind, temporal, datum)
+            _ if time::is_protobuf_timestamp(ty) => protobuf_timestamp(ty, datum),
+            (_, Datum::Text(_) | Datum::Object(..))
+                if let Some(temporal) = Temporal::of(ty)
+                    && let Some(ns) = nanoseconds(temporal, datum) =>
+            {
+                scalar(&ty.kind, &Datum::Integer(ns.div_euclid(temporal.unit_ns)))
             }
             (kind, _) => scalar(kind, datum),
         }
@@ -114,16 +124,6 @@ impl<'a> Writer<'a> {
             (None, Kind::Map(..), SchemaType::Protobuf) => Ok(Value::Map(Vec::new())),
             _ => Err(CodecError::new("a field without a default is missing")),
         }
-    }
-
-    fn time(&self, kind: &Kind, temporal: Temporal, datum: &Datum) -> Result {
-        let Some(ns) = nanoseconds(temporal, datum) else { return scalar(kind, datum) };
-
-        // An Avro schema asks for its precision. Protobuf's has nanoseconds, which the model would lose unasked.
-        if self.language == SchemaType::Protobuf && ns % temporal.unit_ns != 0 {
-            return Err(mismatch(kind, datum));
-        }
-        scalar(kind, &Datum::Integer(ns.div_euclid(temporal.unit_ns)))
     }
 
     fn union(&mut self, branches: &[Field], datum: &Datum, shape: Shape) -> Result {
@@ -287,15 +287,35 @@ fn convert(kind: &Kind, datum: &Datum) -> Result {
     }
 }
 
+fn protobuf_duration(ns: i128) -> Result {
+    let seconds = ns / SECOND_NS;
+    if seconds.abs() > DURATION_SECONDS_MAX {
+        return Err(CodecError::new(format!("a Protobuf duration has at most {DURATION_SECONDS_MAX} seconds")));
+    }
+    Ok(Value::Struct(vec![Value::Int64(seconds as i64), Value::Int32((ns % SECOND_NS) as i32)]))
+}
+
+fn protobuf_timestamp(ty: &Type, datum: &Datum) -> Result {
+    let ns = match Temporal::of(ty).and_then(|temporal| nanoseconds(temporal, datum)) {
+        Some(ns) => ns,
+        None if let Value::Timestamp(ms) = scalar(&Kind::Timestamp, datum)? => i128::from(ms) * MILLISECOND_NS,
+        None => return Err(mismatch(&Kind::Timestamp, datum)),
+    };
+    time::print_instant(ns).map(Value::String).ok_or_else(|| CodecError::new("the timestamp is out of range"))
+}
+
 fn nanoseconds(temporal: Temporal, datum: &Datum) -> Option<i128> {
+    time_struct(datum).map(|(_, ns)| ns).or_else(|| temporal.parse_ns(&datum.text()?))
+}
+
+/// The field names and the nanoseconds of one of [`time::STRUCTS`].
+fn time_struct(datum: &Datum) -> Option<([&'static str; 2], i128)> {
     use Datum::{Integer, Text};
 
-    let Datum::Object(_, fields) = datum else { return temporal.parse_ns(&datum.text()?) };
+    let Datum::Object(_, fields) = datum else { return None };
     let [(Text(first), Integer(seconds)), (Text(second), Integer(nanos))] = &fields[..] else { return None };
-    if !time::STRUCTS.contains(&[first, second]) {
-        return None;
-    }
-    seconds.checked_mul(SECOND_NS)?.checked_add(*nanos)
+    let names = time::STRUCTS.into_iter().find(|names| *names == [&**first, &**second])?;
+    Some((names, seconds.checked_mul(SECOND_NS)?.checked_add(*nanos)?))
 }
 
 fn parse_uuid(text: &str) -> Option<[u8; 16]> {

@@ -31,8 +31,9 @@ impl Schema {
         Ok(MessageCodec { schema, messages })
     }
 
-    /// Like [`codec`](Self::codec), but a timestamp is a string in ISO 8601, which keeps its nanoseconds.
-    pub(crate) fn exact_codec(&self, indexes: &[usize]) -> Result<MessageCodec, CodecError> {
+    /// Like [`codec`](Self::codec), but a timestamp is a string in ISO 8601, which keeps its nanoseconds. Its
+    /// type has the name `google.protobuf.Timestamp`.
+    pub fn exact_codec(&self, indexes: &[usize]) -> Result<MessageCodec, CodecError> {
         let (schema, messages) = plan::compile(&self.message(indexes)?, true);
         Ok(MessageCodec { schema, messages })
     }

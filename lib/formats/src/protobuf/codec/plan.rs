@@ -99,7 +99,7 @@ impl Compiler {
                 });
                 position = *place;
                 shape = Shape::Branch(branches.len());
-                branches.push(model::Field::new(field.name(), self.element_kind(&field)));
+                branches.push(model::Field::new(field.name(), self.element_type(&field)));
             } else {
                 columns.push(model::Field::new(field.name(), self.field_type(&field, shape)));
                 message.blank.push(blank(shape, &element));
@@ -150,19 +150,23 @@ impl Compiler {
         match (shape, field.kind()) {
             (Shape::Map, Kind::Message(entry)) => {
                 let sides = [entry.map_entry_key_field(), entry.map_entry_value_field()];
-                let [key, value] = sides.map(|side| Box::new(self.element_kind(&side).into()));
+                let [key, value] = sides.map(|side| Box::new(self.element_type(&side)));
                 model::Kind::Map(key, value).into()
             }
-            (Shape::Repeated | Shape::Packed, _) => {
-                model::Kind::Array(Box::new(self.element_kind(field).into())).into()
-            }
-            (Shape::Optional, _) => Type::optional(self.element_kind(field)),
+            (Shape::Repeated | Shape::Packed, _) => model::Kind::Array(Box::new(self.element_type(field))).into(),
+            (Shape::Optional, _) => Type { optional: true, ..self.element_type(field) },
             (Shape::Implicit, kind) if kind.as_message().is_none() => {
                 let scalar = self.scalar(kind);
                 Type { default: Some(scalar.zero()), ..scalar.model().into() }
             }
-            _ => self.element_kind(field).into(),
+            _ => self.element_type(field),
         }
+    }
+
+    fn element_type(&mut self, field: &FieldDescriptor) -> Type {
+        let kind = field.kind();
+        let timestamp = kind.as_message().filter(|message| self.logical(message) == Some(Logical::TimestampText));
+        Type { name: timestamp.map(|message| message.full_name().to_owned()), ..self.element_kind(field).into() }
     }
 
     fn element_kind(&mut self, field: &FieldDescriptor) -> model::Kind {
