@@ -92,9 +92,15 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
     #[cfg(not(madsim))]
     let issuers = crate::signing_keys::Issuers::follow(&setup.config, &broker.inboxes[1..], &setup.log)?;
     #[cfg(not(madsim))]
-    crate::services::serve(&mut setup, &broker.inboxes[1..], broker.images.subscribe(), validation_requests, &issuers)?;
+    let rejections = crate::services::serve(
+        &mut setup,
+        &broker.inboxes[1..],
+        broker.images.subscribe(),
+        validation_requests,
+        &issuers,
+    )?;
     #[cfg(not(madsim))]
-    crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving, issuers)?;
+    crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving, issuers, rejections)?;
     let started = broker.start(&mut setup, &storage, inboxes, open_controller, open_shard);
     tokio::select! {
         biased;

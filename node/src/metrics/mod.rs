@@ -22,6 +22,7 @@ use std::time::Duration;
 use highwater_core::config::BrokerConfig;
 use highwater_core::measure::Measures;
 use highwater_http::Response;
+use highwater_rest::Rejections;
 use slog::{Logger, info, warn};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -67,6 +68,7 @@ pub fn serve(
     shards: &[InboxSender],
     is_serving: &Arc<AtomicBool>,
     issuers: Issuers,
+    rest_rejections: Arc<Rejections>,
 ) -> io::Result<()> {
     if setup.config.http.console.is_some() {
         let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
@@ -87,6 +89,7 @@ pub fn serve(
             shards,
             is_serving,
             issuers,
+            rest_rejections,
             ends,
             lags: RefCell::default(),
             in_sync: InSync::default(),
@@ -103,6 +106,7 @@ struct Observed {
     shards: Vec<InboxSender>,
     is_serving: Arc<AtomicBool>,
     issuers: Issuers,
+    rest_rejections: Arc<Rejections>,
     ends: HighWatermarks,
     lags: RefCell<Lags>,
     in_sync: InSync,
@@ -158,7 +162,12 @@ impl Observed {
         let measures = measure(&self.shards).await?;
         let ends = self.ends.of_consumed(&measures).await;
         let lags = self.lags.borrow_mut().of(Instant::now(), &measures, &ends);
-        Ok(table::render(&Scrape { measures: &measures, lags: &lags, with_partitions }))
+        Ok(table::render(&Scrape {
+            measures: &measures,
+            lags: &lags,
+            rest_rejections: &self.rest_rejections,
+            with_partitions,
+        }))
     }
 }
 

@@ -10,6 +10,7 @@ use highwater_core::ids::{PartitionId, TopicId};
 use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, Traffic};
 use highwater_core::metadata::Image;
 use highwater_metrics::{Family, Kind};
+use highwater_rest::Rejections;
 
 use super::lag::Lag;
 use super::series::Series;
@@ -45,6 +46,7 @@ pub struct Alert {
 pub(super) struct Scrape<'a> {
     pub(super) measures: &'a Measures,
     pub(super) lags: &'a [Lag],
+    pub(super) rest_rejections: &'a Rejections,
     pub(super) with_partitions: bool,
 }
 
@@ -337,6 +339,16 @@ pub const METRICS: &[Metric] = &[
         "10m",
         "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on topic {{ $labels.topic }}. Check that \
          its consumers run and keep up.",
+    ),
+    counter(
+        "highwater_rest_rejections_total",
+        &["resource"],
+        "Requests to the REST proxy or the console that got a 503 for lack of memory or of a worker.",
+        |scrape, out| {
+            for (resource, count) in scrape.rest_rejections.by_resource() {
+                out.put(&[resource], count);
+            }
+        },
     ),
     gauge(
         "highwater_group_partition_lag_records",

@@ -20,7 +20,7 @@ use highwater_console::Console;
 use highwater_http::{Method, Request, Response, Stream};
 use highwater_http_server::{BrowserPolicy, Config, Credentials, Rejection, Service};
 use highwater_registry::api;
-use highwater_rest::Proxy;
+use highwater_rest::{Proxy, Rejections};
 use highwater_security::Principal;
 use slog::{Logger, error, info, warn};
 use tokio::task::JoinSet;
@@ -42,6 +42,7 @@ use crate::tls::ListenerTls;
 pub const THREAD: &str = "http";
 
 /// Starts the services, and serves the HTTP listeners if the broker has any. `shards` are the data shards.
+/// Returns the counters of the REST proxy.
 ///
 /// # Errors
 /// A thread cannot be spawned, or the console's settings are invalid.
@@ -51,7 +52,7 @@ pub fn serve(
     images: Images,
     validations: ValidationRequests,
     issuers: &Issuers,
-) -> io::Result<()> {
+) -> io::Result<Arc<Rejections>> {
     let sockets = std::mem::take(&mut setup.http);
     let console = upstream::settings(&setup.config).map_err(io::Error::other)?;
     for socket in &sockets {
@@ -74,10 +75,11 @@ pub fn serve(
         BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };
     let server_config = Config { browsers: Some(policy), ..Config::default() };
     let registry = RegistryHandle::start(brokers.clone(), validations, !sockets.is_empty(), clock)?;
+    let rejections = Arc::new(Rejections::default());
+    let host = ProxyHost { brokers, registry: registry.clone(), clock, rejections: Arc::clone(&rejections) };
 
     // The proxy, the console and the authenticator are not `Send`, so they are created on their thread.
     host::start_thread(THREAD, move || async move {
-        let host = ProxyHost { brokers, registry: registry.clone(), clock };
         let proxy = config.http.has_rest_proxy.then(|| Proxy::new(Rc::new(host)));
         let console = proxy.clone().zip(console).map(|(proxy, settings)| Console::new(proxy, settings));
 
@@ -102,7 +104,8 @@ pub fn serve(
 
         log_failures(listeners, &log).await;
         std::future::pending().await
-    })
+    })?;
+    Ok(rejections)
 }
 
 /// Waits for the listeners, which end only by failing.

@@ -8,7 +8,7 @@ use highwater_core::client::Address;
 use highwater_core::metadata::Image;
 use highwater_core::time::Instant;
 use highwater_http::{Request, Response};
-use highwater_rest::{Host, Runtime, Task, Transport};
+use highwater_rest::{Host, Rejections, Runtime, Task, Transport};
 
 use super::connections::{self, Brokers, Connections};
 use super::registry::RegistryHandle;
@@ -17,6 +17,7 @@ pub(super) struct ProxyHost {
     pub(super) brokers: Brokers,
     pub(super) registry: RegistryHandle,
     pub(super) clock: Clock,
+    pub(super) rejections: Arc<Rejections>,
 }
 
 impl Runtime for ProxyHost {
@@ -44,6 +45,10 @@ impl Host for ProxyHost {
 
     fn offload(&self, job: Box<dyn FnOnce() + Send>) {
         tokio::task::spawn_blocking(job);
+    }
+
+    fn rejections(&self) -> &Rejections {
+        &self.rejections
     }
 
     fn own_address(&self) -> Address {

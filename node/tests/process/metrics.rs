@@ -91,3 +91,10 @@ fn a_broker_that_waits_for_its_cluster_lives_and_is_not_ready() {
     assert!(get(address, "/health").starts_with("HTTP/1.1 200"));
     assert!(get(address, "/ready").ends_with("\r\n\r\nthe broker is starting or stopping\n"));
 }
+
+#[test]
+fn the_rejections_of_the_rest_proxy_start_at_zero() {
+    let fixture = Fixture::over(tempfile::tempdir().unwrap(), ANY_PORT);
+    let scrape = get(fixture.broker.metrics(), "/metrics");
+    assert_eq!(sample(&scrape, r#"highwater_rest_rejections_total{resource="produced"}"#), Some(0.0));
+}

@@ -7,6 +7,8 @@ use highwater_client_session::{Runtime, Task, Transport};
 use highwater_http::{Request, Response};
 use highwater_metadata::Image;
 
+use crate::Rejections;
+
 /// A runtime, with the broker's metadata, connections and registry. All of it is used from one thread.
 pub trait Host: Runtime {
     /// The broker's newest metadata. It is not filtered by any caller's ACLs.
@@ -14,6 +16,9 @@ pub trait Host: Runtime {
 
     /// Runs a job on another thread. If it panics, the process continues.
     fn offload(&self, job: Box<dyn FnOnce() + Send>);
+
+    /// The counters behind the broker's metric of rejected requests.
+    fn rejections(&self) -> &Rejections;
 
     /// The address at which a [`Transport`] reaches this broker.
     fn own_address(&self) -> Address;

@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::failure::Failure;
 use crate::host::Host;
+use crate::rejections::Resource;
 
 /// The largest reservation that counts as small.
 pub(crate) const SMALL_BYTES_MAX: usize = 2 << 20;
@@ -47,6 +48,7 @@ pub(crate) struct Memory {
 #[derive(Clone)]
 pub(crate) struct Budget {
     host: Rc<dyn Host>,
+    resource: Resource,
     /// What it holds, for messages.
     contents: &'static str,
     small: Capacity,
@@ -71,19 +73,20 @@ struct ReservedBytes {
 impl Memory {
     pub(crate) fn new(host: &Rc<dyn Host>) -> Self {
         let capacity = |mib: usize| Capacity { bytes: mib << 20, free: Arc::new(Semaphore::new(mib << 20)) };
-        let budget = |contents, small_mib, large_mib| Budget {
+        let budget = |resource, contents, small_mib, large_mib| Budget {
             host: Rc::clone(host),
+            resource,
             contents,
             small: capacity(small_mib),
             large: capacity(large_mib),
         };
         Self {
             fetch_slots: Arc::new(Semaphore::new(FETCHES_MAX)),
-            fetched: budget("fetched batches", 48, 48),
-            decompressed: budget("decompressed batches", 32, 96),
-            converted: budget("converted records", 16, 48),
-            responses: budget("unsent responses", 32, 64),
-            produced: budget("unacknowledged records", 64, 64),
+            fetched: budget(Resource::Fetched, "fetched batches", 48, 48),
+            decompressed: budget(Resource::Decompressed, "decompressed batches", 32, 96),
+            converted: budget(Resource::Converted, "converted records", 16, 48),
+            responses: budget(Resource::Responses, "unsent responses", 32, 64),
+            produced: budget(Resource::Produced, "unacknowledged records", 64, 64),
         }
     }
 
@@ -100,7 +103,7 @@ impl Budget {
             return Err(too_large(self.contents, bytes, self.large.bytes));
         }
         let permit = acquire(&*self.host, &self.capacity_for(bytes).free, bytes as u32).await;
-        permit.map(|permit| Reservation(Some(permit))).ok_or_else(|| self.exhausted())
+        permit.map(|permit| Reservation(Some(permit))).ok_or_else(|| self.reject())
     }
 
     /// Changes the size of a reservation of this budget. Returns false, and leaves it as it is, if that needs a wait.
@@ -126,7 +129,13 @@ impl Budget {
         [&self.small, &self.large].iter().any(|capacity| capacity.free.available_permits() < capacity.bytes / 2)
     }
 
-    /// The error for a request that gets no memory.
+    /// Counts a request that fails for lack of memory, and returns its error.
+    pub(crate) fn reject(&self) -> Failure {
+        self.host.rejections().count(self.resource);
+        self.exhausted()
+    }
+
+    /// The error for a lack of memory. It is not counted, since a request that has records already still succeeds.
     pub(crate) fn exhausted(&self) -> Failure {
         let contents = self.contents;
         Failure::new(503, format_args!("Other requests use all of the memory for {contents}. Try again later."))

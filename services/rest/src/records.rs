@@ -284,7 +284,7 @@ impl Decoder {
             reservation = budget.reserve(size).await?;
             converted = self.convert(proxy, format, record, part, bytes).await?;
             if !budget.try_resize(&mut reservation, converted.1.get().len()) {
-                return Err(budget.exhausted());
+                return Err(budget.reject());
             }
         }
         self.converted[part as usize] = reservation;

@@ -19,6 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use crate::failure::Failure;
 use crate::host::Host;
 use crate::memory;
+use crate::rejections::Resource;
 
 /// The largest input that is converted on the proxy's thread, since a hand-over would cost as much.
 const INLINE_BYTES_MAX: usize = 16 << 10;
@@ -74,8 +75,10 @@ impl Workers {
             Lane::Light => &self.light,
             Lane::Heavy => &self.heavy,
         };
-        let busy = || Failure::new(503, "The broker is busy with the records of other requests. Try again later.");
-        let permit = memory::acquire(host, semaphore, 1).await.ok_or_else(busy)?;
+        let Some(permit) = memory::acquire(host, semaphore, 1).await else {
+            host.rejections().count(Resource::Workers);
+            return Err(Failure::new(503, "The broker is busy with the records of other requests. Try again later."));
+        };
         Ok(Turn { host, permit: Some(permit) })
     }
 

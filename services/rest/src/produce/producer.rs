@@ -83,9 +83,14 @@ impl<T> Producer<T> {
 
     /// Fits the reservation to the records without a reported outcome, the `next` one, and `other_bytes`.
     pub(super) fn reserve(&mut self, next: Option<&NewRecord>, other_bytes: usize) -> Result<(), Failure> {
+        if self.try_reserve(next, other_bytes) { Ok(()) } else { Err(self.budget.reject()) }
+    }
+
+    /// Like [`reserve`](Self::reserve), for a request that continues in any case.
+    pub(super) fn try_reserve(&mut self, next: Option<&NewRecord>, other_bytes: usize) -> bool {
         // A record is both in its batch and in the request to its broker.
         let bytes = 2 * (self.cost + next.map_or(0, cost_of)) + other_bytes;
-        if self.budget.try_resize(&mut self.reservation, bytes) { Ok(()) } else { Err(self.budget.exhausted()) }
+        self.budget.try_resize(&mut self.reservation, bytes)
     }
 
     pub(super) fn is_empty(&self) -> bool {

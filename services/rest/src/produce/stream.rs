@@ -73,9 +73,10 @@ impl Pipeline {
             }
         }
 
-        if let Err(failure) = self.producer.reserve(None, self.objects.partial_bytes())
-            && self.is_reading
-        {
+        let partial_bytes = self.objects.partial_bytes();
+        if !self.is_reading {
+            self.producer.try_reserve(None, partial_bytes);
+        } else if let Err(failure) = self.producer.reserve(None, partial_bytes) {
             self.stop(failure);
         }
         self.producer.submit();

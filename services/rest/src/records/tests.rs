@@ -12,7 +12,7 @@ use highwater_metadata::Image;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{Host, Runtime, Task, Transport};
+use crate::{Host, Rejections, Runtime, Task, Transport};
 
 const ORDER: &str = r#"{"type":"record","name":"shop.Order","fields":[{"name":"note","type":["null","string"]}]}"#;
 const GUID: [u8; 16] = [0x11; 16];
@@ -25,6 +25,7 @@ struct FixedRegistry {
     denied: Cell<Option<[u8; 4]>>,
     now: Cell<Now>,
     offloaded: Cell<usize>,
+    rejections: Rejections,
 }
 
 fn respond(request: &str) -> (u16, Value) {
@@ -83,6 +84,10 @@ impl Host for FixedRegistry {
     fn offload(&self, job: Box<dyn FnOnce() + Send>) {
         self.offloaded.update(|count| count + 1);
         job();
+    }
+
+    fn rejections(&self) -> &Rejections {
+        &self.rejections
     }
 
     fn own_address(&self) -> Address {

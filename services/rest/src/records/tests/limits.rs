@@ -82,3 +82,17 @@ fn large_values_and_schemas_leave_the_proxys_thread() {
         assert_eq!(host.offloaded.take(), jobs, "{format:?}");
     }
 }
+
+#[test]
+fn a_503_is_counted_by_its_resource_and_a_record_that_is_too_large_is_not() {
+    let (host, proxy) = setup();
+    let _memory = run(proxy.reserve_response(64 << 20)).unwrap();
+    let _worker = run(proxy.workers.turn(Lane::Heavy)).unwrap();
+
+    assert_eq!(run(proxy.reserve_response(3 << 20)).unwrap_err().status, 503);
+    assert_eq!(run(proxy.reserve_response(65 << 20)).unwrap_err().status, 422);
+    assert!(run(proxy.workers.turn(Lane::Heavy)).is_err());
+
+    let counted: Vec<_> = host.rejections.by_resource().filter(|(_, count)| *count > 0).collect();
+    assert_eq!(counted, [("responses", 1), ("workers", 1)]);
+}
