@@ -13,7 +13,7 @@ mod tree;
 
 pub(crate) use self::decode::decode;
 pub(crate) use self::encode::encode;
-pub(crate) use self::printer::{Budget, Printer};
+pub(crate) use self::printer::{Budget, Printer, Sink};
 pub use self::scalar::{describe as describe_kind, parse as parse_scalar};
 pub use self::shape::Shape;
 pub use self::size::tree_bytes;

@@ -77,6 +77,21 @@ impl Transcoder {
         }
     }
 
+    /// Passes the text of [`display`](Self::display) to `sink` in pieces, none of which ends within an escape. The
+    /// standard form of Avro and Protobuf is never in memory as a whole.
+    pub fn stream(&mut self, framed: &Framed<'_>, sink: &mut dyn FnMut(&str)) -> Result<(), CodecError> {
+        let (indexes, payload) = framed.payload(self.schema.kind())?;
+        let last = match &*self.conversion(indexes)? {
+            Conversion::Avro(encoding) => encoding.stream(payload, sink)?,
+            Conversion::Protobuf(mapping) => mapping.stream(payload, sink)?,
+            Conversion::PlainAvro { .. } | Conversion::PlainProtobuf { .. } | Conversion::Document(_) => {
+                self.display(framed)?
+            }
+        };
+        sink(&last);
+        Ok(())
+    }
+
     fn conversion(&mut self, indexes: Vec<usize>) -> Result<Arc<Conversion>, CodecError> {
         if let Some(conversion) = self.conversions.get(&indexes) {
             return Ok(Arc::clone(conversion));
@@ -300,6 +315,26 @@ mod tests {
         let plain = r#"{"sent_at":"1969-12-31T23:59:59.000000100Z","size":5}"#;
         for text in [plain, r#"{"sentAt":"1969-12-31T23:59:59.0000001Z","grams":"5"}"#] {
             assert_eq!(convert(schema, JsonForm::Plain, JsonForm::Plain, text).as_deref(), Some(plain));
+        }
+    }
+
+    #[test]
+    fn a_streamed_text_comes_in_small_pieces() {
+        let long = format!(r#""{}""#, r"é\n[".repeat(100_000));
+        let list = format!("[{}[]]", "[1],".repeat(100_000));
+        for (schema, text) in [
+            (r#""string""#, &long),
+            (r#""bytes""#, &long),
+            (r#"{"type":"array","items":{"type":"array","items":"int"}}"#, &list),
+            ("syntax = 'proto3'; message M { string s = 1; }", &format!(r#"{{"s":{long}}}"#)),
+        ] {
+            let mut transcoder = transcoder(schema, JsonForm::Standard);
+            let bytes = transcoder.encoder(1, &[0]).unwrap().encode(text.as_bytes()).unwrap();
+            let framed = Framed::with_header(None, &bytes).unwrap();
+
+            let mut pieces = Vec::new();
+            transcoder.stream(&framed, &mut |piece| pieces.push(piece.to_owned())).unwrap();
+            assert!(pieces.concat() == *text && pieces.iter().all(|piece| piece.len() < 200_000), "{schema}");
         }
     }
 

@@ -7,9 +7,11 @@
 //! Invariants:
 //! * It holds one fetch from each broker, and at most one shortened record for each partition beyond its limit.
 //! * The cursor at its end continues it without a gap or a repetition.
+//! * A record that may match but cannot be decoded is reported as *unsearched*.
 
 mod filter;
 mod row;
+mod scanner;
 mod text;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -31,7 +33,7 @@ use highwater_wire::records::Record;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use self::filter::Filter;
+use self::filter::{Filter, Verdict};
 use crate::call::{Call, lines_head};
 use crate::{offsets, topics};
 
@@ -90,6 +92,9 @@ struct Search<'a> {
     total: i64,
     scanned: i64,
     hits: usize,
+    unsearched: usize,
+    /// The position of the last unsearched record, and the reason.
+    last_unsearched: Value,
     report_at: Instant,
 }
 
@@ -99,9 +104,17 @@ struct Window {
     offsets: Range<i64>,
     /// Where it began.
     start: i64,
-    /// The newest hits of a backward search, with their offsets.
-    kept: VecDeque<(i64, Bytes)>,
+    /// The newest hits of a backward search.
+    kept: VecDeque<Hit>,
     hits: usize,
+    unsearched: usize,
+}
+
+struct Hit {
+    offset: i64,
+    line: Bytes,
+    /// The unsearched records before it in its window.
+    unsearched_before: usize,
 }
 
 enum Interruption {
@@ -127,6 +140,8 @@ pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Fail
         left,
         scanned: 0,
         hits: 0,
+        unsearched: 0,
+        last_unsearched: Value::Null,
     };
 
     let last = match search.rounds().await {
@@ -208,7 +223,7 @@ impl Search<'_> {
         let window = |left: &Range<i64>| {
             let count = size.min(left.end - left.start);
             let offsets = if is_backward { left.end - count..left.end } else { left.start..left.start + count };
-            Window { start: offsets.start, offsets, kept: VecDeque::new(), hits: 0 }
+            Window { start: offsets.start, offsets, kept: VecDeque::new(), hits: 0, unsearched: 0 }
         };
         let mut windows: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (*index, window(left))).collect();
         let mut fetcher = self.fetcher(&windows);
@@ -278,18 +293,20 @@ impl Search<'_> {
                 continue;
             }
 
-            let line = self.line_of(backlog.partition().index.0, &record).await;
-            let Some(line) = line.map_err(|failure| failure.at_record(backlog.partition(), record.offset))? else {
+            let index = backlog.partition().index.0;
+            let at_record = |failure: Failure| failure.at_record(backlog.partition(), record.offset);
+            if !self.is_hit(window, index, &record).await.map_err(at_record)? {
                 self.maybe_report().await?;
                 continue;
-            };
+            }
 
+            let line = self.line_of(index, &record).await.map_err(at_record)?;
             window.hits += 1;
             if is_backward {
                 if window.hits > quota {
                     window.kept.pop_front();
                 }
-                window.kept.push_back((record.offset, line));
+                window.kept.push_back(Hit { offset: record.offset, line, unsearched_before: window.unsearched });
             } else {
                 self.hit(line).await?;
             }
@@ -297,25 +314,38 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// The line of the response for a record, if it is a hit.
-    async fn line_of(&mut self, index: i32, record: &Record) -> Result<Option<Bytes>, Failure> {
-        let proxy = &self.call.console.proxy;
-        let is_hit = self.filter.matches(proxy, &mut self.decoder, record).await;
-        self.decoder.finish_record()?;
-        if !is_hit {
-            return Ok(None);
+    /// Applies the filter, and counts a record that it cannot search.
+    async fn is_hit(&mut self, window: &mut Window, index: i32, record: &Record) -> Result<bool, Failure> {
+        match self.filter.matches(&self.call.console.proxy, &mut self.decoder, record).await? {
+            Verdict::Hit => Ok(true),
+            Verdict::Miss => Ok(false),
+            Verdict::Unknown(reason) => {
+                window.unsearched += 1;
+                self.unsearched += 1;
+                self.last_unsearched = json!({"partition": index, "offset": record.offset, "reason": reason});
+                Ok(false)
+            }
         }
+    }
 
+    /// The line of the response for a hit.
+    async fn line_of(&mut self, index: i32, record: &Record) -> Result<Bytes, Failure> {
+        let proxy = &self.call.console.proxy;
         let bytes: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();
         if self.query.is_whole && bytes > WHOLE_BYTES_MAX {
             let reason = format!("The record is too large: the console opens up to {WHOLE_BYTES_MAX} bytes");
             return Err(Failure::new(422, format_args!("{reason}. Use highwater consume.")));
         }
         let row = row::of(proxy, &mut self.decoder, index, record, self.query.is_whole).await;
-        let _converted = self.decoder.finish_record()?;
+        let _converted = match self.decoder.finish_record() {
+            // A record that is too large to convert is listed with its first bytes.
+            Err(Failure { status: 422, .. }) if !self.query.is_whole => None,
+            finished => Some(finished?),
+        };
+
         let line = format!("{{\"record\":{row}}}\n");
         drop(row);
-        Ok(Some(proxy.reserve_response(line.len()).await?.attach(line.into_bytes())))
+        Ok(proxy.reserve_response(line.len()).await?.attach(line.into_bytes()))
     }
 
     /// Counts a window's offsets below `position` as scanned.
@@ -330,10 +360,9 @@ impl Search<'_> {
         let left = self.left.get_mut(&index).expect("a window is part of what is left");
         if self.query.from == Start::Newest {
             let has_dropped_hits = window.hits > window.kept.len();
-            left.end = match window.kept.front() {
-                Some((oldest_kept, _)) if has_dropped_hits => *oldest_kept,
-                _ => window.start,
-            };
+            let oldest_kept = window.kept.front().filter(|_| has_dropped_hits);
+            left.end = oldest_kept.map_or(window.start, |hit| hit.offset);
+            self.unsearched -= oldest_kept.map_or(0, |hit| hit.unsearched_before);
             self.scanned -= left.end - window.start;
         } else {
             left.start = window.offsets.start;
@@ -342,8 +371,8 @@ impl Search<'_> {
             self.left.remove(&index);
         }
 
-        for (_, row) in window.kept {
-            self.hit(row).await?;
+        for hit in window.kept {
+            self.hit(hit.line).await?;
         }
         Ok(())
     }
@@ -375,7 +404,7 @@ impl Search<'_> {
             return Ok(());
         }
         self.report_at = now + PROGRESS_INTERVAL;
-        self.write(&json!({"scanned": self.scanned, "total": self.total})).await
+        self.write(&self.progress()).await
     }
 
     async fn hit(&mut self, line: Bytes) -> Result<(), Interruption> {
@@ -397,11 +426,23 @@ impl Search<'_> {
         Ok(())
     }
 
+    fn progress(&self) -> Value {
+        let mut progress = json!({"scanned": self.scanned, "total": self.total});
+        if self.unsearched > 0 {
+            progress["unsearched"] = json!({"count": self.unsearched, "example": self.last_unsearched});
+        }
+        progress
+    }
+
     fn summary(&self) -> Value {
         let edge = |left: &Range<i64>| if self.query.from == Start::Newest { left.end } else { left.start };
         let cursor: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (index, edge(left))).collect();
         let cursor = (!cursor.is_empty()).then_some(cursor);
-        json!({"scanned": self.scanned, "total": self.total, "is_done": true, "cursor": cursor})
+
+        let mut summary = self.progress();
+        summary["is_done"] = true.into();
+        summary["cursor"] = json!(cursor);
+        summary
     }
 }
 

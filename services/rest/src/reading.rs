@@ -8,5 +8,5 @@
 
 pub use crate::consume::{Backlog, FetchEvent, Fetcher};
 pub use crate::memory::Reservation;
-pub use crate::records::{Decoder, Format, Part};
+pub use crate::records::{Decoder, Format, Inspection, Part};
 pub use crate::session::client_config;

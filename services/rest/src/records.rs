@@ -196,6 +196,16 @@ pub struct Decoder {
     failure: Option<Failure>,
 }
 
+/// The outcome of [`Decoder::inspect`].
+pub enum Inspection<T> {
+    /// The result of the job.
+    Done(T),
+    /// The bytes name no schema that the registry has.
+    Schemaless,
+    /// The registry has failed, or denies the schema to the caller.
+    SchemaUnavailable(Failure),
+}
+
 /// A key or value as JSON, with its format.
 type Converted = Result<(Format, Box<RawValue>), Failure>;
 
@@ -254,6 +264,29 @@ impl Decoder {
                 None
             }
         }
+    }
+
+    /// Runs a job on a key or value and the transcoder of its schema, on a worker unless it is small. The payload may
+    /// have any size, so the job must bound its own memory.
+    ///
+    /// # Errors
+    /// The broker is too busy.
+    pub async fn inspect<T: Send + 'static>(
+        &mut self,
+        proxy: &Proxy,
+        record: &Record,
+        part: Part,
+        job: impl FnOnce(&mut Transcoder, &Framed<'_>) -> T + Send + 'static,
+    ) -> Result<Inspection<T>, Failure> {
+        let transcoder = match self.transcoder_of(proxy, None, record, part).await {
+            Ok(transcoder) => transcoder,
+            Err(failure) if failure.error_code == CONVERSION_FAILED => return Ok(Inspection::Schemaless),
+            Err(failure) => return Ok(Inspection::SchemaUnavailable(failure)),
+        };
+
+        let lane = Lane::for_linear(bytes_of(record, part).map_or(0, Bytes::len));
+        let record = record.clone();
+        lend(proxy, lane, &transcoder, move |lent| Ok(Inspection::Done(job(lent, &framed(&record, part)?)))).await?
     }
 
     /// Ends a record. Returns the memory of its converted key and value, which is to be held as long as they are.

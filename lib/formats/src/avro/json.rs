@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use super::Schema;
 use super::graph::{Graph, NodeId, Shape};
-use crate::json::Json;
+use crate::json::{Json, Sink};
 use crate::model::CodecError;
 
 /// The JSON encoding of one schema.
@@ -61,11 +61,16 @@ impl JsonEncoding {
 
     /// A payload as one line of JSON.
     pub(crate) fn decode(&self, payload: &[u8]) -> Result<String, CodecError> {
-        print::print(&self.graph, payload, false)
+        print::print(&self.graph, payload, false, None)
     }
 
     /// Like [`decode`](Self::decode), with logical types as their values.
     pub(crate) fn display(&self, payload: &[u8]) -> Result<String, CodecError> {
-        print::print(&self.graph, payload, true)
+        print::print(&self.graph, payload, true, None)
+    }
+
+    /// Passes the text of [`display`](Self::display) to a sink, except its last piece, which is returned.
+    pub(crate) fn stream(&self, payload: &[u8], sink: Sink<'_>) -> Result<String, CodecError> {
+        print::print(&self.graph, payload, true, Some(sink))
     }
 }

@@ -1,13 +1,19 @@
 //! Which records a search finds: those that contain all of its texts, in any case.
 
+use std::sync::Arc;
+
+use highwater_formats::SchemaType;
 use highwater_formats::framing::{Framed, KEY_HEADER, VALUE_HEADER};
-use highwater_rest::reading::{Decoder, Part};
+use highwater_formats::model::CodecError;
+use highwater_formats::transcoder::Transcoder;
+use highwater_rest::reading::{Decoder, Inspection, Part};
 use highwater_rest::{Failure, Proxy};
 use highwater_wire::records::Record;
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 use serde::Deserialize;
 
+use super::scanner::Scanner;
 use super::text;
 
 const TEXT_BYTES_MAX: usize = 1000;
@@ -23,9 +29,17 @@ pub(super) struct Texts {
 }
 
 pub(super) struct Filter {
-    key: Option<Regex>,
-    value: Option<Regex>,
-    header: Option<Regex>,
+    key: Option<Arc<Regex>>,
+    value: Option<Arc<Regex>>,
+    header: Option<Arc<Regex>>,
+}
+
+/// Whether a record has the texts.
+pub(super) enum Verdict {
+    Hit,
+    Miss,
+    /// Its key or value cannot be searched, for this reason.
+    Unknown(String),
 }
 
 impl Filter {
@@ -34,7 +48,7 @@ impl Filter {
     }
 
     /// Only what has a schema is decoded. The rest is searched without parsing, which is many times faster.
-    pub async fn matches(&self, proxy: &Proxy, decoder: &mut Decoder, record: &Record) -> bool {
+    pub async fn matches(&self, proxy: &Proxy, decoder: &mut Decoder, record: &Record) -> Result<Verdict, Failure> {
         let has_header = |wanted: &Regex| {
             let mut headers = record.headers.iter();
             headers.any(|(name, value)| {
@@ -42,26 +56,54 @@ impl Filter {
                 contains(value, wanted) || wanted.is_match(&[name.as_bytes(), b"=", value].concat())
             })
         };
-        if !self.header.as_ref().is_none_or(has_header) {
-            return false;
+        if !self.header.as_deref().is_none_or(has_header) {
+            return Ok(Verdict::Miss);
         }
 
+        let mut verdict = Verdict::Hit;
         let parts =
             [(&self.key, &record.key, Part::Key, KEY_HEADER), (&self.value, &record.value, Part::Value, VALUE_HEADER)];
         for (wanted, bytes, part, header) in parts {
             let Some(wanted) = wanted else { continue };
-            let Some(bytes) = bytes else { return false };
+            let Some(bytes) = bytes else { return Ok(Verdict::Miss) };
 
             let may_have_schema = bytes.first().is_some_and(|magic| *magic <= 1) || !record.headers.is_empty();
             let is_framed = may_have_schema && Framed::new(&record.headers, header, bytes).is_ok();
-            let decoded = if is_framed { decoder.detect(proxy, record, part).await } else { None };
-            let decoded = decoded.filter(|(format, _)| format.has_schema());
-            if !contains(decoded.as_ref().map_or(&bytes[..], |(_, json)| json.get().as_bytes()), wanted) {
-                return false;
+            let inspection = if is_framed {
+                let wanted = Arc::clone(wanted);
+                decoder
+                    .inspect(proxy, record, part, move |transcoder, framed| shows(transcoder, framed, &wanted))
+                    .await?
+            } else {
+                Inspection::Schemaless
+            };
+
+            let reason = match inspection {
+                Inspection::Done(Ok(true)) => continue,
+                Inspection::Done(Ok(false)) => return Ok(Verdict::Miss),
+                Inspection::Done(Err(error)) => Some(error.message),
+                Inspection::SchemaUnavailable(failure) => Some(failure.message),
+                Inspection::Schemaless => None,
+            };
+            if !contains(bytes, wanted) {
+                let Some(reason) = reason else { return Ok(Verdict::Miss) };
+                verdict = Verdict::Unknown(format!("its {part} cannot be decoded: {reason}"));
             }
         }
-        true
+        Ok(verdict)
     }
+}
+
+/// Whether the text is in the JSON form of a key or value, which may be too large to build.
+fn shows(transcoder: &mut Transcoder, framed: &Framed<'_>, wanted: &Regex) -> Result<bool, CodecError> {
+    if transcoder.schema().kind() == SchemaType::Json {
+        let (_, document) = framed.payload(SchemaType::Json)?;
+        return Ok(contains(document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document), wanted));
+    }
+
+    let mut scanner = Scanner::new(wanted);
+    let streamed = transcoder.stream(framed, &mut |piece| scanner.push(piece));
+    if scanner.is_found() { Ok(true) } else { streamed.map(|()| false) }
 }
 
 /// Whether the text is in the bytes, or in the strings of the JSON that they are.
@@ -89,7 +131,7 @@ fn pattern(text: &str) -> String {
     pieces.filter(|piece| !piece.is_empty()).map(regex_syntax::escape).collect::<Vec<_>>().join(r"[ \t\r\n]*")
 }
 
-fn compile(text: &str) -> Result<Option<Regex>, Failure> {
+fn compile(text: &str) -> Result<Option<Arc<Regex>>, Failure> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(Failure::new(400, format_args!("A search text may have {TEXT_BYTES_MAX} bytes.")));
     }
@@ -97,6 +139,7 @@ fn compile(text: &str) -> Result<Option<Regex>, Failure> {
         Regex::builder()
             .syntax(syntax::Config::new().case_insensitive(true))
             .build(&pattern(text))
+            .map(Arc::new)
             .map_err(|error| Failure::new(400, error))
     };
     (!text.is_empty()).then(build).transpose()

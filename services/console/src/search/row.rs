@@ -32,7 +32,11 @@ pub(super) async fn of(proxy: &Proxy, decoder: &mut Decoder, partition: i32, rec
         let detected = decoder.detect(proxy, record, part).await;
         row[name] = match (bytes, detected) {
             (Some(bytes), Some((format, json))) => renderer.describe(bytes, format, text_of(format, json.get())),
-            _ => Value::Null,
+            (Some(bytes), None) => {
+                let start = &bytes[..bytes.len().min(TEXT_BYTES_MAX)];
+                renderer.describe(bytes, Format::Binary, STANDARD.encode(start))
+            }
+            (None, _) => Value::Null,
         };
     }
 

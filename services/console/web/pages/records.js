@@ -53,6 +53,9 @@ class Search {
   scanned = 0;
   total = 0;
   problem = "";
+  /** The records that could not be searched, in all pages so far. */
+  unsearched = 0;
+  unsearchedExample = { partition: 0, offset: 0, reason: "" };
   /** @type {"running" | "done" | "stopped"} */
   state = "running";
   #stop = new AbortController();
@@ -88,11 +91,14 @@ class Search {
       { ...this.query, cursor: this.cursor },
     ];
     [this.state, this.cursor, this.scanned, this.total] = ["running", null, 0, 0];
+    const unsearchedBefore = this.unsearched;
     this.view.update();
     try {
       for await (const line of stream("search", body, signal)) {
         if (line.record) this.#add(line.record);
         else [this.scanned, this.total] = [line.scanned, Number(line.total)];
+        if (!line.record) this.unsearched = unsearchedBefore + (line.unsearched?.count ?? 0);
+        if (line.unsearched) this.unsearchedExample = line.unsearched.example;
         if (line.is_done) [this.state, this.cursor] = ["done", line.cursor];
         this.view.updateSoon();
       }
@@ -121,6 +127,12 @@ class Search {
     }
     const start = { running: "Searching: ", stopped: "Stopped: ", done: "" }[this.state];
     return `${start}${counted(this.records.length, "record")}, ${count(this.scanned)} of ${count(this.total)} offsets scanned`;
+  }
+
+  warning() {
+    const { partition, offset, reason } = this.unsearchedExample;
+    const example = `One is in partition ${partition} at offset ${offset}, and ${reason}`;
+    return `${counted(this.unsearched, "record")} could not be searched and may match. ${example}`;
   }
 
   /** @param {TopicRecord} record */
@@ -158,16 +170,18 @@ export function recordsTab(view, name, topic) {
     const { state, problem, records, cursor } = search;
     const save = (/** @type {"csv" | "jsonl"} */ format) => () =>
       perform(view, "", () => exportAll(view, name, search.sorted(), format));
+    const noMatch = search.unsearched ? "No searched record matches" : "No record matches";
     const nothing =
       state === "done"
         ? empty(
-            search.total ? "No record matches" : "No records here",
+            search.total ? noMatch : "No records here",
             search.total ? "" : "Produce one, or follow the topic live.",
           )
         : empty(state === "running" ? "No records yet" : "No records were found before the stop");
     return [
       searchForm(view, topic.data, restart),
       Boolean(problem) && banner("bad", problem),
+      search.unsearched > 0 && banner("warning", search.warning()),
       h(
         "div",
         { class: "card" },

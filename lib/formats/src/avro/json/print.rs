@@ -4,25 +4,31 @@ use super::logical;
 use crate::DEPTH_MAX;
 use crate::avro::decode::Decoder;
 use crate::avro::graph::{Graph, Node, NodeId, Primitive, Record, Shape, Union};
-use crate::json::Printer;
+use crate::json::{Printer, Sink};
 use crate::model::{CodecError, Value};
 
 type Printed = Result<(), CodecError>;
 type Input<'a> = Decoder<'a, false>;
 
-pub(super) fn print(graph: &Graph, payload: &[u8], shows_logical: bool) -> Result<String, CodecError> {
-    let mut walk = Walk { graph, shows_logical, out: Printer::for_payload(payload) };
+/// Returns the text that `sink` has not received.
+pub(super) fn print(
+    graph: &Graph,
+    payload: &[u8],
+    shows_logical: bool,
+    sink: Option<Sink<'_>>,
+) -> Result<String, CodecError> {
+    let mut walk = Walk { graph, shows_logical, out: Printer::for_payload(payload, sink) };
     Input::whole(graph, payload, |input| walk.value(graph.root, input, 0))?;
     Ok(walk.out.finish())
 }
 
-struct Walk<'a> {
+struct Walk<'a, 's> {
     graph: &'a Graph,
     shows_logical: bool,
-    out: Printer,
+    out: Printer<'s>,
 }
 
-impl Walk<'_> {
+impl Walk<'_, '_> {
     fn value(&mut self, id: NodeId, input: &mut Input<'_>, depth: usize) -> Printed {
         let node = &self.graph[id];
         match &node.shape {
@@ -60,7 +66,7 @@ impl Walk<'_> {
         if self.shows_logical && node.decimal().is_some() {
             return self.out.scalar(&node.binary(bytes)?);
         }
-        self.out.string(&bytes.iter().copied().map(char::from).collect::<String>())
+        self.out.latin1(bytes)
     }
 
     fn union(&mut self, union: &Union, input: &mut Input<'_>, depth: usize) -> Printed {

@@ -17,7 +17,7 @@ mod well_known;
 
 use prost_reflect::MessageDescriptor;
 
-use crate::json::Json;
+use crate::json::{Json, Sink};
 use crate::model::CodecError;
 use crate::protobuf::Schema;
 
@@ -37,6 +37,11 @@ impl JsonMapping {
 
     /// A payload as one line of JSON.
     pub(crate) fn decode(&self, payload: &[u8]) -> Result<String, CodecError> {
-        print::print(&self.0, payload)
+        print::print(&self.0, payload, None)
+    }
+
+    /// Passes the text of [`decode`](Self::decode) to a sink, except its last piece, which is returned.
+    pub(crate) fn stream(&self, payload: &[u8], sink: Sink<'_>) -> Result<String, CodecError> {
+        print::print(&self.0, payload, Some(sink))
     }
 }

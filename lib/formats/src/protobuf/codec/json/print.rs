@@ -11,7 +11,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use super::well_known::{self, Time, WellKnown};
 use crate::DEPTH_MAX;
 use crate::json::scalar::{self, Times};
-use crate::json::{Printer, excerpt};
+use crate::json::{Printer, Sink, excerpt};
 use crate::model::{self, CodecError, Value};
 use crate::protobuf::codec::scalar::{Scalar, delimited, take, varint};
 use crate::protobuf::edition::Features;
@@ -19,8 +19,15 @@ use crate::protobuf::field::camel_case;
 
 type Printed = Result<(), CodecError>;
 
-pub(super) fn print(message: &MessageDescriptor, payload: &[u8]) -> Result<String, CodecError> {
-    let mut walk = Walk { out: Printer::for_payload(payload), depth: 0 };
+/// The most occurrences that are held at once while text goes to a sink. They take 48 MiB.
+const STREAMED_OCCURRENCES_MAX: usize = 2 << 20;
+/// The memory of a map's entry or a field mask's path while it is printed, in occurrences.
+const ENTRY_COST: usize = 4;
+
+/// Returns the text that `sink` has not received.
+pub(super) fn print(message: &MessageDescriptor, payload: &[u8], sink: Option<Sink<'_>>) -> Result<String, CodecError> {
+    let occurrences_left = if sink.is_some() { STREAMED_OCCURRENCES_MAX } else { usize::MAX };
+    let mut walk = Walk { out: Printer::for_payload(payload, sink), depth: 0, occurrences_left };
     walk.message(message, &[payload])?;
     Ok(walk.out.finish())
 }
@@ -38,10 +45,13 @@ struct Occurrence<'a> {
 struct Fields<'a>(Vec<Occurrence<'a>>);
 
 impl<'a> Fields<'a> {
-    fn split(message: &MessageDescriptor, parts: &[&'a [u8]]) -> Result<Self, CodecError> {
+    fn split(message: &MessageDescriptor, parts: &[&'a [u8]], occurrences_max: usize) -> Result<Self, CodecError> {
         let mut occurrences = Vec::new();
         for mut input in parts.iter().copied() {
             while !input.is_empty() {
+                if occurrences.len() == occurrences_max {
+                    return Err(too_many_fields());
+                }
                 let (number, wire_type) = tag(&mut input)?;
                 occurrences.push(Occurrence { number, wire_type, bytes: value(number, wire_type, &mut input, 0)? });
             }
@@ -77,12 +87,14 @@ impl<'a> Fields<'a> {
     }
 }
 
-struct Walk {
-    out: Printer,
+struct Walk<'s> {
+    out: Printer<'s>,
     depth: usize,
+    /// How many more occurrences the open messages may hold.
+    occurrences_left: usize,
 }
 
-impl Walk {
+impl Walk<'_> {
     fn message(&mut self, message: &MessageDescriptor, parts: &[&[u8]]) -> Printed {
         self.within(message, parts, |walk, fields| match WellKnown::of(message) {
             None => {
@@ -112,9 +124,20 @@ impl Walk {
             return Err(CodecError::too_deep());
         }
         self.out.budget.spend(message.fields().len())?;
+        let occurrences_left = self.occurrences_left;
+        let fields = Fields::split(message, parts, occurrences_left)?;
+
+        self.occurrences_left = occurrences_left.saturating_sub(fields.0.capacity());
         self.depth += 1;
-        print(self, &Fields::split(message, parts)?)?;
+        print(self, &fields)?;
         self.depth -= 1;
+        self.occurrences_left = occurrences_left;
+        Ok(())
+    }
+
+    /// Accounts for entries until the end of the open message.
+    fn hold_entries(&mut self, count: usize) -> Printed {
+        self.occurrences_left = self.occurrences_left.checked_sub(count * ENTRY_COST).ok_or_else(too_many_fields)?;
         Ok(())
     }
 
@@ -172,12 +195,14 @@ impl Walk {
 
     /// Of entries with the same key, the last counts.
     fn map(&mut self, field: &FieldDescriptor, entry: &MessageDescriptor, occurrences: &[Occurrence<'_>]) -> Printed {
+        self.hold_entries(occurrences.len())?;
+
         let key_field = entry.map_entry_key_field();
         let value_field = entry.map_entry_value_field();
         let mut entries = BTreeMap::new();
         for occurrence in occurrences {
             let bytes = contents(field, occurrence)?;
-            let key = Fields::split(entry, &[bytes])?.scalar(&key_field)?;
+            let key = Fields::split(entry, &[bytes], self.occurrences_left)?.scalar(&key_field)?;
             entries.insert(scalar::print(&model::Kind::Any, &key, Times::Numbers)?.text.into_owned(), bytes);
         }
 
@@ -238,6 +263,8 @@ impl Walk {
     }
 
     fn field_mask(&mut self, message: &MessageDescriptor, fields: &Fields<'_>) -> Printed {
+        self.hold_entries(fields.of(1).len())?;
+
         let field = well_known::field(message, 1);
         let mut paths = Vec::new();
         let unprintable = || CodecError::new("a path of the field mask has no JSON form");
@@ -271,6 +298,10 @@ fn contents<'a>(field: &FieldDescriptor, occurrence: &Occurrence<'a>) -> Result<
         (false, WireType::LengthDelimited) => delimited(&mut { occurrence.bytes }),
         _ => Err(wrong_wire_type(occurrence)),
     }
+}
+
+fn too_many_fields() -> CodecError {
+    CodecError::new("the message has too many fields and elements for the memory limit")
 }
 
 fn wrong_wire_type(occurrence: &Occurrence<'_>) -> CodecError {

@@ -1,0 +1,68 @@
+// Records with schemas that are unusual: very large, damaged, or not the first message of a Protobuf schema.
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { check, dev, User, work } from "./harness.mjs";
+
+await check(async () => {
+  const platform = await dev("--set", "message.max.bytes=50000000");
+  const user = await User.of(platform);
+
+  /** Returns what precedes the payloads of the topic's schema. */
+  const createTopic = async (topic, schemaType, schema) => {
+    platform.cli(["topic", "create", topic, "--partitions", "1"]);
+    const url = `${platform.http}/subjects/${topic}-value/versions`;
+    const { id } = await (await platform.send(url, "POST", { schemaType, schema })).json();
+    return [0, 0, 0, 0, id];
+  };
+  const produce = (topic, ...parts) => {
+    writeFileSync(join(work, "payload"), Buffer.concat(parts.map((part) => Buffer.from(part))));
+    platform.cli(["produce", topic, "--whole-files", "payload"]);
+  };
+  const search = async (topic, value, limit = 50) => {
+    const query = { topic, value, limit, from: "newest" };
+    const text = await (await platform.send(`${platform.http}/console/api/search`, "POST", query)).text();
+    const lines = text.trim().split("\n").map(JSON.parse);
+    assert(lines.at(-1).is_done, text);
+    return { offsets: lines.flatMap((line) => line.record?.offset ?? []), unsearched: lines.at(-1).unsearched?.count };
+  };
+
+  return {
+    async "a record that is too large to show is searched by its values"() {
+      const fields = [
+        { name: "text", type: "string" },
+        { name: "n", type: "int" },
+      ];
+      const avro = await createTopic("avro", "AVRO", JSON.stringify({ type: "record", name: "R", fields }));
+      produce("avro", avro, [0x80, 0x80, 0x80, 37], "x".repeat(37 << 20), [14]);
+
+      const message = 'syntax = "proto3"; message M { string text = 1; int32 n = 2; }';
+      const protobuf = await createTopic("protobuf", "PROTOBUF", message);
+      produce("protobuf", protobuf, [0, 10, 0x80, 0x80, 0x80, 5], "x".repeat(10 << 20), [16, 7]);
+
+      const json = await createTopic("json", "JSON", "{}");
+      produce("json", json, `{"list":[${"[[]],".repeat(400_000)}0],"\\u006e":7}`);
+
+      for (const topic of ["avro", "protobuf", "json"]) {
+        assert.deepEqual(await search(topic, '"n": 7'), { offsets: [0], unsearched: undefined }, topic);
+        assert.deepEqual(await search(topic, '"n": 8'), { offsets: [], unsearched: undefined }, topic);
+      }
+    },
+
+    async "a record that cannot be searched is reported"() {
+      const prefix = await createTopic("crowded", "PROTOBUF", 'syntax = "proto3"; message M { int32 n = 1; }');
+      produce("crowded", prefix, [0], "\x08\x07".repeat(5 << 20));
+      await user.open("topics/crowded/records?value=7", "1 record could not be searched", "too many fields");
+      await user.inspect();
+    },
+
+    async "a damaged record counts only for the page that covers it"() {
+      const prefix = await createTopic("damaged", "AVRO", '"int"');
+      for (const byte of [14, 0x80, 14, 0x80, 2]) produce("damaged", prefix, [byte]);
+      assert.deepEqual(await search("damaged", "7"), { offsets: [0, 2], unsearched: 2 });
+      assert.deepEqual(await search("damaged", "7", 1), { offsets: [2], unsearched: 1 });
+    },
+  };
+});
