@@ -336,12 +336,16 @@ impl Search<'_> {
             let reason = format!("The record is too large: the console opens up to {WHOLE_BYTES_MAX} bytes");
             return Err(Failure::new(422, format_args!("{reason}. Use highwater consume.")));
         }
-        let row = row::of(proxy, &mut self.decoder, index, record, self.query.is_whole).await;
+
+        let mut row = row::of(proxy, &mut self.decoder, index, record, self.query.is_whole).await;
         let _converted = match self.decoder.finish_record() {
             // A record that is too large to convert is listed with its first bytes.
             Err(Failure { status: 422, .. }) if !self.query.is_whole => None,
             finished => Some(finished?),
         };
+        if self.query.is_whole {
+            row::name_messages(proxy, &mut self.decoder, record, &mut row).await?;
+        }
 
         let line = format!("{{\"record\":{row}}}\n");
         drop(row);

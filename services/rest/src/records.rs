@@ -106,6 +106,8 @@ pub(crate) struct SchemaChoice {
     pub(crate) version: Option<i32>,
     /// A schema to register, unless the subject has it.
     pub(crate) text: Option<String>,
+    /// The name of a Protobuf message. The default is the first of the schema.
+    pub(crate) message: Option<String>,
 }
 
 /// The schema that an [`Encoder`] writes with.
@@ -131,7 +133,7 @@ impl Encoder {
         Self(Encoding::Schemaless(format))
     }
 
-    /// Finds or registers the schema, with the caller's permissions. Of a Protobuf schema, the first message is used.
+    /// Finds or registers the schema, with the caller's permissions.
     pub(crate) async fn with_schema(
         proxy: &Proxy,
         caller: &Caller,
@@ -141,7 +143,8 @@ impl Encoder {
     ) -> Result<Self, Failure> {
         let (schema, transcoder) = choice::choose(Registry { proxy, caller }, topic, part, choice).await?;
         let id = schema.id;
-        let build = move |transcoder: &mut Transcoder| transcoder.encoder(id, choice::FIRST_MESSAGE);
+        let indexes = choice::message_indexes(transcoder.borrow().schema(), choice)?;
+        let build = move |transcoder: &mut Transcoder| transcoder.encoder(id, &indexes);
         let encoder =
             lend(proxy, lane_for(schema.kind, 0), &transcoder, build).await?.map(Arc::new).map_err(|error| {
                 Failure::new(INVALID_SCHEMA, format_args!("Schema {} cannot be used: {error}", schema.id))

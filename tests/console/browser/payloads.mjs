@@ -64,5 +64,18 @@ await check(async () => {
       assert.deepEqual(await search("damaged", "7"), { offsets: [0, 2], unsearched: 2 });
       assert.deepEqual(await search("damaged", "7", 1), { offsets: [2], unsearched: 1 });
     },
+
+    async "an edited copy is the same Protobuf message, also if that has moved in the latest schema"() {
+      const first = 'syntax = "proto3"; package shop; message A { int32 n = 1; }';
+      const nested = "message B { message C { int32 n = 2; } }";
+      const prefix = await createTopic("nested", "PROTOBUF", `${first} ${nested}`);
+      produce("nested", prefix, [4, 2, 0, 16, 7]);
+      const latest = { schemaType: "PROTOBUF", schema: `${first} message Added {} ${nested}` };
+      assert((await platform.send(`${platform.http}/subjects/nested-value/versions`, "POST", latest)).ok);
+
+      await user.open("topics/nested/records?record=0:0", '"n": 7');
+      await user.submit("Edit a copy", { Value: '{"n": 8}' }, "Produce", "at offset 1");
+      assert(platform.cli(["consume", "nested", "--exit-at-end"]).endsWith("\x04\x04\x00\x10\x08\n"));
+    },
   };
 });

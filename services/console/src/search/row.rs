@@ -3,8 +3,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use highwater_rest::Proxy;
-use highwater_rest::reading::{Decoder, Format, Part};
+use highwater_formats::SchemaType;
+use highwater_formats::framing::Framed;
+use highwater_formats::transcoder::Transcoder;
+use highwater_rest::reading::{Decoder, Format, Inspection, Part};
+use highwater_rest::{Failure, Proxy};
 use highwater_wire::records::Record;
 use serde_json::{Value, json};
 
@@ -44,6 +47,31 @@ pub(super) async fn of(proxy: &Proxy, decoder: &mut Decoder, partition: i32, rec
     row["headers"] = headers.map(|(name, value)| renderer.header(name, value.as_ref())).collect();
     row["is_shortened"] = renderer.is_shortened.into();
     row
+}
+
+/// Adds the names of the Protobuf messages to a row, so that an edited copy can be written as the same ones.
+pub(super) async fn name_messages(
+    proxy: &Proxy,
+    decoder: &mut Decoder,
+    record: &Record,
+    row: &mut Value,
+) -> Result<(), Failure> {
+    for (name, part) in [("key", Part::Key), ("value", Part::Value)] {
+        if row[name]["format"] != Format::Schema(SchemaType::Protobuf).name() {
+            continue;
+        }
+        row[name]["message"] = match decoder.inspect(proxy, record, part, message_name).await? {
+            Inspection::Done(message) => message.into(),
+            Inspection::Schemaless => Value::Null,
+            Inspection::SchemaUnavailable(failure) => return Err(failure),
+        };
+    }
+    Ok(())
+}
+
+fn message_name(transcoder: &mut Transcoder, framed: &Framed<'_>) -> Option<String> {
+    let (indexes, _) = framed.payload(SchemaType::Protobuf).ok()?;
+    transcoder.schema().record_name(&indexes)
 }
 
 impl Renderer {

@@ -70,13 +70,15 @@ export function produceDialog(view, topic, model) {
           const keepsKey = model && values.keyFormat === keyFormat && values.key === key.replace(/[\r\n]/g, "");
           const keepsValue =
             model && values.valueFormat === valueFormat && values.value === value.replace(/\r\n?/g, "\n");
-          if (model && !keepsKey && values.keyFormat === "schema") requireFirstMessage(model, "key");
-          if (model && !keepsValue && values.valueFormat === "schema") requireFirstMessage(model, "value");
           // An edited part names its schema in its own bytes, and the old header would take precedence.
           const outdated = model ? [!keepsKey && "__key_schema_id", !keepsValue && "__value_schema_id"] : [];
           return send(view, topic, {
-            key: keepsKey ? copy(model.key) : encode("key", values.key ? values.keyFormat : "null", values.key),
-            value: keepsValue ? copy(model.value) : encode("value", values.valueFormat, values.value),
+            key: keepsKey
+              ? copy(model.key)
+              : encode("key", values.key ? values.keyFormat : "null", values.key, model?.key?.message),
+            value: keepsValue
+              ? copy(model.value)
+              : encode("value", values.valueFormat, values.value, model?.value?.message),
             partition: values.partition ? Number(values.partition) : null,
             headers: parseHeaders(values.headers, model?.headers ?? []).filter(({ name }) => !outdated.includes(name)),
           });
@@ -114,22 +116,6 @@ export function resendDialog(view, topic, record) {
       },
     ],
   });
-}
-
-/**
- * The v3 API writes only the first message of a Protobuf schema.
- * @param {TopicRecord} record
- * @param {"key" | "value"} name
- */
-function requireFirstMessage(record, name) {
-  if (record[name]?.format !== "protobuf") return;
-  const header = record.headers.findLast((it) => it.name === `__${name}_schema_id`);
-  const prefix = atob((header?.value ?? record[name]).base64 ?? "");
-  // The message's indexes follow an id or a GUID. Those of the first are an empty list, or the list [0].
-  const indexes = prefix.slice(prefix[0] === "\0" ? 5 : 17);
-  if (indexes && !indexes.startsWith("\0") && !indexes.startsWith("\x02\0")) {
-    throw new Error(`The ${name} is not its schema's first message. Use highwater produce --${name}-message.`);
-  }
 }
 
 /** @param {Part | null} part */
@@ -175,8 +161,9 @@ function parseHeaders(text, originals) {
  * @param {string} name
  * @param {string} format
  * @param {string} text
+ * @param {string} [message] The name of a Protobuf message. The default is the first of the schema.
  */
-function encode(name, format, text) {
+function encode(name, format, text, message) {
   if (format === "null") return "null";
   if (format === "string" || format === "binary") return JSON.stringify({ type: format.toUpperCase(), data: text });
   try {
@@ -189,7 +176,8 @@ function encode(name, format, text) {
   const compact = indentJson(text)
     .map(([kind, piece]) => (kind === "plain" ? piece.replace(/\s/g, "") : piece))
     .join("");
-  return `{${format === "json" ? '"type":"JSON",' : ""}"data":${compact}}`;
+  const choice = format === "json" ? '"type":"JSON"' : `"message":${JSON.stringify(message ?? null)}`;
+  return `{${choice},"data":${compact}}`;
 }
 
 /**

@@ -25,7 +25,7 @@ import { produceDialog, resendDialog } from "./produce.js";
 /** @import { View } from "../view.js" */
 /** @import { Topic } from "./topic.js" */
 /**
- * @typedef {{format: string, text: string, size: number, base64: string | null}} Part
+ * @typedef {{format: string, text: string, size: number, base64: string | null, message?: string}} Part
  * @typedef {{partition: number, offset: number, time: number, key: Part | null, value: Part | null,
  *   headers: {name: string, value: Part | null}[], is_shortened: boolean}} TopicRecord
  */

@@ -12,7 +12,7 @@ use crate::records::{Encoder, Part, SchemaChoice};
 
 /// The most encoders that are kept.
 const ENCODERS_MAX: usize = 32;
-/// The most bytes of the schemas and subjects by which they are found.
+/// The most bytes of the schemas, subjects and message names by which they are found.
 const CHOICE_BYTES_MAX: usize = 4 << 20;
 /// How long an encoder is kept. A long stream then follows the latest version, and the caller's permissions.
 const ENCODER_AGE_MAX: Duration = Duration::from_secs(60);
@@ -40,7 +40,11 @@ impl Encoders {
         let encoder = encoder.await.map(Rc::new);
         let expires_at = host.now().mono + if encoder.is_ok() { ENCODER_AGE_MAX } else { FAILURE_AGE_MAX };
 
-        let texts = self.0.keys().chain([&key]).flat_map(|(_, choice)| choice.text.iter().chain(&choice.subject));
+        let texts = self
+            .0
+            .keys()
+            .chain([&key])
+            .flat_map(|(_, choice)| choice.text.iter().chain(&choice.subject).chain(&choice.message));
         let choice_bytes: usize = texts.map(String::len).sum();
         if self.0.len() == ENCODERS_MAX || choice_bytes > CHOICE_BYTES_MAX {
             self.0.clear();

@@ -56,6 +56,7 @@ struct Data<'a> {
     schema_id: Option<i32>,
     schema_version: Option<i32>,
     schema: Option<String>,
+    message: Option<String>,
     #[serde(borrow)]
     data: Option<&'a RawValue>,
 }
@@ -197,8 +198,8 @@ impl Data<'_> {
             Strategy::Record => SubjectNameStrategy::RecordName,
             Strategy::TopicRecord => SubjectNameStrategy::TopicRecordName,
         });
-        let Self { subject, schema_id: id, schema_version: version, schema: text, .. } = self;
-        SchemaChoice { kind, subject, strategy, id, version, text }
+        let Self { subject, schema_id: id, schema_version: version, schema: text, message, .. } = self;
+        SchemaChoice { kind, subject, strategy, id, version, text, message }
     }
 }
 

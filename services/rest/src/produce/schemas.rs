@@ -45,6 +45,7 @@ pub(crate) const SCHEMAS: &[NamedSchema] = &[
                 "schema_id": {"$ref": "#/components/schemas/ProduceInteger"},
                 "schema_version": {"$ref": "#/components/schemas/ProduceInteger"},
                 "schema": {"type": ["string", "null"]},
+                "message": {"type": ["string", "null"]},
                 "data": {}
             }
         }"##,

@@ -3,19 +3,16 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use highwater_formats::SchemaType;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{Call, Definition, RegistryError, SubjectVersion, Usage, Version};
 use highwater_formats::transcoder::Transcoder;
+use highwater_formats::{ParsedSchema, SchemaType};
 use highwater_metadata::config::SubjectNameStrategy;
 use serde::de::DeserializeOwned;
 
 use super::schemas::{self, Registry};
 use super::{ChosenSchema, Part, SchemaChoice};
 use crate::failure::Failure;
-
-/// The API has no way to name another Protobuf message.
-pub(super) const FIRST_MESSAGE: &[usize] = &[0];
 
 const KEY_SCHEMA_MISSING: u32 = 42201;
 const VALUE_SCHEMA_MISSING: u32 = 42202;
@@ -38,6 +35,15 @@ pub(super) async fn choose(registry: Registry<'_>, topic: &str, part: Part, choi
     Ok((schema, transcoder))
 }
 
+/// The indexes of the Protobuf message that `choice` names.
+pub(super) fn message_indexes(schema: &ParsedSchema, choice: &SchemaChoice) -> Result<Vec<usize>, Failure> {
+    let Some(name) = &choice.message else { return Ok(vec![0]) };
+    match schema {
+        ParsedSchema::Protobuf(schema) => schema.message_indexes(name).map_err(|error| Failure::new(422, error)),
+        ParsedSchema::Avro(_) | ParsedSchema::Json(_) => Err(Failure::new(422, "Only a Protobuf schema has messages")),
+    }
+}
+
 struct Search<'a> {
     registry: Registry<'a>,
     topic: &'a str,
@@ -50,7 +56,7 @@ impl Search<'_> {
         let kind = self.choice.kind.unwrap_or(SchemaType::Avro);
         let definition = Definition { schema_type: kind, text: text.to_owned(), references: Vec::new() };
         let transcoder = self.load(definition.clone()).await?;
-        let subject = self.subject(transcoder.borrow().schema().record_name(FIRST_MESSAGE))?;
+        let subject = self.subject(self.record_name(transcoder.borrow().schema())?)?;
         let (id, version) = self.register(&subject, &definition).await.map_err(|error| self.failure(&error))?;
         Ok((ChosenSchema { kind, subject, id, version }, transcoder))
     }
@@ -76,7 +82,7 @@ impl Search<'_> {
         let kind = definition.schema_type;
         let transcoder = self.load(definition).await?;
 
-        let wanted = self.subject(transcoder.borrow().schema().record_name(FIRST_MESSAGE))?;
+        let wanted = self.subject(self.record_name(transcoder.borrow().schema())?)?;
         let usages = self.send(Call::usages(id, &hint)).await?;
         let is_wanted = |usage: &&Usage| without_context(&usage.subject) == without_context(&wanted);
         let other = usages.first().filter(|_| named.is_none() && self.choice.strategy.is_none());
@@ -100,6 +106,10 @@ impl Search<'_> {
 
     async fn load(&self, definition: Definition) -> Result<Rc<RefCell<Transcoder>>, Failure> {
         self.registry.load(definition).await.map_err(|error| self.failure(&error))
+    }
+
+    fn record_name(&self, schema: &ParsedSchema) -> Result<Option<String>, Failure> {
+        Ok(schema.record_name(&message_indexes(schema, self.choice)?))
     }
 
     fn subject(&self, record_name: Option<String>) -> Result<String, Failure> {

@@ -259,3 +259,14 @@ fn records_share_a_lookup_and_decoders_share_a_parse() {
         [&mut alice, &mut bob].map(|it| run(it.transcoder(&proxy, SchemaRef::Id(1), Part::Value)).unwrap());
     assert!(Rc::ptr_eq(&first, &second));
 }
+
+#[test]
+fn a_protobuf_message_is_chosen_by_its_name() {
+    let (_, proxy) = setup();
+    let named = |id, name: &str| encoder(&proxy, ALICE, &SchemaChoice { message: Some(name.to_owned()), ..by_id(id) });
+    let encoded = run(named(2, "B").unwrap().encode(&proxy, &raw(r#"{"isSet":true}"#.to_owned())));
+    assert_eq!(encoded.unwrap().unwrap(), &b"\0\0\0\0\x02\x02\x02\x08\x01"[..]);
+
+    assert_eq!(named(2, "C").err().unwrap().status, 422);
+    assert_eq!(named(1, "shop.Order").err().unwrap().status, 422);
+}
