@@ -13,6 +13,7 @@ mod literal;
 mod migration;
 mod moved;
 mod offsets;
+mod outdated;
 mod queue;
 mod script;
 mod settings;

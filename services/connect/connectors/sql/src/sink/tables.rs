@@ -58,6 +58,8 @@ pub enum Target {
     Missing,
     /// It has to be altered, after the earlier writes to it are committed.
     InUse,
+    /// Its rows prevent a migration, as when they have no value for a new key.
+    Outdated(Error),
 }
 
 impl Tables {
@@ -108,7 +110,7 @@ impl Tables {
         match (Migration { settings, table: &table, change }).next_step()? {
             None => Ok(Target::Ready(table)),
             Some(_) if is_in_use => Ok(Target::InUse),
-            Some(_) => self.migrate(connection, settings, change).await.map(Target::Ready),
+            Some(_) => self.migrate(connection, settings, change).await,
         }
     }
 
@@ -118,12 +120,14 @@ impl Tables {
         connection: &mut Connection,
         settings: &Settings,
         change: &Change<'_>,
-    ) -> Result<Rc<Table>> {
+    ) -> Result<Target> {
         let mut previous: Option<(Step, Result<()>)> = None;
         for _ in 0..STEPS_MAX {
             let table = self.describe(connection, &change.table).await?;
             let table = table.ok_or_else(|| missing_table(settings.dialect, &change.table))?;
-            let Some(step) = Migration { settings, table: &table, change }.next_step()? else { return Ok(table) };
+            let Some(step) = Migration { settings, table: &table, change }.next_step()? else {
+                return Ok(Target::Ready(table));
+            };
 
             let Some((_, outcome)) = previous.take().filter(|(previous, _)| *previous == step) else {
                 if matches!(step, Step::Add(_)) {
@@ -141,12 +145,11 @@ impl Tables {
                     self.unmarkable.insert(change.table.clone());
                 }
                 Step::Alter(statement) if error.kind != ErrorKind::Unavailable => {
-                    let remedy = if error.kind == ErrorKind::Data {
-                        "Correct the table's rows, or empty it and take a new snapshot of its source."
-                    } else {
-                        "Alter the table as its source was altered."
-                    };
-                    return Err(Error::config(format_args!("{}, in: {statement}", error.cause)).with_remedy(remedy));
+                    let failure = Error::config(format_args!("{}, in: {statement}", error.cause));
+                    if error.kind == ErrorKind::Data {
+                        return Ok(Target::Outdated(failure.with_remedy(refill_remedy(&table))));
+                    }
+                    return Err(failure.with_remedy("Alter the table as its source was altered."));
                 }
                 Step::Add(_) | Step::Alter(_) | Step::Mark(_) => return Err(error),
             }
@@ -254,6 +257,14 @@ pub async fn ensure(connection: &mut Connection, name: &TableName, definition: &
     let statement = format!("CREATE TABLE IF NOT EXISTS {table} ({definition}){}", connection.table_options());
     let created = tables.create(connection, name, &statement).await;
     created.map_err(|error| error.about(format_args!("cannot create the sink's table {table}")))
+}
+
+fn refill_remedy(table: &Table) -> String {
+    format!(
+        "Correct the table's rows, or run DELETE FROM {} and refill it with a new snapshot \
+         (snapshot.mode=when_needed in the source). Then restart this task.",
+        table.name
+    )
 }
 
 fn without_effect(statement: &str) -> Error {

@@ -1,8 +1,8 @@
 //! A running sink task.
 //!
-//! When `put` returns, its rows and its offsets are committed, except in a partition that waits for a foreign key.
-//! Records are rejected outside any transaction, since the dead-letter topic may be slow, and before the commit that
-//! passes them.
+//! When `put` returns, its rows and its offsets are committed, except in a partition that waits for a foreign key or
+//! a truncation. Records are rejected outside any transaction, since the dead-letter topic may be slow, and before the
+//! commit that passes them.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -16,6 +16,7 @@ use super::change::{Change, Extras};
 use super::isolation::{self, Entry, Failures};
 use super::moved;
 use super::offsets::OffsetTable;
+use super::outdated::OutdatedTables;
 use super::queue::{Queue, origin};
 use super::script::SCRIPT_BYTES;
 use super::settings::Settings;
@@ -36,6 +37,7 @@ pub struct SinkTask {
     writer: Writer,
     offsets: OffsetTable,
     queue: Queue,
+    outdated: OutdatedTables,
     /// The offsets that were committed since the last flush.
     committed: SinkOffsets,
     last_used: Instant,
@@ -62,6 +64,8 @@ struct Prepared {
     skipped: Vec<Origin>,
     /// Whether a partition ends early, at a record that alters one of the tables.
     precedes_migration: bool,
+    /// The partitions that end at a migration which the rows of a table prevent.
+    outdated: Vec<(TopicPartition, TableName, Error)>,
 }
 
 impl SinkTask {
@@ -71,6 +75,7 @@ impl SinkTask {
             writer: Writer { connection, settings, tables, has_moved_table: false, warnings },
             offsets,
             queue: Queue::default(),
+            outdated: OutdatedTables::default(),
             committed: SinkOffsets::new(),
             last_used: Instant::now(),
             last_retried: Instant::now(),
@@ -81,8 +86,9 @@ impl SinkTask {
     async fn drain(&mut self, waiting: &SinkOffsets, rejections: &mut dyn Rejections) -> Result<()> {
         self.writer.tables.forget_volatile(&self.writer.settings);
         loop {
+            self.outdated.skip_to_truncations(&mut self.queue, &self.writer.settings);
             let mut ends = self.queue.ends();
-            ends.retain(|partition, _| !waiting.contains_key(partition));
+            ends.retain(|partition, _| !waiting.contains_key(partition) && !self.outdated.blocks(partition));
             if ends.is_empty() {
                 return Ok(());
             }
@@ -99,6 +105,10 @@ impl SinkTask {
             let reason = "deletes, truncations or messages, by delete.enabled and truncate.enabled";
             self.writer.warnings.skip(skipped.count() as u64, reason);
 
+            for (partition, table, error) in prepared.outdated {
+                self.await_truncation(partition, table, &error);
+            }
+
             let has_advanced = self.queue.advance(&prepared.ends);
             self.committed.extend(prepared.ends);
             self.last_used = Instant::now();
@@ -107,6 +117,15 @@ impl SinkTask {
                 return Ok(());
             }
         }
+    }
+
+    fn await_truncation(&mut self, partition: TopicPartition, table: TableName, error: &Error) {
+        let message = format!(
+            "{partition} waits for a truncation, which a source with snapshot.mode=when_needed and \
+             skipped.operations=none sends. Without one: {error}"
+        );
+        self.writer.warnings.raise(WarningKind::StalledInput, &partition.to_string(), message);
+        self.outdated.insert(partition, table);
     }
 
     /// Commits as much of `prepared` as the database accepts, and leaves in it what was committed.
@@ -226,6 +245,11 @@ impl Writer {
             Target::Ready(table) => Write::new(table, &change, settings)?,
             Target::Missing => return Ok(true),
             Target::InUse => return Ok(false),
+            Target::Outdated(error) if settings.truncates && change.is_envelope => {
+                prepared.outdated.push((TopicPartition::clone(&origin(record).partition), change.table, error));
+                return Ok(false);
+            }
+            Target::Outdated(error) => return Err(error),
         };
 
         // The server would close the connection. The margin is for the rest of the statement.
@@ -292,6 +316,7 @@ impl Sink for SinkTask {
     fn close(&mut self, partitions: &[TopicPartition]) {
         self.offsets.release(partitions);
         self.queue.close(partitions);
+        self.outdated.close(partitions);
         self.clear_ended_waits();
         self.committed.retain(|partition, _| !partitions.contains(partition));
     }
