@@ -1,7 +1,7 @@
 """Copies of captured tables converge, and keep their definitions."""
 
-from servers import Postgres, wait_for, wait_for_messages
-from setting import Setting
+from servers import Postgres, wait_for
+from setting import SCHEMALESS, Setting
 from sink import UPSERT
 from surroundings import warnings
 
@@ -37,6 +37,49 @@ def a_replica_follows_a_key_that_a_default_has_filled(it: Setting) -> None:
         wait_for("the end of the warning", lambda: not warnings(it, "cards"))
 
 
+def a_replica_without_checks_takes_rows_in_any_order(it: Setting) -> None:
+    with Postgres() as source:
+        for database in source, it:
+            for table in "staff", "desks":
+                database.sql(f"CREATE TABLE {table} (id int PRIMARY KEY, boss int, "
+                             "FOREIGN KEY (boss) REFERENCES staff (id))")
+        fill = "INSERT INTO staff SELECT generate_series(1, {0}), {0}; INSERT INTO desks VALUES ({0}, 1)"
+        source.sql(fill.format(3000))
+        it.worker.put("staff-in", source.capture("firm") | TRUNCATIONS)
+        it.sink("firm", REPLICA | {"topics": "firm.public.desks"})
+        it.expect_failure("firm", "foreign.key.checks=false")
+
+        # A repeated insert would fail.
+        it.sink("firm", REPLICA | {"topics": "firm.public.desks,firm.public.staff", "insert.mode": "insert",
+                                   "foreign.key.checks": False})
+        summary = "SELECT count(*), max(staff.boss), max(desks.id) FROM staff, desks"
+        it.expect(summary, [(3000, 3000, 3000)])
+        source.sql("TRUNCATE staff CASCADE;" + fill.format(200))
+        it.expect(summary, [(200, 200, 200)])
+
+
+def a_replica_defers_its_checks_or_names_the_grant(it: Setting) -> None:
+    it.sql("CREATE ROLE clerk LOGIN PASSWORD 'secret'; CREATE SCHEMA AUTHORIZATION clerk "
+           "CREATE TABLE lands (id int PRIMARY KEY) CREATE TABLE towns (land int REFERENCES lands DEFERRABLE);"
+           "INSERT INTO clerk.lands VALUES (1), (2); INSERT INTO clerk.towns VALUES (1)")
+    truncation = {"op": "t", "source": {}, "ts_ms": 0}
+    it.write("lands", [(None, truncation), ({"id": 1}, {})])
+    keys = UPSERT | SCHEMALESS | {"truncate.enabled": True, "connection.user": "clerk",
+                                  "offsets.table.name": "clerk.offsets"}
+    it.sink("lands", keys)
+    it.expect("TABLE clerk.lands", [(1,)])
+
+    it.sink("lands", keys | {"foreign.key.checks": False})
+    it.write("lands", [(None, truncation)])
+    grant = "GRANT SET ON PARAMETER session_replication_role"
+    it.expect_failure("lands", grant)
+    it.sql(f"{grant} TO clerk")
+    it.expect("TABLE clerk.lands", [])
+
+
 CHECKS = [
     a_replica_follows_a_key_that_a_default_has_filled,
+    a_replica_without_checks_takes_rows_in_any_order,
+    a_replica_defers_its_checks_or_names_the_grant,
 ]
+POSTGRES_ONLY = [a_replica_defers_its_checks_or_names_the_grant]

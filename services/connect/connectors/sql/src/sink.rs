@@ -5,6 +5,7 @@
 
 mod change;
 mod column_type;
+mod constraints;
 mod datum;
 mod definition;
 mod hints;

@@ -110,7 +110,8 @@ impl Failures {
         if is_violation {
             // The parent may be gone for good, and the source has then changed or deleted this row too.
             if !is_overwritten(entries, position) {
-                self.violations.push((position, error));
+                let remedy = "If the source enforces this foreign key, set foreign.key.checks=false.";
+                self.violations.push((position, error.with_remedy(remedy)));
                 self.defer(entries, position);
             }
         } else if self.deferred.contains_key(&origin.partition) {

@@ -86,6 +86,13 @@ pub const KEYS: &[Key] = &[
     Key::new("offsets.table.name", KeyType::String, "The table of the sink's offsets, as `NAME` or `SCHEMA.NAME`.")
         .default(OFFSETS_TABLE),
     Key::new(
+        "foreign.key.checks",
+        KeyType::Boolean,
+        "Whether the database checks foreign keys and runs their actions for the sink's writes. In PostgreSQL, \
+         `false` also disables ordinary triggers.",
+    )
+    .default("true"),
+    Key::new(
         "foreign.key.wait.ms",
         KeyType::Integer(0, i32::MAX as i64),
         "How long a record that violates a foreign key waits for other records before it is rejected. By default, five \
@@ -143,6 +150,7 @@ pub struct Settings {
     pub placeholder: String,
     pub offsets_table: TableName,
     pub zone: TimeZone,
+    pub checks_foreign_keys: bool,
     pub foreign_key_wait: Duration,
     pub has_one_task: bool,
     format: Format,
@@ -184,6 +192,7 @@ impl Settings {
             placeholder: config.string("unavailable.value.placeholder").to_owned(),
             offsets_table: offsets_table(config, dialect)?,
             zone: keys::time_zone(config)?,
+            checks_foreign_keys: config.boolean("foreign.key.checks"),
             foreign_key_wait: foreign_key_wait(config),
             has_one_task: config.properties().get("tasks.max").is_none_or(|count| count.trim() == "1"),
             format: Format::parse("table.name.format", config.string("table.name.format"))?,

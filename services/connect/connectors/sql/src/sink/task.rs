@@ -13,6 +13,7 @@ use highwater_connect_api::{
 };
 
 use super::change::{Change, Extras};
+use super::constraints;
 use super::isolation::{self, Entry, Failures};
 use super::moved;
 use super::offsets::OffsetTable;
@@ -100,6 +101,7 @@ impl SinkTask {
                 prepared = self.writer.prepare(&self.queue, &ends).await?;
             }
             self.commit(&mut prepared, rejections).await?;
+            constraints::restore(&mut self.writer.connection, &self.writer.settings).await?;
 
             let skipped = prepared.skipped.iter().filter(|origin| origin.offset < prepared.ends[&origin.partition]);
             let reason = "deletes, truncations or messages, by delete.enabled and truncate.enabled";
@@ -172,7 +174,7 @@ impl SinkTask {
             let origin @ Origin { partition, offset } = &prepared.entries[*position].origin;
             prepared.ends.insert(TopicPartition::clone(partition), *offset);
             if self.queue.age(origin) >= WAIT_WARNING {
-                let message = format!("offset {offset} of {partition} waits for a record of another topic: {error}");
+                let message = format!("offset {offset} of {partition} waits for another record: {error}");
                 self.writer.warnings.raise(WarningKind::StalledInput, &partition.to_string(), message);
             }
         }
@@ -181,8 +183,9 @@ impl SinkTask {
 
     /// Commits the writes with the offsets, or else nothing.
     async fn attempt(&mut self, Prepared { entries, ends, .. }: &Prepared) -> Result<Failures> {
-        let connection = &mut self.writer.connection;
+        let Writer { connection, settings, .. } = &mut self.writer;
         self.offsets.begin_for(connection, ends).await?;
+        constraints::relax(connection, settings).await?;
         let outcome = match isolation::apply(connection, entries.iter()).await {
             Ok(()) => self.offsets.commit(connection, ends).await,
             Err(error) => Err(error),
@@ -194,6 +197,7 @@ impl SinkTask {
 
         // Some record is at fault. A second transaction finds it with savepoints.
         self.offsets.begin_for(connection, ends).await?;
+        constraints::relax(connection, settings).await?;
         let failures = isolation::isolate(connection, entries).await?;
         if failures.is_empty() {
             self.offsets.commit(connection, ends).await?;
