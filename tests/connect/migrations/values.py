@@ -27,7 +27,7 @@ SAMPLES = {
     "timestamptz": ["2024-10-27 02:30+02", "0001-01-01 00:00+02", "9999-12-31 23:59:59-05", "-infinity"],
     "interval": ["1 year 2 mons -3 days 00:00:04.5", "-100:00:00"],
     "uuid": ["123e4567-e89b-12d3-a456-426614174000"],
-    "json": ['{"a": [1, null]}', '"text"'],
+    "json": ['{"a": [1, null]}', '{"b":1e2,  "a":"\\u0000", "b":2}', '"text"'],
     "jsonb": ['{"n": 1.10, "s": "\\""}', "null", "[]"],
     "xml": ["<a b='c'>d</a>"],
     "hstore": ["", 'a=>1, "b\\"c"=>NULL'],
@@ -92,10 +92,10 @@ def random_value(random: Random, kind: str) -> str:
 
 
 def comparable(column: str, kind: str) -> str:
-    """The text of a column. In a table that the sink creates, `json` and `hstore` are `jsonb`, and `money` a number.
+    """The text of a column. In a table that the sink creates, `hstore` is `jsonb`, and `money` a number.
     A copy's number can have more digits than its source."""
     element = kind.removesuffix("[]")
-    if element in ("json", "hstore"):
+    if element == "hstore":
         column = f"to_jsonb({column})"
     elif element in ("money", "smallint", "integer", "bigint", "price") or element.startswith("numeric("):
         column = f"{column}::{kind}"

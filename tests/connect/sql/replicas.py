@@ -77,9 +77,28 @@ def a_replica_defers_its_checks_or_names_the_grant(it: Setting) -> None:
     it.expect("TABLE clerk.lands", [])
 
 
+def a_replica_has_the_text_of_json(it: Setting) -> None:
+    text = r' {"b": 1e2,  "a": "\u0000", "b": 2} '
+    with Postgres() as source:
+        source.sql("CREATE DOMAIN page json;"
+                   "CREATE TABLE papers (id int PRIMARY KEY, plain json, page page, list json[], parsed jsonb);"
+                   f"INSERT INTO papers VALUES (1, '{text}', '{text}', ARRAY['{text}'::json], '1')")
+        it.worker.put("papers-in", source.capture("press"))
+        it.sink("press.public.papers", REPLICA | {"auto.evolve": False})
+        it.expect("SELECT concat(plain), concat(page) FROM papers", [(text, text)])
+        if it.is_postgres:
+            it.expect("SELECT list[1]::text, pg_typeof(parsed)::text FROM papers", [(text, "jsonb")])
+
+        it.sink("press.public.papers", REPLICA)
+        source.sql(f"ALTER TABLE papers ADD added json; UPDATE papers SET added = '{text}';"
+                   f"ALTER TABLE papers ALTER parsed TYPE json; UPDATE papers SET parsed = '{text}'")
+        it.expect("SELECT concat(added), concat(parsed) FROM papers", [(text, text)])
+
+
 CHECKS = [
     a_replica_follows_a_key_that_a_default_has_filled,
     a_replica_without_checks_takes_rows_in_any_order,
     a_replica_defers_its_checks_or_names_the_grant,
+    a_replica_has_the_text_of_json,
 ]
 POSTGRES_ONLY = [a_replica_defers_its_checks_or_names_the_grant]

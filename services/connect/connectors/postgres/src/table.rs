@@ -86,17 +86,18 @@ impl Table {
         table.build_schemas();
 
         if settings.config.boolean("extended.headers.enabled") {
-            table.columns_header = table.describe_columns(&layout);
+            table.columns_header = table.describe_columns(&layout, &description.types);
         }
         table
     }
 
-    fn describe_columns(&self, layout: &Layout) -> Option<Header> {
+    fn describe_columns(&self, layout: &Layout, types: &[SqlType]) -> Option<Header> {
         let numbers = self.numbers.as_ref()?;
         let mut content = json!({"table": self.relation.oid, "ids": {}});
         for column in self.columns() {
             let attribute = &self.relation.columns[column.index];
-            content["types"][&column.field] = json!([attribute.type_oid, attribute.modifier]);
+            let type_oid = json_oid(&types[column.index]).unwrap_or(attribute.type_oid);
+            content["types"][&column.field] = json!([type_oid, attribute.modifier]);
             content["ids"][&column.field] = numbers[column.index].into();
             if let Some(text) = layout.missing(column.index) {
                 content["missing"][&column.field] = text.into();
@@ -323,6 +324,11 @@ fn value_headers<'a>(columns: impl Iterator<Item = &'a Column>, row: &[Cell]) ->
     let unchanged = (!unchanged.is_empty()).then(|| header("unchanged", &json!(unchanged)));
     let exact = (!exact.is_empty()).then(|| header("exact", &exact.into()));
     unchanged.into_iter().chain(exact).collect()
+}
+
+/// The OID of `json` or `json[]`, also for a domain over them, whose own OID would not tell a sink to keep the text.
+fn json_oid(ty: &SqlType) -> Option<u32> {
+    (ty.name == "json").then_some(if ty.is_array { 199 } else { 114 })
 }
 
 fn header(name: &str, content: &serde_json::Value) -> Header {

@@ -2,6 +2,7 @@
 
 use highwater_connect_api::model::{Kind, Value};
 
+use super::change::Change;
 use super::datum::{Datum, Logical};
 use super::literal::variable_decimal;
 use crate::database::{Class, Column};
@@ -9,6 +10,24 @@ use crate::dialect::Dialect;
 
 /// The characters that the text columns of a MySQL key share: an index has 3,072 bytes, and a character takes four.
 const KEY_CHARACTERS: usize = 700;
+
+/// The OIDs of PostgreSQL's `json` and `json[]`.
+const JSON_OID: u32 = 114;
+const JSON_ARRAY_OID: u32 = 199;
+
+/// The type that keeps the text of a captured `json` column. Its schema is that of `jsonb`, so only the lineage tells
+/// them apart. A key stays `jsonb`, since `json` cannot be indexed.
+pub fn verbatim_json_type(dialect: Dialect, change: &Change<'_>, field: &str) -> Option<String> {
+    let (oid, _) = change.hints.lineage.as_ref()?.types.get(field)?;
+    let (_, datum) = change.values.iter().find(|(name, _)| *name == field)?;
+    let ty = match (*oid, dialect, column_type(dialect, *datum)?.as_str()) {
+        (JSON_OID, Dialect::Postgres, "jsonb") => "json",
+        (JSON_ARRAY_OID, Dialect::Postgres, "jsonb[]") => "json[]",
+        (JSON_OID, Dialect::MySql, "json") => "longtext",
+        _ => return None,
+    };
+    Some(ty.to_owned())
+}
 
 /// The type of a column for this field. A null without a schema has none.
 pub fn column_type(dialect: Dialect, datum: Datum<'_>) -> Option<String> {

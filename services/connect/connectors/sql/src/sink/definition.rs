@@ -9,7 +9,7 @@ use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
 
 use super::change::Change;
-use super::column_type::{column_type, make_indexable};
+use super::column_type::{column_type, make_indexable, verbatim_json_type};
 use super::datum::Datum;
 use super::literal::{Encoder, is_json};
 use super::migration::{Mark, comment_clause};
@@ -74,6 +74,7 @@ pub fn definition(
 ) -> Result<Option<String>> {
     let dialect = settings.dialect;
     let Some(ty) = column_type(dialect, datum) else { return Ok(None) };
+    let ty = verbatim_json_type(dialect, change, name).unwrap_or(ty);
 
     // The default fills the target's existing rows. The schema's default may have changed since the source added the
     // column, so the lineage takes precedence.

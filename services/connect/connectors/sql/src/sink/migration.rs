@@ -13,7 +13,7 @@ use std::fmt;
 use highwater_connect_api::{Error, Result};
 
 use super::change::Change;
-use super::column_type::{column_type, is_too_long, make_indexable, overflows, widened};
+use super::column_type::{column_type, is_too_long, make_indexable, overflows, verbatim_json_type, widened};
 use super::datum::Datum;
 use super::definition::{default_clause, definition};
 use super::hints::SourceType;
@@ -166,8 +166,12 @@ impl Migration<'_> {
         let mark = table.lineage_of(change).and(table.marks[column]);
         let marks = mark.zip(Mark::of(change, field));
         let retyped = marks.filter(|(old, new)| old.source_type != new.source_type && old.lsn <= new.lsn);
+        let verbatim = retyped.and_then(|_| verbatim_json_type(settings.dialect, change, field));
         let wider = if mark.is_some() && is_too_long(described, datum) {
             column_type(settings.dialect, datum)
+        } else if verbatim.is_some() && column_type(settings.dialect, datum).as_ref() == Some(&described.type_name) {
+            // `json` holds every value of `jsonb`.
+            verbatim.clone()
         } else {
             let wider = widened(settings.dialect, &described.class, datum);
             wider.filter(|_| retyped.is_some() || overflows(&described.class, datum))
@@ -177,7 +181,8 @@ impl Migration<'_> {
             (Some(ty), _) => Some(self.widen(column, ty, datum, retyped.map(|(_, new)| new))?),
             (None, None) => None,
             (None, Some((old, new))) => {
-                let is_same = column_type(settings.dialect, datum).as_ref() == Some(&described.type_name);
+                let needed = verbatim.or_else(|| column_type(settings.dialect, datum));
+                let is_same = needed.as_ref() == Some(&described.type_name);
                 if is_same || described.is_primary || are_related(old.source_type, new.source_type) {
                     Some(self.relabel(column, &described.name, Some(new)))
                 } else {
