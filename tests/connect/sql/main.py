@@ -41,9 +41,10 @@ def main():
               *replicas.CHECKS, *failures.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"
-    portable = [check for check in checks if check not in surroundings.POSTGRES_ONLY + replicas.POSTGRES_ONLY]
+    on_postgres = [check for check in checks if check not in replicas.MARIADB_ONLY]
+    on_mariadb = [check for check in checks if check not in surroundings.POSTGRES_ONLY + replicas.POSTGRES_ONLY]
     with ThreadPoolExecutor() as pool:
-        sys.exit(not all(list(pool.map(run, (Postgres, MariaDb), (checks, portable)))))
+        sys.exit(not all(list(pool.map(run, (Postgres, MariaDb), (on_postgres, on_mariadb)))))
 
 
 if __name__ == "__main__":

@@ -95,10 +95,44 @@ def a_replica_has_the_text_of_json(it: Setting) -> None:
         it.expect("SELECT concat(added), concat(parsed) FROM papers", [(text, text)])
 
 
+def a_replica_keeps_the_attributes_of_altered_columns(it: Setting) -> None:
+    definitions = {
+        "id": "int NOT NULL AUTO_INCREMENT",
+        "n": "int NOT NULL DEFAULT -7",
+        "word": r"varchar(40) COLLATE utf8mb4_general_ci NOT NULL DEFAULT 'it''s, (NOT NULL \\ 😀'",
+        "raw": "varbinary(4) DEFAULT X'ff00'",
+        "at": "timestamp(3) NULL DEFAULT current_timestamp(3) ON UPDATE current_timestamp(3)",
+        "total": "int DEFAULT (1 + 2)",
+        "doc": "json",
+    }
+    with Postgres() as source:
+        source.sql("CREATE TABLE tools (id int PRIMARY KEY, n int, word text, raw bytea, at timestamp, total int, "
+                   "doc jsonb); INSERT INTO tools (id, n, word, total) VALUES (1, 1, 'a', 1)")
+        it.worker.put("tools-in", source.capture("shed"))
+        it.sink("shed.public.tools", REPLICA)
+        it.expect("SELECT id FROM tools", [(1,)])
+        for name, *_, mark in it.sql("SHOW FULL COLUMNS FROM tools"):
+            it.sql(f"ALTER TABLE tools MODIFY {name} {definitions[name]} COMMENT '{mark}'")
+
+        for name in definitions:
+            source.sql(f"ALTER TABLE tools RENAME {name} TO {name}2")
+        source.sql("ALTER TABLE tools ALTER id2 TYPE bigint, ALTER n2 TYPE bigint, DROP CONSTRAINT tools_pkey, "
+                   "ADD PRIMARY KEY (total2); UPDATE tools SET n2 = 1e10, word2 = NULL")
+        it.expect("SELECT n2, word2 FROM tools", [(10**10, None)])
+
+    added = it.sql("INSERT INTO tools () VALUES () RETURNING id2, n2, word2, raw2, total2")
+    assert added == [(2, -7, "it's, (NOT NULL \\ 😀", b"\xff\0", 3)], added
+    [(_, table)] = it.sql("SHOW CREATE TABLE tools")
+    for part in definitions["at"], "utf8mb4_general_ci", "json_valid(`doc2`)", "PRIMARY KEY (`total2`)":
+        assert part in table, table
+
+
 CHECKS = [
     a_replica_follows_a_key_that_a_default_has_filled,
     a_replica_without_checks_takes_rows_in_any_order,
     a_replica_defers_its_checks_or_names_the_grant,
     a_replica_has_the_text_of_json,
+    a_replica_keeps_the_attributes_of_altered_columns,
 ]
+MARIADB_ONLY = [a_replica_keeps_the_attributes_of_altered_columns]
 POSTGRES_ONLY = [a_replica_defers_its_checks_or_names_the_grant]

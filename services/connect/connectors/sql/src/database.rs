@@ -2,6 +2,7 @@
 //!
 //! A session is in UTC, at READ COMMITTED, and never reconnects: a task that loses it starts again from its offsets.
 
+mod attributes;
 mod mysql;
 mod postgres;
 
@@ -10,6 +11,7 @@ use std::time::Duration;
 use highwater_connect_api::{Context, Error, ErrorKind, Result, Warnings};
 use highwater_connect_net::warn_while_stalled;
 
+use self::attributes::Attributes;
 use self::mysql::MySql;
 use self::postgres::Postgres;
 use crate::dialect::{Dialect, TableName};
@@ -59,6 +61,8 @@ pub struct Column {
     /// Whether the server computes it from other columns.
     pub is_generated: bool,
     pub comment: String,
+    /// Empty until [`Connection::read_attributes`].
+    pub attributes: Attributes,
 }
 
 /// The column types that are read and written alike.
@@ -240,6 +244,14 @@ impl Connection {
         }
     }
 
+    /// Adds to a table's columns what MySQL needs to alter them.
+    pub async fn read_attributes(&mut self, table: &TableName, columns: &mut [Column]) -> Result<()> {
+        match &mut self.driver {
+            Driver::Postgres(_) => Ok(()),
+            Driver::MySql(mysql) => self.server.respond(mysql.read_attributes(table, columns)).await,
+        }
+    }
+
     /// The columns of what can follow `FROM`. All are nullable, since outer joins hide which are not.
     pub async fn describe(&mut self, relation: &str) -> Result<Vec<Column>> {
         match &mut self.driver {
@@ -269,6 +281,7 @@ impl Column {
             unique_indexes: Vec::new(),
             is_generated: false,
             comment: String::new(),
+            attributes: Attributes::default(),
         }
     }
 }

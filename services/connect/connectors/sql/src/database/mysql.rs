@@ -13,7 +13,7 @@ use mysql_async::consts::{ColumnFlags, ColumnType};
 use mysql_async::prelude::Queryable;
 use mysql_async::{ClientIdentity, Conn, DriverError, IoError, OptsBuilder, QueryResult, SslOpts, TextProtocol};
 
-use super::{Class, Column, Purpose, Row};
+use super::{Attributes, Class, Column, Purpose, Row};
 use crate::dialect::{Dialect, TableName, excerpt};
 use crate::url::{Tls, Url};
 
@@ -127,6 +127,36 @@ impl MySql {
             column.unique_indexes = own_indexes.filter_map(|index| index.text(2)).map(str::to_owned).collect();
         }
         Ok(Some(columns))
+    }
+
+    pub async fn read_attributes(&mut self, table: &TableName, columns: &mut [Column]) -> Result<()> {
+        let table = Dialect::MySql.table(table);
+        self.execute("SET SESSION sql_quote_show_create = 1").await?;
+        let rows = self.query(format!("SHOW CREATE TABLE {table}")).await.map_err(explain)?;
+        let statement = String::from_utf8_lossy(rows.first().and_then(|row| row.bytes(1)).unwrap_or_default());
+
+        for column in columns {
+            // In a view, or after another task's rename, no statement can alter the column either.
+            column.attributes = Attributes::parse(&statement, column).unwrap_or_default();
+
+            // The statement has substitutes for binary data and for characters of four bytes.
+            if let Some(default) = &mut column.attributes.default
+                && default.starts_with('\'')
+                && default.contains(['?', char::REPLACEMENT_CHARACTER])
+                && let Some(exact) = self.exact_default(&table, &column.name).await?
+            {
+                *default = exact;
+            }
+        }
+        Ok(())
+    }
+
+    /// A column's constant default as a hexadecimal literal. `table` is quoted.
+    async fn exact_default(&mut self, table: &str, column: &str) -> Result<Option<String>> {
+        let column = Dialect::MySql.name(column);
+        let query = format!("SELECT HEX(DEFAULT(t.{column})) FROM (SELECT 1) one LEFT JOIN {table} t ON true LIMIT 1");
+        let rows = self.query(query).await.map_err(explain)?;
+        Ok(rows.first().and_then(|row| row.text(0)).map(|digits| format!("X'{digits}'")))
     }
 
     pub async fn describe(&mut self, relation: &str) -> Result<Vec<Column>> {

@@ -12,7 +12,7 @@ use highwater_connect_net::postgres::{self, Server};
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow, SimpleQueryStream};
 
-use super::{Class, Column, Purpose, READER_NAME, Row};
+use super::{Attributes, Class, Column, Purpose, READER_NAME, Row};
 use crate::dialect::{Dialect, TableName, excerpt};
 use crate::url::{Tls, Url};
 
@@ -193,6 +193,7 @@ fn column_of(row: &Row) -> Column {
         is_primary: text(8) == "t",
         unique_indexes: text(9).split_terminator(',').map(str::to_owned).collect(),
         comment: text(10).to_owned(),
+        attributes: Attributes::default(),
     }
 }
 

@@ -111,7 +111,7 @@ fn mark_clause(dialect: Dialect, mark: Option<Mark>) -> String {
 
 /// The `DEFAULT` clause for a field. When the source adds a column, its existing rows get the default without any
 /// event, so the target has to fill them too.
-pub fn default_clause(settings: &Settings, ty: &str, datum: Datum<'_>) -> Result<String> {
+fn default_clause(settings: &Settings, ty: &str, datum: Datum<'_>) -> Result<String> {
     let default = datum.ty().and_then(|ty| ty.default.as_ref()).unwrap_or(&Value::Null);
     // A class is a group of column types whose literals are written alike.
     let class = match (default, ty) {

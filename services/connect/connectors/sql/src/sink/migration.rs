@@ -15,10 +15,11 @@ use highwater_connect_api::{Error, Result};
 use super::change::Change;
 use super::column_type::{column_type, is_too_long, make_indexable, overflows, verbatim_json_type, widened};
 use super::datum::Datum;
-use super::definition::{default_clause, definition};
+use super::definition::definition;
 use super::hints::SourceType;
 use super::settings::Settings;
 use super::tables::Table;
+use crate::database::Column;
 use crate::dialect::Dialect;
 
 const MARK_PREFIX: &str = "highwater:";
@@ -66,7 +67,7 @@ impl Migration<'_> {
 
         for (name, datum) in self.change.fields() {
             let step = match self.table.column_of(self.change, name) {
-                Some(column) => self.retype(column, name, datum)?.map(Step::Alter),
+                Some(column) => self.retype(column, name, datum).map(Step::Alter),
                 None => self.add(name, datum)?,
             };
             if step.is_some() {
@@ -123,8 +124,8 @@ impl Migration<'_> {
             Dialect::Postgres if new == quoted[column] => self.comment_on(&new, &comment),
             Dialect::Postgres => format!("{rename}; {}", self.comment_on(&new, &comment)),
             Dialect::MySql => {
-                let definition = self.redefinition(column, &columns[column].type_name, &comment);
-                format!("ALTER TABLE {table} CHANGE {} {new} {definition}", quoted[column])
+                let renamed = Column { name: name.to_owned(), comment, ..columns[column].clone() };
+                format!("ALTER TABLE {table} {}", self.redefine(column, &renamed))
             }
         }
     }
@@ -156,11 +157,11 @@ impl Migration<'_> {
     /// The statement that adapts a column to its field's type.
     ///
     /// A column may be narrower than its field on purpose. It changes only with its source, or for a value's sake.
-    fn retype(&self, column: usize, field: &str, datum: Datum<'_>) -> Result<Option<String>> {
+    fn retype(&self, column: usize, field: &str, datum: Datum<'_>) -> Option<String> {
         let Self { settings, table, change } = self;
         let described = &table.columns[column];
         if !settings.evolves || described.is_generated {
-            return Ok(None);
+            return None;
         }
 
         let mark = table.lineage_of(change).and(table.marks[column]);
@@ -177,8 +178,8 @@ impl Migration<'_> {
             wider.filter(|_| retyped.is_some() || overflows(&described.class, datum))
         };
 
-        Ok(match (wider.filter(|ty| *ty != described.type_name), retyped) {
-            (Some(ty), _) => Some(self.widen(column, ty, datum, retyped.map(|(_, new)| new))?),
+        match (wider.filter(|ty| *ty != described.type_name), retyped) {
+            (Some(ty), _) => Some(self.widen(column, ty, retyped.map(|(_, new)| new))),
             (None, None) => None,
             (None, Some((old, new))) => {
                 let needed = verbatim.or_else(|| column_type(settings.dialect, datum));
@@ -190,22 +191,22 @@ impl Migration<'_> {
                     Some(self.relabel(column, &self.spare_name(column), Some(Mark { id: RETIRED, ..old })))
                 }
             }
-        })
+        }
     }
 
-    fn widen(&self, column: usize, mut ty: String, datum: Datum<'_>, mark: Option<Mark>) -> Result<String> {
+    fn widen(&self, column: usize, mut ty: String, mark: Option<Mark>) -> String {
         let Table { name: table, quoted, columns, .. } = self.table;
         let name = &quoted[column];
         let comment = mark.map_or_else(|| columns[column].comment.clone(), |mark| mark.to_string());
         if self.settings.dialect == Dialect::Postgres {
-            return Ok(format!("ALTER TABLE {table} ALTER {name} TYPE {ty}; {}", self.comment_on(name, &comment)));
+            return format!("ALTER TABLE {table} ALTER {name} TYPE {ty}; {}", self.comment_on(name, &comment));
         }
 
         if columns[column].is_primary {
             make_indexable(std::slice::from_mut(&mut ty));
         }
-        ty += &default_clause(self.settings, &ty, datum)?;
-        Ok(format!("ALTER TABLE {table} MODIFY {name} {}", self.redefinition(column, &ty, &comment)))
+        let wider = Column { type_name: ty, comment, ..columns[column].clone() };
+        format!("ALTER TABLE {table} {}", self.redefine(column, &wider))
     }
 
     /// The statements that mark the columns which have no comment yet.
@@ -261,11 +262,18 @@ impl Migration<'_> {
         }
 
         let mut statement = format!("ALTER TABLE {} DROP PRIMARY KEY, {add}", table.name);
+
+        // An AUTO_INCREMENT column has to lead some index.
+        let counter = table.columns.iter().position(|column| column.is_primary && column.attributes.is_auto_increment);
+        if let Some(counter) = counter.filter(|counter| key.first() != Some(counter)) {
+            statement += &format!(", ADD KEY ({})", table.quoted[counter]);
+        }
+
         let mut types: Vec<_> = key.iter().map(|column| table.columns[*column].type_name.clone()).collect();
         make_indexable(&mut types);
         for (column, ty) in key.into_iter().zip(types) {
-            let definition = self.redefinition(column, &ty, &table.columns[column].comment);
-            statement += &format!(", MODIFY {} {definition}", table.quoted[column]);
+            let indexed = Column { type_name: ty, is_nullable: false, ..table.columns[column].clone() };
+            statement += &format!(", {}", self.redefine(column, &indexed));
         }
         statement
     }
@@ -286,7 +294,12 @@ impl Migration<'_> {
         let name = &table.quoted[position];
         let action = match settings.dialect {
             Dialect::Postgres => format!("ALTER {name} DROP NOT NULL"),
-            Dialect::MySql => format!("MODIFY {name} {}{}", column.type_name, comment_clause(&column.comment)),
+            Dialect::MySql => {
+                let mut nullable = Column { is_nullable: true, ..column.clone() };
+                // A counter would replace each null with a number.
+                nullable.attributes.is_auto_increment = false;
+                self.redefine(position, &nullable)
+            }
         };
         Some(format!("ALTER TABLE {} {action}", table.name))
     }
@@ -295,10 +308,21 @@ impl Migration<'_> {
         format!("COMMENT ON COLUMN {}.{quoted_column} IS {}", self.table.name, Dialect::Postgres.text(comment))
     }
 
-    /// MySQL changes a column by replacing its whole definition.
-    fn redefinition(&self, column: usize, ty: &str, comment: &str) -> String {
-        let constraint = if self.table.columns[column].is_nullable { "" } else { " NOT NULL" };
-        format!("{ty}{constraint}{}", comment_clause(comment))
+    /// The clause that replaces the whole definition of a MySQL column.
+    fn redefine(&self, position: usize, wanted: &Column) -> String {
+        let Column { type_name, attributes, .. } = wanted;
+        let old = &self.table.quoted[position];
+        let new = Dialect::MySql.name(&wanted.name);
+        let nullability = match (wanted.is_nullable, wanted.is_generated) {
+            (false, _) => " NOT NULL",
+            (true, false) => " NULL",
+            (true, true) => "",
+        };
+
+        let clauses = attributes.clauses(type_name);
+        let comment = comment_clause(&wanted.comment);
+        let check = attributes.check_clause(old, &new);
+        format!("CHANGE {old} {new} {type_name}{clauses}{nullability}{comment}{check}")
     }
 }
 

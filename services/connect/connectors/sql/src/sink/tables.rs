@@ -35,6 +35,7 @@ pub struct Tables {
 }
 
 /// A target table.
+#[derive(Clone)]
 pub struct Table {
     /// Quoted.
     pub name: String,
@@ -123,8 +124,7 @@ impl Tables {
     ) -> Result<Target> {
         let mut previous: Option<(Step, Result<()>)> = None;
         for _ in 0..STEPS_MAX {
-            let table = self.describe(connection, &change.table).await?;
-            let table = table.ok_or_else(|| missing_table(settings.dialect, &change.table))?;
+            let table = self.describe_with_attributes(connection, &change.table).await?;
             let Some(step) = Migration { settings, table: &table, change }.next_step()? else {
                 return Ok(Target::Ready(table));
             };
@@ -179,6 +179,15 @@ impl Tables {
             (_, Err(error)) | (Err(error), _) => Err(error),
             (Ok(None), Ok(())) => Err(without_effect(statement)),
         }
+    }
+
+    /// Describes a table in order to alter it, which takes more queries and privileges than to write to it.
+    async fn describe_with_attributes(&mut self, connection: &mut Connection, name: &TableName) -> Result<Rc<Table>> {
+        let table = self.describe(connection, name).await?;
+        let mut table = table.ok_or_else(|| missing_table(connection.dialect(), name))?;
+        connection.read_attributes(name, &mut Rc::make_mut(&mut table).columns).await?;
+        self.described.insert(name.clone(), Some(Rc::clone(&table)));
+        Ok(table)
     }
 
     async fn describe(&mut self, connection: &mut Connection, name: &TableName) -> Result<Option<Rc<Table>>> {
