@@ -70,6 +70,63 @@ def unlogged_changes_are_reported_and_repaired(it: Capture) -> None:
     assert not consume(it.bootstrap, "db.message")
 
 
+def traceless_rewrites_are_told_from_maintenance(it: Capture) -> None:
+    """There is no trigger. Each case runs with and without a TOAST table, and `old` was added with a constant."""
+    using = "ALTER TABLE {0} ALTER n TYPE int USING n + 1"
+    undefault = "ALTER TABLE {0} ALTER more DROP DEFAULT"
+    harmless = {
+        "vacuumed": ["VACUUM FULL {0}"],
+        "clustered": ["CLUSTER {0} USING {0}_pkey"],
+        "truncated": ["TRUNCATE {0}"],
+        "altered": ["ALTER TABLE {0} ALTER n TYPE int, ADD more int"],
+    }
+    rewrites = {
+        "using": [using],
+        "wider": [using.replace("int", "bigint")],
+        "constant": ["ALTER TABLE {0} ALTER old TYPE int USING 0"],
+        "obscured": [using, "ALTER TABLE {0} ALTER n SET NOT NULL", "VACUUM FULL {0}"],
+        "volatile": ["ALTER TABLE {0} ADD more float DEFAULT random()", undefault],
+        "cleared": ["ALTER TABLE {0} ADD more int DEFAULT 7", undefault, "VACUUM FULL {0}"],
+    }
+    cases = {f"{name}_{kind}": steps for name, steps in (harmless | rewrites).items() for kind in ("int", "text")}
+    cases["busy_text"] = harmless["altered"] + harmless["vacuumed"]
+    for table in cases:
+        it.sql(f"CREATE TABLE {table} (id int PRIMARY KEY, n int, note {table.split('_')[1]});"
+               f"INSERT INTO {table} VALUES (1, 1); ALTER TABLE {table} ADD old int DEFAULT 7;"
+               f"ALTER TABLE {table} ALTER old DROP DEFAULT")
+    it.sql(f"CREATE TABLE root {COLUMNS} PARTITION BY LIST (id); CREATE TABLE leaf PARTITION OF root DEFAULT;"
+           "INSERT INTO root VALUES (1, 1);"
+           "CREATE PUBLICATION dbz_publication FOR ALL TABLES WITH (publish_via_partition_root)")
+    it.start(QUICK)
+    it.expect("root", [("r", 1)])
+    it.stop()
+
+    for table, steps in (cases | {"root": rewrites["cleared"][:2]}).items():
+        for step in steps:
+            it.sql(step.format(table))
+    it.resume()
+    reported = {f"public.{table}" for table in cases if table.split("_")[0] in rewrites}
+    it.expect_warnings("snapshot_needed", reported | {"public.root"})
+
+    it.start(QUICK | {"snapshot.mode": "when_needed"})
+    wait_for("new value", lambda: [row["n"] for row in rows_in_topic(it, "using_int")] == [2])
+    it.expect_warnings("snapshot_needed", set())
+
+
+def a_table_that_returns_to_the_publication_needs_a_snapshot(it: Capture) -> None:
+    for table in "readded", "altered", "elsewhere":
+        it.sql(f"CREATE TABLE {table} {COLUMNS}; INSERT INTO {table} VALUES (1, 1)")
+    it.sql("CREATE PUBLICATION other FOR TABLE elsewhere")
+    it.start(QUICK)
+    it.expect("elsewhere", [("r", 1)])
+
+    # The trigger adds the altered table again.
+    it.sql("ALTER PUBLICATION other DROP TABLE elsewhere; ALTER PUBLICATION other ADD TABLE elsewhere;"
+           "ALTER PUBLICATION dbz_publication DROP TABLE readded, altered; DELETE FROM readded; DELETE FROM altered;"
+           "ALTER PUBLICATION dbz_publication ADD TABLE readded; ALTER TABLE altered ADD more int")
+    it.expect_warnings("snapshot_needed", {"public.readded", "public.altered"})
+
+
 def keys_and_filters_follow_the_table_as_of_the_change(it: Capture) -> None:
     it.sql("CREATE TABLE t (id int PRIMARY KEY, code int NOT NULL UNIQUE, pin text);"
            "ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t SELECT n, -n, 'hidden' FROM generate_series(1, 4) n")
@@ -218,6 +275,7 @@ def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
 CHECKS = [unlogged_changes_are_reported_and_repaired, keys_and_filters_follow_the_table_as_of_the_change,
           a_renamed_table_keeps_its_filters, exclusions_cover_partitions_or_are_rejected,
           a_new_connector_rejects_keys_that_are_not_logged, an_owner_without_the_trigger_captures_later_tables,
-          an_unidentified_column_may_be_an_excluded_one,
+          an_unidentified_column_may_be_an_excluded_one, traceless_rewrites_are_told_from_maintenance,
+          a_table_that_returns_to_the_publication_needs_a_snapshot,
           a_wider_selection_needs_a_snapshot, a_new_snapshot_truncates_no_topic_that_tables_share,
           the_snapshot_has_only_what_is_published_and_granted, a_publication_that_lists_all_tables_is_narrowed]

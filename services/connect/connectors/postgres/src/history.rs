@@ -25,6 +25,8 @@ const FORMER_NAMES_MAX: usize = 256;
 /// The state of all captured tables, by OID.
 pub struct History {
     prefix: String,
+    /// The names of the connector's publications.
+    publications: Vec<String>,
     entries: BTreeMap<u32, Entry>,
     /// The tables whose offsets are not yet in a batch.
     changed: BTreeSet<u32>,
@@ -84,13 +86,13 @@ pub struct Migration {
 }
 
 impl History {
-    pub fn load(prefix: &str, offsets: &SourceOffsets) -> Result<Self> {
+    pub fn load(prefix: &str, publications: Vec<String>, offsets: &SourceOffsets) -> Result<Self> {
         let mut entries = BTreeMap::new();
         for (_, offset) in offsets.iter().filter(|(partition, _)| Self::owns(prefix, partition)) {
             let entry = Entry::parse(offset)?;
             entries.insert(entry.shape.oid, entry);
         }
-        Ok(Self { prefix: prefix.to_owned(), entries, changed: BTreeSet::new() })
+        Ok(Self { prefix: prefix.to_owned(), publications, entries, changed: BTreeSet::new() })
     }
 
     /// Whether a source partition is that of a table.
@@ -104,6 +106,8 @@ impl History {
 
     /// Notes a table's shape as of `lsn`, and what the way there has done to its rows. A survey has no `migration`.
     pub fn observe(&mut self, mut shape: Shape, lsn: Lsn, migration: Option<&Migration>, columns: &Filter) {
+        shape.listings.retain(|publication, _| self.publications.contains(publication));
+
         let oid = shape.oid;
         let known = self.entries.get(&oid);
         if let Some(entry) = known {
@@ -200,6 +204,8 @@ impl History {
         for (oid, entry) in &mut self.entries {
             entry.since = Lsn(0);
             entry.selection = None;
+            entry.shape.storage = None;
+            entry.shape.listings.clear();
             self.changed.insert(*oid);
         }
     }
@@ -304,6 +310,7 @@ impl Entry {
         let writes = migration.and_then(|migration| migration.writes.as_ref());
         let is_untouched = writes.is_some() && writes == self.writes.as_ref();
         let reason = match migration {
+            _ if self.shape.is_relisted(next) => "its entry in the publication has changed",
             Some(Migration { has_rows: false, .. }) => return None,
             Some(Migration { is_recomputed: true, .. }) => "a column was converted with USING",
             _ if !self.shape.has_identity && next.has_identity && !is_untouched => {
@@ -315,10 +322,10 @@ impl Entry {
             _ => {
                 let excluded = self.excluded_columns(next, columns);
                 let is_captured = |column: &Column| !excluded.contains(&column.number);
-                return self
-                    .shape
-                    .unlogged_change(next, is_captured)
-                    .or_else(|| self.partition_change(next, migration));
+                // The trigger reports a recomputation itself, and can tell it from a plain widening.
+                let recomputation = || self.shape.recomputation(next, is_captured).filter(|_| migration.is_none());
+                let change = self.shape.unlogged_change(next, is_captured).or_else(recomputation);
+                return change.or_else(|| self.partition_change(next, migration));
             }
         };
         Some(reason.to_owned())
@@ -346,7 +353,7 @@ mod tests {
 
     /// The history after each shape, which comes from the trigger if it has `writes`.
     fn after(steps: Vec<(Shape, Option<&str>)>) -> History {
-        let mut history = History::load("db", &SourceOffsets::new()).unwrap();
+        let mut history = History::load("db", Vec::new(), &SourceOffsets::new()).unwrap();
         history.observe(shape("ab"), Lsn(1), None, &Filter::default());
         for (shape, writes) in steps {
             let migration = Migration { has_rows: true, writes: writes.map(str::to_owned), ..Migration::default() };
@@ -371,10 +378,22 @@ mod tests {
     }
 
     #[test]
+    fn an_offset_without_storage_and_listings_is_read_and_raises_no_alarm() {
+        let mut state = json!(Entry { shape: shape("a"), ..Entry::default() });
+        state["shape"].as_object_mut().unwrap().retain(|key, _| key != "storage" && key != "listings");
+        state["shape"]["columns"][0].as_object_mut().unwrap().remove("revision");
+        let entry = Entry::parse(&Object::from_iter([("state".to_owned(), state.to_string().into())])).unwrap();
+
+        let storage = serde_json::from_value(json!({"file": 7, "toast": 0})).unwrap();
+        let next = Shape { storage, listings: [("own".to_owned(), 8)].into(), ..shape("ab") };
+        assert_eq!(entry.unlogged_change(&next, None, &Filter::default()), None);
+    }
+
+    #[test]
     fn gaps_and_former_names_survive_a_restart() {
         let offsets = after(vec![(Shape { name: "renamed".to_owned(), ..shape("x-b") }, None)]).take_offsets();
         let stored = offsets.into_iter().map(|offset| (offset.partition, offset.offset.unwrap())).collect();
-        let mut history = History::load("db", &stored).unwrap();
+        let mut history = History::load("db", Vec::new(), &stored).unwrap();
 
         assert_eq!(history.entry(0).unwrap().names(1).collect::<Vec<_>>(), ["a", "x"]);
         assert_eq!(history.entry(0).unwrap().table_names(), ["public.renamed", "public.t"]);

@@ -21,6 +21,7 @@ mod history;
 mod offset;
 mod pgoutput;
 mod publication;
+mod rewrite;
 mod settings;
 mod shape;
 mod slot;

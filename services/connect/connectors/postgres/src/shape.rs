@@ -4,12 +4,15 @@
 //! whose columns have names but no numbers. An added column's *constant* is the default that PostgreSQL stores once for
 //! all existing rows, in `attmissingval`.
 
+use std::collections::BTreeMap;
+
 use highwater_connect_api::Result;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::{ANCESTORS, has_identity};
 use crate::connection::{Connection, malformed};
 use crate::pgoutput::{Attribute, Relation, ReplicaIdentity};
+use crate::rewrite::{self, Revision, Storage};
 
 /// The longest constant of an added column that each record repeats.
 const MISSING_LENGTH_MAX: usize = 256;
@@ -46,6 +49,12 @@ pub struct Shape {
     /// The qualified names of the tables that it is a partition of.
     #[serde(default)]
     pub ancestors: Vec<String>,
+    /// `None` if it is unknown, as in the offsets of earlier versions.
+    #[serde(default)]
+    pub storage: Option<Storage>,
+    /// By publication, the OID of the table's row in `pg_publication_rel`.
+    #[serde(default)]
+    pub listings: BTreeMap<String, u32>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -62,6 +71,8 @@ pub struct Column {
     pub missing: Option<String>,
     /// A hash of each label of its enum.
     pub labels: Vec<i32>,
+    #[serde(default)]
+    pub revision: Revision,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -105,14 +116,18 @@ impl Shape {
                  EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND NOT indimmediate), \
                'columns', ARRAY(SELECT json_build_object('number', attnum, 'name', attname, \
                    'type_oid', atttypid::int8, 'modifier', atttypmod, 'is_required', attnotnull, \
-                   'is_generated', attgenerated <> '', \
-                   'is_filled', atthasmissing OR atthasdef OR attnotnull OR typdefault IS NOT NULL, \
+                   'is_generated', attgenerated <> '', 'revision', {revision}, \
+                   'is_filled', atthasmissing OR atthasdef OR attnotnull OR typdefault IS NOT NULL \
+                     OR EXISTS (SELECT FROM pg_partition_tree(c.oid) JOIN pg_attribute part ON part.attrelid = relid \
+                       WHERE c.relkind = 'p' AND part.attname = a.attname AND part.atthasmissing), \
                    'missing', CASE WHEN length(attmissingval::text) <= {MISSING_LENGTH_MAX} THEN attmissingval::text END, \
                    'labels', ARRAY(SELECT hashtext(e.oid || ':' || enumlabel) FROM pg_enum e \
                      WHERE enumtypid IN (t.oid, typelem, typbasetype) ORDER BY 1)) \
-                 FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
+                 FROM pg_attribute a JOIN pg_type t ON t.oid = atttypid \
                  WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum), \
-               'ancestors', {ANCESTORS}, \
+               'ancestors', {ANCESTORS}, 'storage', {storage}, \
+               'listings', (SELECT coalesce(json_object_agg(pub.pubname, r.oid::int8), '{{}}') \
+                 FROM pg_publication_rel r JOIN pg_publication pub ON pub.oid = prpubid WHERE prrelid = c.oid), \
                'partitions', ARRAY(SELECT {} \
                  FROM pg_partition_tree(c.oid) JOIN pg_class l ON l.oid = relid \
                  WHERE c.relkind = 'p' AND isleaf ORDER BY l.oid))",
@@ -120,6 +135,8 @@ impl Shape {
             index("indimmediate AND CASE c.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END"),
             has_identity(),
             Partition::sql(is_filled),
+            revision = Revision::SQL,
+            storage = Storage::SQL,
         )
     }
 
@@ -197,10 +214,18 @@ impl Shape {
 
     /// Keeps the constants of added columns, which the catalog drops when it rewrites a table. A constant does not
     /// outlast a conversion, since it need not be a value of the new type.
+    ///
+    /// Also keeps the listings that were removed although the table can be published, to notice their successors.
     pub fn inherit(&mut self, earlier: &Self) {
         for column in self.columns.iter_mut().filter(|column| column.missing.is_none()) {
             let unconverted = earlier.column(column.number).filter(|old| old.widens_to(column));
             column.missing = unconverted.and_then(|old| old.missing.clone());
+        }
+
+        if self.has_identity {
+            for (publication, oid) in &earlier.listings {
+                self.listings.entry(publication.clone()).or_insert(*oid);
+            }
         }
     }
 
@@ -227,6 +252,18 @@ impl Shape {
             return Some(format!("its column {} {change}", column.name));
         }
         None
+    }
+
+    /// The column whose values a rewrite on the way to `next` may have changed, as a reason for a snapshot.
+    pub fn recomputation(&self, next: &Self, is_captured: impl Fn(&Column) -> bool) -> Option<String> {
+        let column =
+            next.streamed().find(|column| is_captured(column) && rewrite::is_recomputed(self, next, column))?;
+        Some(format!("it was rewritten, and its column {} may have new values", column.name))
+    }
+
+    /// Whether the table was removed from a publication and added again on the way to `next`.
+    pub fn is_relisted(&self, next: &Self) -> bool {
+        self.listings.iter().any(|(publication, old)| next.listings.get(publication).is_some_and(|new| new != old))
     }
 
     /// What has happened to a partition on the way to `next`. `is_explained` says whether its new file is expected.

@@ -74,7 +74,7 @@ impl Capture {
         let mut shared = Shared {
             envelopes: Envelopes::new(&settings),
             publications: Publications::find(&mut connection, &settings).await?,
-            history: History::load(&settings.prefix, offsets)?,
+            history: History::load(&settings.prefix, settings.publications().into(), offsets)?,
             newly_published: BTreeSet::new(),
             context,
             settings,
