@@ -1,7 +1,7 @@
 //! Partitions that wait for a truncation, because a table's rows prevent a migration.
 //!
 //! A new snapshot begins with a truncation, which undoes all earlier writes to the table. Those records are discarded
-//! as they arrive, so the truncation may be any distance ahead.
+//! as they arrive, so in a topic with one table the truncation may be any distance ahead.
 //!
 //! * A partition commits no offset until its truncation is in the queue, so a restart reads the records again.
 //! * The table keeps its rows until then.
@@ -54,6 +54,13 @@ fn skip_to_truncation(queue: &mut Queue, partition: &TopicPartition, table: &Tab
             // It stays, to be rejected when the partition continues.
             Err(_) => {}
         }
+    }
+
+    if !is_found {
+        // The worker retains everything after the first queued record, so the rest must count towards the queue's limit.
+        let pairs = queue.records(partition).map(origin).zip(&superseded);
+        let leading = pairs.take_while(|(queued, superseded)| queued.offset == superseded.offset).count();
+        superseded.truncate(leading);
     }
 
     for origin in &superseded {
