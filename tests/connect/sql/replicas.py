@@ -108,7 +108,7 @@ def a_replica_keeps_the_attributes_of_altered_columns(it: Setting) -> None:
     with Postgres() as source:
         source.sql("CREATE TABLE tools (id int PRIMARY KEY, n int, word text, raw bytea, at timestamp, total int, "
                    "doc jsonb); INSERT INTO tools (id, n, word, total) VALUES (1, 1, 'a', 1)")
-        it.worker.put("tools-in", source.capture("shed"))
+        it.worker.put("tools-in", source.capture("shed") | TRUNCATIONS)
         it.sink("shed.public.tools", REPLICA)
         it.expect("SELECT id FROM tools", [(1,)])
         for name, *_, mark in it.sql("SHOW FULL COLUMNS FROM tools"):
@@ -117,11 +117,15 @@ def a_replica_keeps_the_attributes_of_altered_columns(it: Setting) -> None:
         for name in definitions:
             source.sql(f"ALTER TABLE tools RENAME {name} TO {name}2")
         source.sql("ALTER TABLE tools ALTER id2 TYPE bigint, ALTER n2 TYPE bigint, DROP CONSTRAINT tools_pkey, "
-                   "ADD PRIMARY KEY (total2); UPDATE tools SET n2 = 1e10, word2 = NULL")
+                   "ADD PRIMARY KEY (total2); UPDATE tools SET n2 = 1e10;"
+                   "TRUNCATE tools; INSERT INTO tools (id2, n2, total2) VALUES (1, 1e10, 1)")
         it.expect("SELECT n2, word2 FROM tools", [(10**10, None)])
 
     added = it.sql("INSERT INTO tools () VALUES () RETURNING id2, n2, word2, raw2, total2")
     assert added == [(2, -7, "it's, (NOT NULL \\ 😀", b"\xff\0", 3)], added
+
+    # The client cannot decode a definition with a binary default.
+    it.sql("ALTER TABLE tools DROP raw2")
     [(_, table)] = it.sql("SHOW CREATE TABLE tools")
     for part in definitions["at"], "utf8mb4_general_ci", "json_valid(`doc2`)", "PRIMARY KEY (`total2`)":
         assert part in table, table

@@ -154,7 +154,9 @@ impl MySql {
     /// A column's constant default as a hexadecimal literal. `table` is quoted.
     async fn exact_default(&mut self, table: &str, column: &str) -> Result<Option<String>> {
         let column = Dialect::MySql.name(column);
-        let query = format!("SELECT HEX(DEFAULT(t.{column})) FROM (SELECT 1) one LEFT JOIN {table} t ON true LIMIT 1");
+        // Without the derived table, an empty table would yield null for a NOT NULL column.
+        let derived = format!("(SELECT {column} FROM {table} LIMIT 1)");
+        let query = format!("SELECT HEX(DEFAULT(t.{column})) FROM (SELECT 1) one LEFT JOIN {derived} t ON true");
         let rows = self.query(query).await.map_err(explain)?;
         Ok(rows.first().and_then(|row| row.text(0)).map(|digits| format!("X'{digits}'")))
     }

@@ -57,7 +57,7 @@ fn skip_to_truncation(queue: &mut Queue, partition: &TopicPartition, table: &Tab
     }
 
     if !is_found {
-        // The worker retains everything after the first queued record, so the rest must count towards the queue's limit.
+        // The worker retains everything after the first queued record, so the rest must count towards the limit.
         let pairs = queue.records(partition).map(origin).zip(&superseded);
         let leading = pairs.take_while(|(queued, superseded)| queued.offset == superseded.offset).count();
         superseded.truncate(leading);
