@@ -200,9 +200,7 @@ impl Job {
 
     /// The order of late records in several inputs is defined only if all are written beforehand.
     fn may_be_live(&self) -> bool {
-        // The final results that are pending in an idle source partition may be late.
-        let has_pending_results = self.query == Query::Rollup && self.by == By::Key;
-        matches!(self.replay, None | Some(Replay::Windows)) && !has_pending_results
+        matches!(self.replay, None | Some(Replay::Windows))
     }
 
     fn draw_change(&self, rng: &mut Stream) -> Change {

@@ -90,6 +90,18 @@ def chain() -> Case:
                 hopping(joined, 10_000, 10_000))
 
 
+def window_behind_join() -> Case:
+    """Unmatched records are pending whenever the input pauses."""
+    select = "SELECT c.who AS who, c.amount AS amount"
+    statements = (f"CREATE STREAM {{name}}_joined AS {select} FROM clicks c LEFT JOIN views v "
+                  "WITHIN 1 SECOND GRACE PERIOD 0 SECONDS ON c.who = v.who;")
+    joined = (f"({select}, greatest(c.ts, v.ts) AS ts FROM {CLOSED} c LEFT JOIN views v "
+              "ON c.who = v.who AND v.ts BETWEEN c.ts - 1000 AND c.ts + 1000)")
+    shape = "TUMBLING (SIZE 500 MILLISECONDS, GRACE PERIOD 0 SECONDS)"
+    return Case({"clicks", "views"}, statements + aggregation("{name}_joined", shape, "FINAL"),
+                hopping(joined, 500, 500))
+
+
 CASES = {
     "tumbling": windows(TUMBLING, "CHANGES", hopping("clicks", 10_000, 10_000)),
     "tumbling-final": windows(TUMBLING, "FINAL", hopping(CLOSED, 10_000, 10_000)),
@@ -108,4 +120,5 @@ CASES = {
     "foreign-key-inner": table_table("INNER", "friend"),
     "foreign-key-left": table_table("LEFT", "friend"),
     "chain": chain(),
+    "window-behind-join": window_behind_join(),
 }

@@ -58,11 +58,11 @@ impl Generator<'_> {
         self.placed(topic, key, value, nominal_time - delay.cast_signed())
     }
 
-    /// Behind a repartition, one record must close the windows of all partitions.
+    /// Behind a repartition or before another window, one record must close the windows of all partitions.
     fn closing_burst(&mut self) -> Burst {
         let mut keys = self.keys.clone();
         keys.dedup();
-        if self.job.by == By::Reference {
+        if self.job.by == By::Reference || self.job.query == Query::Rollup {
             keys = vec![self.rng.pick(&keys).clone()];
         }
 

@@ -165,6 +165,7 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
         if self.is_final {
             self.grouped.builder.edit(changes.node, |node| {
                 node.timing.holds = Some(store);
+                node.timing.delay = self.sessions.gap + self.sessions.grace;
                 node.timing.grace = self.sessions.grace;
             });
         }

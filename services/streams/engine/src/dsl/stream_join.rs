@@ -177,6 +177,7 @@ impl<K: Data, V: Data> Stream<K, V> {
 
         self.builder.edit(joined.node, |node| {
             node.timing.holds = closing.unmatched;
+            node.timing.delay = closing.unmatched.map_or(0, |_| window.before.max(window.after) + window.grace);
             node.timing.overtakes = closing.unmatched.is_some();
         });
         self.builder.on_advance(joined.node, move |cx, node, time| {

@@ -282,6 +282,7 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
             });
         builder.edit(changes.node, |node| {
             node.timing.holds = pending;
+            node.timing.delay = pending.map_or(0, |_| windows.size + windows.grace);
             node.timing.grace = pending.map_or(0, |_| windows.grace);
         });
         builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));

@@ -27,6 +27,8 @@ use crate::{Neighbours, Result};
 
 /// The least time between two reviews, and so between two requests of a kind.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(25);
+/// How often idle tasks with pending results ask for their peers' time.
+const PEER_TIME_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub(super) struct Inquiries {
@@ -34,6 +36,7 @@ pub(super) struct Inquiries {
     probe: Option<Probe>,
     /// The request for the peers' checkpoints.
     paces: Option<CommandId>,
+    peer_time_at: Instant,
 }
 
 impl Inquiries {
@@ -96,7 +99,7 @@ impl Member {
         if needs_probe {
             self.inquiries.probe = Some(Probe::start(topics, now.mono, &mut self.requests));
         }
-        self.maybe_ask_for_paces();
+        self.maybe_ask_for_paces(now.mono);
         self.limit_prefetch();
         Ok(())
     }
@@ -110,14 +113,21 @@ impl Member {
         }
     }
 
-    fn maybe_ask_for_paces(&mut self) {
+    fn maybe_ask_for_paces(&mut self, now: Instant) {
         let (None, Some(layout), Some(coordinator)) = (self.inquiries.paces, &self.layout, self.client.coordinator())
         else {
             return;
         };
+        let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals: None };
+        let is_peer_time_due = self.inquiries.peer_time_at <= now;
+        if is_peer_time_due {
+            self.inquiries.peer_time_at = now + PEER_TIME_INTERVAL;
+        }
+
         let mut inputs = BTreeSet::new();
         for (task, _) in running(&mut self.replicas) {
-            if task.throttle_mut().is_some_and(|throttle| throttle.needs_pace()) {
+            let needs_time = is_peer_time_due && task.needs_peer_time(shared, now);
+            if needs_time || task.throttle_mut().is_some_and(|throttle| throttle.needs_pace()) {
                 inputs.insert(widest_input(&self.topology.0, layout, task.id));
             }
         }
@@ -138,9 +148,12 @@ impl Member {
         let (Some(group), Some(layout)) = (group.filter(|group| group.error_code == 0), &self.layout) else { return };
         for topic in &group.topics {
             let mut paces = Vec::new();
+            let mut fastest = -1;
             for row in &topic.partitions {
+                let checkpoint = row.metadata.as_deref().and_then(Checkpoint::parse);
+                fastest = fastest.max(checkpoint.as_ref().map_or(-1, |found| found.time));
                 // A task without a checkpoint has yet to start.
-                let pace = row.metadata.as_deref().and_then(Checkpoint::parse).map_or(Some(-1), |found| found.pace);
+                let pace = checkpoint.map_or(Some(-1), |found| found.pace);
                 paces.extend(pace.map(|time| (time, row.partition_index)));
             }
             paces.sort_unstable();
@@ -149,8 +162,13 @@ impl Member {
                 let input = widest_input(&self.topology.0, layout, task.id);
                 let is_own = topic.name == *layout.names[input]
                     || topic.name.is_empty() && topic.topic_id.0 == layout.ids[input];
+                if !is_own {
+                    continue;
+                }
+
+                task.handle_peer_time(fastest);
                 let slowest = paces.iter().find(|(_, partition)| *partition != task.id.partition);
-                if let Some(throttle) = task.throttle_mut().filter(|_| is_own) {
+                if let Some(throttle) = task.throttle_mut() {
                     throttle.handle_pace(slowest.map(|(time, _)| *time));
                 }
             }

@@ -6,7 +6,8 @@
 //!
 //! A *horizon* is a snapshot of the offsets and timestamps that the reading task's inputs had reached. A *probe* asks
 //! the brokers for high watermarks, to confirm that a partition has not grown. A lane whose sources have not grown is
-//! *idle*, and does not hold back the records within the probe's horizon.
+//! *idle*, and does not hold back the records within the probe's horizon, unless it has a *hold*: results that its
+//! writer has yet to emit.
 //!
 //! Invariants, asserted by [`Merge::check`]:
 //! * Lanes are sorted by their keys, so that ties are broken alike after a restart.
@@ -214,6 +215,37 @@ impl Merge {
             return Some(-1);
         }
         self.stored.lanes.iter().filter_map(|lane| lane.next_time(&idle_time)).min()
+    }
+
+    /// The time of the slowest lane with a hold.
+    pub fn earliest_hold(&self) -> Option<i64> {
+        self.awaited().filter(|lane| lane.has_hold()).map(|lane| lane.time).min()
+    }
+
+    /// The time in the writers' sources that releases all holds.
+    pub fn held_until(&self) -> Option<i64> {
+        self.awaited().filter(|lane| lane.has_hold()).filter_map(|lane| lane.held_until).max()
+    }
+
+    pub fn have_writers_caught_up(&self) -> bool {
+        self.awaited().all(|lane| lane.caught_up.is_some())
+    }
+
+    /// Waives the holds of a writer whose tasks are all idle, once another writer or input is beyond their release.
+    pub fn review_holds(&mut self, other_inputs_time: Option<i64>, idle: Duration, now: Instant) {
+        let fastest = self.highest_time().max(other_inputs_time);
+        for lanes in self.stored.lanes.chunk_by_mut(|one, next| one.writer() == next.writer()) {
+            let awaited = || lanes.iter().filter(|lane| lane.is_awaited);
+            let releases = || awaited().filter_map(|lane| lane.held_until);
+            // A task that is far behind its peers is about to adopt their time.
+            let is_settled = awaited().map(|lane| lane.time).max() <= releases().min();
+            let is_idle = awaited().all(|lane| lane.unchanged_for(idle, now).is_some());
+
+            let is_waived = !self.is_strict || is_idle && is_settled && fastest > releases().max();
+            for lane in lanes {
+                lane.set_waived(is_waived);
+            }
+        }
     }
 
     /// The positions of all writers, if they have caught up and none of their records is left.

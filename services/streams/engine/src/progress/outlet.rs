@@ -73,15 +73,27 @@ impl Outlet {
     }
 
     /// The reports of its lanes at a time.
-    pub fn reports(&self, time: i64, caught_up: Option<Positions>, is_held: bool) -> Vec<Report> {
+    pub fn reports(
+        &self,
+        time: i64,
+        caught_up: Option<Positions>,
+        is_held: bool,
+        held_until: Option<i64>,
+    ) -> Vec<Report> {
         let kinds: &[bool] = if self.has_overtaken_lane { &[false, true] } else { &[false] };
         let report = |&is_overtaken| Report {
             lane: LaneId { task: self.task, is_overtaken },
             time,
             caught_up: caught_up.clone(),
             is_held,
+            held_until,
         };
         kinds.iter().map(report).collect()
+    }
+
+    /// Whether its last report has asked the readers to wait for pending results.
+    pub fn has_reported_hold(&self) -> bool {
+        self.reported.iter().any(|report| report.held_until.is_some())
     }
 
     /// Whether it has written nothing for `idle`, although the task had a record at `active_at`.

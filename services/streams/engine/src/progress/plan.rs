@@ -34,6 +34,8 @@ pub(crate) struct Timing {
     pub holds: Option<StoreId>,
     /// The grace period of its final results. A record that is this far behind can still start one.
     pub grace: i64,
+    /// For how much stream time it holds a result at most, after the last record of that result.
+    pub delay: i64,
     /// Its other results overtake those that it holds.
     pub overtakes: bool,
     /// It may forward records with timestamps of its own choice.
@@ -49,6 +51,8 @@ pub(crate) struct Lineage {
     pub holds: BTreeSet<StoreId>,
     /// The sum of the grace periods of final results.
     pub grace: i64,
+    /// The sum of the delays of held results.
+    pub delay: i64,
     /// Whether results that were overtaken arrive, and no state has made their order matter since.
     pub has_overtaken: bool,
     pub is_retimed: bool,
@@ -288,6 +292,7 @@ impl Lineage {
             sources: self.sources.clone(),
             holds: self.holds.iter().copied().chain(node.timing.holds).collect(),
             grace: self.grace.saturating_add(node.timing.grace),
+            delay: self.delay.saturating_add(node.timing.delay),
             has_overtaken: node.timing.overtakes || self.has_overtaken && node.stores.is_empty(),
             is_retimed: self.is_retimed || node.timing.retimes,
         }
@@ -300,6 +305,7 @@ impl Lineage {
         self.sources.extend(&other.sources);
         self.holds.extend(&other.holds);
         self.grace = self.grace.max(other.grace);
+        self.delay = self.delay.max(other.delay);
         self.is_retimed |= other.is_retimed;
     }
 }

@@ -34,6 +34,8 @@ pub(crate) struct Report {
     pub caught_up: Option<Positions>,
     /// Whether `time` is that of a pending result, which a later record in any source partition will release.
     pub is_held: bool,
+    /// If readers must not pass `time` even while the task is idle: the time in its sources that releases all results.
+    pub held_until: Option<i64>,
 }
 
 /// A sequence of records that is in the order of time if its source partitions are.
@@ -168,9 +170,10 @@ mod tests {
             time: 5,
             caught_up: Some(at(1, 9)),
             is_held: false,
+            held_until: None,
         };
         let entry = Entry { writer: 7, tasks: 2, topic: 3, reports: vec![(report, vec![Run { start: 4, count: 2 }])] };
-        let bytes = [0, 7, 2, 3, 1, 1, 0, 10, 1, 1, 2, b'i', b'n', 1, 2, 18, 0, 1, 8, 2];
+        let bytes = [0, 7, 2, 3, 1, 1, 0, 10, 1, 1, 2, b'i', b'n', 1, 2, 18, 0, 0, 1, 8, 2];
 
         assert_eq!(entry.encode()[..], bytes);
         assert_eq!(Entry::decode(&bytes), Some(entry));

@@ -94,7 +94,10 @@ impl Application {
     fn run(&mut self, ids: &[TaskId]) -> Vec<i64> {
         let shared = Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals: None };
         for id in ids {
+            let peers = self.tasks.values().filter(|(peer, _)| peer.id.part == id.part);
+            let peer_time = peers.map(|(peer, _)| peer.stream_time).max().unwrap();
             let (task, state) = self.tasks.get_mut(id).unwrap();
+            task.handle_peer_time(peer_time);
             fetch(task, &self.logs, self.unfetched);
 
             let mut out = Output::default();
@@ -112,6 +115,17 @@ impl Application {
         }
         let results = self.logs.extract_if(.., |partition, _| partition.topic == "out").flat_map(|(_, log)| log);
         results.map(|record| i64::decode(&record.value.unwrap()).unwrap()).collect()
+    }
+
+    /// Runs all tasks until every partition has long been idle.
+    fn pause(&mut self) -> Vec<i64> {
+        let all: Vec<_> = self.tasks.keys().copied().collect();
+        let mut results = Vec::new();
+        for _ in 0..6 {
+            results.extend(self.run(&all));
+            self.wait(IDLE);
+        }
+        results
     }
 
     fn wait(&mut self, time: Duration) {
@@ -397,15 +411,76 @@ fn check_rollup(bursts: [[i64; 2]; 2]) {
         let results = counts.to_stream().map(|window, count| (window.key, count)).repartition("all", Some(1));
         results.group_by_key().windowed_by(windows).count("second").to("out");
     });
-    let all: Vec<_> = app.tasks.keys().copied().collect();
 
     let mut counted = Vec::new();
     for times in bursts {
         app.write("in", 0, &times);
-        for _ in 0..6 {
-            counted.extend(app.run(&all));
-            app.wait(IDLE);
-        }
+        counted.extend(app.pause());
     }
     assert_eq!(counted, [1]);
+}
+
+fn left_join(builder: &Builder) -> Stream<String, i64> {
+    let window = JoinWindow::within(WINDOW).grace(10 * WINDOW);
+    let right = builder.stream::<String, i64>("right");
+    builder.stream::<String, i64>("left").left_join("join", &right, window, |left, _| left)
+}
+
+/// An unmatched record at 10 is pending in one partition, and the other has a match at 50.
+fn with_pending_record(define: fn(&Builder)) -> Application {
+    let mut app = Application::new(define);
+    app.write("left", 1, &[10]);
+    app.write("left", 0, &[50]);
+    app.write("right", 0, &[50]);
+    assert_eq!(app.pause(), NOTHING);
+    app
+}
+
+/// In a pause, the reader went on to the match, and the unmatched record came late.
+#[test]
+fn an_idle_task_emits_its_unmatched_records_by_the_time_of_its_peers() {
+    let topologies: [fn(&Builder); 2] =
+        [|builder| gather(&left_join(builder)), |builder| gather(&left_join(builder).repartition("between", Some(2)))];
+    for define in topologies {
+        let mut app = with_pending_record(define);
+        app.start(SLOW);
+        app.start(READER);
+        assert_eq!(app.pause(), NOTHING);
+
+        app.write("right", 0, &[900]);
+        assert_eq!(app.pause(), [10, 50]);
+    }
+}
+
+#[test]
+fn a_task_with_unfetched_input_does_not_adopt_the_time_of_its_peers() {
+    let mut app = with_pending_record(|builder| gather(&left_join(builder)));
+    app.write("right", 1, &[12]);
+    app.write("left", 0, &[900]);
+    app.unfetched = "right";
+    assert_eq!(app.pause(), NOTHING);
+    assert_eq!(app.tasks[&SLOW].0.stream_time, 50);
+
+    app.unfetched = "";
+    assert_eq!(app.pause(), [10, 50]);
+}
+
+#[test]
+fn a_silent_join_holds_another_input_back_only_for_its_window() {
+    let mut app = with_pending_record(|builder| {
+        let both = left_join(builder).repartition("joined", Some(2)).merge(&builder.stream("other"));
+        both.to("out");
+        _ = both.group_by_key().windowed_by(Windows::tumbling(WINDOW)).count("counts");
+    });
+    for partition in 0..2 {
+        app.write("other", partition, &[60]);
+    }
+    assert_eq!(app.pause(), NOTHING);
+
+    for partition in 0..2 {
+        app.write("other", partition, &[900]);
+    }
+    let mut results = app.pause();
+    results.sort_unstable();
+    assert_eq!(results, [50, 60, 60, 900, 900]);
 }

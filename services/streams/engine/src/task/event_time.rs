@@ -8,6 +8,7 @@
 //! the brokers for high watermarks, to confirm that a partition has not grown. A *confirmation* tracks whether the
 //! brokers have confirmed the end of an input without a progress topic.
 
+mod holds;
 mod idleness;
 mod reporting;
 
@@ -16,6 +17,7 @@ use std::sync::Arc;
 
 use highwater_base::time::Instant;
 
+use self::holds::Following;
 use super::{Input, Task};
 use crate::context::{Output, Shared};
 use crate::layout::TaskId;
@@ -40,6 +42,7 @@ pub(super) struct EventTime {
     pub overdue: Option<Arc<Horizon>>,
     /// `None` if no reader buffers what the task writes ahead of its peers.
     throttle: Option<Throttle>,
+    following: Following,
     /// The stream time with which the task has started. Its last report may have been held below that.
     restored_time: i64,
     /// The highest time of a commit.
@@ -79,7 +82,6 @@ impl Task {
     pub fn follow_progress(&mut self, shared: Shared<'_>, state: &State, now: Instant) -> Result<()> {
         let load = |channel| Merge::load(channel, &self.inputs, shared, state, now);
         self.merges = channels_of(&self.inputs, shared).map(load).collect::<Result<_>>()?;
-        self.start_clocks(shared);
         self.adopt_neighbours(shared);
 
         let topics = shared.graph.ordered_topics();
@@ -94,16 +96,18 @@ impl Task {
     }
 
     /// Lets the windows behind a channel close by its progress. With one partition only records close them, as in
-    /// Kafka Streams.
+    /// Kafka Streams. Results that readers wait for follow the time of the inputs too.
     pub fn start_clocks(&mut self, shared: Shared<'_>) {
         let graph = shared.graph;
         let follows_progress = |node: &&NodeId| {
             let lineage = &graph.lineages[**node];
             let mut channels =
                 channels_of(&self.inputs, shared).filter(|channel| lineage.sources.contains(&channel.topic));
-            graph.nodes[**node].has_clock()
-                && !lineage.is_retimed
-                && channels.any(|channel| channel.is_parallel(shared))
+            let operator = &graph.nodes[**node];
+            let is_awaited =
+                operator.timing.holds.is_some_and(|store| self.event_time.following.stores.contains(&store));
+            is_awaited
+                || operator.has_clock() && !lineage.is_retimed && channels.any(|channel| channel.is_parallel(shared))
         };
         let nodes = graph.parts[self.id.part].nodes.iter().filter(follows_progress);
         self.event_time.clocks = nodes.map(|node| (*node, -1)).collect();
@@ -115,6 +119,8 @@ impl Task {
             merge.adopt_neighbours(channel, shared);
         }
         self.event_time.reviewed = None;
+        self.event_time.following.stores = self.awaited_stores(shared);
+        self.start_clocks(shared);
 
         let tasks = shared.layout.tasks_of(shared.graph, &shared.graph.parts[self.id.part]) as usize;
         let is_buffered =
@@ -158,6 +164,9 @@ impl Task {
                 "it waits for the end of {topic}, which has an open transaction or no reachable leader"
             ));
         };
+        if merge.earliest_hold().is_some_and(|time| time < candidate.time) && merge.have_writers_caught_up() {
+            return Some(format!("it waits for earlier results in {topic}, whose windows close with later records"));
+        }
         Some(match merge.lane_holding(candidate) {
             Some(task) => format!(
                 "it waits until the task that writes {topic} from partition {task} reaches the timestamp {}, or is idle",
@@ -212,13 +221,17 @@ impl Task {
             Some(input.time.max(followed.unwrap_or(-1)))
         };
         let fastest = || inputs().map(|(_, input)| input.time).fold(self.restored_time(lineage), i64::max);
-        inputs().filter_map(awaited_time).min().unwrap_or_else(fastest)
+        let adopted = self.event_time.following.adopted.filter(|_| self.has_all_sources(lineage));
+        inputs().filter_map(awaited_time).min().unwrap_or_else(fastest).max(adopted.unwrap_or(i64::MIN))
     }
 
     /// The time that the fastest input of a lineage had before the task started, or -1 if another input may have set it.
     fn restored_time(&self, lineage: &Lineage) -> i64 {
-        let mut sources = self.inputs.iter().filter(|input| input.source.is_some());
-        if sources.all(|input| lineage.sources.contains(&input.topic)) { self.event_time.restored_time } else { -1 }
+        if self.has_all_sources(lineage) { self.event_time.restored_time } else { -1 }
+    }
+
+    fn has_all_sources(&self, lineage: &Lineage) -> bool {
+        self.inputs.iter().filter(|input| input.source.is_some()).all(|input| lineage.sources.contains(&input.topic))
     }
 
     fn inputs_of<'a>(&'a self, lineage: &'a Lineage) -> impl Iterator<Item = (usize, &'a Input)> {

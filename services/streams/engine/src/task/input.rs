@@ -48,6 +48,8 @@ pub(crate) struct Input {
     pub fetched: Option<i64>,
     /// Whether the broker has no more than was fetched.
     pub is_at_end: bool,
+    /// Whether fetching has stopped for lack of memory since it was last at the end.
+    pub has_overflowed: bool,
     /// The offsets from `fetched` to the high watermark. `None` unless the last fetch has succeeded.
     pub lag: Option<u64>,
 }
@@ -73,6 +75,7 @@ impl Input {
             retained: None,
             fetched: position,
             is_at_end: false,
+            has_overflowed: false,
             lag: None,
         }
     }
@@ -99,6 +102,7 @@ impl Input {
     pub fn reach_end(&mut self, offset: i64) -> bool {
         self.fetched = Some(offset);
         self.is_at_end = true;
+        self.has_overflowed = false;
         self.queue.is_empty() && self.position.replace(offset) != Some(offset)
     }
 
@@ -127,6 +131,10 @@ impl Input {
     #[inline]
     pub fn front(&self) -> Option<&Fetched> {
         self.queue.front()
+    }
+
+    pub(super) fn back(&self) -> Option<&Fetched> {
+        self.queue.back()
     }
 
     #[inline]
@@ -159,6 +167,7 @@ impl Input {
 
         self.fetched = Some(rest.front()?.offset);
         self.is_at_end = false;
+        self.has_overflowed = true;
         self.fetched
     }
 

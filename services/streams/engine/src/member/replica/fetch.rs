@@ -59,7 +59,7 @@ impl Replica {
         requests: &mut Requests,
     ) {
         let mut reading = Reading { assigned: &mut self.assigned, may_assign: self.retry_at <= now, requests };
-        match &self.role {
+        match &mut self.role {
             Role::Dormant => {}
             Role::Standby | Role::Pending | Role::Restoring => {
                 for feed in &self.feeds {
@@ -67,9 +67,11 @@ impl Replica {
                 }
             }
             Role::Running(task) => {
-                for input in &task.inputs {
+                for input in &mut task.inputs {
                     reading.maybe_assign(&input.partition, input_position(input, shared));
-                    reading.set_paused(&input.partition, input.bytes > buffer_bytes);
+                    let is_full = input.bytes > buffer_bytes;
+                    input.has_overflowed |= is_full;
+                    reading.set_paused(&input.partition, is_full);
                 }
             }
         }

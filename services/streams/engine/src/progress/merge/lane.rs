@@ -27,6 +27,11 @@ pub(super) struct Lane {
     pub caught_up: Option<Positions>,
     /// Whether the last reported time is that of a result which the writer has yet to emit.
     pub is_held: bool,
+    /// See [`Report::held_until`].
+    pub held_until: Option<i64>,
+    /// Whether the reader does not wait for those results.
+    #[serde(skip)]
+    is_waived: bool,
     /// Since when its sources may have ended at `caught_up`. `None` once they are known to have grown.
     #[serde(skip)]
     pub caught_up_at: Option<Instant>,
@@ -47,6 +52,8 @@ impl Lane {
             time: -1,
             caught_up: None,
             is_held: false,
+            held_until: None,
+            is_waived: false,
             caught_up_at: None,
             is_awaited: false,
             horizon: None,
@@ -61,6 +68,7 @@ impl Lane {
     pub fn apply(&mut self, report: Report, overdue: Option<&Arc<Horizon>>, now: Instant) {
         self.time = self.time.max(report.time);
         self.is_held = report.is_held;
+        self.held_until = report.held_until;
         if self.caught_up != report.caught_up || self.caught_up_at.is_none() {
             self.horizon = overdue.filter(|_| report.caught_up.is_some()).cloned();
             self.caught_up = report.caught_up;
@@ -71,15 +79,33 @@ impl Lane {
     /// Whether a record that is ahead of its time must wait for it.
     pub fn holds_back(&self, candidate: Candidate) -> bool {
         let has_passed = |horizon: &Horizon| horizon.includes(candidate);
-        self.is_awaited && self.buffer.len == 0 && !self.horizon.as_deref().is_some_and(has_passed)
+        self.is_awaited && self.buffer.len == 0 && !self.passable().is_some_and(has_passed)
     }
 
     /// The lowest timestamp to expect of its next record. `None` if nobody waits for one.
     pub fn next_time(&self, idle_time: impl Fn(&Horizon) -> i64) -> Option<i64> {
         match self.buffer.head() {
             Some(record) => Some(record.timestamp.min(self.time)),
-            None => self.is_awaited.then(|| self.time.max(self.horizon.as_deref().map_or(-1, idle_time))),
+            None => self.is_awaited.then(|| self.time.max(self.passable().map_or(-1, idle_time))),
         }
+    }
+
+    /// Whether the reader waits for its pending results even while it is idle.
+    pub fn has_hold(&self) -> bool {
+        self.is_awaited && self.held_until.is_some() && !self.is_waived
+    }
+
+    /// A new waiver takes effect with the next probe, since the writer may have got input after the last.
+    pub fn set_waived(&mut self, is_waived: bool) {
+        if is_waived && self.has_hold() {
+            self.horizon = None;
+        }
+        self.is_waived = is_waived;
+    }
+
+    /// The horizon of the records that need not wait for it.
+    fn passable(&self) -> Option<&Horizon> {
+        self.horizon.as_deref().filter(|_| !self.has_hold())
     }
 
     /// The writer's positions, if it has been caught up there for this long.

@@ -20,13 +20,15 @@ const HORIZONS_PER_IDLE_TIME: u32 = 10;
 impl Task {
     /// Adds the topics whose ends it needs to know. Returns whether it takes part in the probe.
     pub fn begin_probe(&mut self, shared: Shared<'_>, now: Instant, topics: &mut BTreeSet<String>) -> bool {
+        let is_own_needed = self.begin_own_probe(shared, now, topics);
         if self.merges.is_empty() && self.event_time.confirmations.is_empty() {
-            return false;
+            return is_own_needed;
         }
         let current = self.horizon(now);
         let tick_at = self.tick_at(shared).filter(|at| *at <= now).unwrap_or_default();
         let is_recent = |horizon: &Horizon| horizon.covers(&current) && tick_at <= horizon.at;
         let idle = shared.settings.partition_idle.unwrap_or_default();
+        self.review_holds(idle, now);
 
         let mut is_needed = false;
         for merge in &self.merges {
@@ -41,10 +43,11 @@ impl Task {
             }
         }
         self.event_time.probed = is_needed.then(|| Arc::new(current));
-        is_needed
+        is_needed || is_own_needed
     }
 
     pub fn handle_log_ends(&mut self, ends: &LogEnds, shared: Shared<'_>) {
+        self.finish_own_probe(ends);
         let Some(horizon) = self.event_time.probed.take() else { return };
         self.event_time.reviewed = None;
 

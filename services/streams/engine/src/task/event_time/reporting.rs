@@ -93,8 +93,9 @@ impl Task {
 
         let time = self.output_time(outlet, shared, state)?;
         let follows_all_sources = !lineage.is_retimed && caught_up.as_ref().is_some_and(Positions::are_sums);
-        let is_held = follows_all_sources && time < self.input_time(lineage);
-        Ok(outlet.reports(time, caught_up, is_held))
+        let held_until = self.held_until(outlet, shared, state)?;
+        let is_held = held_until.is_some() || follows_all_sources && time < self.input_time(lineage);
+        Ok(outlet.reports(time, caught_up, is_held, held_until))
     }
 
     /// Whether held results may still become due, when the task finds its own writers idle and follows the fastest.
@@ -113,7 +114,7 @@ impl Task {
     }
 
     /// The positions in all source partitions of a lineage, if the task has processed all that it knows of them.
-    fn caught_up(&self, lineage: &Lineage) -> Option<Positions> {
+    pub(super) fn caught_up(&self, lineage: &Lineage) -> Option<Positions> {
         let mut positions = Positions::default();
         for (place, input) in self.inputs_of(lineage) {
             if self.has_unfinished_work() || !input.is_drained() {
