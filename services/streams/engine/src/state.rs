@@ -233,7 +233,7 @@ impl State {
             store.earliest = 0;
             match old {
                 Some(value) => _ = store.open.insert(key, value),
-                None => _ = store.open.entries.remove(&key),
+                None => _ = store.open.remove(&key),
             }
         }
     }
@@ -439,6 +439,15 @@ mod tests {
 
         state.roll_back();
         assert_eq!(state.scan(TABLE, (&[], None), 9).unwrap(), [(blob("a"), blob("committed"))]);
+    }
+
+    #[test]
+    fn an_undone_entry_takes_no_memory() {
+        let mut state = state();
+        state.mark();
+        state.put(TABLE, blob("a"), Some(blob(&"long".repeat(20)))).unwrap();
+        state.undo();
+        assert_eq!(state.bytes(), [0; 4]);
     }
 
     #[test]
