@@ -123,6 +123,12 @@ fn of_json(json: &Json, schema: Option<&ConnectSchema>, depth: usize) -> Type {
         Json::Null => Type::Null,
         Json::Bool(_) => Type::Boolean,
         Json::Number(number) => of_number(number.as_str()),
+        Json::Array(pairs)
+            if depth < DEPTH_MAX
+                && let Some(map) = schema.filter(|schema| schema.kind == "map") =>
+        {
+            of_pairs(pairs, map, depth + 1)
+        }
         Json::Array(items) if depth < DEPTH_MAX => {
             let schema = schema.and_then(|schema| schema.items.as_deref());
             Type::Array(items.iter().map(|item| of_json(item, schema, depth + 1)).fold(Type::Null, widen).into())
@@ -136,6 +142,21 @@ fn of_json(json: &Json, schema: Option<&ConnectSchema>, depth: usize) -> Type {
         }
         Json::String(_) | Json::Array(_) | Json::Object(_) => Type::String,
     }
+}
+
+/// The type of a map that Connect has written as an array of pairs.
+fn of_pairs(pairs: &[Json], schema: &ConnectSchema, depth: usize) -> Type {
+    let mut keys = Type::Null;
+    let mut values = Type::Null;
+    for pair in pairs {
+        if let Json::Array(pair) = pair
+            && let [key, value] = &pair[..]
+        {
+            keys = widen(keys, of_json(key, schema.keys.as_deref(), depth));
+            values = widen(values, of_json(value, schema.items.as_deref(), depth));
+        }
+    }
+    Type::Map(keys.into(), values.into())
 }
 
 fn of_number(text: &str) -> Type {
@@ -158,6 +179,9 @@ fn widen(one: Type, other: Type) -> Type {
     match (one, other) {
         (Type::Struct(fields), Type::Struct(more)) => Type::Struct(merge_fields(fields, more)),
         (Type::Array(one), Type::Array(other)) => Type::Array(widen(*one, *other).into()),
+        (Type::Map(keys, values), Type::Map(more_keys, more_values)) => {
+            Type::Map(widen(*keys, *more_keys).into(), widen(*values, *more_values).into())
+        }
         (one, other) => common_type(&one, &other).unwrap_or(Type::String),
     }
 }

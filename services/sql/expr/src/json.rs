@@ -179,6 +179,25 @@ impl<'a> Typed<'a> {
         }
     }
 
+    /// Connect writes a map as an array of pairs unless its keys are strings.
+    fn read_pairs<'de, A: SeqAccess<'de>>(
+        self,
+        keys: &'a Type,
+        values: &'a Type,
+        mut pairs: A,
+    ) -> Result<Value, A::Error> {
+        let keys = Self { ty: keys, schema: self.schema.and_then(|schema| schema.keys.as_deref()), ..self };
+        let mut read = Vec::new();
+        while let Some((key, value)) = pairs.next_element::<(&RawValue, &RawValue)>()? {
+            let key = keys.read(key.get().as_bytes()).map_err(de::Error::custom)?;
+            if value::is_null(&key) {
+                return Err(de::Error::custom("the key of a map is null"));
+            }
+            read.push((key, self.items(values).read(value.get().as_bytes()).map_err(de::Error::custom)?));
+        }
+        Ok(value::map(read))
+    }
+
     fn read_struct<'de, A: MapAccess<'de>>(
         self,
         fields: &'a [(String, Type)],
@@ -255,6 +274,9 @@ impl<'de> Visitor<'de> for Typed<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Value, A::Error> {
+        if let Type::Map(keys, values) = self.ty {
+            return self.read_pairs(keys, values, elements);
+        }
         let Type::Array(ty) = self.ty else { return Err(de::Error::invalid_type(de::Unexpected::Seq, &self)) };
         std::iter::from_fn(|| elements.next_element_seed(self.items(ty)).transpose())
             .collect::<Result<_, _>>()

@@ -29,6 +29,8 @@ pub struct ConnectSchema {
     /// The elements of an array, or the values of a map.
     #[serde(alias = "values")]
     pub items: Option<Box<Self>>,
+    /// The keys of a map.
+    pub keys: Option<Box<Self>>,
     /// A decimal has its `scale` here.
     pub parameters: std::collections::BTreeMap<String, String>,
 }

@@ -125,3 +125,27 @@ fn special_doubles_survive_a_topic() {
         assert_eq!(fixture.rows("SELECT * FROM s;"), ["-0.0", "NaN", "-Infinity"], "{format}");
     }
 }
+
+#[test]
+fn a_map_is_read_from_an_array_of_pairs() {
+    let mut fixture = Fixture::default();
+    let maps = [r#"[[2,"b"],[1,null]]"#, "[]", "[[1]]", r#"[[1,"a",2]]"#, r#"[["x","a"]]"#, r#"[[null,"a"]]"#];
+    fixture.produce_values("t", maps.map(|map| format!(r#"{{"m":{map}}}"#)));
+    assert_eq!(read(&mut fixture, "(m MAP<INT, STRING>)", "JSON"), ["{1=null, 2=b}", "{}"]);
+}
+
+#[test]
+fn the_keys_of_a_map_have_their_logical_type() {
+    let keys = json!({"type": "int64", "name": "io.debezium.time.MicroTime"});
+    let fields = json!([
+        {"field": "m", "type": "map", "keys": keys, "values": {"type": "string"}},
+        {"field": "n", "type": "map", "keys": {"type": "int32"}, "values": {"type": "string"}},
+    ]);
+    let payload = json!({"m": [[2_000_000, "a"]], "n": [[7, "b"]]});
+    let mut fixture = Fixture::default();
+    fixture
+        .produce_values("t", [json!({"schema": {"type": "struct", "fields": fields}, "payload": payload}).to_string()]);
+
+    assert_eq!(read(&mut fixture, "(m MAP<TIME, STRING>)", "JSON"), ["{00:00:02=a}"]);
+    assert_eq!(fixture.rows("SELECT payload->n[7] FROM t;"), ["b"]);
+}
