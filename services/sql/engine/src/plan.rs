@@ -33,6 +33,18 @@ pub(crate) struct Layout {
     pub key_encoding: KeyEncoding,
     /// By topic, for the sources that a join or an aggregation could read without a repartition.
     pub partitionings: BTreeMap<String, Partitioning>,
+    #[serde(default)]
+    pub column_rules: ColumnRules,
+}
+
+/// How computed columns get their types and names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) enum ColumnRules {
+    /// A rounded decimal keeps its precision, and `*` always calls a synthetic key `ROWKEY`.
+    #[default]
+    Original,
+    /// A rounded decimal gains a digit, and a synthetic key avoids the names of the sources' columns.
+    Revised,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

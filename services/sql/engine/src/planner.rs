@@ -23,7 +23,7 @@ use highwater_sql_syntax::{Result, Span, Type, fail};
 pub(crate) use self::binder::Binder;
 pub(crate) use self::placement::Evidence;
 use self::relation::{Column, Placement, Relation};
-use crate::plan::{Layout, Operation, Plan, Step};
+use crate::plan::{ColumnRules, Layout, Operation, Plan, Step};
 use crate::source::KeyWindow;
 use crate::topology::KeyEncoding;
 use crate::{Catalog, Columns, Parameter, Platform, inference, information_schema};
@@ -55,6 +55,8 @@ pub(crate) struct Planner<'a> {
     depth: usize,
     layout: Layout,
     evidence: Evidence,
+    /// The name and value of the key of the current SELECT's last join, if no source has it as a column.
+    synthetic_key: Option<(String, Expr)>,
 }
 
 /// What a subquery in an expression yields.
@@ -98,14 +100,24 @@ impl<'a> Planner<'a> {
             subqueries: Vec::new(),
             scans: 0,
             depth: 0,
-            layout: Layout { key_encoding: KeyEncoding::Canonical, ..Layout::default() },
+            layout: Layout {
+                key_encoding: KeyEncoding::Canonical,
+                column_rules: ColumnRules::Revised,
+                ..Layout::default()
+            },
             evidence: Evidence::Layout,
+            synthetic_key: None,
         }
     }
 
     /// For a persistent query. With a layout, it may continue from state that exists.
     pub fn with_layout(self, layout: Option<Layout>, evidence: Evidence) -> Self {
         Self { layout: layout.unwrap_or(self.layout), evidence, ..self }
+    }
+
+    pub fn with_column_rules(mut self, rules: ColumnRules) -> Self {
+        self.layout.column_rules = rules;
+        self
     }
 
     pub fn batch(mut self, query: &'a Query) -> Result<BatchPlan> {

@@ -8,7 +8,7 @@ use highwater_sql_syntax::{DEPTH_MAX, Result, Type, did_you_mean, fail};
 
 use super::{Column, Planner, Wanted, operators, reads_from};
 use crate::catalog::TYPE_PARTS_MAX;
-use crate::plan::{Call, Operation};
+use crate::plan::{Call, ColumnRules, Operation};
 
 /// The most levels of expressions with those of the `WITH` queries that they use, which the parser counts apart.
 const EXPANDED_DEPTH_MAX: usize = 2 * DEPTH_MAX;
@@ -106,7 +106,10 @@ impl<'p, 'a> Binder<'p, 'a> {
             found.extend(candidates().filter(|(_, column)| column.name.eq_ignore_ascii_case(&name.text)));
         }
 
-        let alias = self.aliases.iter().find(|(alias, _)| *alias == name.text && qualifier.is_none());
+        // A constant, as in VALUES or LIMIT, has no scope.
+        let synthetic_key = self.planner.synthetic_key.as_ref().filter(|_| !self.scope.is_empty());
+        let alias =
+            self.aliases.iter().chain(synthetic_key).find(|(alias, _)| *alias == name.text && qualifier.is_none());
         match (&found[..], alias, qualifier) {
             ([(at, column)], ..) => Ok(column.at(*at)),
             // The bounds of the query's own window hide those of its source.
@@ -154,6 +157,9 @@ impl<'p, 'a> Binder<'p, 'a> {
         match name {
             "EXPLODE" => self.explode(name, call.args.remove(0), ty),
             "CUBE_EXPLODE" => self.explode(name, Expr { ty: Type::Array(ty.clone().into()), ..call }, ty),
+            "CEIL" | "FLOOR" | "ROUND" if self.planner.layout.column_rules == ColumnRules::Revised => {
+                Ok(operators::widen_rounding(call))
+            }
             _ => Ok(call),
         }
     }

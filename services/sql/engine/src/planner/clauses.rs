@@ -160,6 +160,7 @@ impl Naming<'_> {
                 let is_ambiguous = self.scope.iter().filter(|column| column.name == *name).count() > 1;
                 if is_ambiguous { self.prefixed(&self.scope[*at]) } else { name.clone() }
             }
+            (ExprKind::Column(_, synthetic_key), _) => synthetic_key.text.clone(),
             _ => {
                 self.unnamed += 1;
                 format!("KSQL_COL_{}", self.unnamed - 1)

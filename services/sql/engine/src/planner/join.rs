@@ -4,7 +4,7 @@ use highwater_sql_expr::{Expr, Function, Op, Value};
 use highwater_sql_syntax::ast::{self, JoinKind, SourceKind, Within};
 use highwater_sql_syntax::{Result, Type, fail};
 
-use super::{Binder, Placement, Planner, Relation, reads_from};
+use super::{Binder, Column, Placement, Planner, Relation, reads_from};
 use crate::partitioning::Partitioning;
 use crate::plan::{Join, Operation, Step};
 
@@ -28,6 +28,8 @@ impl<'a> Planner<'a> {
                 join.add_test(test, left.step.width);
             }
         }
+
+        self.synthetic_key = join.synthetic_key(left.step.width).map(|key| (synthetic_name(&columns), key));
 
         let joined =
             if self.is_streaming() { self.streaming_join(left, right, join) } else { batch_join(left, right, join) };
@@ -115,6 +117,19 @@ impl Join {
         key
     }
 
+    /// The key of a full join, or of a join that compares no plain column.
+    fn synthetic_key(&self, left_width: usize) -> Option<Expr> {
+        let [key] = &self.keys[LEFT][..] else { return None };
+        let mut sides = self.both_sides(0, left_width);
+        if self.kind == JoinKind::Full {
+            return Some(Expr::apply("COALESCE", key.ty.clone(), sides));
+        }
+
+        let has_column = sides.iter().any(|side| matches!(side.op, Op::Column(..)));
+        let present = if self.kind.preserved()[RIGHT] { RIGHT } else { LEFT };
+        (!has_column).then(|| sides.swap_remove(present))
+    }
+
     /// The two operands of an equality of the key, over the joined columns.
     fn both_sides(&self, index: usize, left_width: usize) -> Vec<Expr> {
         vec![self.keys[LEFT][index].clone(), moved(&self.keys[RIGHT][index], |at| at + left_width)]
@@ -181,6 +196,17 @@ fn check_kinds(left: &Relation, right: &Relation, join: &Join) -> Result<()> {
         }
         (Stream, Stream, Some(_)) | (_, Table, None) => Ok(()),
     }
+}
+
+/// `ROWKEY`, with a number if a source has a column of that name.
+fn synthetic_name(columns: &[Column]) -> String {
+    let mut name = "ROWKEY".to_owned();
+    let mut number = 0;
+    while columns.iter().any(|column| column.name.eq_ignore_ascii_case(&name)) {
+        number += 1;
+        name = format!("ROWKEY_{number}");
+    }
+    name
 }
 
 /// The side that has all columns of an expression.

@@ -2,7 +2,7 @@
 
 use highwater_sql_expr::{Expr, Value, value};
 use highwater_sql_syntax::ast::{self, ExprKind};
-use highwater_sql_syntax::{Result, Type, fail};
+use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Result, Type, fail};
 
 use crate::source::{ROWTIME, WINDOW_BOUNDS};
 
@@ -33,6 +33,16 @@ pub(super) fn pack_topk_columns(mut args: Vec<Expr>) -> Result<Vec<Expr>> {
     let ty = Type::Struct(names.zip(&args).map(|(name, arg)| (name, arg.ty.clone())).collect());
     let branches = vec![has_no_rank, Expr::literal(&Value::Null, ty.clone()), Expr::apply("STRUCT", ty.clone(), args)];
     Ok(vec![Expr::apply("CASE", ty, branches), count])
+}
+
+/// Gives a rounded decimal a digit for the carry, unless no digit is dropped.
+pub(super) fn widen_rounding(call: Expr) -> Expr {
+    let Type::Decimal(precision, scale) = call.ty else { return call };
+    let places = call.args.get(1).map_or(Some(0), |places| value::integer(&places.value()?));
+    if places.is_some_and(|places| places >= i64::from(scale)) {
+        return call;
+    }
+    Expr { ty: Type::Decimal((precision + 1).min(DECIMAL_DIGITS_MAX), scale), ..call }
 }
 
 /// The operands are a subject for `CASE OF`, then tests and results in turn, and last the default.
@@ -86,10 +96,11 @@ fn has_time_column(expr: &ast::Expr) -> bool {
     }
 }
 
-/// A literal time in ISO 8601 becomes its milliseconds. A text that spells an integer stays that integer.
+/// A literal time in ISO 8601 becomes its milliseconds. Four digits are a year, and other integers stay as they are.
 fn text_as_milliseconds(operand: Expr) -> Result<Expr> {
+    let is_year = |text: &str| text.len() == 4 && text.bytes().all(|byte| byte.is_ascii_digit());
     match operand.value() {
-        Some(Value::String(text)) if text.trim().parse::<i64>().is_err() => {
+        Some(Value::String(text)) if is_year(&text) || text.trim().parse::<i64>().is_err() => {
             let ms = operand.coerce(&Type::Timestamp)?.value().as_ref().and_then(value::integer);
             Ok(Expr::literal(&ms.map_or(Value::Null, Value::Int64), Type::BigInt))
         }

@@ -7,7 +7,7 @@ use highwater_sql_syntax::{Result, Type, fail};
 use super::clauses::Clauses;
 use super::{Binder, Placement, Planner, Relation, join};
 use crate::partitioning::Partitioning;
-use crate::plan::{Aggregation, Call, Operation, Step};
+use crate::plan::{Aggregation, Call, ColumnRules, Operation, Step};
 use crate::source::{KeyWindow, WINDOW_BOUNDS};
 
 impl<'a> Planner<'a> {
@@ -18,6 +18,7 @@ impl<'a> Planner<'a> {
         order: &'a [Order],
         is_final: bool,
     ) -> Result<(Relation, Vec<usize>)> {
+        let outer_key = self.synthetic_key.take();
         let mut input = self.input(select)?;
         let partition_key = self.partition_key(select, &input)?;
         let mut clauses = Clauses::bind(self, select, order, &input.columns)?;
@@ -39,8 +40,14 @@ impl<'a> Planner<'a> {
             input = input.rekeyed(&key, true);
         }
 
+        let synthetic_key = std::mem::replace(&mut self.synthetic_key, outer_key);
         if select.items.iter().any(|item| matches!(item, Item::All(..))) && self.is_streaming() {
-            clauses.add_computed_key(&input, if select.joins.is_empty() { "KSQL_COL_0" } else { "ROWKEY" });
+            let name = match &synthetic_key {
+                Some((name, _)) if self.layout.column_rules == ColumnRules::Revised => name,
+                None if select.joins.is_empty() => "KSQL_COL_0",
+                Some(_) | None => "ROWKEY",
+            };
+            clauses.add_computed_key(&input, name);
         }
         let mut output = clauses.project(input);
 

@@ -12,7 +12,7 @@ use crate::catalog::PLAN_VERSION;
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
-use crate::plan::{Layout, Sink};
+use crate::plan::{ColumnRules, Layout, Sink};
 use crate::planner::{Evidence, Mode, Planner, StreamingPlan};
 use crate::source::{Column, Encoding, Part, WINDOW_BOUNDS, With};
 use crate::{Access, Change, PersistentQuery, Plan, Source, topics};
@@ -68,7 +68,12 @@ impl<'a> Execution<'a> {
 
     pub(super) fn insert_select(&self, target: &Name, properties: &Properties, query: &'a Query) -> Result<Definition> {
         let source = self.writable(target)?;
-        let planned = self.persistent_plan(query, None)?;
+        let mut planned = self.persistent_plan(query, None)?;
+        if inserted_values(source, &planned).is_err() {
+            // The target may have a rounded decimal with the precision of its argument.
+            let planner = self.persistent_planner(Mode::Persistent, None).with_column_rules(ColumnRules::Original);
+            planned = planner.streaming(query)?;
+        }
         let values = inserted_values(source, &planned).map_err(|error| error.at(target.span))?;
 
         let id = match &properties[..] {

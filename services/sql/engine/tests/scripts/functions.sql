@@ -23,8 +23,8 @@ SELECT TIMESTAMP '2020-02-29 12:00:00+02:00', CAST(TIMESTAMP '1969-12-31T23:59:5
 SELECT ABS(-1.5), SIGN(-2e0), ROUND(2.5), ROUND(-2.5e0), ROUND(2.675e0, 2), ROUND(1250, -2), TRUNC(-1.99), CEIL(1.2), FLOOR(-1.2e0);
 --> 1.5 | -1 | 3 | -3 | 2.68 | 1300 | -1 | 2.0 | -2.0
 -- Rounding keeps a decimal's type, so a carry needs a wider argument.
-SELECT CEIL(9.9);
---> error: CEIL: '10' is not a value of DECIMAL(2, 1)
+SELECT CEIL(9.9), FLOOR(-9.9), ROUND(9.99, 1), CEIL(0.5), ROUND(CAST(99 AS DECIMAL(2, 0)), -1);
+--> 10.0 | -10.0 | 10.00 | 1.0 | 100
 SELECT CEIL(CAST(9.9 AS DECIMAL(3, 1))), FLOOR(CAST(-9.9 AS DECIMAL(3, 1))), ROUND(CAST(9.99 AS DECIMAL(4, 2)), 1);
 --> 10.0 | -10.0 | 10.00
 SELECT POWER(2, 10), SQRT(9), CBRT(27), LN(EXP(1)), LOG(2, 8), DEGREES(PI()), RADIANS(0), RANDOM() BETWEEN 0 AND 1;
