@@ -11,6 +11,7 @@ mod records;
 mod session;
 mod topics;
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,8 @@ use std::time::Duration;
 use highwater_client_machine::{Position, Target, admin};
 use highwater_http_access::{DELETE, READ, WRITE, may_use};
 use highwater_sql_engine::{
-    Access, Catalog, Change, Error, Feed, LogEntry, NewTopic, Platform, QueryStatus, Result, Services, TopicInfo,
+    Access, Catalog, Change, Error, Feed, LogEntry, NewTopic, Platform, QueryStatus, Result, ServerPlatform, Services,
+    TopicInfo,
 };
 use highwater_sql_syntax::fail;
 use highwater_streams_engine::{Query, RawRecord, Rows};
@@ -35,12 +37,21 @@ pub(crate) struct Brokers {
     pub identity: Identity,
     services: Services,
     session: SessionCache,
+    /// The same with the server's credentials.
+    server: OnceCell<Box<Self>>,
 }
 
 impl Brokers {
     pub fn new(context: &Arc<Context>, cluster: Arc<dyn Cluster>, identity: Identity) -> Self {
         let services = context.services_of(&identity);
-        Self { context: Arc::clone(context), cluster, identity, services, session: SessionCache::default() }
+        Self {
+            context: Arc::clone(context),
+            cluster,
+            identity,
+            services,
+            session: SessionCache::default(),
+            server: OnceCell::new(),
+        }
     }
 
     pub fn cluster_id(&self) -> Result<Option<String>> {
@@ -88,6 +99,12 @@ impl Platform for Brokers {
         if !entries.is_empty() {
             self.cluster.log(entries);
         }
+    }
+
+    fn server(&self) -> Option<&dyn ServerPlatform> {
+        self.cluster.service_id()?;
+        let create = || Box::new(Self::new(&self.context, Arc::clone(&self.cluster), self.context.own.clone()));
+        Some(&**self.server.get_or_init(create))
     }
 
     fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>> {
@@ -149,5 +166,19 @@ impl Platform for Brokers {
 
     fn sleep(&self, ms: u64) {
         std::thread::sleep(Duration::from_millis(ms));
+    }
+}
+
+impl ServerPlatform for Brokers {
+    fn application(&self, query: &str) -> String {
+        highwater_sql_cluster::application(self.cluster.service_id().unwrap_or_default(), query)
+    }
+
+    fn progress_topic(&self, topic: &str) -> String {
+        highwater_sql_cluster::progress_topic(self.cluster.service_id().unwrap_or_default(), topic)
+    }
+
+    fn topic_id(&self, topic: &str) -> Result<u128> {
+        topics::id(self, topic)
     }
 }

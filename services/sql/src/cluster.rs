@@ -37,6 +37,11 @@ pub(crate) trait Cluster: Send + Sync {
     /// Applies changes to the catalog of version `sequence`. Returns false if that version is outdated.
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool>;
 
+    /// `None` if it runs no persistent queries.
+    fn service_id(&self) -> Option<&str> {
+        None
+    }
+
     fn check_catalog(&self) -> Result<()> {
         Ok(())
     }
@@ -163,6 +168,10 @@ impl Workers {
 }
 
 impl Cluster for Workers {
+    fn service_id(&self) -> Option<&str> {
+        Some(&self.service_id)
+    }
+
     fn catalog(&self) -> Arc<Catalog> {
         self.catalog.borrow().clone().unwrap_or_default()
     }

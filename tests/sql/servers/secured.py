@@ -70,6 +70,11 @@ def callers_need_their_own_permissions(server, bob):
     grant("all", "COPIES")
     for statement in (LOOKUP, copy, insert):
         wait_for(f"permission for {statement}", lambda statement=statement: succeeds(statement))
+    # Bob has no permission on the progress topic.
+    windows = "SELECT COUNT(*) FROM copies WINDOW TUMBLING (SIZE 1 DAY) GROUP BY id EMIT CHANGES LIMIT 1;"
+    request = {"sql": windows, "properties": {"auto.offset.reset": "earliest"}}
+    response = server.http.post(server.url + "/query-stream", json=request, auth=bob, timeout=60)
+    assert response.text.split()[-1] == "[1]", response.text
     as_root("user", "delete", "bob")
     wait_for("rejection of a deleted user", lambda: not succeeds(LOOKUP))
 

@@ -64,7 +64,7 @@ impl Catalog {
     }
 
     /// Whether a source's time may differ from its records' timestamps. A query writes its sink's time there.
-    fn has_own_time(&self, source: &Source) -> bool {
+    pub(crate) fn has_own_time(&self, source: &Source) -> bool {
         source.timestamp.is_some() && !self.sinks.contains(&source.name)
     }
 
@@ -73,7 +73,7 @@ impl Catalog {
     }
 
     /// The ids of a topic's writers, except for those `downstream` of the reader, since they wait for it.
-    fn writers_of(&self, topic: &str, downstream: &BTreeSet<&str>) -> BTreeSet<String> {
+    pub(crate) fn writers_of(&self, topic: &str, downstream: &BTreeSet<&str>) -> BTreeSet<String> {
         let writers = self.queries.values().filter(|writer| self.sink_topic(writer) == Some(topic));
         writers.map(|writer| writer.id.clone()).filter(|id| !downstream.contains(id.as_str())).collect()
     }
@@ -97,7 +97,7 @@ impl Catalog {
     }
 }
 
-fn needs_order(step: &Step) -> bool {
+pub(crate) fn needs_order(step: &Step) -> bool {
     let has_stream = || step.sources().iter().any(|source| source.kind == SourceKind::Stream);
     matches!(&step.operation, Operation::Aggregate(aggregation) if aggregation.window.is_some())
         || matches!(step.operation, Operation::Join(_)) && has_stream()

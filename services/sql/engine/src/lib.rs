@@ -42,7 +42,7 @@ pub use self::entity::Entity;
 pub use self::observer::{Counts, LogEntry, Observer};
 pub use self::plan::Plan;
 pub use self::platform::{
-    Access, Feed, NewTopic, Output, Platform, Polled, QueryState, QueryStatus, Services, TopicInfo,
+    Access, Feed, NewTopic, Output, Platform, Polled, QueryState, QueryStatus, ServerPlatform, Services, TopicInfo,
 };
 pub use self::sandbox::Sandbox;
 pub use self::session::{Discard, IDLE_PROPERTY, Inserter, Outcome, PROPERTIES, Parameter, Session, Settings, Venue};

@@ -30,6 +30,10 @@ pub trait Platform {
     fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows>;
     /// Adds to the processing log.
     fn log(&self, entries: Vec<LogEntry>);
+    /// The platform with the server's own permissions, if persistent queries report their progress.
+    fn server(&self) -> Option<&dyn ServerPlatform> {
+        None
+    }
 
     /// All topics, or the one of this name if it exists.
     fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>>;
@@ -57,6 +61,19 @@ pub trait Platform {
     ) -> Result<(u16, serde_json::Value)>;
     /// Waits.
     fn sleep(&self, ms: u64);
+}
+
+/// What a push query needs to follow the progress of persistent queries. Callers must not see the records that it reads.
+pub trait ServerPlatform: Platform {
+    /// The id of a persistent query's Streams application.
+    fn application(&self, query: &str) -> String;
+    /// The topic in which the writers of a topic report their progress.
+    fn progress_topic(&self, topic: &str) -> String;
+    /// The id of a topic.
+    ///
+    /// # Errors
+    /// The brokers do not describe it.
+    fn topic_id(&self, topic: &str) -> Result<u128>;
 }
 
 /// What functions and formats use, on any thread.

@@ -6,6 +6,7 @@
 //! the producers' partitioner nor a new partition matters to the topology.
 
 mod merge;
+mod progress;
 #[cfg(test)]
 mod tests;
 
@@ -19,9 +20,11 @@ use highwater_serdes::Data;
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result, fail};
-use highwater_streams_engine::{RawRecord, Settings as StreamsSettings, TestDriver, Topology};
+use highwater_streams_engine::{RawRecord, Sequencer, Settings as StreamsSettings, TestDriver, Topology};
 
 use self::merge::{Merge, Taken};
+use self::progress::Progress;
+use crate::chains::needs_order;
 use crate::plan::{Operation, Step};
 use crate::planner::StreamingPlan;
 use crate::source::KeyWindow;
@@ -47,6 +50,8 @@ struct PushQuery<'a> {
     /// By topic.
     scanners: BTreeMap<&'a str, Scanner>,
     merge: Merge,
+    /// `None` unless the order of records that persistent queries write matters.
+    progress: Option<Progress<'a>>,
     driver: TestDriver,
     observer: Arc<Observer>,
     /// The rows that the limit still allows.
@@ -99,22 +104,29 @@ impl<'a> PushQuery<'a> {
             }
         }
 
-        // Each task has its own stream time. Behind a repartition, only a single one keeps the merged order.
         let (subscription, merge) = subscribe(plan, extent, platform)?;
-        let has_repartition = plan.root.origins().contains(&None);
+        let progress = match platform.server().filter(|_| plan.root.steps().into_iter().any(needs_order)) {
+            Some(server) => Progress::open(server, plan, &subscription, extent)?,
+            None => None,
+        };
+
+        // Each task has its own stream time. Behind a repartition or a sink, only a single one keeps the merged order.
+        let has_repartition = plan.root.origins().contains(&None) || progress.is_some();
         let partitions = subscription.partitions.iter().map(|cursor| cursor.partition + 1).max();
         let tasks = partitions.filter(|_| depends_on_time(plan) && !has_repartition).unwrap_or(1);
 
         let driver = driver(&topology, |_| tasks)?;
         let rows_left = planned.limit.unwrap_or(u64::MAX);
-        Ok(Self { planned, platform, subscription, scanners, merge, driver, observer, rows_left })
+        Ok(Self { planned, platform, subscription, scanners, merge, progress, driver, observer, rows_left })
     }
 
     fn run(&mut self, extent: Extent, memory_bytes: usize, output: &mut dyn Output) -> Result<()> {
+        self.release_all()?;
         while self.rows_left > 0 {
+            self.review_progress(extent, memory_bytes, output)?;
             let has_processed = self.process_slice(output)?;
-            let is_complete = extent == Extent::UpToNow && self.merge.is_at_end();
-            if !has_processed && (is_complete || !self.fetch()?) {
+            let is_complete = extent == Extent::UpToNow && self.merge.is_at_end() && self.progress.is_none();
+            if !has_processed && (is_complete || !self.fetch(extent)?) {
                 break;
             }
 
@@ -133,11 +145,17 @@ impl<'a> PushQuery<'a> {
     }
 
     /// Returns false if nothing more will come.
-    fn fetch(&mut self) -> Result<bool> {
-        if self.merge.needs_ends(self.now_ms()) {
-            let ends = self.subscription.ends()?;
-            self.add_new_inputs();
-            self.merge.handle_ends(&ends, self.now_ms());
+    fn fetch(&mut self, extent: Extent) -> Result<bool> {
+        let awaits_writers =
+            self.progress.as_ref().is_some_and(|progress| progress.bytes() > 0 || !self.merge.is_empty());
+        if self.merge.needs_ends(self.now_ms()) || awaits_writers && self.merge.may_read_ends(self.now_ms()) {
+            self.read_ends(extent)?;
+            return Ok(true);
+        }
+        if let Some(progress) = &mut self.progress
+            && let Some(index) = progress.poll()?
+        {
+            self.release(index)?;
             return Ok(true);
         }
 
@@ -145,14 +163,83 @@ impl<'a> PushQuery<'a> {
         self.add_new_inputs();
         match polled {
             Polled::Records(index, records, next) => {
-                let rows = self.scan(index, &records)?;
-                self.merge.handle_records(index, rows, next);
-                self.subscription.pause(index, self.merge.has_queued(index));
+                match self.sequencer(index) {
+                    Some(sequencer) => sequencer.handle_records(records, next),
+                    None => self.enqueue(index, &records)?,
+                }
+                self.release(index)?;
                 Ok(true)
             }
             Polled::Idle => Ok(true),
             Polled::End => Ok(false),
         }
+    }
+
+    fn read_ends(&mut self, extent: Extent) -> Result<()> {
+        let mut ends = self.subscription.ends()?;
+        self.add_new_inputs();
+        if let Some(progress) = &mut self.progress {
+            progress.handle_ends(&ends)?;
+        }
+
+        // Such a query keeps the ends that it has started with.
+        if extent == Extent::UpToNow {
+            ends.fill(0);
+        }
+        self.merge.handle_ends(&ends, self.now_ms());
+        self.release_all()
+    }
+
+    /// Stops waiting for the writers at the query's end, or if the records that wait take too much memory.
+    fn review_progress(&mut self, extent: Extent, memory_bytes: usize, output: &mut dyn Output) -> Result<()> {
+        let Some(progress) = &self.progress else { return Ok(()) };
+        let is_at_end = extent == Extent::UpToNow
+            && progress.inputs().all(|(index, sequencer)| self.merge.is_fetched(index) && !sequencer.lacks_report());
+        if progress.bytes() > memory_bytes {
+            output.warn(
+                "the source is too far out of order to sort in memory, so rows may be late; use a persistent query",
+            );
+        } else if !is_at_end {
+            return Ok(());
+        }
+
+        for index in 0..self.merge.input_count() {
+            let records = self.sequencer(index).map(Sequencer::drain).unwrap_or_default();
+            self.merge.set_next_time(index, None);
+            self.enqueue(index, &records)?;
+        }
+        self.progress = None;
+        Ok(())
+    }
+
+    fn release_all(&mut self) -> Result<()> {
+        (0..self.merge.input_count()).try_for_each(|index| self.release(index))
+    }
+
+    /// Passes on the records of a partition that all its writers have reached.
+    fn release(&mut self, index: usize) -> Result<()> {
+        let Some(sequencer) = self.sequencer(index) else { return Ok(()) };
+        let records: Vec<_> = std::iter::from_fn(|| sequencer.pop()).collect();
+        let next_time = sequencer.next_time();
+        self.merge.set_next_time(index, Some(next_time).filter(|time| *time < i64::MAX));
+        self.enqueue(index, &records)
+    }
+
+    fn enqueue(&mut self, index: usize, records: &[RawRecord]) -> Result<()> {
+        let rows = self.scan(index, records)?;
+        self.merge.handle_records(index, rows, self.subscription.partitions[index].next);
+        self.review_pause(index);
+        Ok(())
+    }
+
+    fn review_pause(&mut self, index: usize) {
+        let is_paused =
+            self.merge.has_queued(index) || self.sequencer(index).is_some_and(|sequencer| sequencer.lacks_report());
+        self.subscription.pause(index, is_paused);
+    }
+
+    fn sequencer(&mut self, index: usize) -> Option<&mut Sequencer> {
+        self.progress.as_mut()?.sequencer(index)
     }
 
     fn add_new_inputs(&mut self) {
@@ -187,7 +274,7 @@ impl<'a> PushQuery<'a> {
     fn process_slice(&mut self, output: &mut dyn Output) -> Result<bool> {
         for count in 0..SLICE_RECORDS {
             let Some(Taken { index, record, is_shown }) = self.merge.take() else { return Ok(count > 0) };
-            self.subscription.pause(index, self.merge.has_queued(index));
+            self.review_pause(index);
 
             self.driver.append(self.subscription.partitions[index].topic, None, record).map_err(Error::new)?;
             self.driver.run().map_err(Error::new)?;

@@ -23,6 +23,18 @@ pub(super) fn describe(brokers: &Brokers, only: Option<&str>) -> Result<BTreeMap
     Ok(topics)
 }
 
+pub(super) fn id(brokers: &Brokers, name: &str) -> Result<u128> {
+    retry(&format!("cannot describe the topic {name}"), || {
+        let Some(topic) = brokers.call(Target::Any, admin::topics::describe([name]))?.topics.pop() else {
+            return Ok(Attempt::Rejected(ErrorCode::UnknownTopicOrPartition, None));
+        };
+        Ok(match admin::error_of(topic.error_code) {
+            None => Attempt::Done(topic.topic_id.0),
+            Some(code) => Attempt::Rejected(code, None),
+        })
+    })
+}
+
 /// Fails if the brokers would not create the topic.
 pub(super) fn validate(brokers: &Brokers, topic: &NewTopic) -> Result<()> {
     retry(&format!("cannot create the topic {}", topic.name), || try_create(brokers, topic, true))

@@ -34,6 +34,7 @@ pub(crate) use self::confirmation::Confirmation;
 pub(crate) use self::horizon::{Candidate, Horizon};
 pub(crate) use self::ledger::{Authors, Ledger};
 pub(crate) use self::merge::Merge;
+pub use self::merge::Sequencer;
 pub(crate) use self::outlet::Outlet;
 pub(crate) use self::plan::{Channel, ChannelId, Lineage, Timing};
 pub use self::plan::{Links, Neighbours};

@@ -24,7 +24,7 @@ use highwater_client_machine::Client;
 
 use self::calls::Calls;
 use self::event_time::EventTime;
-pub(crate) use self::input::Input;
+pub(crate) use self::input::{Input, memory_of};
 use self::order::Choice;
 use self::timers::{Tick, parse_tick};
 use crate::context::{Context, Output, Shared, TIME_MAX};

@@ -4,7 +4,7 @@
 //! which show whether a partition with an empty queue has records that could be older.
 //!
 //! Invariants:
-//! * No record is taken while a partition with an empty queue is known to have more.
+//! * No record is taken while a partition with an empty queue is known to have more, or its writers are behind it.
 //! * If order matters, a record is taken only when every partition has one, or when the partitions' ends were read at
 //!   least [`HOLD_MS`] after it was written. An older record that is written later than that may be late.
 
@@ -34,6 +34,8 @@ struct Input {
     held_from: i64,
     /// The records before this only fill a table. They come first, and show no rows.
     shown_from: i64,
+    /// The lowest timestamp to expect after the queue, if its writers report their progress.
+    next_time: Option<i64>,
 }
 
 /// The next record.
@@ -50,7 +52,7 @@ impl Merge {
 
     /// Adds a partition. The earlier one wins a tie of times.
     pub fn add_input(&mut self, next: i64, end: i64, shown_from: i64) {
-        self.inputs.push(Input { queue: VecDeque::new(), next, end, held_from: end, shown_from });
+        self.inputs.push(Input { queue: VecDeque::new(), next, end, held_from: end, shown_from, next_time: None });
     }
 
     pub fn input_count(&self) -> usize {
@@ -62,6 +64,10 @@ impl Merge {
         input.queue.extend(records);
         input.next = next;
         self.check();
+    }
+
+    pub fn set_next_time(&mut self, index: usize, time: Option<i64>) {
+        self.inputs[index].next_time = time;
     }
 
     pub fn handle_ends(&mut self, ends: &[i64], now_ms: i64) {
@@ -76,12 +82,23 @@ impl Merge {
 
     /// Whether [`handle_ends`](Self::handle_ends) is due, because records are held.
     pub fn needs_ends(&self, now_ms: i64) -> bool {
-        let is_due = self.ends_read_at_ms.is_none_or(|read_at| now_ms.abs_diff(read_at) >= HOLD_MS);
-        is_due && self.inputs.iter().any(|input| self.is_held(input))
+        self.may_read_ends(now_ms) && self.inputs.iter().any(|input| self.is_held(input))
+    }
+
+    pub fn may_read_ends(&self, now_ms: i64) -> bool {
+        self.ends_read_at_ms.is_none_or(|read_at| now_ms.abs_diff(read_at) >= HOLD_MS)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.inputs.iter().all(|input| input.queue.is_empty())
     }
 
     pub fn has_queued(&self, index: usize) -> bool {
         !self.inputs[index].queue.is_empty()
+    }
+
+    pub fn is_fetched(&self, index: usize) -> bool {
+        self.inputs[index].next >= self.inputs[index].end
     }
 
     /// Whether every partition is fetched up to the end that was last read.
@@ -98,13 +115,19 @@ impl Merge {
             let head = input.queue.front()?;
             Some((head.offset >= input.shown_from, head.timestamp, index))
         });
-        let (is_shown, _, index) = heads.min()?;
-        if self.is_held(&self.inputs[index]) {
+        let (is_shown, time, index) = heads.min()?;
+        if self.is_held(&self.inputs[index]) || is_shown && self.expects_earlier(time, index) {
             return None;
         }
 
         let record = self.inputs[index].queue.pop_front()?;
         Some(Taken { index, record, is_shown })
+    }
+
+    /// Whether the writers of another partition have yet to reach a record of this one.
+    fn expects_earlier(&self, time: i64, index: usize) -> bool {
+        let mut empty = self.inputs.iter().enumerate().filter(|(_, input)| input.queue.is_empty());
+        empty.any(|(other, input)| input.next_time.is_some_and(|next_time| (next_time, other) < (time, index)))
     }
 
     fn is_held(&self, input: &Input) -> bool {

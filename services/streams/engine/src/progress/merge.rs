@@ -15,6 +15,7 @@
 
 mod attribution;
 mod lane;
+mod sequencer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 
 use self::attribution::Attribution;
 use self::lane::{Lane, LaneKey};
+pub use self::sequencer::Sequencer;
 use super::buffer::{self, CHUNK_BYTES_MAX, NO_STAMP};
 use super::report::{Entry, LaneId, writer_id};
 use super::{Candidate, Channel, Horizon, LogEnds, Positions};

@@ -229,7 +229,7 @@ fn detach(records: &mut [Fetched]) {
     }
 }
 
-fn memory_of(record: &Fetched) -> usize {
+pub(crate) fn memory_of(record: &Fetched) -> usize {
     let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
     let headers: usize = record.headers.iter().map(|(name, value)| HEADER_BYTES + name.len() + len(value)).sum();
     size_of::<Fetched>() + len(&record.key) + len(&record.value) + headers

@@ -1,0 +1,59 @@
+"""A push query over the sink of a persistent query goes by that query's progress."""
+
+import json
+import time
+
+from confluent_kafka import Producer
+from servers import Broker
+from sql_server import SqlServer, declare
+
+WINDOWS = 30
+START_MS = (int(time.time()) - 3600) * 1000
+COUNTS = ("SELECT COUNT(*) FROM moved WINDOW TUMBLING (SIZE 1 SECOND, GRACE PERIOD 0 SECONDS) GROUP BY 1 "
+          "EMIT FINAL LIMIT {};")
+
+
+def write(broker: Broker, times: range) -> None:
+    """Three partitions get a record at each time, and the fourth stays empty."""
+    producer = Producer({"bootstrap.servers": broker.bootstrap, "linger.ms": 100})
+    for partition in range(3):
+        for ms in times:
+            producer.produce("clicks", json.dumps({"who": ms % 13}), partition=partition, timestamp=START_MS + ms)
+    assert producer.flush(60) == 0
+
+
+def start(server: SqlServer, query: str, reset: str):
+    """Returns the rows of a query that has begun."""
+    request = {"sql": query, "properties": {"auto.offset.reset": reset}}
+    lines = server.http.post(server.url + "/query-stream", json=request, stream=True, timeout=60).iter_lines()
+    assert "columnNames" in json.loads(next(lines))
+    return (json.loads(line) for line in lines if line)
+
+
+def expect_full_windows(rows, windows: int) -> None:
+    found = list(rows)
+    assert found == [[300]] * windows, found
+
+
+def main() -> None:
+    with Broker() as broker, SqlServer(broker) as server:
+        server.run(declare("clicks", "who INT", 4))
+        write(broker, range(0, WINDOWS * 1000, 10))
+        server.run("CREATE STREAM moved AS SELECT who, 1 AS one FROM clicks PARTITION BY who;")
+        expect_full_windows(start(server, COUNTS.format(WINDOWS - 1), "earliest"), WINDOWS - 1)
+
+        server.wait_for_rows("SELECT COUNT(*) FROM moved;", [[WINDOWS * 300]])
+        live = start(server, COUNTS.format(3), "latest")
+        write(broker, range(WINDOWS * 1000, (WINDOWS + 3) * 1000 + 1, 10))
+        expect_full_windows(live, 3)
+
+        # The last window is closed by a record without progress.
+        server.run(f"TERMINATE ALL; INSERT INTO moved (ROWTIME, who, one) VALUES ({START_MS + 99_000}, 1, 1);")
+        rows = list(start(server, COUNTS.format(WINDOWS + 4), "earliest"))
+        expect_full_windows(rows[:-1], WINDOWS + 3)
+        server.run("EXPLAIN ANALYZE " + COUNTS.format(1000))
+    print("push queries followed the progress of their sources")
+
+
+if __name__ == "__main__":
+    main()
