@@ -2,6 +2,7 @@
 
 import json
 import time
+from collections.abc import Iterable
 
 from confluent_kafka import Producer
 from servers import Broker
@@ -22,7 +23,7 @@ def write(broker: Broker, times: range) -> None:
     assert producer.flush(60) == 0
 
 
-def start(server: SqlServer, query: str, reset: str):
+def start(server: SqlServer, query: str, reset: str) -> Iterable[list[int]]:
     """Returns the rows of a query that has begun."""
     request = {"sql": query, "properties": {"auto.offset.reset": reset}}
     lines = server.http.post(server.url + "/query-stream", json=request, stream=True, timeout=60).iter_lines()
@@ -30,7 +31,7 @@ def start(server: SqlServer, query: str, reset: str):
     return (json.loads(line) for line in lines if line)
 
 
-def expect_full_windows(rows, windows: int) -> None:
+def expect_full_windows(rows: Iterable[list[int]], windows: int) -> None:
     found = list(rows)
     assert found == [[300]] * windows, found
 

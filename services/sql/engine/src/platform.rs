@@ -63,7 +63,7 @@ pub trait Platform {
     fn sleep(&self, ms: u64);
 }
 
-/// What a push query needs to follow the progress of persistent queries. Callers must not see the records that it reads.
+/// What a push query needs to follow the progress of persistent queries. Callers must not see what it reads.
 pub trait ServerPlatform: Platform {
     /// The id of a persistent query's Streams application.
     fn application(&self, query: &str) -> String;
