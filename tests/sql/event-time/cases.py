@@ -12,6 +12,10 @@ class Case:
     # Only the last record of each key counts. Otherwise every row must be written exactly once.
     has_updates: bool = False
 
+    def sql(self, name: str, partitions: int) -> str:
+        # One partition behaves as in Kafka Streams: matches overtake unmatched records by up to the join's window.
+        return self.statements.format(name=name, unmatched_grace=1 if partitions == 1 else 0)
+
 
 def hopping(rows: str, size_ms: int, advance_ms: int) -> str:
     return f"""
@@ -97,7 +101,7 @@ def window_behind_join() -> Case:
                   "WITHIN 1 SECOND GRACE PERIOD 0 SECONDS ON c.who = v.who;")
     joined = (f"({select}, greatest(c.ts, v.ts) AS ts FROM {CLOSED} c LEFT JOIN views v "
               "ON c.who = v.who AND v.ts BETWEEN c.ts - 1000 AND c.ts + 1000)")
-    shape = "TUMBLING (SIZE 500 MILLISECONDS, GRACE PERIOD 0 SECONDS)"
+    shape = "TUMBLING (SIZE 500 MILLISECONDS, GRACE PERIOD {unmatched_grace} SECONDS)"
     return Case({"clicks", "views"}, statements + aggregation("{name}_joined", shape, "FINAL"),
                 hopping(joined, 500, 500))
 

@@ -37,6 +37,7 @@ class Run:
         self.options = options
         self.broker = broker
         self.mode = mode
+        self.partitions = partitions
         self.label = f"{mode} on {partitions}"
         self.judge = duckdb.connect(config={"threads": 1})
         self.judge.execute("SET enable_progress_bar = false")
@@ -63,7 +64,7 @@ class Run:
         base_mib = footprint.peak_mib(server.process.pid)
         began = time.monotonic()
         for case in cases:
-            server.run(CASES[case].statements.format(name=sink_of(case)))
+            server.run(CASES[case].sql(sink_of(case), self.partitions))
         peak_mib = 0.0 if self.mode == "backlog" else self.run_live(server)
 
         expectations = {sink_of(case): Expectation(CASES[case].expected, CASES[case].has_updates) for case in cases}
