@@ -1,14 +1,27 @@
 // Walks every page of the demo and does what it offers, as the administrator and as a user with few ACLs.
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 
-import { check, dev, until, User } from "./harness.mjs";
+import { check, dev, until, User, work } from "./harness.mjs";
+
+/** The status of a sound cluster. The console warns when less than a tenth of this machine's disk is free. */
+function clusterStatus() {
+  const healthy = /^Healthy$/m;
+  const diskLowAlone = /^Degraded\n.*\nBroker 1 has [\d.]+ \w+ of disk left\.$/m;
+  const { bavail, blocks } = statfsSync(work);
+  const free = bavail / blocks;
+
+  if (free > 0.11) return healthy;
+  if (free < 0.09) return diskLowAlone;
+  // Other processes may move the free space across the threshold during the test.
+  return new RegExp(`${healthy.source}|${diskLowAlone.source}`, "m");
+}
 
 /** By address: what the administrator must find there. */
 const PAGES = {
-  cluster: ["Healthy", "Metadata quorum", "p99"],
+  cluster: [clusterStatus(), "Metadata quorum", "p99"],
   flow: ["web-log", "warehouse", "CTAS_REVENUE", "nightly-report", /lag \d/],
   topics: ["orders", / kB/],
   "topics/orders": ["avro", '"quantity"'],
