@@ -16,6 +16,7 @@
 
 mod chains;
 mod commands;
+mod memory;
 mod planted;
 mod pool;
 mod runner;
@@ -40,10 +41,8 @@ pub use self::planted::Bug;
 use self::pool::Pool;
 use self::runner::Runner;
 
-/// How often the entries of the processing log are collected, and connections expire.
+/// How often the entries of the processing log are collected, connections expire, and memory is divided.
 const COLLECT_INTERVAL: Duration = Duration::from_millis(250);
-/// The least memory of a query on a thread.
-const MEMORY_BYTES_MIN: usize = 1 << 20;
 /// The owner of the command log's connections. Those of queries count from 1.
 const COMMAND_LOG: u64 = 0;
 
@@ -244,19 +243,27 @@ impl Node {
             runner.link(chains::links(service_id, &chain), chains::neighbours(service_id, &chain));
         }
 
-        // Half is left for what a query does not count: spare capacity, its tasks, and the allocator's fragments.
-        let share = (self.config.memory_bytes / 2 / catalog.queries.len().max(2)).max(MEMORY_BYTES_MIN);
         for (id, runner) in &mut self.runners {
             let wanted = catalog.queries.get(id).filter(|query| !query.is_paused && !self.is_stopping);
             if wanted.is_some() || self.is_stopping || !Bug::TerminatedRunsOn.is(self.config.bug) {
-                runner.want(wanted, share);
+                runner.want(wanted);
             }
         }
 
         self.runners.retain(|id, runner| catalog.queries.contains_key(id) || runner.member().is_some());
+        self.divide_memory();
+
         // The file of a headless server may lack a query by mistake, and its changelogs stay too.
         if self.config.fixed.is_none() {
             self.config.folders.retain(&|id| self.runners.contains_key(id));
+        }
+    }
+
+    fn divide_memory(&mut self) {
+        let tasks = self.members().map(Member::local_tasks).sum();
+        let share = memory::share(self.config.memory_bytes, self.runners.len(), tasks);
+        for runner in self.runners.values_mut() {
+            runner.set_memory_bytes(share);
         }
     }
 
@@ -266,6 +273,7 @@ impl Node {
         if self.collect_at <= now.mono {
             self.collect_at = now.mono + COLLECT_INTERVAL;
             self.pool.expire(now.mono);
+            self.divide_memory();
             for runner in self.runners.values() {
                 self.log.report(runner.take_entries(now.mono));
             }

@@ -71,11 +71,16 @@ impl Runner {
         self.neighbours = neighbours;
     }
 
+    pub fn set_memory_bytes(&mut self, bytes: usize) {
+        self.memory_bytes = bytes;
+        if let Some(member) = self.member_mut() {
+            member.set_memory_bytes(bytes);
+        }
+    }
+
     /// Sets the version of the query to run, or none. A member of another version is stopped at its next input.
-    pub fn want(&mut self, query: Option<&Arc<PersistentQuery>>, memory_bytes: usize) {
-        self.memory_bytes = memory_bytes;
+    pub fn want(&mut self, query: Option<&Arc<PersistentQuery>>) {
         if let Some(Ok(running)) = &mut self.running {
-            running.member.set_memory_bytes(memory_bytes);
             running.is_outdated = query != Some(&running.query) || self.links != running.links;
         }
         if self.wanted.as_ref() != query {

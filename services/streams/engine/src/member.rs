@@ -160,6 +160,11 @@ impl Member {
         }
     }
 
+    /// The number of tasks that it runs or keeps state for.
+    pub fn local_tasks(&self) -> usize {
+        self.replicas.len()
+    }
+
     /// Sets its share of the memory. The caches of stores that are open keep their size.
     pub fn set_memory_bytes(&mut self, bytes: usize) {
         self.settings.memory_bytes = bytes;
