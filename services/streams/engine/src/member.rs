@@ -51,6 +51,7 @@ use self::destinations::Destinations;
 use self::diagnosis::Diagnosis;
 use self::group::Group;
 use self::leftovers::Leftovers;
+use self::prefetch::Fetching;
 use self::progress::Inquiries;
 pub use self::protocol::{Endpoint, Routes};
 pub use self::replica::{Flush, Flushed};
@@ -105,7 +106,7 @@ pub struct Member {
     work_at: Option<Instant>,
     pacing: Pacing,
     review_at: Instant,
-    is_fetching: bool,
+    fetching: Fetching,
     /// Once it stops: until when it waits, and why it stops.
     ending: Option<(Instant, Result<()>)>,
     has_ended: bool,
@@ -154,7 +155,7 @@ impl Member {
             work_at: None,
             pacing: Pacing::default(),
             review_at: Instant(0),
-            is_fetching: true,
+            fetching: Fetching::default(),
             ending: None,
             has_ended: false,
         }
@@ -260,6 +261,7 @@ impl Member {
         let reader = self.reader_of(partition);
         let Some(replica) = reader.and_then(|task| self.replicas.get_mut(&task)) else { return Ok(()) };
         self.work_at = Some(now.mono);
+        self.fetching.received_at = now.mono;
         replica.handle_fetch(now.mono, completion, &self.topology.0, &mut self.stats, out)
     }
 
@@ -314,19 +316,6 @@ impl Member {
             self.review_fetching(now);
         }
         Ok(())
-    }
-
-    /// Fetches only while there is room for what arrives, and not far ahead of the tasks.
-    fn review_fetching(&mut self, now: Now) {
-        let is_busy = self.work_at.is_some_and(|at| at <= self.pacing.paused_until);
-        let buffered: usize = self.replicas.values().map(Replica::buffered_bytes).sum();
-        let is_far_ahead = is_busy && buffered > self.settings.memory_bytes / 16;
-        // Without work it always fetches, since the tasks may be waiting for an input.
-        let is_over_budget = self.work_at.is_some_and(|at| at <= now.mono) && buffered > self.settings.memory_bytes / 4;
-        let is_fetching = !self.is_full() && !is_far_ahead && !is_over_budget;
-        if std::mem::replace(&mut self.is_fetching, is_fetching) != is_fetching {
-            self.requests.operations.push(Operation::SuspendFetching(!is_fetching));
-        }
     }
 
     /// The memory of the state's changes, by layer: open, committing, committed, and being flushed.

@@ -1,15 +1,54 @@
-//! Bounds the fetched records of the tasks that wait.
+//! When a member fetches, and how many of the fetched records it keeps.
 //!
-//! A broker returns whole batches, so each input of each waiting task could keep a megabyte or more. Beyond their share
-//! of the memory, records are given up and fetched again later.
+//! The client has one fetch in flight for each broker. An input whose buffer is full is *paused*, and left out of it.
+
+use std::time::Duration;
 
 use highwater_base::ids::Offset;
-use highwater_client_machine::{Command, Position};
+use highwater_base::time::{Instant, Now};
+use highwater_client_machine::{Command, Operation, Position};
 
 use super::Member;
 use super::progress::running;
+use super::replica::Replica;
+
+/// How long the next fetch may be put off until a paused input has room. Other inputs get new records that much later.
+const RESUME_WAIT_MAX: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(super) struct Fetching {
+    /// When a replica last got the result of a fetch.
+    pub received_at: Instant,
+    is_suspended: bool,
+}
 
 impl Member {
+    /// Fetches only while there is room for what arrives, and not far ahead of the tasks.
+    pub(super) fn review_fetching(&mut self, now: Now) {
+        let is_busy = self.work_at.is_some_and(|at| at <= self.pacing.paused_until);
+        let is_work_due = self.work_at.is_some_and(|at| at <= now.mono);
+        let buffered: usize = self.replicas.values().map(Replica::buffered_bytes).sum();
+
+        // Without work it always fetches, since the tasks may be waiting for an input.
+        let is_far_ahead = is_busy && buffered > self.settings.memory_bytes / 16;
+        let is_over_budget = is_work_due && buffered > self.settings.memory_bytes / 4;
+        let is_too_early = (is_busy || is_work_due) && self.awaits_resume(now.mono);
+
+        let is_suspended = self.is_full() || is_far_ahead || is_over_budget || is_too_early;
+        if std::mem::replace(&mut self.fetching.is_suspended, is_suspended) != is_suspended {
+            self.requests.operations.push(Operation::SuspendFetching(is_suspended));
+        }
+    }
+
+    /// Whether the next fetch should wait until a paused input has room. Without that input it may find no records, and
+    /// the broker would then hold it for `fetch.max.wait.ms` while the tasks run out of work.
+    fn awaits_resume(&self, now: Instant) -> bool {
+        now < self.fetching.received_at + RESUME_WAIT_MAX && self.replicas.values().any(Replica::has_paused_input)
+    }
+
+    /// Gives up the records of waiting tasks beyond their share of the memory, to fetch them again later.
+    ///
+    /// A broker returns whole batches, so each input of each waiting task could otherwise keep a megabyte or more.
     pub(super) fn limit_prefetch(&mut self) {
         let waiting: Vec<_> = running(&mut self.replicas).filter(|(task, _)| task.is_blocked()).collect();
         // A single task needs its records next, however large they are.

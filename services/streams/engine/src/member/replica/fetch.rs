@@ -77,6 +77,10 @@ impl Replica {
         }
     }
 
+    pub fn has_paused_input(&self) -> bool {
+        self.assigned.values().any(|is_paused| *is_paused)
+    }
+
     pub(super) fn unassign_all(&mut self, requests: &mut Requests) {
         for partition in std::mem::take(&mut self.assigned).into_keys() {
             requests.command(Command::Unassign(partition));

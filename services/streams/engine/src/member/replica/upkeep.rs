@@ -52,7 +52,7 @@ impl Member {
         let committed_bytes: usize = self.replicas.values().map(|replica| replica.state.bytes()[2]).sum();
         let must_flush = committed_bytes > share || self.ending.is_some();
 
-        // Progress topics are small. A share for them would pause the others early, and each resume waits for a fetch.
+        // Progress topics are small. A share for them would pause the others early.
         let inputs = self.replicas.values().filter_map(Replica::task).flat_map(|task| &task.inputs);
         let input_share = share / inputs.filter(|input| !input.is_progress).count().max(1);
 
