@@ -97,13 +97,22 @@ def an_outbox_loses_nothing_while_a_large_table_is_read(it):
 
 
 def a_new_collation_during_the_snapshot_loses_no_row(it):
-    count = 40_000
+    """The migration queues behind the lock of a slice, so that it runs before the next. There are three slices."""
+    count = 110_000
     it.sql("CREATE COLLATION numbers (provider = icu, locale = 'en-u-kn-true'); CREATE TABLE t (id text PRIMARY KEY);"
            f"INSERT INTO t SELECT generate_series(1, {count})")
     it.start({"snapshot.slice.ms": 0})
-    wait_for("first rows", lambda: "is_hashed" in it.worker.request("GET", "/connectors/db/offsets").text)
-    it.sql("ALTER TABLE t ALTER id TYPE text COLLATE numbers")
+    it.sql("""SET LOCAL statement_timeout = '60s';
+              DO $$ BEGIN
+                  WHILE NOT EXISTS (SELECT FROM pg_stat_activity
+                                    WHERE query ~ 'ORDER BY .* LIMIT 50000' AND pid <> pg_backend_pid()) LOOP
+                      PERFORM pg_stat_clear_snapshot(), pg_sleep(0.001);
+                  END LOOP;
+              END $$;
+              ALTER TABLE t ALTER id TYPE text COLLATE numbers""")
+
     wait_for("all rows", lambda: len({event["after"]["id"] for event in it.events("t")}) == count)
+    assert len(it.events("t")) > count, "the table was not read again in its new order"
 
 
 CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_while_a_large_table_is_read,
