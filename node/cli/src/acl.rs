@@ -6,7 +6,7 @@ use clap::Subcommand;
 use highwater_client_machine::{Target, admin};
 use highwater_security::Principal;
 use highwater_security::acl::{
-    AclFilter, NameMatch, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
+    AclFilter, NameMatch, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD, reserved,
 };
 use highwater_terminal::table::{Table, print_line};
 use highwater_wire::ExplainAccessRequest;
@@ -87,6 +87,12 @@ pub struct Resources {
     /// A transactional id.
     #[arg(long, value_name = "ID")]
     transactional_id: Vec<String>,
+    /// A connector. Describe shows it, and Alter creates and manages it. With --prefix, '' matches every connector.
+    #[arg(long, value_name = "NAME", value_parser = |name: &str| parse_reserved(reserved::CONNECTOR, name))]
+    connector: Vec<String>,
+    /// The persistent queries that write the stream or table of this name, which SQL spells in upper case.
+    #[arg(long, value_name = "NAME", value_parser = |name: &str| parse_reserved(reserved::QUERY, name))]
+    query: Vec<String>,
     /// The cluster.
     #[arg(long)]
     cluster: bool,
@@ -255,6 +261,8 @@ impl Resources {
     fn named(&self) -> Vec<Resource<'_>> {
         let lists = [
             (ResourceType::Topic, &self.topic),
+            (ResourceType::Topic, &self.connector),
+            (ResourceType::Topic, &self.query),
             (ResourceType::Group, &self.group),
             (ResourceType::TransactionalId, &self.transactional_id),
             (ResourceType::DelegationToken, &self.token),
@@ -291,4 +299,12 @@ fn pattern_type(is_prefix: bool) -> PatternType {
 fn parse_principal(text: &str) -> Result<String, String> {
     let principal = Principal::parse(text).unwrap_or_else(|| Principal::user(text));
     if principal == Principal::user("") { Err("the name is empty".to_owned()) } else { Ok(principal.to_string()) }
+}
+
+/// The topic name that stands for a connector or a query in ACLs.
+fn parse_reserved(prefix: &str, name: &str) -> Result<String, &'static str> {
+    if name == WILDCARD {
+        return Err("to match every name, give '' with --prefix");
+    }
+    Ok(format!("{prefix}{name}"))
 }

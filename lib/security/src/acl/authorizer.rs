@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::{Acl, AclSet, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
+use super::{Acl, AclSet, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD, reserved};
 use crate::Principal;
 
 /// The broker settings that apply in addition to the ACLs.
@@ -45,10 +45,14 @@ impl<'a> Authorizer<'a> {
     /// Decides whether a principal at an address may perform an operation. A Deny ACL takes precedence over any Allow.
     pub fn decide(&self, who: &Principal, host: IpAddr, operation: Operation, resource: Resource<'_>) -> Verdict<'a> {
         let Some(user) = self.bound_user(who) else { return Verdict::SuperUser };
-        let mut verdict = if self.policy.is_open_without_rules { Verdict::Open } else { Verdict::NotAllowed };
+        let reserved = reserved::prefix_of(resource);
+        let is_open = self.policy.is_open_without_rules && reserved.is_none();
+
+        let mut verdict = if is_open { Verdict::Open } else { Verdict::NotAllowed };
         for acl in self.acls.covering(resource) {
             let applies = match acl.permission {
                 Permission::Deny => acl.names(operation),
+                Permission::Allow if reserved.is_some_and(|prefix| !acl.name.starts_with(prefix)) => false,
                 Permission::Allow => acl.names(operation) || acl.operation.implies(operation),
             };
             match (applies && acl.is_about(user, host), acl.permission, verdict) {
@@ -90,7 +94,7 @@ impl<'a> Authorizer<'a> {
 
     fn bound_user<'b>(&self, who: &'b Principal) -> Option<&'b str> {
         let name = who.name()?;
-        let is_administrator = matches!(who, Principal::Administrator(_)) && self.administrator == Some(&**name);
+        let is_administrator = who.is_first_administrator() && self.administrator == Some(&**name);
         let is_listed = self.policy.super_users.contains(&Principal::User(Arc::clone(name)));
         (!is_administrator && !is_listed).then_some(name)
     }
@@ -192,6 +196,22 @@ mod tests {
         let policy = Policy { is_open_without_rules: true, ..Policy::default() };
         assert!(may(&policy, &["Allow bob Read other"], Operation::Read));
         assert!(!may(&policy, &["Allow bob Write ord…"], Operation::Read));
+    }
+
+    #[test]
+    fn only_an_acl_with_the_reserved_prefix_allows_managing_a_connector() {
+        let policy = Policy { is_open_without_rules: true, ..Policy::default() };
+        let check = |lines: &[&str], expected| {
+            let authorizer = Authorizer { policy: &policy, administrator: None, acls: &acls(lines) };
+            let connector = Resource::topic("connector:shop-export");
+            let verdict = authorizer.decide(&Principal::user("alice"), HERE, Operation::Alter, connector);
+            assert_eq!(verdict.is_allowed(), expected, "{lines:?}");
+        };
+        check(&[], false);
+        check(&["Allow alice All *", "Allow alice All conn…"], false);
+        check(&["Allow alice Alter connector:…"], true);
+        check(&["Allow alice All *", "Allow alice Alter connector:shop-…"], true);
+        check(&["Allow alice Alter connector:shop-export", "Deny alice All *"], false);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 mod authorizer;
 mod filter;
 mod kinds;
+pub mod reserved;
 mod set;
 
 use std::fmt;

@@ -1,0 +1,20 @@
+//! Topic names that stand for something else in ACLs. Kafka's tools know no other resource types, and a topic's name
+//! cannot contain a colon.
+//!
+//! Invariant: only an ACL that spells out a reserved prefix allows anything on a name with that prefix. Access to all
+//! topics, by the wildcard or by `allow.everyone.if.no.acl.found`, does not include them.
+
+use super::{Resource, ResourceType};
+
+/// What precedes a connector's name. `Describe` shows the connector, and `Alter` creates and manages it.
+pub const CONNECTOR: &str = "connector:";
+/// What precedes the name of the stream or table that a persistent query writes.
+pub const QUERY: &str = "query:";
+
+/// The reserved prefix of a resource's name, if it has one.
+pub(super) fn prefix_of(resource: Resource<'_>) -> Option<&'static str> {
+    if resource.kind != ResourceType::Topic {
+        return None;
+    }
+    [CONNECTOR, QUERY].into_iter().find(|prefix| resource.name.starts_with(prefix))
+}
