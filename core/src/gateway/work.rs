@@ -95,6 +95,7 @@ impl Work {
             AnyRequest::SaslAuthenticate(request) => Self::Login(AuthenticationCall::begin(context, &request)?),
             AnyRequest::DescribeAcls(request) => return Err(access::describe_acls(context, request).into()),
             AnyRequest::ExplainAccess(request) => return Err(access::explain(context, &request).into()),
+            AnyRequest::CheckAccess(request) => return Err(access::check(context, &request).into()),
             AnyRequest::DescribeActivity(request) => return Err(activity::describe(context, &request).into()),
             AnyRequest::DescribeUserScramCredentials(request) => {
                 return Err(access::describe_users(context, &request).into());

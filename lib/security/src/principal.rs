@@ -24,6 +24,16 @@ impl Principal {
         Self::User(name.into())
     }
 
+    /// The inverse of [`name`](Self::name) and [`is_first_administrator`](Self::is_first_administrator).
+    pub fn named(name: &str, is_first_administrator: bool) -> Self {
+        if is_first_administrator { Self::Administrator(name.into()) } else { Self::user(name) }
+    }
+
+    /// Whether it is a [`Self::Administrator`].
+    pub fn is_first_administrator(&self) -> bool {
+        matches!(self, Self::Administrator(_))
+    }
+
     /// The principal of an unauthenticated client.
     pub fn anonymous() -> Self {
         Self::user("ANONYMOUS")

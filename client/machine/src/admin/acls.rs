@@ -1,6 +1,8 @@
 //! Creates, finds and deletes ACLs. Any broker handles these requests.
 
-use highwater_security::acl::{Operation, ResourceType};
+use highwater_security::Principal;
+use highwater_security::acl::{Operation, Resource, ResourceType};
+use highwater_wire::check_access::{AccessCheck, CheckAccessRequest};
 use highwater_wire::create_acls::{AclCreation, CreateAclsRequest};
 use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use highwater_wire::{DescribeAclsRequest, ExplainAccessRequest};
@@ -42,5 +44,22 @@ pub fn explain(
         operation: operation.code(),
         resource_type: resource_type.code(),
         resource_name: resource_name.to_owned(),
+    }
+}
+
+/// Asks which of some operations a user, or else the sender, may perform. Only Highwater has this API.
+pub fn check<'a>(
+    user: Option<&Principal>,
+    checks: impl IntoIterator<Item = (Operation, Resource<'a>)>,
+) -> CheckAccessRequest {
+    let checks = checks.into_iter().map(|(operation, resource)| AccessCheck {
+        operation: operation.code(),
+        resource_type: resource.kind.code(),
+        resource_name: resource.name.to_owned(),
+    });
+    CheckAccessRequest {
+        user: user.and_then(Principal::name).map(ToString::to_string),
+        is_first_administrator: user.is_some_and(Principal::is_first_administrator),
+        checks: checks.collect(),
     }
 }

@@ -52,9 +52,11 @@ pub(in crate::gateway) fn act_as(request: &ActAsRequest) -> Outcome {
     let Ok(peer) = request.host.parse() else {
         return Outcome::Close(CloseReason::Malformed("the host in ActAs is not an IP address".to_owned()));
     };
-    let kind = if request.is_administrator { Principal::Administrator } else { Principal::User };
     // The user's credential may be a delegation token, which must not create more of them.
-    Outcome::ActAs(Identity { has_token: true, ..Identity::of(kind(request.user.as_str().into())) }, peer)
+    Outcome::ActAs(
+        Identity { has_token: true, ..Identity::of(Principal::named(&request.user, request.is_administrator)) },
+        peer,
+    )
 }
 
 /// A SaslAuthenticate request in progress.

@@ -61,7 +61,7 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         DescribeUserScramCredentials | AlterUserScramCredentials | UpdateFeatures | UnregisterBroker | DrainBroker => {
             &[CLUSTER]
         }
-        DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode | RevokeNode => &[CLUSTER],
+        DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode | RevokeNode | CheckAccess => &[CLUSTER],
         AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AllocateProducerIds | RaftMessages
         | JoinQuorum | ProbeNode | ActAs | AdmitNode => {
             unreachable!("only nodes are served {api}")
@@ -343,4 +343,23 @@ fn users_and_acls_survive_a_snapshot() {
     let image = world.controller.image();
     let copy = Image::from_snapshot(Arc::clone(image.broker_config()), image.offset(), &image.to_records());
     assert_eq!((copy.access(), copy.access().acls().count()), (image.access(), 2));
+}
+
+#[test]
+fn anybody_may_check_its_own_permissions_and_only_an_operator_those_of_others() {
+    let check = |world: &mut World, who: Option<Principal>| {
+        let checks = [(Read, Resource::topic("t")), (Write, Resource::topic("t"))];
+        let response = ask!(world, CheckAccess, crate::client::admin::acls::check(who.as_ref(), checks), 0);
+        (response.error_code, response.user.unwrap_or_default(), response.allowed)
+    };
+    let mut world = World::secured(&[]);
+    world.add_administrator();
+    world.allow(&[(Read, Resource::topic("t"))]);
+    assert_eq!(check(&mut world, None), (0, "alice".to_owned(), vec![true, false]));
+    assert_eq!(check(&mut world, Some(Principal::user("root"))), (CLUSTER.code(), String::new(), vec![]));
+
+    world.allow(&[(Describe, Resource::CLUSTER)]);
+    assert_eq!(check(&mut world, Some(Principal::user("root"))).2, [true, true]);
+    assert_eq!(check(&mut world, Some(Principal::named("admin", true))).2, [true, true]);
+    assert_eq!(check(&mut world, Some(Principal::named("admin", false))).2, [false, false]);
 }

@@ -203,6 +203,7 @@ impl Draw<'_> {
             | ApiKey::DrainBroker
             | ApiKey::ExplainAccess
             | ApiKey::DescribeActivity
+            | ApiKey::CheckAccess
             | ApiKey::InviteNode
             | ApiKey::AdmitNode
             | ApiKey::RevokeNode
