@@ -14,10 +14,12 @@ use std::time::Duration;
 
 use highwater_base::config::SecurityProtocol;
 use highwater_client::{Config, Connector, Session, SessionError};
-use highwater_client_machine::{ClientConfig, Target, admin};
+use highwater_client_machine::{CallError, ClientConfig, Target, admin};
 use highwater_http_server::{Authorization, Rejection};
 use highwater_security::Principal;
+use highwater_security::acl::{Operation, Resource};
 use highwater_security::sasl::{Login, Mechanism};
+use highwater_shares::Holder;
 use highwater_terminal::sanitize::one_line;
 use ring::hmac;
 use slog::{Logger, warn};
@@ -58,6 +60,11 @@ pub struct Callers {
 pub struct Caller {
     /// The mechanism, with the user and password or the token.
     pub login: Login,
+    /// Who the caller is. Brokers without CheckAccess do not say: the name is then that of the login, or a digest of a
+    /// token, and nobody counts as an administrator.
+    pub user: Holder,
+    /// Whether the brokers have CheckAccess. Apache Kafka and Highwater 0.1.0 do not.
+    pub has_check_access: bool,
     /// The permissions that have been checked since, by the service's names for them.
     pub verdicts: Arc<Mutex<BTreeMap<String, bool>>>,
     checked_at: Instant,
@@ -128,7 +135,9 @@ impl Callers {
         let login = self.login(authorization)?;
         // The length keeps the boundary between user and secret unambiguous.
         let credentials = format!("{} {} {}{}", login.mechanism, login.user.len(), login.user, login.secret.expose());
-        let principal = Principal::user(&format!("{:?}", hmac::sign(&self.key, credentials.as_bytes()).as_ref()));
+        let digest = hmac::sign(&self.key, credentials.as_bytes());
+        let digest = u128::from_be_bytes(*digest.as_ref().first_chunk().expect("SHA-256 has 32 bytes"));
+        let principal = Principal::user(&format!("credentials-{digest:032x}"));
 
         let is_valid = || self.find(&principal).is_some_and(|caller| caller.checked_at.elapsed() < VALIDITY);
         if is_valid() {
@@ -141,8 +150,8 @@ impl Callers {
 
         // A client's first requests often arrive together.
         if !is_valid() {
-            self.check(&login, peer).await?;
-            self.remember(principal.clone(), login);
+            let identified = self.check(&login, peer).await?;
+            self.remember(principal.clone(), login, identified);
         }
         Ok(principal)
     }
@@ -202,13 +211,12 @@ impl Callers {
     }
 
     /// Authenticates to the brokers, with a request that needs no permission. A failure is logged.
-    async fn check(&self, login: &Login, peer: IpAddr) -> Result<(), Rejection> {
-        let request = admin::cluster::metadata();
+    async fn check(&self, login: &Login, peer: IpAddr) -> Result<Option<Holder>, Rejection> {
         let unavailable = || Rejection::Unavailable("The brokers cannot check the credentials at present".to_owned());
         let (rejection, reason) = match self.session(login).await {
             Err(error) => (unavailable(), error.to_string()),
-            Ok(mut session) => match session.call(Target::Any, request).await {
-                Ok(_) => return Ok(()),
+            Ok(mut session) => match identify(&mut session).await {
+                Ok(user) => return Ok(user),
                 Err(SessionError::Refused(reason)) => {
                     (Rejection::Unauthenticated("Unauthorized: the credentials are not valid".to_owned()), reason)
                 }
@@ -220,13 +228,34 @@ impl Callers {
         Err(rejection)
     }
 
-    fn remember(&self, principal: Principal, login: Login) {
+    fn remember(&self, principal: Principal, login: Login, identified: Option<Holder>) {
+        let has_check_access = identified.is_some();
+        let presumed = if login.user.is_empty() { principal.clone() } else { Principal::user(&login.user) };
+        let user = identified.unwrap_or(Holder { principal: presumed, is_administrator: false });
+        let caller = Caller { login, user, has_check_access, verdicts: Arc::default(), checked_at: Instant::now() };
+
         let mut known = self.known.borrow_mut();
-        known.insert(principal, Rc::new(Caller { login, verdicts: Arc::default(), checked_at: Instant::now() }));
+        known.insert(principal, Rc::new(caller));
 
         if known.len() > CALLERS_MAX {
             let oldest = known.iter().min_by_key(|(_, caller)| caller.checked_at).map(|(key, _)| key.clone());
             known.remove(&oldest.expect("the cache is not empty"));
         }
+    }
+}
+
+/// The user of a session, if the brokers say who it is.
+async fn identify(session: &mut Session) -> Result<Option<Holder>, SessionError> {
+    let request = admin::acls::check(None, [(Operation::AlterConfigs, Resource::CLUSTER)]);
+    match session.call(Target::Any, request).await {
+        Ok(response) => Ok(response.user.map(|name| Holder {
+            principal: Principal::named(&name, response.is_first_administrator),
+            is_administrator: response.allowed == [true],
+        })),
+        // Only a response proves that the brokers have accepted the credentials.
+        Err(SessionError::Call(CallError::Unsupported(_))) => {
+            session.call(Target::Any, admin::cluster::metadata()).await.map(|_| None)
+        }
+        Err(error) => Err(error),
     }
 }
