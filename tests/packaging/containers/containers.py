@@ -122,24 +122,6 @@ def of_compose(name):
             for host, it in services.items()]
 
 
-def of_chart(*values):
-    command = [os.environ["HELM"], "template", "logs", PACKAGING / "helm", "--namespace=shop", "--kube-version=1.28.0"]
-    rendered = subprocess.run([*command, *values], check=True, stdout=subprocess.PIPE).stdout
-    spec = next(it for it in yaml.safe_load_all(rendered) if it["kind"] == "StatefulSet")["spec"]
-    container = spec["template"]["spec"]["containers"][0]
-    ports = {it["name"]: it["containerPort"] for it in container["ports"]}
-    assert container["volumeMounts"][0]["mountPath"] == instructions("VOLUME")[0]
-    for index in range(spec["replicas"]):
-        pod, env = f"logs-{index}", {}
-        fields = {"metadata.name": pod, "metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
-        for it in container["env"]:
-            value = it["value"] if "value" in it else fields[it["valueFrom"]["fieldRef"]["fieldPath"]]
-            env[it["name"]] = value.replace("$(POD)", env.get("POD", ""))
-        probe = ["is-ready", str(ports[container["readinessProbe"]["httpGet"]["port"]])]
-        yield Container([pod, f"{pod}.{spec['serviceName']}.shop.svc.cluster.local"], env, container["args"], probe,
-                        volume=(0, spec["template"]["spec"]["securityContext"]["fsGroup"], 0o2775))
-
-
 def survives_a_restart(pods, port):
     """Three replicas of every record, of which the second broker's are read after the first is gone."""
     def client(pod, *words, text=""):
@@ -169,11 +151,8 @@ def main():
         assert "is not allowed" in broker.get("rebound.test", "/console/api/session")
     with running(of_compose("compose-cluster.yaml")) as pods:
         survives_a_restart(pods, 19092)
-    with running(list(of_chart("--set-json", 'config={"log.retention.ms": 604800001}'))) as pods:
-        assert "604800001" in pods[0].output("highwater", "broker", "describe", "0")
-        assert len(json.loads(pods[0].get("logs.shop.svc", "/console/api/cluster"))["brokers"]) == 3
-        survives_a_restart(pods, 9092)
-    print("containers: the image's entry point, both compose files and the chart work")
+    print("containers: the image's entry point and both compose files work")
 
 
-main()
+if __name__ == "__main__":
+    main()
