@@ -3,7 +3,7 @@
 //!
 //! ACLs with a host are matched against the address of the connection, since that is where the work runs.
 
-use crate::Message;
+use crate::{Message, Part};
 
 /// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
@@ -18,7 +18,7 @@ pub struct CheckAccessRequest {
 }
 
 /// An operation on a resource, which need not exist.
-#[derive(Message, Clone, Debug, PartialEq)]
+#[derive(Part, Clone, Debug, PartialEq)]
 pub struct AccessCheck {
     /// The operation, as an AclOperation code.
     pub operation: i8,
