@@ -7,20 +7,25 @@
 //! * A user holds at most the limit, and can hold all of it while there is no other user. The callers of a service
 //!   without authentication are one user.
 //! * All users together hold at most [`Shares::total_max`].
+//! * A user's waiters are served in their order.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-use std::collections::BTreeMap;
+mod ledger;
+
+use std::future::poll_fn;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 
 use highwater_security::Principal;
+use highwater_security::acl::{Authorizer, Operation, Resource};
+
+use self::ledger::{Ledger, Ticket};
 
 /// A pool. Its clones are the same pool.
 #[derive(Clone, Debug)]
-pub struct Shares {
-    limit: usize,
-    holdings: Arc<Mutex<Holdings>>,
-}
+pub struct Shares(Arc<Mutex<Ledger>>);
 
 /// A user of a pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,19 +42,14 @@ pub struct Share {
     pool: Shares,
     holder: Holder,
     amount: usize,
-}
-
-#[derive(Debug, Default)]
-struct Holdings {
-    /// No amount is zero.
-    by_user: BTreeMap<Principal, usize>,
-    total: usize,
+    /// Set while [`Shares::take`] waits for it.
+    ticket: Option<Ticket>,
 }
 
 impl Shares {
     /// A pool of which one user may hold `limit`.
     pub fn new(limit: usize) -> Self {
-        Self { limit, holdings: Arc::default() }
+        Self(Arc::new(Mutex::new(Ledger::new(limit))))
     }
 
     /// The most that all users together hold of a pool with this limit.
@@ -59,31 +59,77 @@ impl Shares {
 
     /// Takes an amount, unless that exceeds the user's share.
     pub fn try_take(&self, holder: &Holder, amount: usize) -> Option<Share> {
-        let mut share = Share { pool: self.clone(), holder: holder.clone(), amount: 0 };
+        let mut share = Share { pool: self.clone(), holder: holder.clone(), amount: 0, ticket: None };
         share.try_grow(amount).then_some(share)
+    }
+
+    /// Waits for an amount. One above the limit never comes.
+    pub async fn take(&self, holder: &Holder, amount: usize) -> Share {
+        let ticket = self.ledger().enqueue(holder, amount);
+        let mut share = Share { pool: self.clone(), holder: holder.clone(), amount, ticket: Some(ticket) };
+
+        poll_fn(|context| match self.ledger().poll_booked(ticket, context.waker()) {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        })
+        .await;
+        share.ticket = None;
+        share
+    }
+
+    /// The most that one user holds.
+    pub fn limit(&self) -> usize {
+        self.ledger().limit()
+    }
+
+    /// The most that a user may hold while all other users hold `others`.
+    pub fn allowance(&self, holder: &Holder, others: usize) -> usize {
+        self.ledger().allowance(holder, others)
     }
 
     /// What all users hold.
     pub fn total(&self) -> usize {
-        self.holdings().total
+        self.ledger().total()
     }
 
-    /// The most that a user may hold while all other users hold `others`.
-    fn allowance(&self, holder: &Holder, others: usize) -> usize {
-        let capacity = if holder.is_administrator { Self::total_max(self.limit) } else { with_reserve(self.limit) };
-        let guaranteed = capacity.saturating_sub(others).div_ceil(4);
-        self.limit.saturating_sub(others).max(guaranteed)
+    /// What a user holds.
+    pub fn held_by(&self, user: &Principal) -> usize {
+        self.ledger().held_by(user)
     }
 
-    fn holdings(&self) -> MutexGuard<'_, Holdings> {
-        self.holdings.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Whether the limit is reached, or anybody waits.
+    pub fn is_exhausted(&self) -> bool {
+        let ledger = self.ledger();
+        ledger.has_waiters() || ledger.total() >= ledger.limit()
+    }
+
+    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Holder {
+    /// A broker's caller. Without an authorizer all users are equal.
+    pub fn new(principal: &Principal, address: IpAddr, authorizer: Option<Authorizer<'_>>) -> Self {
+        let is_administrator = authorizer.is_some_and(|authorizer| {
+            authorizer.decide(principal, address, Operation::AlterConfigs, Resource::CLUSTER).is_allowed()
+        });
+        Self { principal: principal.clone(), is_administrator }
+    }
+
+    /// A user who is not an administrator.
+    pub fn ordinary(principal: Principal) -> Self {
+        Self { principal, is_administrator: false }
+    }
+
     /// Any caller of a service without authentication.
     pub fn anonymous() -> Self {
-        Self { principal: Principal::anonymous(), is_administrator: false }
+        Self::ordinary(Principal::anonymous())
+    }
+
+    /// The callers at an address whose credentials are not checked yet. The names that they claim cannot be trusted.
+    pub fn unauthenticated(address: IpAddr) -> Self {
+        Self::ordinary(Principal::user(&address.to_string()))
     }
 }
 
@@ -93,48 +139,40 @@ impl Share {
         self.amount
     }
 
+    /// Who holds it.
+    pub fn holder(&self) -> &Holder {
+        &self.holder
+    }
+
+    /// Whether it is a part of this pool.
+    pub fn is_of(&self, pool: &Shares) -> bool {
+        Arc::ptr_eq(&self.pool.0, &pool.0)
+    }
+
     /// Takes more, unless that exceeds the user's share.
     #[must_use]
     pub fn try_grow(&mut self, more: usize) -> bool {
-        let mut holdings = self.pool.holdings();
-        let held = holdings.of(&self.holder.principal);
-        if more > self.pool.allowance(&self.holder, holdings.total - held).saturating_sub(held) {
-            return false;
+        let is_booked = self.pool.ledger().try_book(&self.holder, more);
+        if is_booked {
+            self.amount += more;
         }
-
-        holdings.set(&self.holder.principal, held + more);
-        self.amount += more;
-        true
+        is_booked
     }
 
     /// Returns what exceeds `amount`.
     pub fn shrink_to(&mut self, amount: usize) {
         let returned = self.amount.saturating_sub(amount);
         self.amount -= returned;
-
-        let mut holdings = self.pool.holdings();
-        let held = holdings.of(&self.holder.principal);
-        holdings.set(&self.holder.principal, held - returned);
+        self.pool.ledger().release(&self.holder.principal, returned);
     }
 }
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.shrink_to(0);
-    }
-}
-
-impl Holdings {
-    fn of(&self, user: &Principal) -> usize {
-        self.by_user.get(user).copied().unwrap_or(0)
-    }
-
-    fn set(&mut self, user: &Principal, amount: usize) {
-        let before = match amount {
-            0 => self.by_user.remove(user),
-            _ => self.by_user.insert(user.clone(), amount),
-        };
-        self.total = self.total - before.unwrap_or(0) + amount;
+        let was_waiting = self.ticket.is_some_and(|ticket| self.pool.ledger().cancel(ticket));
+        if !was_waiting {
+            self.shrink_to(0);
+        }
     }
 }
 
@@ -144,10 +182,24 @@ const fn with_reserve(limit: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::Pin;
+    use std::task::{Context, Waker};
+
     use super::*;
 
+    /// A call of `take` that has begun to wait.
+    fn waiting(pool: &Shares, holder: Holder, amount: usize) -> Pin<Box<impl Future<Output = Share>>> {
+        let mut taking = Box::pin(async move { pool.take(&holder, amount).await });
+        assert!(poll(&mut taking).is_pending());
+        taking
+    }
+
+    fn poll(taking: &mut Pin<Box<impl Future<Output = Share>>>) -> Poll<Share> {
+        taking.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+    }
+
     fn user(number: usize) -> Holder {
-        Holder { principal: Principal::user(&number.to_string()), is_administrator: false }
+        Holder::ordinary(Principal::user(&number.to_string()))
     }
 
     fn take_all(pool: &Shares, holder: &Holder) -> Share {
@@ -164,7 +216,6 @@ mod tests {
 
         drop(shares);
         assert_eq!(pool.total(), 0);
-        assert!(pool.holdings().by_user.is_empty());
     }
 
     #[test]
@@ -174,6 +225,34 @@ mod tests {
         let _second = take_all(&pool, &user(1));
         first.shrink_to(500);
         assert!(!first.try_grow(1));
+    }
+
+    #[test]
+    fn a_user_overtakes_the_waiters_of_others_only_within_its_share_and_never_its_own() {
+        let pool = Shares::new(96);
+        let held = pool.try_take(&user(0), 40).unwrap();
+        let mut large = waiting(&pool, user(0), 64);
+        assert!(pool.try_take(&user(0), 1).is_none());
+        assert_eq!(take_all(&pool, &user(1)).amount(), 26);
+
+        let mut later = waiting(&pool, user(1), 50);
+        drop(held);
+        assert!(poll(&mut later).is_pending());
+        assert!(poll(&mut large).is_ready());
+        assert!(poll(&mut later).is_ready());
+    }
+
+    #[test]
+    fn a_cancelled_wait_holds_nothing_whether_or_not_its_turn_has_come() {
+        let pool = Shares::new(10);
+        let _held = pool.try_take(&user(0), 5).unwrap();
+        let first = waiting(&pool, user(0), 10);
+        let second = waiting(&pool, user(0), 1);
+
+        drop(first);
+        assert_eq!(pool.total(), 6);
+        drop(second);
+        assert_eq!(pool.total(), 5);
     }
 
     #[test]
