@@ -4,7 +4,7 @@
 //! Invariants:
 //! * Credentials that have passed are remembered only until the metadata changes, so a deleted user is locked out as
 //!   soon as this broker knows of it.
-//! * One expensive check runs at a time, off the thread, so a flood of passwords delays only unknown callers.
+//! * Few expensive checks run at a time, off the thread. A flood of passwords delays only new callers at its address.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -21,11 +21,11 @@ use highwater_http_server::{Authorization, Credentials, Rejection};
 use highwater_registry::CALL_TIMEOUT;
 use highwater_security::Principal;
 use highwater_security::sasl::{Exchange, Failure, Identity, Mechanism, Nonces, SigningKeys, Step};
+use highwater_shares::{Holder, Shares};
 use ring::hmac;
 use rustls::Side;
 use rustls::pki_types::CertificateDer;
 use slog::{Logger, warn};
-use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 
 use crate::repeats::Repeats;
@@ -35,7 +35,7 @@ use crate::shard::Images;
 const REMEMBERED_MS_MAX: i64 = 60_000;
 /// The most credentials that are remembered.
 const REMEMBERED_MAX: usize = 10_000;
-/// The most requests that wait for a check, or for the delay after a failed one.
+/// The most requests of one user or address that wait for a check, or for the delay after a failed one.
 const CHECKS_MAX: usize = 256;
 
 /// See the [module](self).
@@ -47,8 +47,8 @@ pub(super) struct Authenticator {
     /// Remembered credentials are known only by their HMAC under this random key.
     key: hmac::Key,
     remembered: RefCell<HashMap<Vec<u8>, Remembered>>,
-    waiting: Semaphore,
-    checking: Mutex<()>,
+    waiting: Shares,
+    checking: Shares,
     failures: Repeats,
     clock: Clock,
     log: Logger,
@@ -91,8 +91,8 @@ impl Authenticator {
             revocations,
             key: hmac::Key::new(hmac::HMAC_SHA256, &key),
             remembered: RefCell::default(),
-            waiting: Semaphore::new(CHECKS_MAX),
-            checking: Mutex::default(),
+            waiting: Shares::new(CHECKS_MAX),
+            checking: Shares::new(1),
             failures: Repeats::default(),
             clock,
             log,
@@ -116,9 +116,13 @@ impl Authenticator {
             return Ok(principal);
         }
 
-        let busy = |_| Rejection::Throttled("Too many authentications are in progress".to_owned());
-        let _waiting = self.waiting.try_acquire().map_err(busy)?;
-        let checking = self.checking.lock().await;
+        let holder = match self.remembered.borrow().get(&known_as) {
+            Some(outdated) => self.holder(&outdated.principal, peer),
+            None => Holder::unauthenticated(peer),
+        };
+        let busy = || Rejection::Throttled("Too many authentications are in progress".to_owned());
+        let _waiting = self.waiting.try_take(&holder, 1).ok_or_else(busy)?;
+        let checking = self.checking.take(&holder, 1).await;
         // A client's first requests often arrive together.
         if let Some(principal) = self.recall(&known_as, &image) {
             return Ok(principal);
@@ -133,6 +137,11 @@ impl Authenticator {
         self.log_failure(peer, &error);
         tokio::time::sleep(self.config.access.failure_delay).await;
         Err(Rejection::Unauthenticated("Unauthorized: the credentials are not valid".to_owned()))
+    }
+
+    /// Whose shares an authenticated caller uses.
+    pub(super) fn holder(&self, principal: &Principal, peer: IpAddr) -> Holder {
+        Holder::new(principal, peer, self.images.borrow().as_ref().and_then(|image| image.authorizer()))
     }
 
     fn log_failure(&self, peer: IpAddr, error: &CheckError) {

@@ -17,8 +17,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use highwater_console::Console;
-use highwater_http::{Method, Request, Response, Stream};
-use highwater_http_server::{BrowserPolicy, Config, Credentials, Rejection, Service};
+use highwater_http::{Caller, Method, Request, Response, Stream};
+use highwater_http_server::{BrowserPolicy, Config, Credentials, Holder, Rejection, Service};
 use highwater_registry::api;
 use highwater_rest::{Proxy, Rejections};
 use highwater_security::Principal;
@@ -152,6 +152,10 @@ impl Service for Services {
 
     async fn authenticate(&self, credentials: Credentials, address: IpAddr) -> Result<Principal, Rejection> {
         self.authenticator.authenticate(credentials, address).await
+    }
+
+    fn holder(&self, caller: &Caller) -> Holder {
+        self.authenticator.holder(&caller.principal, caller.address)
     }
 
     fn is_public(&self, request: &Request) -> bool {

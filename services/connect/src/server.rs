@@ -12,7 +12,7 @@ use highwater_connect_rest::{AllowAll, BODY_BYTES_MAX, DisabledRoutes, Permissio
 use highwater_connect_worker::Worker;
 use highwater_http::{Method, Request, Response};
 use highwater_http_access::{Callers, Certificate, Listener, Listeners, UNAUTHENTICATED};
-use highwater_http_server::{BrowserPolicy, Credentials, Rejection, Service};
+use highwater_http_server::{BrowserPolicy, Credentials, Holder, Rejection, Service};
 use highwater_security::Principal;
 use slog::{Logger, info};
 
@@ -144,6 +144,11 @@ impl Service for Routes {
             Some(callers) => callers.authenticate(credentials.authorization, address).await,
             None => Ok(Principal::anonymous()),
         }
+    }
+
+    fn holder(&self, caller: &highwater_http::Caller) -> Holder {
+        let callers = self.callers.as_ref();
+        callers.and_then(|callers| callers.holder(&caller.principal)).unwrap_or_else(Holder::anonymous)
     }
 
     fn is_public(&self, request: &Request) -> bool {

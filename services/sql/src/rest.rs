@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use highwater_http::{Request, Response, Stream};
 use highwater_http_access::Listener;
-use highwater_http_server::{Config, Credentials, Rejection, Service};
+use highwater_http_server::{Config, Credentials, Holder, Rejection, Service};
 use highwater_security::Principal;
 use highwater_sql_engine::{Error, Session};
 use serde::Deserialize;
@@ -202,6 +202,11 @@ impl Service for Rest {
 
     async fn authenticate(&self, credentials: Credentials, address: IpAddr) -> Result<Principal, Rejection> {
         self.admission.authenticate(credentials.authorization, address).await
+    }
+
+    fn holder(&self, caller: &highwater_http::Caller) -> Holder {
+        let callers = self.admission.listeners.callers.as_ref();
+        callers.and_then(|callers| callers.holder(&caller.principal)).unwrap_or_else(Holder::anonymous)
     }
 
     fn is_public(&self, request: &Request) -> bool {

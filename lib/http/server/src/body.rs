@@ -8,9 +8,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_shares::{Holder, Share, Shares};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{Config, Failure};
@@ -22,7 +23,7 @@ pub(crate) struct BodyReader {
     bytes_max: u32,
     timeout: Duration,
     contended_timeout: Duration,
-    budget: Semaphore,
+    budget: Shares,
     /// How many bodies wait for the budget.
     waiting: watch::Sender<usize>,
 }
@@ -33,13 +34,13 @@ impl BodyReader {
             bytes_max: config.body_bytes_max,
             timeout: config.body_timeout,
             contended_timeout: config.contended_body_timeout,
-            budget: Semaphore::new(config.body_bytes_total_max.max(config.body_bytes_max) as usize),
+            budget: Shares::new(config.body_bytes_total_max.max(config.body_bytes_max) as usize),
             waiting: watch::Sender::new(0),
         }
     }
 
     /// A complete body, with its share of the budget.
-    pub(crate) async fn read(&self, body: &mut Incoming) -> Result<(Bytes, Option<SemaphorePermit<'_>>), Failure> {
+    pub(crate) async fn read(&self, body: &mut Incoming, holder: &Holder) -> Result<(Bytes, Option<Share>), Failure> {
         let declared = body.size_hint().exact().unwrap_or(self.bytes_max.into());
         let needed = u32::try_from(declared).ok().filter(|&bytes| bytes <= self.bytes_max);
         let needed = needed.ok_or_else(|| self.too_large())?;
@@ -52,7 +53,7 @@ impl BodyReader {
 
         // The body is not small, so the rest is read only with a share of the budget.
         let busy = |_| Failure::new(503, "the server is busy with other large requests");
-        let share = timeout_at(deadline, self.reserve(needed)).await.map_err(busy)?;
+        let share = timeout_at(deadline, self.reserve(holder, needed as usize)).await.map_err(busy)?;
         bytes.reserve_exact((needed as usize).saturating_sub(bytes.len()));
 
         let is_complete = tokio::select! {
@@ -63,13 +64,13 @@ impl BodyReader {
         if is_complete { Ok((bytes.into(), Some(share))) } else { Err(self.too_large()) }
     }
 
-    async fn reserve(&self, bytes: u32) -> SemaphorePermit<'_> {
-        if let Ok(share) = self.budget.try_acquire_many(bytes) {
+    async fn reserve(&self, holder: &Holder, bytes: usize) -> Share {
+        if let Some(share) = self.budget.try_take(holder, bytes) {
             return share;
         }
         self.waiting.send_modify(|count| *count += 1);
         let _waiting = Waiting(&self.waiting);
-        self.budget.acquire_many(bytes).await.expect("the budget is never closed")
+        self.budget.take(holder, bytes).await
     }
 
     /// Completes when a reservation that starts now has had its time, and another body waits.

@@ -5,8 +5,8 @@ use std::time::Duration;
 /// The limits and policies of a listener.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Open connections. A further client makes the least recently used connection close after its current requests,
-    /// and stops those that are streamed.
+    /// Open connections of anonymous callers, and again of one user. A further client makes the least recently used
+    /// connection close after its current requests, and stops those that are streamed.
     pub connections_max: usize,
     /// Concurrent requests on one HTTP/2 connection.
     pub streams_max: u16,
@@ -16,7 +16,7 @@ pub struct Config {
     pub head_bytes_max: u32,
     /// Bytes of one request body, unless it is streamed.
     pub body_bytes_max: u32,
-    /// Bytes of all request bodies above 32 KiB, at least `body_bytes_max`. Further such bodies wait.
+    /// Bytes of one user's request bodies above 32 KiB, at least `body_bytes_max`. Further such bodies wait.
     pub body_bytes_total_max: u32,
     /// Time for the TLS handshake.
     pub handshake_timeout: Duration,

@@ -40,11 +40,16 @@ impl<S: Service> Connection<S> {
             Ok(request) => request,
             Err(response) => return self.send(exchange, response, Some(body)),
         };
+
+        let holder = service.holder(&request.caller);
+        if let Err(failure) = self.server.users.admit(&self.slot, &holder, self.server.config.body_timeout).await {
+            return self.send(exchange, self.fail(&failure), Some(body));
+        }
         if service.is_streamed(&request) {
             return self.stream(exchange, request, body).await;
         }
 
-        match self.server.bodies.read(&mut body).await {
+        match self.server.bodies.read(&mut body, &holder).await {
             Ok((body, _share)) => {
                 let response = self.respond(&mut exchange, Request { body, ..request }).await;
                 self.send(exchange, response, None);

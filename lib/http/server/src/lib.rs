@@ -9,6 +9,7 @@
 //!   stream is authenticated again at intervals.
 //! * A call to the service counts against the limits until it ends. It is cancelled only if the service allows that.
 //! * A stream does not keep its connection from being evicted: it fails instead.
+//! * Each user has a share of the connections and of the memory for bodies.
 //! * Every wait for a client has a timeout, and every buffer a maximum: see [`Config`].
 //!
 //! A request head that is malformed (400) or too large (431) is rejected by hyper, with an empty body.
@@ -25,6 +26,7 @@ mod socket;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod users;
 
 use std::convert::Infallible;
 use std::io;
@@ -33,14 +35,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_http::{Request, Response, Stream};
+use highwater_http::{Caller, Request, Response, Stream};
 use highwater_security::Principal;
+pub use highwater_shares::Holder;
 use tokio::net::{TcpListener, TcpStream};
 
 use self::body::BodyReader;
 pub use self::config::{BrowserPolicy, Config};
 pub use self::credentials::{Authorization, Credentials, Rejection};
 use self::slots::Slots;
+use self::users::UserSlots;
 
 /// The wait after a failed accept, as for want of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -69,6 +73,11 @@ pub trait Service: 'static {
     /// Whether anybody may send this GET, as a readiness probe must. The caller is then anonymous.
     fn is_public(&self, _request: &Request) -> bool {
         false
+    }
+
+    /// Whose shares an authenticated caller uses.
+    fn holder(&self, caller: &Caller) -> Holder {
+        Holder::ordinary(caller.principal.clone())
     }
 
     /// Whether a request for this path keeps its `Authorization` header, for a server that it is passed on to.
@@ -107,7 +116,8 @@ pub async fn serve(listener: std::net::TcpListener, config: Config, service: imp
     let is_loopback = listener.local_addr()?.ip().to_canonical().is_loopback();
     let listener = TcpListener::from_std(listener)?;
     let mut slots = Slots::new(config.connections_max);
-    let server = Rc::new(Server { bodies: BodyReader::new(&config), config, is_loopback, service });
+    let users = UserSlots::new(config.connections_max);
+    let server = Rc::new(Server { users, bodies: BodyReader::new(&config), config, is_loopback, service });
     loop {
         let Ok((stream, peer)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_RETRY).await;
@@ -125,6 +135,7 @@ pub async fn serve(listener: std::net::TcpListener, config: Config, service: imp
 struct Server<S> {
     config: Config,
     is_loopback: bool,
+    users: UserSlots,
     bodies: BodyReader,
     service: S,
 }

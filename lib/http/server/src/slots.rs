@@ -1,22 +1,24 @@
 //! Limits the number of connections, and decides when each one closes.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_security::Principal;
+use highwater_shares::Share;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::Config;
 
 /// The time between evictions while a new client waits.
-const EVICTION_INTERVAL: Duration = Duration::from_millis(50);
+pub(crate) const EVICTION_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that a new connection has for its first request before it can be evicted.
 const EVICTION_GRACE: Duration = Duration::from_millis(500);
 /// The time that a connection has to close in order, after its last response.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The connections of a listener.
+/// The connections of a listener on which no user has authenticated.
 pub(crate) struct Slots {
     free: Arc<Semaphore>,
     taken: Vec<Weak<Slot>>,
@@ -39,27 +41,49 @@ impl Slots {
         };
 
         let activity = Activity { since: Instant::now(), is_new: true, is_closing: false, working: 0, sending: 0 };
-        let slot = Arc::new(Slot { activity: watch::Sender::new(activity), _permit: permit });
+        let slot = Arc::new(Slot {
+            activity: watch::Sender::new(activity),
+            permit: Mutex::new(Some(permit)),
+            share: OnceLock::new(),
+        });
         self.taken.retain(|slot| slot.strong_count() > 0);
         self.taken.push(Arc::downgrade(&slot));
         slot
     }
 
     fn evict(&self) {
-        let candidates = self.taken.iter().filter_map(Weak::upgrade).filter(|slot| slot.activity().is_evictable());
-        if let Some(slot) = candidates.min_by_key(|slot| slot.activity().since) {
-            slot.close();
-        }
+        evict_oldest(self.taken.iter().filter_map(Weak::upgrade).filter(|slot| slot.user().is_none()));
+    }
+}
+
+/// Tells the least recently used of some connections to close.
+pub(crate) fn evict_oldest(slots: impl Iterator<Item = Arc<Slot>>) {
+    let candidates = slots.filter(|slot| slot.activity().is_evictable());
+    if let Some(slot) = candidates.min_by_key(|slot| slot.activity().since) {
+        slot.close();
     }
 }
 
 /// One connection. The slot is free again when the connection has closed and the service has finished its requests.
 pub(crate) struct Slot {
     activity: watch::Sender<Activity>,
-    _permit: OwnedSemaphorePermit,
+    /// Its place in [`Slots`], until it has a `share`.
+    permit: Mutex<Option<OwnedSemaphorePermit>>,
+    share: OnceLock<Share>,
 }
 
 impl Slot {
+    /// The user against whose share the connection counts.
+    pub(crate) fn user(&self) -> Option<&Principal> {
+        self.share.get().map(|share| &share.holder().principal)
+    }
+
+    /// Counts the connection against a user's share instead of [`Slots`]. Returns false if it has a user already.
+    pub(crate) fn assign(&self, share: Share) -> bool {
+        self.permit.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.share.set(share).is_ok()
+    }
+
     /// Counts a request as being in a phase, until the result is dropped.
     pub(crate) fn enter(self: &Arc<Self>, phase: Phase) -> InPhase {
         self.activity.send_modify(|activity| *activity.touch(phase) += 1);

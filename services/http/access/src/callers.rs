@@ -3,7 +3,7 @@
 //! Invariants:
 //! * The brokers have accepted a request's credentials at most [`VALIDITY`] ago. Failures are not cached.
 //! * Credentials are kept only in memory, for the permission checks of the requests that brought them.
-//! * Few checks run at a time, so a flood of passwords delays only callers who are not in the cache.
+//! * Few checks run at a time, so a flood of passwords delays only new callers at its address.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,11 +19,10 @@ use highwater_http_server::{Authorization, Rejection};
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, Resource};
 use highwater_security::sasl::{Login, Mechanism};
-use highwater_shares::Holder;
+use highwater_shares::{Holder, Shares};
 use highwater_terminal::sanitize::one_line;
 use ring::hmac;
 use slog::{Logger, warn};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::{Properties, with_prefix};
@@ -34,9 +33,9 @@ const VALIDITY: Duration = Duration::from_secs(10);
 const RETENTION: Duration = Duration::from_secs(60);
 /// The most callers in the cache.
 const CALLERS_MAX: usize = 1024;
-/// The most checks that run at a time.
+/// The most checks of one user or address that run at a time.
 const CHECKS_MAX: usize = 4;
-/// The most requests that wait for a check.
+/// The most requests of one user or address that wait for a check.
 const WAITING_MAX: usize = 256;
 /// How long the brokers may take for one request.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,8 +50,8 @@ pub struct Callers {
     /// A token does not reveal its user, so a caller's principal is the HMAC of the credentials under this random key.
     key: hmac::Key,
     known: RefCell<BTreeMap<Principal, Rc<Caller>>>,
-    waiting: Semaphore,
-    checking: Semaphore,
+    waiting: Shares,
+    checking: Shares,
     log: Logger,
 }
 
@@ -116,8 +115,8 @@ impl Callers {
             mechanism: (mechanism != Mechanism::OAuthBearer).then_some(mechanism),
             key: hmac::Key::new(hmac::HMAC_SHA256, &secret),
             known: RefCell::default(),
-            waiting: Semaphore::new(WAITING_MAX),
-            checking: Semaphore::new(CHECKS_MAX),
+            waiting: Shares::new(WAITING_MAX),
+            checking: Shares::new(CHECKS_MAX),
             log: log.clone(),
         }))
     }
@@ -144,9 +143,10 @@ impl Callers {
             return Ok(principal);
         }
 
-        let busy = |_| Rejection::Throttled("Too many authentications are in progress".to_owned());
-        let _waiting = self.waiting.try_acquire().map_err(busy)?;
-        let _checking = self.checking.acquire().await;
+        let holder = self.holder(&principal).unwrap_or_else(|| Holder::unauthenticated(peer));
+        let busy = || Rejection::Throttled("Too many authentications are in progress".to_owned());
+        let _waiting = self.waiting.try_take(&holder, 1).ok_or_else(busy)?;
+        let _checking = self.checking.take(&holder, 1).await;
 
         // A client's first requests often arrive together.
         if !is_valid() {
@@ -159,6 +159,11 @@ impl Callers {
     /// A caller who was authenticated a short while ago.
     pub fn find(&self, principal: &Principal) -> Option<Rc<Caller>> {
         self.known.borrow().get(principal).cloned()
+    }
+
+    /// The user behind a principal of [`authenticate`](Self::authenticate).
+    pub fn holder(&self, principal: &Principal) -> Option<Holder> {
+        self.find(principal).map(|caller| caller.user.clone())
     }
 
     /// A function that configures a client with a caller's credentials. It blocks while it reads TLS files.

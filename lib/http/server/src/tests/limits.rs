@@ -122,3 +122,20 @@ fn an_evicted_connection_finishes_its_request() {
     server.release.add_permits(1);
     assert_eq!((busy.response().status, busy.rest()), (200, 0));
 }
+
+#[test]
+fn a_user_with_many_slow_requests_neither_blocks_nor_evicts_others() {
+    let hold = "GET /hold HTTP/1.1\r\nAuthorization: Bearer sesame\r\n\r\n";
+    let as_alice = "GET / HTTP/1.1\r\nAuthorization: Basic YWxpY2U6b3BlbjpzZXNhbWU=\r\n\r\n";
+    let server = Fixture::start(Config { connections_max: 2, ..patient() });
+    let _held = [(); 2].map(|()| server.send(hold));
+    server.wait_until_held();
+    server.wait_until_held();
+    let mut alice = server.send(as_alice);
+    assert_eq!(alice.response().status, 200);
+
+    let mut surplus = [(); 6].map(|()| server.send(hold));
+    assert_eq!(server.send(GET).response().status, 200);
+    assert_eq!(surplus[0].response().status, 429);
+    assert_eq!(alice.send(as_alice).response().status, 200);
+}
