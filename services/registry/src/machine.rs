@@ -18,6 +18,7 @@
 //!   is a lookup by id that finds its schema: it needs no leader, and may miss the latest permanent deletions.
 //! * Every call gets exactly one response, within [`CALL_TIMEOUT`] plus the time of its [`Job`]s, unless it is
 //!   cancelled. No batch is sent for a call after its cancellation.
+//! * Users take turns, for writes and for jobs. One user's writes are decided in their order.
 //!
 //! Deliberately absent: appending several decisions in one batch.
 
@@ -41,6 +42,8 @@ use highwater_http::{Request, Response};
 use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
 use highwater_metadata::validation::{ProducedBatch, Verdict};
 use highwater_metadata::{Image, Topic, features};
+use highwater_security::Principal;
+use highwater_shares::{Holder, Shares};
 
 pub use self::jobs::{Job, JobOutcome};
 use self::link::Link;
@@ -55,7 +58,7 @@ use crate::validation::Validator;
 
 /// How long a call may wait for the topic.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most calls that wait at once.
+/// The most calls of one user that wait at once.
 const CALLS_MAX: usize = 4096;
 /// How often an idle registry looks for new records, so that lookups by id reflect new and deleted schemas.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -137,7 +140,10 @@ pub struct Registry {
     cache: Cache,
     /// Parsed schemas for jobs. `None` while a job runs, so only one runs at a time.
     job_cache: Option<Cache>,
+    /// Whose call the latest job was.
+    job_user: Option<Principal>,
     quotas: Quotas,
+    shares: Shares,
     /// Oldest first, so their numbers ascend.
     calls: VecDeque<Pending>,
     validations: Validations,
@@ -162,7 +168,9 @@ impl Registry {
             replica: Replica::new(seed),
             cache: Cache::default(),
             job_cache: Some(Cache::default()),
+            job_user: None,
             quotas: Quotas::default(),
+            shares: Shares::new(CALLS_MAX),
             calls: VecDeque::new(),
             validations: Validations::default(),
             next_call: 0,
@@ -213,6 +221,7 @@ impl Registry {
         if let Some(rejection) = self.quotas.charge(now.mono, self.image.access(), &request) {
             return Some(rejection);
         }
+        let holder = Holder::new(&request.caller.principal, request.caller.address, self.image.authorizer());
         let call = match Call::parse(request) {
             Ok(call) => call,
             Err(response) => return Some(response),
@@ -230,13 +239,16 @@ impl Registry {
         if let Some(problem) = self.problem(call.is_write()) {
             return Some(api::error(500, STORE_ERROR, &problem));
         }
-        if self.calls.len() >= CALLS_MAX {
-            return Some(api::error(503, 503, &format!("{CALLS_MAX} requests are waiting already; try again later")));
-        }
+        let Some(share) = self.shares.try_take(&holder, 1) else {
+            let message = format!("This user's share of {CALLS_MAX} requests is waiting already; try again later");
+            return Some(api::error(503, 503, &message));
+        };
 
         self.calls.push_back(Pending {
             id,
             number: self.next_call,
+            turn: self.next_turn(&holder.principal),
+            share,
             may_append: call.is_write(),
             call,
             arrived_at: now.mono,
@@ -247,6 +259,13 @@ impl Registry {
         });
         self.next_call += 1;
         None
+    }
+
+    /// The turn of a user's new call. It follows the [`head`](Self::head), whose append may be in progress.
+    fn next_turn(&self, user: &Principal) -> u64 {
+        let current = self.head().map(|head| self.calls[head].turn);
+        let own_last = self.calls.iter().rfind(|pending| pending.user() == user).map(|pending| pending.turn);
+        current.max(own_last).map_or(0, |turn| turn + 1)
     }
 
     /// Forgets a call. A batch that has left for the leader cannot be taken back, but is not sent again.
@@ -401,7 +420,7 @@ impl Registry {
         }
     }
 
-    /// Decides writes, oldest first, until one has records to append.
+    /// Decides writes in turn, until one has records to append.
     ///
     /// The state need not be confirmed for that, since the append fails if it is stale. A response without records does
     /// need a confirmed state.
@@ -445,9 +464,11 @@ impl Registry {
         self.append_step()
     }
 
-    /// The position of the oldest call that later writes must wait for: any call but a read that awaits a job.
+    /// The position of the call whose turn it is, and that writes must wait for. A read that awaits a job has no turn.
     fn head(&self) -> Option<usize> {
-        self.calls.iter().position(|pending| pending.call.is_write() || !pending.awaits_job())
+        let waiting =
+            self.calls.iter().enumerate().filter(|(_, pending)| pending.call.is_write() || !pending.awaits_job());
+        waiting.min_by_key(|(_, pending)| pending.turn).map(|(position, _)| position)
     }
 
     fn append_step(&self) -> Step {

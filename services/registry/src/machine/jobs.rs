@@ -55,12 +55,13 @@ impl Job {
 }
 
 impl Registry {
-    /// Starts the oldest queued call for which the state is new enough.
+    /// Starts the oldest queued call for which the state is new enough, of another user than the last if it can.
     pub(super) fn maybe_start_job(&mut self, now: Now, out: &mut Outbox) {
         let is_ready = |pending: &&mut Pending| {
             matches!(pending.stage, Stage::Queued) && (pending.is_early || pending.number < self.confirmed_calls)
         };
-        let Some(pending) = self.calls.iter_mut().find(is_ready) else { return };
+        let ready = self.calls.iter_mut().filter(is_ready);
+        let Some(pending) = ready.min_by_key(|pending| Some(pending.user()) == self.job_user.as_ref()) else { return };
         let Some(cache) = self.job_cache.take() else { return };
 
         let running = Arc::new(now.mono);
@@ -76,6 +77,7 @@ impl Registry {
             running: Arc::downgrade(&running),
         });
         pending.stage = Stage::Running(running);
+        self.job_user = Some(pending.user().clone());
     }
 
     pub(super) fn handle_job_done(&mut self, now: Instant, outcome: JobOutcome, out: &mut Outbox) {

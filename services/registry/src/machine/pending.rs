@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use highwater_base::ids::Offset;
 use highwater_base::time::Instant;
+use highwater_security::Principal;
+use highwater_shares::Share;
 
 use super::replica::Replica;
 use super::{CALL_TIMEOUT, RequestId};
@@ -23,6 +25,9 @@ pub(super) struct Pending {
     pub(super) id: RequestId,
     /// The call's position in the order of arrival.
     pub(super) number: u64,
+    /// Its position in the order of service. Each user has at most one call in a turn.
+    pub(super) turn: u64,
+    pub(super) share: Share,
     pub(super) call: Call,
     pub(super) arrived_at: Instant,
     /// How long its jobs have run, which does not count towards [`CALL_TIMEOUT`].
@@ -47,6 +52,10 @@ pub(super) enum Stage {
 }
 
 impl Pending {
+    pub(super) fn user(&self) -> &Principal {
+        &self.share.holder().principal
+    }
+
     pub(super) fn deadline(&self) -> Instant {
         let is_running = matches!(self.stage, Stage::Running(_));
         let timeout = if is_running { SLOW_CALL_TIMEOUT } else { CALL_TIMEOUT + self.job_time };
