@@ -11,12 +11,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use highwater_base::time::Instant;
+use highwater_shares::{Holder, Share, Shares};
 use highwater_wire::Uuid;
 
 use crate::runtime::Runtime;
 use crate::session::Session;
 
-/// The most sessions in the pool, leased or idle.
+/// The most sessions that one user leases. Idle ones are closed when the pool has more than this.
 pub(crate) const SESSIONS_MAX: usize = 256;
 /// The most topics that one session produces to. Its client never forgets a topic.
 const TOPICS_MAX: usize = 64;
@@ -29,7 +30,7 @@ pub struct Pool<Owner> {
     open: Box<dyn Fn(&Owner) -> Session>,
     /// The longest idle first, each with its expiry.
     idle: RefCell<VecDeque<(Entry<Owner>, Instant)>>,
-    leased: Cell<usize>,
+    leased: Shares,
     is_expiring: Cell<bool>,
 }
 
@@ -37,11 +38,12 @@ pub struct Pool<Owner> {
 pub struct Lease<Owner: 'static> {
     pool: Rc<Pool<Owner>>,
     entry: Option<Entry<Owner>>,
+    _share: Share,
 }
 
-/// All sessions of a pool are leased.
+/// A user has leased its share of a pool's sessions.
 #[derive(Debug, thiserror::Error)]
-#[error("{SESSIONS_MAX} requests are in progress already")]
+#[error("This user's share of {SESSIONS_MAX} requests is in progress already")]
 pub struct PoolExhausted;
 
 struct Entry<Owner> {
@@ -58,7 +60,7 @@ impl<Owner: 'static> Pool<Owner> {
             runtime,
             open: Box::new(open),
             idle: RefCell::default(),
-            leased: Cell::new(0),
+            leased: Shares::new(SESSIONS_MAX),
             is_expiring: Cell::new(false),
         })
     }
@@ -66,14 +68,12 @@ impl<Owner: 'static> Pool<Owner> {
     /// The owner's most recently used idle session, or a new one.
     ///
     /// # Errors
-    /// Too many sessions are leased.
-    pub fn lease(self: &Rc<Self>, owner: &Owner) -> Result<Lease<Owner>, PoolExhausted>
+    /// `holder` has leased its share of the sessions.
+    pub fn lease(self: &Rc<Self>, owner: &Owner, holder: &Holder) -> Result<Lease<Owner>, PoolExhausted>
     where
         Owner: Clone + PartialEq,
     {
-        if self.leased.get() >= SESSIONS_MAX {
-            return Err(PoolExhausted);
-        }
+        let share = self.leased.try_take(holder, 1).ok_or(PoolExhausted)?;
 
         let mut idle = self.idle.borrow_mut();
         let position = idle.iter().rposition(|(entry, _)| entry.owner == *owner);
@@ -83,15 +83,13 @@ impl<Owner: 'static> Pool<Owner> {
         };
         entry.session.catch_up();
 
-        self.leased.update(|leased| leased + 1);
-        if self.leased.get() + idle.len() > SESSIONS_MAX {
+        if self.leased.total() + idle.len() > SESSIONS_MAX {
             idle.pop_front();
         }
-        Ok(Lease { pool: Rc::clone(self), entry: Some(entry) })
+        Ok(Lease { pool: Rc::clone(self), entry: Some(entry), _share: share })
     }
 
     fn release(self: &Rc<Self>, entry: Entry<Owner>) {
-        self.leased.update(|leased| leased - 1);
         if !entry.session.is_settled() || std::thread::panicking() {
             return;
         }

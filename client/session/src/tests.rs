@@ -11,6 +11,7 @@ use highwater_base::ids::{CommandId, ConnectionId};
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::admin::cluster;
 use highwater_client_machine::{CallError, Client, ClientConfig, Effect, PeerInput, Target};
+use highwater_shares::Holder;
 use highwater_wire::Uuid;
 
 use super::pool::{IDLE_MAX, SESSIONS_MAX};
@@ -96,7 +97,7 @@ fn assert_times_out<T>(runtime: &Manual, call: impl Future<Output = Result<T, Re
 #[test]
 fn a_call_ends_at_its_timeout() {
     let runtime = Rc::default();
-    let mut session = pool(&runtime).lease(&"alice").unwrap();
+    let mut session = pool(&runtime).lease(&"alice", &Holder::anonymous()).unwrap();
     assert_times_out(&runtime, session.call(Target::Any, cluster::metadata()));
     assert!(session.is_settled());
 }
@@ -117,24 +118,27 @@ fn a_shared_session_runs_in_the_background_until_it_is_dropped() {
 fn a_session_is_reused_by_its_owner_until_it_expires() {
     let runtime = Rc::default();
     let pool = pool(&runtime);
-    assert!(is_new(&mut pool.lease(&"alice").unwrap()));
-    assert!(is_new(&mut pool.lease(&"bob").unwrap()));
-    assert!(!is_new(&mut pool.lease(&"alice").unwrap()));
+    assert!(is_new(&mut pool.lease(&"alice", &Holder::anonymous()).unwrap()));
+    assert!(is_new(&mut pool.lease(&"bob", &Holder::anonymous()).unwrap()));
+    assert!(!is_new(&mut pool.lease(&"alice", &Holder::anonymous()).unwrap()));
 
     runtime.advance(IDLE_MAX);
-    assert!(is_new(&mut pool.lease(&"alice").unwrap()));
+    assert!(is_new(&mut pool.lease(&"alice", &Holder::anonymous()).unwrap()));
 }
 
 #[test]
 fn a_session_with_an_abandoned_call_is_not_reused() {
     let pool = pool(&Rc::default());
-    assert!(poll_once(pool.lease(&"alice").unwrap().call(Target::Any, cluster::metadata())).is_pending());
-    assert!(is_new(&mut pool.lease(&"alice").unwrap()));
+    assert!(
+        poll_once(pool.lease(&"alice", &Holder::anonymous()).unwrap().call(Target::Any, cluster::metadata()))
+            .is_pending()
+    );
+    assert!(is_new(&mut pool.lease(&"alice", &Holder::anonymous()).unwrap()));
 }
 
 #[test]
 fn a_topic_that_has_grown_or_was_recreated_gets_a_new_session() {
-    let mut session = pool(&Rc::default()).lease(&"alice").unwrap();
+    let mut session = pool(&Rc::default()).lease(&"alice", &Holder::anonymous()).unwrap();
     for (topic_id, partition_count, expected) in [(1, 3, true), (1, 3, false), (1, 4, true), (2, 4, true)] {
         session.prepare_to_produce("orders", Uuid(topic_id), partition_count);
         assert_eq!(is_new(&mut session), expected);
@@ -144,9 +148,9 @@ fn a_topic_that_has_grown_or_was_recreated_gets_a_new_session() {
 #[test]
 fn leases_are_bounded() {
     let pool = pool(&Rc::default());
-    let mut leases: Vec<_> = (0..SESSIONS_MAX).map(|_| pool.lease(&"alice").unwrap()).collect();
-    assert!(pool.lease(&"bob").is_err());
+    let mut leases: Vec<_> = (0..SESSIONS_MAX).map(|_| pool.lease(&"alice", &Holder::anonymous()).unwrap()).collect();
+    assert!(pool.lease(&"bob", &Holder::anonymous()).is_err());
 
     leases.pop();
-    assert!(pool.lease(&"bob").is_ok());
+    assert!(pool.lease(&"bob", &Holder::anonymous()).is_ok());
 }

@@ -12,9 +12,10 @@ use highwater_core::config::{BrokerConfig, Refusal, TlsConfig};
 use highwater_http::Request;
 use highwater_http_client::{Endpoint, FetchError};
 use highwater_rest::Task;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use highwater_shares::{Holder, Shares};
+use tokio::sync::{mpsc, oneshot};
 
-/// The most requests in progress to one program.
+/// The most requests of one user in progress to one program.
 const REQUESTS_MAX: usize = 64;
 /// How long a request to Connect may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,7 +28,7 @@ const CHUNK_BYTES: usize = 16 << 10;
 /// Connect or SQL.
 struct Program {
     endpoint: Arc<Endpoint>,
-    permits: Arc<Semaphore>,
+    permits: Shares,
 }
 
 /// The body of a response, as the request's thread reads it.
@@ -60,7 +61,7 @@ pub(super) fn settings(broker: &Arc<BrokerConfig>) -> Result<Option<Settings>, S
         if protocol.has_sasl() && protocol.is_encrypted() && !endpoint.is_private() {
             return Err(SettingsError::Url { key, error: FetchError::ExposedCredentials });
         }
-        Ok(Some(Box::new(Program { endpoint: Arc::new(endpoint), permits: Arc::new(Semaphore::new(REQUESTS_MAX)) })))
+        Ok(Some(Box::new(Program { endpoint: Arc::new(endpoint), permits: Shares::new(REQUESTS_MAX) })))
     };
 
     Ok(Some(Settings {
@@ -72,11 +73,11 @@ pub(super) fn settings(broker: &Arc<BrokerConfig>) -> Result<Option<Settings>, S
 }
 
 impl Upstream for Program {
-    fn send(&self, request: Request) -> Task<'static, Result<Reply, UpstreamError>> {
+    fn send(&self, request: Request, holder: &Holder) -> Task<'static, Result<Reply, UpstreamError>> {
         let endpoint = Arc::clone(&self.endpoint);
-        let permits = Arc::clone(&self.permits);
+        let permit = self.permits.try_take(holder, 1);
         Box::pin(async move {
-            let permit = permits.try_acquire_owned().map_err(|_| UpstreamError::Busy(REQUESTS_MAX))?;
+            let permit = permit.ok_or(UpstreamError::Busy(REQUESTS_MAX))?;
 
             let (head, status) = oneshot::channel();
             let (chunks, body) = mpsc::channel(4);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_client_machine::Target;
 use highwater_http::{Arguments, Method, Request, Response, Stream};
-use highwater_rest::{Failure, Host, Lease};
+use highwater_rest::{Failure, Host, Lease, Proxy};
 use highwater_security::acl::ResourceType;
 use highwater_wire::{AnyRequest, RequestMessage};
 use serde::Serialize;
@@ -22,8 +22,6 @@ pub(crate) const TIMEOUT_MS: i32 = 10_000;
 /// How long a GET is retried, which covers the loading of a coordinator.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(3);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// The most searches and queries at once.
-const STREAMS_MAX: usize = 32;
 /// The largest body of a request whose response is streamed.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
@@ -31,12 +29,11 @@ pub(crate) type Outcome = Result<Response, Failure>;
 
 pub(crate) struct Call {
     pub console: Rc<Console>,
+    /// With the caller's shares.
+    pub proxy: Rc<Proxy>,
     pub request: Request,
     pub arguments: Arguments,
 }
-
-/// Counts a stream until it is dropped, also by a panic.
-struct Permit(Rc<Console>);
 
 impl Call {
     /// Runs the handler, and repeats a GET while it fails with a retriable error.
@@ -56,7 +53,7 @@ impl Call {
 
     /// Reads the request's body, and runs the handler.
     pub async fn streaming(mut self, handler: Streamed, stream: &mut dyn Stream) -> Result<(), Failure> {
-        let _permit = Permit::acquire(&self.console)?;
+        let _share = self.proxy.take_one(&self.console.streams, "searches and queries")?;
 
         let mut body = Vec::new();
         while let Some(chunk) =
@@ -73,7 +70,7 @@ impl Call {
     }
 
     pub fn host(&self) -> &Rc<dyn Host> {
-        self.console.proxy.host()
+        self.proxy.host()
     }
 
     pub fn name(&self) -> Result<&str, Failure> {
@@ -91,12 +88,12 @@ impl Call {
 
     /// A client that acts as the caller.
     pub fn session(&self) -> Result<Lease, Failure> {
-        self.console.proxy.session(&self.request.caller)
+        self.proxy.session(&self.request.caller)
     }
 
     /// Sends a request that any broker can handle. This broker is preferred, so that a caller reads its own changes.
     pub async fn send<R: RequestMessage + Into<AnyRequest>>(&self, request: R) -> Result<R::Response, Failure> {
-        Ok(self.session()?.call(self.console.proxy.nearest_broker(), request).await?)
+        Ok(self.session()?.call(self.proxy.nearest_broker(), request).await?)
     }
 
     /// Sends a request to every broker that is not fenced. Also returns the ids of those that have not responded.
@@ -117,22 +114,6 @@ impl Call {
             }
         }
         Ok((responses, silent))
-    }
-}
-
-impl Permit {
-    fn acquire(console: &Rc<Console>) -> Result<Self, Failure> {
-        if console.streams.get() >= STREAMS_MAX {
-            return Err(Failure::new(429, format_args!("{STREAMS_MAX} searches and queries are in progress already.")));
-        }
-        console.streams.update(|count| count + 1);
-        Ok(Self(Rc::clone(console)))
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.0.streams.update(|count| count - 1);
     }
 }
 

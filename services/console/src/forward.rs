@@ -10,6 +10,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use highwater_http::{Method, Request, Response, Stream};
 use highwater_rest::{Failure, Proxy, Task};
+use highwater_shares::Holder;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -25,15 +26,15 @@ pub type Reply = (u16, Box<dyn Body>);
 
 /// The REST API of another program.
 pub trait Upstream: Send {
-    /// Sends a request. Fails if there is no response.
-    fn send(&self, request: Request) -> Task<'static, Result<Reply, UpstreamError>>;
+    /// Sends a request, which counts against a user's share. Fails if there is no response.
+    fn send(&self, request: Request, holder: &Holder) -> Task<'static, Result<Reply, UpstreamError>>;
 }
 
 /// Why an [`Upstream`] has no response.
 #[derive(Debug, thiserror::Error)]
 pub enum UpstreamError {
-    /// The limit of concurrent requests, given here, is reached.
-    #[error("{0} requests are in progress")]
+    /// The user has its share of this many concurrent requests.
+    #[error("this user's share of {0} requests is in progress")]
     Busy(usize),
     /// The head of the response has not arrived in time.
     #[error("the request has timed out")]
@@ -76,7 +77,7 @@ struct Service<'a> {
 
 pub(crate) async fn rest(call: &Call) -> Outcome {
     let request = enclosed_request(call, |_| false)?;
-    let proxy = &call.console.proxy;
+    let proxy = &call.proxy;
     if !Proxy::serves(&request.path) || proxy.is_streamed(&request) {
         return Err(Failure::new(404, "The console does not use this route of the REST proxy."));
     }
@@ -175,7 +176,7 @@ impl<'a> Service<'a> {
         let principal = &call.request.caller.principal;
         let is_subject_to_acls =
             call.host().image().authorizer().is_some_and(|authorizer| !authorizer.is_super_user(principal));
-        if is_subject_to_acls && !self.needs_credentials(upstream).await.map_err(unreachable)? {
+        if is_subject_to_acls && !self.needs_credentials(call, upstream).await.map_err(unreachable)? {
             let reason = "does not authenticate its callers, so the console opens it only to super users";
             return Err(Failure::new(403, format_args!("{name} {reason}.")));
         }
@@ -183,15 +184,15 @@ impl<'a> Service<'a> {
         if let Some(credentials) = call.request.headers.get("authorization") {
             request = request.with_header("authorization", credentials);
         }
-        match upstream.send(request).await.map_err(unreachable)? {
+        match upstream.send(request, call.proxy.holder()).await.map_err(unreachable)? {
             // The page would take a 401 for the end of its own session.
             (401, _) => Err(Failure::new(403, format_args!("{name} does not accept these credentials."))),
             response => Ok(response),
         }
     }
 
-    async fn needs_credentials(&self, upstream: &dyn Upstream) -> Result<bool, UpstreamError> {
-        let (status, _body) = upstream.send(Request::new(Method::Get, self.probe)).await?;
+    async fn needs_credentials(&self, call: &Call, upstream: &dyn Upstream) -> Result<bool, UpstreamError> {
+        let (status, _body) = upstream.send(Request::new(Method::Get, self.probe), call.proxy.holder()).await?;
         Ok(status == 401)
     }
 

@@ -21,13 +21,13 @@ mod search;
 mod topics;
 mod transactions;
 
-use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use highwater_http::{Api, Method, Request, Response, Stream};
 use highwater_metadata::config::BrokerConfig;
 use highwater_rest::{Failure, Proxy};
+use highwater_shares::Shares;
 
 use self::call::Call;
 pub use self::forward::{Body, Reply, Upstream, UpstreamError};
@@ -35,6 +35,8 @@ use self::routes::{Effect, Handler, Operation};
 
 /// What the paths of the pages' requests start with.
 const API: &str = "/console/api/";
+/// The most searches and queries of one user at once.
+const STREAMS_MAX: usize = 32;
 
 /// The console of one broker.
 pub struct Console {
@@ -42,7 +44,7 @@ pub struct Console {
     settings: Settings,
     api: Api<Operation>,
     /// The searches and queries in progress.
-    streams: Cell<usize>,
+    streams: Shares,
 }
 
 /// What the operator has chosen.
@@ -60,7 +62,7 @@ pub struct Settings {
 impl Console {
     /// A console that reaches the brokers and the registry through a proxy.
     pub fn new(proxy: Rc<Proxy>, settings: Settings) -> Rc<Self> {
-        Rc::new(Self { proxy, settings, api: routes::API, streams: Cell::new(0) })
+        Rc::new(Self { proxy, settings, api: routes::API, streams: Shares::new(STREAMS_MAX) })
     }
 
     /// Whether a request is the console's. `GET /` is only if a browser asks, since registry clients expect `{}`.
@@ -114,7 +116,8 @@ impl Console {
 
     fn accept(self: &Rc<Self>, request: Request) -> Result<(Handler, Call), Failure> {
         let resolved = self.api.resolve(&request).map_err(|error| Failure::new(error.status().into(), error))?;
-        let call = Call { console: Rc::clone(self), request, arguments: resolved.arguments };
+        let proxy = self.proxy.for_caller(&request.caller);
+        let call = Call { console: Rc::clone(self), proxy, request, arguments: resolved.arguments };
         if resolved.operation.effect == Effect::Changes {
             call.check_writable()?;
         }

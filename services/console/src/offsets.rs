@@ -133,7 +133,7 @@ pub(crate) async fn commit(call: &Call) -> Outcome {
         commits.insert(partition, (Offset(change.to), None));
     }
 
-    let cluster = Cluster::new(&call.console.proxy, &call.request.caller);
+    let cluster = Cluster::new(&call.proxy, &call.request.caller);
     match cluster.commit(call.name()?, None, &commits).await {
         Err(Failure { status: 409, .. }) => Err(Failure::new(409, "The group has members. Stop its consumers first.")),
         outcome => outcome.and_then(|()| ok(&())),

@@ -267,7 +267,7 @@ impl Search<'_> {
             config.consumer.fetch_wait_max = FETCH_WAIT;
         }
 
-        let mut fetcher = Fetcher::new(&self.call.console.proxy, &self.call.request.caller, &config);
+        let mut fetcher = Fetcher::new(&self.call.proxy, &self.call.request.caller, &config);
         fetcher.submit(windows.iter().map(|(index, window)| Command::Assign {
             partition: TopicPartition::new(&self.query.topic, PartitionIndex(*index)),
             from: Position::Offset(Offset(window.start)),
@@ -286,7 +286,7 @@ impl Search<'_> {
         let is_backward = self.query.from == Start::Newest;
         while !window.offsets.is_empty() && (is_backward || window.hits < quota) {
             fetcher.wait_for_client(self.stream, &mut backlog).await.map_err(|_| Interruption::Disconnected)?;
-            let Some(record) = backlog.next(&self.call.console.proxy).await? else { break };
+            let Some(record) = backlog.next(&self.call.proxy).await? else { break };
             let is_inside = window.offsets.contains(&record.offset);
             self.advance(window, record.offset.saturating_add(1));
             if !is_inside {
@@ -316,7 +316,7 @@ impl Search<'_> {
 
     /// Applies the filter, and counts a record that it cannot search.
     async fn is_hit(&mut self, window: &mut Window, index: i32, record: &Record) -> Result<bool, Failure> {
-        match self.filter.matches(&self.call.console.proxy, &mut self.decoder, record).await? {
+        match self.filter.matches(&self.call.proxy, &mut self.decoder, record).await? {
             Verdict::Hit => Ok(true),
             Verdict::Miss => Ok(false),
             Verdict::Unknown(reason) => {
@@ -330,7 +330,7 @@ impl Search<'_> {
 
     /// The line of the response for a hit.
     async fn line_of(&mut self, index: i32, record: &Record) -> Result<Bytes, Failure> {
-        let proxy = &self.call.console.proxy;
+        let proxy = &self.call.proxy;
         let bytes: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();
         if self.query.is_whole && bytes > WHOLE_BYTES_MAX {
             let reason = format!("The record is too large: the console opens up to {WHOLE_BYTES_MAX} bytes");

@@ -7,6 +7,7 @@
 //! `async` functions over the client's machine, and not a machine themselves.
 //!
 //! Another service in the broker, such as the console, can act for its own callers within the proxy's limits:
+//! * [`Proxy::for_caller`] makes all of the following count against that caller's shares.
 //! * [`Proxy::session`] leases a client for any Kafka request.
 //! * [`Cluster`] commits a group's offsets.
 //! * [`reading`] fetches and decodes records within the memory budget.
@@ -36,6 +37,7 @@ use highwater_client_session::Pool;
 pub use highwater_client_session::{Runtime, Task, Transport};
 use highwater_http::{Api, Caller, Request, Response, Stream};
 use highwater_metadata::features;
+use highwater_shares::{Holder, Share, Shares};
 
 use self::call::Call;
 pub use self::consume::Cluster;
@@ -47,13 +49,15 @@ use self::routes::{Handler, Operation};
 pub use self::session::Lease;
 use self::workers::Workers;
 
-/// The REST proxy of one broker.
+/// The REST proxy of one broker, as one user sees it.
 pub struct Proxy {
     host: Rc<dyn Host>,
-    api: Api<Operation>,
+    /// Whose shares of the pools are used.
+    holder: Holder,
+    api: Rc<Api<Operation>>,
     pool: Rc<Pool<Caller>>,
-    instances: consume::Instances,
-    schemas: records::Schemas,
+    instances: Rc<consume::Instances>,
+    schemas: Rc<records::Schemas>,
     memory: Memory,
     workers: Workers,
 }
@@ -66,10 +70,31 @@ impl Proxy {
             memory: Memory::new(&host),
             workers: Workers::new(Rc::clone(&host)),
             host,
-            api: routes::api(),
+            holder: Holder::anonymous(),
+            api: Rc::new(routes::api()),
             pool,
-            instances: consume::Instances::default(),
-            schemas: records::Schemas::new(),
+            instances: Rc::default(),
+            schemas: Rc::new(records::Schemas::new()),
+        })
+    }
+
+    /// The same proxy, with a caller's shares of its pools.
+    pub fn for_caller(&self, caller: &Caller) -> Rc<Self> {
+        self.for_holder(Holder::new(&caller.principal, caller.address, self.host.image().authorizer()))
+    }
+
+    /// Whose shares are used.
+    pub fn holder(&self) -> &Holder {
+        &self.holder
+    }
+
+    /// Takes one of a pool of `things`, such as "searches".
+    ///
+    /// # Errors
+    /// The user has its share of them already.
+    pub fn take_one(&self, pool: &Shares, things: &str) -> Result<Share, Failure> {
+        pool.try_take(&self.holder, 1).ok_or_else(|| {
+            Failure::new(429, format_args!("This user's share of {} {things} is in progress already.", pool.limit()))
         })
     }
 
@@ -116,7 +141,7 @@ impl Proxy {
     /// Too many requests are in progress, or a broker of the cluster cannot act for a caller yet.
     pub fn session(&self, caller: &Caller) -> Result<Lease, Failure> {
         self.check_upgraded()?;
-        Ok(self.pool.lease(caller)?)
+        Ok(self.pool.lease(caller, &self.holder)?)
     }
 
     /// Waits for the memory of a response with records.
@@ -135,6 +160,19 @@ impl Proxy {
         if image.is_unfenced(own) { Target::Broker(own) } else { Target::Any }
     }
 
+    fn for_holder(&self, holder: Holder) -> Rc<Self> {
+        Rc::new(Self {
+            host: Rc::clone(&self.host),
+            api: Rc::clone(&self.api),
+            pool: Rc::clone(&self.pool),
+            instances: Rc::clone(&self.instances),
+            schemas: Rc::clone(&self.schemas),
+            memory: self.memory.for_holder(&holder),
+            workers: self.workers.for_holder(&holder),
+            holder,
+        })
+    }
+
     fn check_upgraded(&self) -> Result<(), Failure> {
         if !features::has_hardening(&self.host.image()) {
             return Err(Failure::new(503, "The REST proxy is available once all brokers are upgraded"));
@@ -146,6 +184,6 @@ impl Proxy {
         let error = |status: u16, message: &str| Failure::new(status.into(), message).into_response();
         let resolved = self.api.resolve(&request).map_err(|failure| failure.response(error))?;
         self.check_upgraded().map_err(Failure::into_response)?;
-        Ok((resolved.operation.handler, Call::new(Rc::clone(self), request, resolved, has_tls)))
+        Ok((resolved.operation.handler, Call::new(self.for_caller(&request.caller), request, resolved, has_tls)))
     }
 }

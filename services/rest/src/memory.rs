@@ -3,18 +3,17 @@
 //! Invariants:
 //! * Each stage of a record has its own budget, so a full stage never blocks the later one that would relieve it.
 //! * Small and large reservations have separate capacities, so large records do not delay ordinary ones.
-//! * Waiting is first come, first served, and ends in an error after [`WAIT_MAX`].
+//! * Each user has a share of every budget. Waiting for more ends in an error after [`WAIT_MAX`].
 //! * Records that can be fetched again are dropped if they wait for a client while memory is short.
 
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use highwater_shares::{Holder, Share, Shares};
 
 use crate::failure::Failure;
 use crate::host::Host;
@@ -32,7 +31,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 /// See the [module](self).
 pub(crate) struct Memory {
     /// A permit for each of [`FETCHES_MAX`].
-    pub(crate) fetch_slots: Arc<Semaphore>,
+    pub(crate) fetch_slots: Shares,
     /// Batches as they were fetched.
     pub(crate) fetched: Budget,
     pub(crate) decompressed: Budget,
@@ -51,19 +50,14 @@ pub(crate) struct Budget {
     resource: Resource,
     /// What it holds, for messages.
     contents: &'static str,
-    small: Capacity,
-    large: Capacity,
-}
-
-#[derive(Clone)]
-struct Capacity {
-    bytes: usize,
-    free: Arc<Semaphore>,
+    holder: Holder,
+    small: Shares,
+    large: Shares,
 }
 
 /// A part of a budget, which is released on drop. The default is empty.
 #[derive(Debug, Default)]
-pub struct Reservation(Option<OwnedSemaphorePermit>);
+pub struct Reservation(Option<Share>);
 
 struct ReservedBytes {
     bytes: Vec<u8>,
@@ -72,21 +66,35 @@ struct ReservedBytes {
 
 impl Memory {
     pub(crate) fn new(host: &Rc<dyn Host>) -> Self {
-        let capacity = |mib: usize| Capacity { bytes: mib << 20, free: Arc::new(Semaphore::new(mib << 20)) };
+        let capacity = |mib: usize| Shares::new(mib << 20);
         let budget = |resource, contents, small_mib, large_mib| Budget {
             host: Rc::clone(host),
             resource,
             contents,
+            holder: Holder::anonymous(),
             small: capacity(small_mib),
             large: capacity(large_mib),
         };
         Self {
-            fetch_slots: Arc::new(Semaphore::new(FETCHES_MAX)),
+            fetch_slots: Shares::new(FETCHES_MAX),
             fetched: budget(Resource::Fetched, "fetched batches", 48, 48),
             decompressed: budget(Resource::Decompressed, "decompressed batches", 32, 96),
             converted: budget(Resource::Converted, "converted records", 16, 48),
             responses: budget(Resource::Responses, "unsent responses", 32, 64),
             produced: budget(Resource::Produced, "unacknowledged records", 64, 64),
+        }
+    }
+
+    /// The same memory, with another user's shares.
+    pub(crate) fn for_holder(&self, holder: &Holder) -> Self {
+        let budget = |budget: &Budget| Budget { holder: holder.clone(), ..budget.clone() };
+        Self {
+            fetch_slots: self.fetch_slots.clone(),
+            fetched: budget(&self.fetched),
+            decompressed: budget(&self.decompressed),
+            converted: budget(&self.converted),
+            responses: budget(&self.responses),
+            produced: budget(&self.produced),
         }
     }
 
@@ -99,11 +107,11 @@ impl Memory {
 impl Budget {
     /// Waits for this many bytes.
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<Reservation, Failure> {
-        if bytes > self.large.bytes {
-            return Err(too_large(self.contents, bytes, self.large.bytes));
+        if bytes > self.large.limit() {
+            return Err(too_large(self.contents, bytes, self.large.limit()));
         }
-        let permit = acquire(&*self.host, &self.capacity_for(bytes).free, bytes as u32).await;
-        permit.map(|permit| Reservation(Some(permit))).ok_or_else(|| self.reject())
+        let share = acquire(&*self.host, self.pool_for(bytes), &self.holder, bytes).await;
+        share.map(|share| Reservation(Some(share))).ok_or_else(|| self.reject())
     }
 
     /// Changes the size of a reservation of this budget. Returns false, and leaves it as it is, if that needs a wait.
@@ -113,20 +121,17 @@ impl Budget {
             return true;
         }
 
-        let free = &self.capacity_for(bytes).free;
-        let take = |bytes: usize| Arc::clone(free).try_acquire_many_owned(bytes.try_into().ok()?).ok();
-        if let Some(held) = reservation.0.as_mut().filter(|held| Arc::ptr_eq(held.semaphore(), free)) {
-            let Some(more) = take(bytes - held.num_permits()) else { return false };
-            held.merge(more);
-        } else {
-            let Some(whole) = take(bytes) else { return false };
-            reservation.0 = Some(whole);
+        let pool = self.pool_for(bytes);
+        if let Some(held) = reservation.0.as_mut().filter(|held| held.is_of(pool)) {
+            return held.try_grow(bytes - held.amount());
         }
+        let Some(whole) = pool.try_take(&self.holder, bytes) else { return false };
+        reservation.0 = Some(whole);
         true
     }
 
     pub(crate) fn is_half_used(&self) -> bool {
-        [&self.small, &self.large].iter().any(|capacity| capacity.free.available_permits() < capacity.bytes / 2)
+        [&self.small, &self.large].iter().any(|pool| pool.total() > pool.limit() / 2)
     }
 
     /// Counts a request that fails for lack of memory, and returns its error.
@@ -141,12 +146,11 @@ impl Budget {
         Failure::new(503, format_args!("Other requests use all of the memory for {contents}. Try again later."))
     }
 
-    /// A semaphore assigns its free permits to the first waiter, so none is available while anybody waits.
     fn is_exhausted(&self) -> bool {
-        self.small.free.available_permits() == 0 || self.large.free.available_permits() == 0
+        self.small.is_exhausted() || self.large.is_exhausted()
     }
 
-    fn capacity_for(&self, bytes: usize) -> &Capacity {
+    fn pool_for(&self, bytes: usize) -> &Shares {
         if bytes <= SMALL_BYTES_MAX { &self.small } else { &self.large }
     }
 }
@@ -158,12 +162,12 @@ impl Reservation {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
+        self.0.as_ref().map_or(0, Share::amount)
     }
 
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
         if let Some(held) = &mut self.0 {
-            drop(held.split(held.num_permits().saturating_sub(bytes)));
+            held.shrink_to(bytes);
         }
     }
 }
@@ -180,15 +184,15 @@ pub(crate) fn too_large(purpose: &str, bytes: usize, bytes_max: usize) -> Failur
     Failure::new(422, format_args!("The record is too large for HTTP: {reason}. Use a Kafka client."))
 }
 
-/// Takes permits in turn; `None` after [`WAIT_MAX`].
-pub(crate) async fn acquire(host: &dyn Host, semaphore: &Arc<Semaphore>, count: u32) -> Option<OwnedSemaphorePermit> {
-    if let Ok(permit) = Arc::clone(semaphore).try_acquire_many_owned(count) {
-        return Some(permit);
+/// Waits for a part of a pool; `None` after [`WAIT_MAX`].
+pub(crate) async fn acquire(host: &dyn Host, pool: &Shares, holder: &Holder, amount: usize) -> Option<Share> {
+    if let Some(share) = pool.try_take(holder, amount) {
+        return Some(share);
     }
-    let mut acquisition = pin!(Arc::clone(semaphore).acquire_many_owned(count));
+    let mut acquisition = pin!(pool.take(holder, amount));
     let mut timer = host.sleep_until(host.now().mono + WAIT_MAX);
     poll_fn(|context| match acquisition.as_mut().poll(context) {
-        Poll::Ready(permit) => Poll::Ready(permit.ok()),
+        Poll::Ready(share) => Poll::Ready(Some(share)),
         Poll::Pending => timer.as_mut().poll(context).map(|()| None),
     })
     .await

@@ -3,18 +3,18 @@
 //! A *lane* is a queue for jobs of one kind or size, so that a small job does not wait behind a large one.
 //!
 //! Invariants:
-//! * Each lane runs one job at a time, which bounds the threads and the working memory of all jobs.
+//! * Each lane runs one job of a user at a time, and three in all, which bounds the threads and their working memory.
 //! * A job whose request is dropped before its turn never runs. One that has started keeps its lane until it ends.
 
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use highwater_base::time::Instant;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use highwater_shares::{Holder, Share, Shares};
+use tokio::sync::oneshot;
 
 use crate::failure::Failure;
 use crate::host::Host;
@@ -29,12 +29,14 @@ const LIGHT_BYTES_MAX: usize = 128 << 10;
 const TIME_SLICE: Duration = Duration::from_millis(1);
 
 /// See the [module](self).
+#[derive(Clone)]
 pub(crate) struct Workers {
     host: Rc<dyn Host>,
-    decompression: Arc<Semaphore>,
-    light: Arc<Semaphore>,
-    heavy: Arc<Semaphore>,
-    yield_at: Cell<Instant>,
+    holder: Holder,
+    decompression: Shares,
+    light: Shares,
+    heavy: Shares,
+    yield_at: Rc<Cell<Instant>>,
 }
 
 /// Where a job runs.
@@ -54,19 +56,25 @@ pub(crate) enum Lane {
 pub(crate) struct Turn<'a> {
     host: &'a dyn Host,
     /// `None` for [`Lane::Inline`].
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<Share>,
 }
 
 impl Workers {
     pub(crate) fn new(host: Rc<dyn Host>) -> Self {
-        let lane = || Arc::new(Semaphore::new(1));
-        Self { host, decompression: lane(), light: lane(), heavy: lane(), yield_at: Cell::default() }
+        let lane = || Shares::new(1);
+        let holder = Holder::anonymous();
+        Self { host, holder, decompression: lane(), light: lane(), heavy: lane(), yield_at: Rc::default() }
+    }
+
+    /// The same workers, for another user.
+    pub(crate) fn for_holder(&self, holder: &Holder) -> Self {
+        Self { holder: holder.clone(), ..self.clone() }
     }
 
     /// Waits until a lane is free.
     pub(crate) async fn turn(&self, lane: Lane) -> Result<Turn<'_>, Failure> {
         let host = &*self.host;
-        let semaphore = match lane {
+        let pool = match lane {
             Lane::Inline => {
                 self.maybe_yield().await;
                 return Ok(Turn { host, permit: None });
@@ -75,7 +83,7 @@ impl Workers {
             Lane::Light => &self.light,
             Lane::Heavy => &self.heavy,
         };
-        let Some(permit) = memory::acquire(host, semaphore, 1).await else {
+        let Some(permit) = memory::acquire(host, pool, &self.holder, 1).await else {
             host.rejections().count(Resource::Workers);
             return Err(Failure::new(503, "The broker is busy with the records of other requests. Try again later."));
         };

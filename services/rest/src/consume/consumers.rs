@@ -70,7 +70,7 @@ pub(super) async fn create(call: Call) -> Outcome {
         format!("{}/consumers/{}/instances/{}", call.base_url, percent::encode(group), percent::encode(&name));
 
     let key = Key { principal: caller.principal.clone(), group: group.to_owned(), name: name.clone() };
-    let inbox = call.proxy.instances.add(key, settings.format)?;
+    let inbox = call.proxy.instances.add(key, &call.proxy.holder, settings.format)?;
     let cluster = Cluster::new(&call.proxy, caller);
     host.spawn(Box::pin(Instance::new(cluster, group.to_owned(), settings, inbox).run()));
     call.ok(&json!({ "instance_id": name, "base_uri": base_uri }))

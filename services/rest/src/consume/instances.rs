@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use highwater_security::Principal;
+use highwater_shares::{Holder, Share, Shares};
 
 use super::instance::Action;
 use super::partition::Readers;
@@ -19,7 +20,7 @@ use crate::call::Outcome;
 use crate::failure::Failure;
 use crate::records::Format;
 
-/// The most instances on one broker.
+/// The most instances of one user on one broker.
 const INSTANCES_MAX: usize = 512;
 /// The most requests that wait for one instance.
 const QUEUED_MAX: usize = 16;
@@ -27,8 +28,8 @@ const QUEUED_MAX: usize = 16;
 type Table = RefCell<BTreeMap<Key, Rc<Mailbox>>>;
 
 /// The consumer instances of one broker.
-#[derive(Default)]
 pub(crate) struct Instances {
+    shares: Shares,
     table: Rc<Table>,
     /// The requests that read a partition directly, without a consumer instance.
     pub(super) readers: Readers,
@@ -54,6 +55,7 @@ pub(super) struct Inbox {
     table: Rc<Table>,
     key: Key,
     mailbox: Rc<Mailbox>,
+    _share: Share,
 }
 
 /// A request to an instance.
@@ -82,26 +84,29 @@ struct Slot {
 }
 
 impl Instances {
-    pub(super) fn add(&self, key: Key, format: Format) -> Result<Inbox, Failure> {
+    pub(super) fn add(&self, key: Key, holder: &Holder, format: Format) -> Result<Inbox, Failure> {
         let mut table = self.table.borrow_mut();
         if table.contains_key(&key) {
             return Err(Failure::new(40902, "A consumer instance with this name exists already."));
         }
-        if table.len() >= INSTANCES_MAX {
-            let advice = "Delete those that are no longer used.";
-            return Err(Failure::new(
-                429,
-                format_args!("This broker has {INSTANCES_MAX} consumer instances. {advice}"),
-            ));
-        }
+        let Some(share) = self.shares.try_take(holder, 1) else {
+            let problem = format!("This user has its share of the broker's {INSTANCES_MAX} consumer instances.");
+            return Err(Failure::new(429, format_args!("{problem} Delete those that are no longer used.")));
+        };
 
         let mailbox = Rc::new(Mailbox { format, jobs: RefCell::default(), task_waker: RefCell::default() });
         table.insert(key.clone(), Rc::clone(&mailbox));
-        Ok(Inbox { table: Rc::clone(&self.table), key, mailbox })
+        Ok(Inbox { table: Rc::clone(&self.table), key, mailbox, _share: share })
     }
 
     pub(super) fn find(&self, key: &Key) -> Result<Rc<Mailbox>, Failure> {
         self.table.borrow().get(key).cloned().ok_or_else(not_found)
+    }
+}
+
+impl Default for Instances {
+    fn default() -> Self {
+        Self { shares: Shares::new(INSTANCES_MAX), table: Rc::default(), readers: Readers::default() }
     }
 }
 
@@ -210,7 +215,7 @@ mod tests {
     #[test]
     fn an_instance_that_ends_frees_its_place() {
         let instances = Instances::default();
-        let add = |name| instances.add(key(name), Format::Binary);
+        let add = |name| instances.add(key(name), &Holder::anonymous(), Format::Binary);
         let mut inboxes: Vec<_> = (0..INSTANCES_MAX).map(|name| add(name).unwrap()).collect();
         assert_eq!(add(INSTANCES_MAX).err().unwrap().status, 429);
         inboxes.pop();
@@ -220,7 +225,7 @@ mod tests {
     #[test]
     fn the_queue_is_bounded_and_fails_when_the_instance_ends() {
         let instances = Instances::default();
-        let inbox = instances.add(key(0), Format::Binary).unwrap();
+        let inbox = instances.add(key(0), &Holder::anonymous(), Format::Binary).unwrap();
         let mailbox = instances.find(&key(0)).unwrap();
         let mut requests: Vec<_> = (0..=QUEUED_MAX).map(|_| Box::pin(mailbox.send(Action::Delete, ""))).collect();
         let mut poll = |at: usize| {

@@ -7,7 +7,6 @@
 //!
 //! Sources: the HTML standard, section 9.2 (server-sent events).
 
-use std::cell::Cell;
 use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
@@ -18,6 +17,7 @@ use bytes::Bytes;
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
 use highwater_http::{Response, Stream, StreamError};
+use highwater_shares::Shares;
 use highwater_wire::records::Record;
 use serde::Serialize;
 use serde_json::json;
@@ -35,7 +35,7 @@ use crate::records::{Decoder, ESCAPE_BYTES_MAX, Format, Part};
 use crate::routes::JSON;
 use crate::session::client_config;
 
-/// The most reads of a range at once, and the most followers.
+/// The most reads of a range by one user at once, and the most followers.
 const READERS_MAX: usize = 128;
 /// The default number of records in a range.
 const COUNT: u64 = 100;
@@ -47,14 +47,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 const RANGE_FETCH_WAIT: Duration = Duration::from_millis(10);
 
 /// The reads in progress on this broker.
-#[derive(Default)]
 pub(super) struct Readers {
-    ranges: Cell<usize>,
-    followers: Cell<usize>,
+    ranges: Shares,
+    followers: Shares,
 }
-
-/// Counts one read until it is dropped.
-struct Permit<'a>(&'a Cell<usize>);
 
 /// The parameters of a read.
 struct Query {
@@ -128,7 +124,8 @@ struct Header<'a> {
 pub(super) async fn records(call: Call, stream: &mut dyn Stream) -> Result<(), Failure> {
     let query = Query::parse(&call)?;
     let readers = &call.proxy.instances.readers;
-    let _permit = Permit::acquire(if query.is_following { &readers.followers } else { &readers.ranges })?;
+    let pool = if query.is_following { &readers.followers } else { &readers.ranges };
+    let _share = call.proxy.take_one(pool, "reads of this kind")?;
 
     let (start, end) = query.resolve(&call).await?;
     let mut reader = Reader {
@@ -159,19 +156,9 @@ pub(super) async fn records(call: Call, stream: &mut dyn Stream) -> Result<(), F
     Ok(())
 }
 
-impl<'a> Permit<'a> {
-    fn acquire(count: &'a Cell<usize>) -> Result<Self, Failure> {
-        if count.get() >= READERS_MAX {
-            return Err(Failure::new(429, format_args!("{READERS_MAX} reads of this kind are in progress already.")));
-        }
-        count.update(|count| count + 1);
-        Ok(Self(count))
-    }
-}
-
-impl Drop for Permit<'_> {
-    fn drop(&mut self) {
-        self.0.update(|count| count - 1);
+impl Default for Readers {
+    fn default() -> Self {
+        Self { ranges: Shares::new(READERS_MAX), followers: Shares::new(READERS_MAX) }
     }
 }
 

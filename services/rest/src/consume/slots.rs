@@ -1,14 +1,13 @@
 //! Limits the fetches in flight that are likely to be full. Their responses take memory before any budget sees them.
 //!
-//! A *slot* is a permit for one such fetch, from a semaphore that all of the proxy's readers share.
+//! A *slot* is a permit for one such fetch, from a pool that all of the proxy's readers share.
 //! A reader at the end of its partitions needs no slot: its long polls would keep one without using memory.
 
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use highwater_client_session::Task;
-use tokio::sync::{AcquireError, OwnedSemaphorePermit};
+use highwater_shares::Share;
 
 use crate::Proxy;
 use crate::memory::FETCHES_MAX;
@@ -19,8 +18,8 @@ const TURN_MAX: Duration = Duration::from_secs(2);
 /// One reader's slots.
 pub(super) enum FetchSlots {
     None,
-    Waiting(Task<'static, Result<OwnedSemaphorePermit, AcquireError>>),
-    Held { _permit: OwnedSemaphorePermit, expiry: Task<'static, ()> },
+    Waiting(Task<'static, Share>),
+    Held { _permit: Share, expiry: Task<'static, ()> },
 }
 
 impl FetchSlots {
@@ -29,11 +28,12 @@ impl FetchSlots {
         loop {
             *self = match self {
                 Self::None => {
-                    let slots = Arc::clone(&proxy.memory.fetch_slots);
-                    Self::Waiting(Box::pin(slots.acquire_many_owned(count.clamp(1, FETCHES_MAX) as u32)))
+                    let slots = proxy.memory.fetch_slots.clone();
+                    let holder = proxy.holder.clone();
+                    Self::Waiting(Box::pin(async move { slots.take(&holder, count.clamp(1, FETCHES_MAX)).await }))
                 }
                 Self::Waiting(wait) => Self::Held {
-                    _permit: ready!(wait.as_mut().poll(context)).expect("the semaphore is never closed"),
+                    _permit: ready!(wait.as_mut().poll(context)),
                     expiry: proxy.host.sleep_until(proxy.host.now().mono + TURN_MAX),
                 },
                 Self::Held { expiry, .. } => match expiry.as_mut().poll(context) {

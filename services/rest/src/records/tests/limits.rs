@@ -96,3 +96,15 @@ fn a_503_is_counted_by_its_resource_and_a_record_that_is_too_large_is_not() {
     let counted: Vec<_> = host.rejections.by_resource().filter(|(_, count)| *count > 0).collect();
     assert_eq!(counted, [("responses", 1), ("workers", 1)]);
 }
+
+#[test]
+fn a_user_reads_while_another_holds_all_the_memory_and_workers_that_it_can() {
+    let (_, greedy) = setup();
+    let _memory = [(); 16].map(|()| run(greedy.memory.decompressed.reserve(2 << 20)).unwrap());
+    let _worker = run(greedy.workers.turn(Lane::Decompression)).unwrap();
+    let mut batches = backlog(Compression::Zstd, 0, &[&[record(&vec![0; 1 << 20])]]);
+    assert_eq!(run(batches.next(&greedy)).unwrap_err().status, 503);
+
+    let other = greedy.for_holder(highwater_shares::Holder::ordinary(highwater_security::Principal::user("other")));
+    assert_eq!(run(batches.next(&other)).unwrap().unwrap().offset, 0);
+}
