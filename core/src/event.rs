@@ -370,6 +370,15 @@ pub enum AccessEvent {
         /// The cause, which the client does not receive.
         reason: AuthenticationFailure,
     },
+    /// A service has submitted audit records.
+    Reported {
+        /// The service.
+        principal: Principal,
+        /// Its address.
+        peer: IpAddr,
+        /// The records as JSON, not validated yet.
+        records: Vec<String>,
+    },
     /// The cluster has ACLs or users, and this node does not enforce them.
     Unenforced,
     /// A request, or a part of it, was denied.

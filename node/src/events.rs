@@ -199,6 +199,10 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
             warn!(log, "authentication failed"; "listener" => listener, "peer" => %peer, "reason" => reason,
                 "left_out" => left_out);
         }
+        AccessEvent::Reported { principal, peer, records } => {
+            debug!(log, "audit records received"; "principal" => quoted(principal), "peer" => %peer,
+                "records" => records.len());
+        }
         AccessEvent::Unenforced => {
             let Some(_) = left_out() else { return };
             warn!(

@@ -96,6 +96,7 @@ impl Work {
             AnyRequest::DescribeAcls(request) => return Err(access::describe_acls(context, request).into()),
             AnyRequest::ExplainAccess(request) => return Err(access::explain(context, &request).into()),
             AnyRequest::CheckAccess(request) => return Err(access::check(context, &request).into()),
+            AnyRequest::ReportAudit(request) => return Err(access::report(context, request).into()),
             AnyRequest::DescribeActivity(request) => return Err(activity::describe(context, &request).into()),
             AnyRequest::DescribeUserScramCredentials(request) => {
                 return Err(access::describe_users(context, &request).into());

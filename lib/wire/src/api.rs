@@ -95,6 +95,7 @@ macro_rules! with_apis {
             ActAs = 10005, act_as, ActAsRequest, ActAsResponse, Brokers -> Broker;
             DescribeActivity = 10006, describe_activity, DescribeActivityRequest, DescribeActivityResponse, Clients -> Broker;
             CheckAccess = 10007, check_access, CheckAccessRequest, CheckAccessResponse, Clients -> Broker;
+            ReportAudit = 10008, report_audit, ReportAuditRequest, ReportAuditResponse, Clients -> Broker;
             InviteNode = 10010, invite_node, InviteNodeRequest, InviteNodeResponse, Clients -> Controller;
             AdmitNode = 10011, admit_node, AdmitNodeRequest, AdmitNodeResponse, Brokers -> Controller;
             RevokeNode = 10012, revoke_node, RevokeNodeRequest, RevokeNodeResponse, Clients -> Controller;

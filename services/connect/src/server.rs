@@ -11,7 +11,7 @@ use highwater_connect_api::{Config, Properties};
 use highwater_connect_rest::{AllowAll, BODY_BYTES_MAX, DisabledRoutes, Permission, Permissions, Rest, error};
 use highwater_connect_worker::Worker;
 use highwater_http::{Method, Request, Response};
-use highwater_http_access::{Callers, Certificate, Listener, Listeners, UNAUTHENTICATED};
+use highwater_http_access::{Callers, Certificate, Interface, Listener, Listeners, UNAUTHENTICATED};
 use highwater_http_server::{BrowserPolicy, Credentials, Holder, Rejection, Service};
 use highwater_security::Principal;
 use slog::{Logger, info};
@@ -49,8 +49,8 @@ impl Server {
         let keys = &config.keys;
         let urls = keys.list("listeners");
         let allows_anybody = keys.boolean(UNAUTHENTICATED);
-        let Listeners { bound, certificate, callers } =
-            Listeners::bind(&urls, keys.properties(), config.client_keys(), allows_anybody, log)?;
+        let Listeners { bound, certificate, callers, .. } =
+            Listeners::bind(Interface::Connect, &urls, keys.properties(), config.client_keys(), allows_anybody, log)?;
         let listeners: Vec<_> = bound.into_iter().flatten().collect();
 
         let list = |key| keys.list(key).into_iter().map(str::to_owned);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-use highwater_http_access::{Listener, Listeners, UNAUTHENTICATED};
+use highwater_http_access::{Interface, Listener, Listeners, UNAUTHENTICATED};
 use highwater_http_server::{Authorization, BrowserPolicy, Rejection};
 use highwater_program::failure::{Failure, invalid};
 use highwater_program::signals::Signals;
@@ -157,8 +157,14 @@ fn bind(config: &Config, log: &Logger) -> Result<(Listeners, Vec<Listener>), Fai
         bound.push(Listener::bind_for(&format!("{scheme}://{address}"), "postgres.listener", address)?);
     }
 
-    let mut listeners =
-        Listeners::secure(bound, &config.0, config.client_keys(), config.parsed(UNAUTHENTICATED)?, log)?;
+    let mut listeners = Listeners::secure(
+        Interface::Sql,
+        bound,
+        &config.0,
+        config.client_keys(),
+        config.parsed(UNAUTHENTICATED)?,
+        log,
+    )?;
     let postgres = listeners.bound.pop_if(|_| !address.is_empty()).unwrap_or_default();
     Ok((listeners, postgres))
 }

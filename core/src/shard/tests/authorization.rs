@@ -41,7 +41,7 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         | OffsetForLeaderEpoch
         | DescribeProducers
         | DescribeTopicPartitions => &[TOPIC],
-        CreateTopics | DeleteTopics | CreatePartitions | DeleteRecords => &[TOPIC],
+        CreateTopics | DeleteTopics | CreatePartitions | DeleteRecords | ReportAudit => &[TOPIC],
         JoinGroup | SyncGroup | Heartbeat | LeaveGroup | ConsumerGroupHeartbeat | OffsetCommit | OffsetFetch => {
             &[GROUP]
         }

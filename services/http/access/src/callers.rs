@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use highwater_audit::{Interface, Record};
 use highwater_base::config::SecurityProtocol;
 use highwater_client::{Config, Connector, Session, SessionError};
 use highwater_client_machine::{CallError, ClientConfig, Target, admin};
@@ -20,12 +21,10 @@ use highwater_security::Principal;
 use highwater_security::acl::{Operation, Resource};
 use highwater_security::sasl::{Login, Mechanism};
 use highwater_shares::{Holder, Shares};
-use highwater_terminal::sanitize::one_line;
 use ring::hmac;
-use slog::{Logger, warn};
 use tokio::time::Instant;
 
-use crate::{Properties, with_prefix};
+use crate::{Properties, Reporter, with_prefix};
 
 /// How long the brokers' verdict on credentials and on permissions is reused.
 const VALIDITY: Duration = Duration::from_secs(10);
@@ -52,7 +51,8 @@ pub struct Callers {
     known: RefCell<BTreeMap<Principal, Rc<Caller>>>,
     waiting: Shares,
     checking: Shares,
-    log: Logger,
+    interface: Interface,
+    audit: Reporter,
 }
 
 /// Credentials that the brokers have accepted.
@@ -93,7 +93,12 @@ pub enum OpenError {
 
 impl Callers {
     /// Returns `None` if the brokers' listener has no SASL.
-    pub(crate) fn new(all_keys: &Properties, mut keys: Properties, log: &Logger) -> Result<Option<Self>, SetupError> {
+    pub(crate) fn new(
+        all_keys: &Properties,
+        mut keys: Properties,
+        interface: Interface,
+        audit: &Reporter,
+    ) -> Result<Option<Self>, SetupError> {
         keys.extend(with_prefix(all_keys, "rest.authentication."));
         let protocol = keys.get("security.protocol").and_then(|name| SecurityProtocol::named(name.trim()));
         let Some(protocol) = protocol.filter(|protocol| protocol.has_sasl()) else { return Ok(None) };
@@ -117,7 +122,8 @@ impl Callers {
             known: RefCell::default(),
             waiting: Shares::new(WAITING_MAX),
             checking: Shares::new(CHECKS_MAX),
-            log: log.clone(),
+            interface,
+            audit: audit.clone(),
         }))
     }
 
@@ -215,7 +221,7 @@ impl Callers {
         Ok(Login { mechanism, user, secret, is_token: false })
     }
 
-    /// Authenticates to the brokers, with a request that needs no permission. A failure is logged.
+    /// Authenticates to the brokers, with a request that needs no permission. A failure is audited.
     async fn check(&self, login: &Login, peer: IpAddr) -> Result<Option<Holder>, Rejection> {
         let unavailable = || Rejection::Unavailable("The brokers cannot check the credentials at present".to_owned());
         let (rejection, reason) = match self.session(login).await {
@@ -229,7 +235,7 @@ impl Callers {
             },
         };
 
-        warn!(self.log, "HTTP authentication failed"; "peer" => %peer, "reason" => one_line(&reason));
+        self.audit.record(Record::unauthenticated(self.interface, Some(&login.user), peer, reason));
         Err(rejection)
     }
 

@@ -5,9 +5,11 @@
 
 mod callers;
 mod listener;
+mod reporter;
 
 use std::rc::Rc;
 
+pub use highwater_audit::Interface;
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{Target, admin};
 use highwater_keys::{Properties, with_prefix};
@@ -16,6 +18,7 @@ use slog::Logger;
 
 pub use self::callers::{Caller, Callers, OpenError};
 pub use self::listener::{Certificate, Listener};
+pub use self::reporter::Reporter;
 
 /// The key that lets anybody on the network use a listener.
 pub const UNAUTHENTICATED: &str = "unsafe.allow.unauthenticated.rest";
@@ -34,15 +37,18 @@ pub struct Listeners {
     pub certificate: Option<Rc<Certificate>>,
     /// Set if callers need Kafka credentials.
     pub callers: Option<Rc<Callers>>,
+    /// The service's audit log.
+    pub audit: Reporter,
 }
 
 impl Listeners {
     /// Binds `urls`. `client_keys` are those among `keys` that the service's own clients have, and `allows_anybody` is
-    /// the value of [`UNAUTHENTICATED`].
+    /// the value of [`UNAUTHENTICATED`]. It must be called on a `LocalSet`.
     ///
     /// # Errors
     /// A key is invalid, an address is in use, or a listener would be open to callers that it must not be open to.
     pub fn bind(
+        interface: Interface,
         urls: &[&str],
         keys: &Properties,
         client_keys: Properties,
@@ -50,7 +56,7 @@ impl Listeners {
         log: &Logger,
     ) -> Result<Self, Failure> {
         let bound = urls.iter().map(|url| Listener::bind(url)).collect::<Result<Vec<_>, _>>()?;
-        Self::secure(bound, keys, client_keys, allows_anybody, log)
+        Self::secure(interface, bound, keys, client_keys, allows_anybody, log)
     }
 
     /// Like [`bind`](Self::bind), for listeners that are bound already.
@@ -58,6 +64,7 @@ impl Listeners {
     /// # Errors
     /// As for [`bind`](Self::bind).
     pub fn secure(
+        interface: Interface,
         bound: Vec<Vec<Listener>>,
         keys: &Properties,
         client_keys: Properties,
@@ -67,7 +74,9 @@ impl Listeners {
         let has_https = bound.iter().flatten().any(|listener| listener.is_https);
         let certificate = has_https.then(|| Certificate::new(keys, log)).transpose();
         let certificate = certificate.map_err(|why| invalid(format!("the HTTPS listener: {why}")))?.map(Rc::new);
-        let callers = Callers::new(keys, client_keys, log).map_err(invalid)?.map(Rc::new);
+
+        let audit = Reporter::start(is_secured(keys).then(|| client_keys.clone().into_iter().collect()), log);
+        let callers = Callers::new(keys, client_keys, interface, &audit).map_err(invalid)?.map(Rc::new);
 
         for listener in bound.iter().flatten() {
             let has_client_certificates =
@@ -76,7 +85,7 @@ impl Listeners {
                 return Err(invalid(format!("the listener {} {why}", listener.url())));
             }
         }
-        Ok(Self { bound, certificate, callers })
+        Ok(Self { bound, certificate, callers, audit })
     }
 }
 
@@ -103,9 +112,6 @@ fn exposure(
     allows_anybody: bool,
 ) -> Option<String> {
     let is_private = listener.is_https || listener.is_loopback();
-    let is_secured = keys
-        .iter()
-        .any(|(key, value)| key.ends_with("security.protocol") && !value.trim().eq_ignore_ascii_case("PLAINTEXT"));
 
     match callers {
         Some(callers) if callers.has_tls() && !is_private => {
@@ -113,7 +119,7 @@ fn exposure(
         }
         Some(_) => None,
         None if has_client_certificates => None,
-        None if is_secured => Some(
+        None if is_secured(keys) => Some(
             "has no authentication, but the cluster is secured. Name a SASL listener of the brokers in \
              rest.authentication.*, use https with listeners.https.ssl.client.auth=required, or leave listeners empty"
                 .to_owned(),
@@ -121,4 +127,9 @@ fn exposure(
         None if listener.is_loopback() || allows_anybody => None,
         None => Some(format!("has no authentication; on a trusted network, set {UNAUTHENTICATED}=true")),
     }
+}
+
+fn is_secured(keys: &Properties) -> bool {
+    keys.iter()
+        .any(|(key, value)| key.ends_with("security.protocol") && !value.trim().eq_ignore_ascii_case("PLAINTEXT"))
 }

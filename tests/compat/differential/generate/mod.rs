@@ -204,6 +204,7 @@ impl Draw<'_> {
             | ApiKey::ExplainAccess
             | ApiKey::DescribeActivity
             | ApiKey::CheckAccess
+            | ApiKey::ReportAudit
             | ApiKey::InviteNode
             | ApiKey::AdmitNode
             | ApiKey::RevokeNode
