@@ -26,7 +26,10 @@ use crate::keys::{self, Sasl, Security, TOKEN_URL};
 /// assert_eq!(from_pairs.keys().len(), 1);
 /// ```
 #[derive(Clone, Default)]
-pub struct Config(BTreeMap<String, String>);
+pub struct Config {
+    keys: BTreeMap<String, String>,
+    login: Option<Login>,
+}
 
 impl Config {
     /// A configuration with these `bootstrap.servers`.
@@ -37,13 +40,20 @@ impl Config {
     /// Sets a key.
     #[must_use]
     pub fn set(mut self, key: &str, value: impl ToString) -> Self {
-        self.0.insert(key.to_owned(), value.to_string());
+        self.keys.insert(key.to_owned(), value.to_string());
         self
+    }
+
+    /// Replaces the keys' credentials, for a program that fetches its bearer token from an issuer.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_login(self, login: Option<Login>) -> Self {
+        Self { login, ..self }
     }
 
     /// All keys.
     pub fn keys(&self) -> &BTreeMap<String, String> {
-        &self.0
+        &self.keys
     }
 
     /// What a [`Session`](crate::Session) is made from. It reads the files that the keys name.
@@ -61,22 +71,25 @@ impl Config {
     /// # }
     /// ```
     pub fn resolve(&self) -> Result<(ClientConfig, Connector), Error> {
-        let mut config = keys::config(&self.0).map_err(Error::Config)?;
-        let Security { tls, sasl } = Security::of(&self.0).map_err(Error::Config)?;
+        let mut config = keys::config(&self.keys).map_err(Error::Config)?;
+        let Security { tls, sasl } = Security::of(&self.keys).map_err(Error::Config)?;
         let connector =
             tls.as_ref().map(Connector::tls).transpose().map_err(|error| Error::Config(error.to_string()))?;
-        config.login = sasl.map(login).transpose()?;
+        config.login = match &self.login {
+            Some(login) => Some(login.clone()),
+            None => sasl.map(login).transpose()?,
+        };
         config.seed = random_seed()?;
         Ok((config, connector.unwrap_or_default()))
     }
 
     /// The same keys in Java's spelling.
     pub(super) fn translated(&self) -> Result<Self, Error> {
-        super::spellings::translate(&self.0).map(Self)
+        Ok(Self { keys: super::spellings::translate(&self.keys)?, login: self.login.clone() })
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
-        self.0.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
+        self.keys.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
 
     pub(super) fn duration(&self, key: &str, default_ms: u32) -> Result<Duration, Error> {
@@ -111,14 +124,14 @@ impl Config {
 
 impl<K: Into<String>, V: Into<String>> FromIterator<(K, V)> for Config {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> Self {
-        Self(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+        Self { keys: pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect(), login: None }
     }
 }
 
 /// Without the values, which may be secrets.
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.0.keys()).finish()
+        f.debug_set().entries(self.keys.keys()).finish()
     }
 }
 
