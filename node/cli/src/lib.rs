@@ -54,6 +54,8 @@ use highwater_program::exit::Exit;
 pub use self::config_flag::spell_out_config;
 pub use self::dev::find_program;
 use self::error::CliError;
+pub use self::group::reset::{Scope, Targets, commit_request, parse_scope};
+pub use self::offsets::{offsets, required_offsets};
 pub use self::topic::metadata as topic_metadata;
 
 /// The subcommands that are clients of a cluster.
@@ -153,7 +155,8 @@ pub fn wait_for(work: impl Future<Output = Result<(), CliError>>) -> Result<(), 
     block_on(work).map_err(|error| CliError::Failed(format!("cannot start: {error}")))?
 }
 
-fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
+/// Runs a future on a new runtime, on this thread.
+pub fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(work);
     // A thread may still be blocked on standard input.

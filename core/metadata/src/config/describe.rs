@@ -123,7 +123,7 @@ fn text(value: Value) -> String {
 }
 
 /// Formats a number as Java does, because clients may compare it with the value that they set.
-fn java_double(value: f64) -> String {
+pub fn java_double(value: f64) -> String {
     if value == 0.0 || (1e-3..1e7).contains(&value.abs()) {
         return format!("{value:?}");
     }

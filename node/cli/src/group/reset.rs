@@ -6,7 +6,7 @@ use highwater_client::Session;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{Position, Target, admin};
 use highwater_terminal::table::{Table, print_line};
-use highwater_wire::{ErrorCode, Uuid};
+use highwater_wire::{ErrorCode, OffsetCommitRequest, Uuid};
 use serde::Serialize;
 
 use super::{committed, find_coordinator, partitions_of, rejected};
@@ -19,9 +19,10 @@ use crate::options::ClientOptions;
 /// A topic, or some of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scope {
-    topic: String,
+    /// The topic's name.
+    pub topic: String,
     /// Empty means all.
-    partitions: BTreeSet<i32>,
+    pub partitions: BTreeSet<i32>,
 }
 
 /// `TOPIC` or `TOPIC:N,N`.
@@ -160,6 +161,16 @@ pub async fn commit(
     ids: &BTreeMap<String, Uuid>,
     targets: &Targets,
 ) -> Result<(), CliError> {
+    let request = commit_request(group, ids, targets);
+    let response = session.call(coordinator.clone(), request).await?;
+    match admin::group_offsets::commit_errors(&response).next() {
+        Some(code) => Err(rejected(&format!("reset the offsets of group {group}"), code)),
+        None => Ok(()),
+    }
+}
+
+/// The request that sets a group's offsets. `ids` has the topics' ids.
+pub fn commit_request(group: &str, ids: &BTreeMap<String, Uuid>, targets: &Targets) -> OffsetCommitRequest {
     let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for ((topic, index), offset) in targets {
         topics.entry(topic).or_default().push(admin::group_offsets::offset(*index, *offset, None));
@@ -169,12 +180,7 @@ pub async fn commit(
         (name.to_owned(), id, offsets)
     });
 
-    let request = admin::group_offsets::commit(group, topics);
-    let response = session.call(coordinator.clone(), request).await?;
-    match admin::group_offsets::commit_errors(&response).next() {
-        Some(code) => Err(rejected(&format!("reset the offsets of group {group}"), code)),
-        None => Ok(()),
-    }
+    admin::group_offsets::commit(group, topics)
 }
 
 fn print(options: &ClientOptions, group: &str, rows: &[ResetRow], dry_run: bool) -> Result<(), CliError> {
