@@ -17,7 +17,8 @@ use crate::tls::cluster::{MalformedToken, Token};
 /// A Kafka-compatible message broker.
 #[derive(Debug, Parser)]
 #[command(name = "highwater", version = highwater_usage::VERSION)]
-#[command(after_help = exit::HELP, args_conflicts_with_subcommands = true)]
+#[command(after_help = format!("{}\n\n{}", highwater_cli_kafka::overview(), exit::HELP))]
+#[command(args_conflicts_with_subcommands = true)]
 struct Args {
     /// The subcommand; `serve` by default.
     #[command(subcommand)]
@@ -110,6 +111,10 @@ impl ServeArgs {
 
 /// Runs the process from its command line to its exit code.
 pub fn run() -> ExitCode {
+    if let Some(exit) = highwater_cli_kafka::maybe_run(std::env::args_os()) {
+        return exit;
+    }
+
     let args = Args::parse_from(cli::spell_out_config(std::env::args_os().collect()));
     let exit = match args.command {
         None => serve::run(&args.serve),
