@@ -9,8 +9,8 @@ use highwater_text::text_file::TextError;
 use highwater_tls::TlsError;
 use http::Uri;
 use ureq::Agent;
-use ureq::unversioned::resolver::DefaultResolver;
-use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
+use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
+use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, NextTimeout, TcpConnector};
 
 use crate::https::TlsConnector;
 
@@ -37,14 +37,38 @@ pub enum FetchError {
     Server(#[from] ureq::Error),
 }
 
+/// Reports every failed lookup as `HostNotFound`. The system's error cannot be told from that of an open connection.
+#[derive(Debug)]
+struct NameResolver;
+
+impl Resolver for NameResolver {
+    fn resolve(
+        &self,
+        uri: &Uri,
+        config: &ureq::config::Config,
+        timeout: NextTimeout,
+    ) -> Result<ResolvedSocketAddrs, ureq::Error> {
+        DefaultResolver::default().resolve(uri, config, timeout).map_err(|_| ureq::Error::HostNotFound)
+    }
+}
+
 /// A client for the server of `uri`. `timeout` limits each request as a whole.
-pub(crate) fn agent_for(uri: &Uri, tls: Option<&TlsConfig>, timeout: Duration) -> Result<Agent, FetchError> {
-    let config = Agent::config_builder().timeout_global(Some(timeout)).max_redirects(0).http_status_as_error(false);
+pub(crate) fn agent_for(
+    uri: &Uri,
+    tls: Option<&TlsConfig>,
+    timeout: Duration,
+    connect_timeout: Option<Duration>,
+) -> Result<Agent, FetchError> {
+    let config = Agent::config_builder()
+        .timeout_global(Some(timeout))
+        .timeout_connect(connect_timeout)
+        .max_redirects(0)
+        .http_status_as_error(false);
     let config = if is_loopback(uri) { config.proxy(None) } else { config };
 
     let tls = tls.map(highwater_tls::client_config).transpose()?.map(Arc::new);
     let connector = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default()).chain(TlsConnector(tls));
-    Ok(Agent::with_parts(config.build(), connector, DefaultResolver::default()))
+    Ok(Agent::with_parts(config.build(), connector, NameResolver))
 }
 
 pub(crate) fn is_loopback(uri: &Uri) -> bool {

@@ -1,5 +1,8 @@
-//! Blocking requests to one server's REST API.
+//! Blocking requests to a REST API.
 
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use highwater_base::config::TlsConfig;
@@ -13,16 +16,27 @@ use crate::{Credentials, FetchError};
 
 /// Maximum size of a response that is not streamed.
 const BODY_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// How long connecting may take if there is another server to try.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A server that the user has named, such as a schema registry. It may use plain `http:` on any host.
 ///
 /// It connects with its first request. Clones share their connections.
+///
+/// Several equivalent servers are used one at a time, until that one fails. The failed request goes to the next server
+/// only if it is a GET or was never sent.
 #[derive(Clone)]
 pub struct Endpoint {
+    servers: Arc<[Server]>,
+    /// The index of the server in use.
+    current: Arc<AtomicUsize>,
+    credentials: Option<Credentials>,
+}
+
+struct Server {
     url: String,
     agent: Agent,
     is_private: bool,
-    credentials: Option<Credentials>,
 }
 
 /// A request to an [`Endpoint`] has got no complete response.
@@ -37,31 +51,17 @@ pub struct NoResponse {
 }
 
 impl Endpoint {
-    /// The server at a base URL. `tls` applies to `https:`, with the defaults if there is none.
+    /// The servers at comma-separated base URLs. `tls` applies to `https:`, with the defaults if there is none.
     ///
     /// # Errors
     /// The URL or the TLS settings are invalid.
     pub fn new(url: &str, tls: Option<&TlsConfig>, timeout: Duration) -> Result<Self, FetchError> {
-        let uri: Uri = url.parse().map_err(|_| FetchError::NotHttp)?;
-        if uri.authority().is_none_or(|authority| authority.as_str().contains('@')) {
-            return Err(FetchError::NotHttp);
-        }
+        // A single URL may have a comma in its path.
+        let is_list = url.contains(',') && url.split(',').all(|item| item.contains("://"));
+        let urls = if is_list { url.split(',').map(str::trim).collect() } else { vec![url] };
 
-        let tls = match uri.scheme_str() {
-            Some("https") => {
-                let default = TlsConfig::of_jaas_options(&Default::default()).expect("the default settings are valid");
-                Some(tls.cloned().unwrap_or(default))
-            }
-            Some("http") => None,
-            _ => return Err(FetchError::NotHttp),
-        };
-
-        Ok(Self {
-            url: url.trim_end_matches('/').to_owned(),
-            agent: agent_for(&uri, tls.as_ref(), timeout)?,
-            is_private: tls.is_some() || is_loopback(&uri),
-            credentials: None,
-        })
+        let servers = urls.into_iter().map(|url| Server::new(url, tls, timeout, is_list.then_some(FAILOVER_TIMEOUT)));
+        Ok(Self { servers: servers.collect::<Result<_, _>>()?, current: Arc::default(), credentials: None })
     }
 
     /// The server at a base URL, with the Kafka credentials and TLS settings of a `client.properties`.
@@ -94,14 +94,14 @@ impl Endpoint {
         self.credentials.as_ref()
     }
 
-    /// The base URL.
+    /// The base URL of the server in use.
     pub fn url(&self) -> &str {
-        &self.url
+        &self.servers[self.current.load(Ordering::Relaxed)].url
     }
 
     /// Whether requests are encrypted or stay on this machine.
     pub fn is_private(&self) -> bool {
-        self.is_private
+        self.servers.iter().all(|server| server.is_private)
     }
 
     /// Sends a request whose body and response have `media_type`. Any status is a success.
@@ -122,7 +122,10 @@ impl Endpoint {
 
         match self.send(method.name(), target, &headers, body) {
             Ok((status, body)) => Ok(Response::new(status, media_type, body)),
-            Err(cause) => Err(NoResponse { url: self.url.clone(), cause }),
+            Err(cause) => {
+                let urls: Vec<_> = self.servers.iter().map(|server| server.url.as_str()).collect();
+                Err(NoResponse { url: urls.join(","), cause })
+            }
         }
     }
 
@@ -164,19 +167,84 @@ impl Endpoint {
         headers: &[(&str, &str)],
         body: Option<&[u8]>,
     ) -> Result<http::Response<ureq::Body>, FetchError> {
+        let mut headers = headers.to_vec();
+        headers.extend(self.credentials.as_ref().map(|credentials| ("Authorization", credentials.expose())));
+
+        let first = self.current.load(Ordering::Relaxed);
+        let mut index = first;
+        loop {
+            let error = match self.servers[index].run(method, target, &headers, body) {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+
+            index = (index + 1) % self.servers.len();
+            self.current.store(index, Ordering::Relaxed);
+            if index == first || !(method == "GET" || is_unsent(&error)) {
+                return Err(error.into());
+            }
+        }
+    }
+}
+
+impl Server {
+    fn new(
+        url: &str,
+        tls: Option<&TlsConfig>,
+        timeout: Duration,
+        connect_timeout: Option<Duration>,
+    ) -> Result<Self, FetchError> {
+        let uri: Uri = url.parse().map_err(|_| FetchError::NotHttp)?;
+        if uri.authority().is_none_or(|authority| authority.as_str().contains('@')) {
+            return Err(FetchError::NotHttp);
+        }
+
+        let tls = match uri.scheme_str() {
+            Some("https") => {
+                let default = TlsConfig::of_jaas_options(&Default::default()).expect("the default settings are valid");
+                Some(tls.cloned().unwrap_or(default))
+            }
+            Some("http") => None,
+            _ => return Err(FetchError::NotHttp),
+        };
+
+        Ok(Self {
+            url: url.trim_end_matches('/').to_owned(),
+            agent: agent_for(&uri, tls.as_ref(), timeout, connect_timeout)?,
+            is_private: tls.is_some() || is_loopback(&uri),
+        })
+    }
+
+    fn run(
+        &self,
+        method: &str,
+        target: &str,
+        headers: &[(&str, &str)],
+        body: Option<&[u8]>,
+    ) -> Result<http::Response<ureq::Body>, ureq::Error> {
         let mut request = Request::builder().method(method).uri(format!("{}{target}", self.url));
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        if let Some(credentials) = &self.credentials {
-            request = request.header("Authorization", credentials.expose());
-        }
 
-        let response = match body {
-            Some(body) => self.agent.run(request.body(body).map_err(ureq::Error::from)?),
-            None => self.agent.run(request.body(()).map_err(ureq::Error::from)?),
-        };
-        Ok(response?)
+        match body {
+            Some(body) => self.agent.run(request.body(body)?),
+            None => self.agent.run(request.body(())?),
+        }
+    }
+}
+
+/// Whether the server cannot have received the request.
+fn is_unsent(error: &ureq::Error) -> bool {
+    match error {
+        ureq::Error::HostNotFound | ureq::Error::ConnectionFailed => true,
+        ureq::Error::Timeout(stage) => matches!(stage, ureq::Timeout::Resolve | ureq::Timeout::Connect),
+        ureq::Error::Io(error) => {
+            let kinds = [ErrorKind::ConnectionRefused, ErrorKind::HostUnreachable, ErrorKind::NetworkUnreachable];
+            let is_untrusted = matches!(highwater_tls::error_in(error), Some(rustls::Error::InvalidCertificate(_)));
+            kinds.contains(&error.kind()) || is_untrusted
+        }
+        _ => false,
     }
 }
 
@@ -223,5 +291,20 @@ mod tests {
         assert!(!is_allowed("http://registry.invalid", Some(&tls)));
         assert!(!is_allowed("http://user:password@localhost", None));
         assert!(!is_allowed("localhost:8081", None));
+        assert!(!is_allowed("http://127.0.0.1:1,http://registry.invalid", Some(&tls)));
+    }
+
+    #[test]
+    fn a_post_that_may_have_arrived_goes_to_no_second_server() {
+        let [hanging_up, spare] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let urls = [&hanging_up, &spare].map(|listener| format!("http://{}", listener.local_addr().unwrap()));
+        std::thread::spawn(move || drop(hanging_up.accept()));
+
+        let endpoint = Endpoint::new(&urls.join(","), None, Duration::from_secs(10)).unwrap();
+        assert!(endpoint.send("POST", "/", &[], Some(b"once")).is_err());
+
+        spare.set_nonblocking(true).unwrap();
+        assert!(spare.accept().is_err());
+        assert_eq!(endpoint.url(), urls[1]);
     }
 }

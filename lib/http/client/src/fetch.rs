@@ -30,35 +30,46 @@ pub fn path_of(url: &str) -> Option<&Path> {
 pub fn get(url: &str, tls: &TlsConfig) -> Result<String, FetchError> {
     match path_of(url) {
         Some(path) => Ok(text_file::read(path, BODY_BYTES_MAX)?),
-        None => text_of(agent(url, tls)?.get(url).call()?),
+        None => text_of(read(agent(url, tls)?.get(url).call()?)?),
     }
 }
 
-/// Posts a form, and returns the text of a successful response.
-pub(crate) fn post(
+/// Posts a form, and returns the status and the text of the response.
+///
+/// # Errors
+/// The URL is not [private](is_private), or there is no response.
+pub fn post_form(
     url: &str,
     tls: &TlsConfig,
-    credentials: &Credentials,
+    credentials: Option<&Credentials>,
     form: &[(&str, &str)],
-) -> Result<String, FetchError> {
-    let request = agent(url, tls)?.post(url).header("Authorization", credentials.expose());
-    text_of(request.send_form(form.iter().copied())?)
+) -> Result<(u16, String), FetchError> {
+    let mut request = agent(url, tls)?.post(url);
+    if let Some(credentials) = credentials {
+        request = request.header("Authorization", credentials.expose());
+    }
+    read(request.send_form(form.iter().copied())?)
+}
+
+/// Whether a URL has `https:`, or `http:` with a loopback host.
+pub fn is_private(url: &str) -> bool {
+    let Ok(uri) = url.parse::<Uri>() else { return false };
+    uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_loopback(&uri)
 }
 
 fn agent(url: &str, tls: &TlsConfig) -> Result<Agent, FetchError> {
-    let uri: Uri = url.parse().map_err(|_| FetchError::Unsafe)?;
-    match uri.scheme_str() {
-        Some("https") => agent_for(&uri, Some(tls), TIMEOUT),
-        Some("http") if is_loopback(&uri) => agent_for(&uri, None, TIMEOUT),
-        _ => Err(FetchError::Unsafe),
-    }
+    let uri: Uri = url.parse().ok().filter(|_| is_private(url)).ok_or(FetchError::Unsafe)?;
+    agent_for(&uri, (uri.scheme_str() == Some("https")).then_some(tls), TIMEOUT, None)
 }
 
-fn text_of(mut response: Response<Body>) -> Result<String, FetchError> {
-    if !response.status().is_success() {
-        return Err(ureq::Error::StatusCode(response.status().as_u16()).into());
-    }
-    Ok(response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_string()?)
+fn read(mut response: Response<Body>) -> Result<(u16, String), FetchError> {
+    let text = response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_string()?;
+    Ok((response.status().as_u16(), text))
+}
+
+/// The text of a successful response.
+pub(crate) fn text_of((status, text): (u16, String)) -> Result<String, FetchError> {
+    if (200..300).contains(&status) { Ok(text) } else { Err(ureq::Error::StatusCode(status).into()) }
 }
 
 #[cfg(test)]

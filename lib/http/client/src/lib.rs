@@ -19,7 +19,7 @@ mod pool;
 pub use crate::blocking::FetchError;
 pub use crate::credentials::Credentials;
 pub use crate::endpoint::{Endpoint, NoResponse};
-pub use crate::fetch::{get, path_of};
+pub use crate::fetch::{get, is_private, path_of, post_form};
 pub use crate::pool::{Pool, SendError};
 
 /// Whether a status says that the same request may succeed later.

@@ -117,7 +117,7 @@ pub fn fetch_token(
         form.push(("scope", scope));
     }
 
-    let response = fetch::post(url, tls, client, &form)?;
+    let response = fetch::text_of(fetch::post_form(url, tls, Some(client), &form)?)?;
     let response: Value = serde_json::from_str(&response).map_err(|_| TokenError::NotJson)?;
     response["access_token"].as_str().map(Secret::from).ok_or(TokenError::Missing)
 }
