@@ -19,6 +19,9 @@ use crate::pipe::Chunks;
 use crate::slots::Phase;
 use crate::{Authorization, Credentials, Failure, Service, body};
 
+/// The largest body of a request without credentials.
+const PUBLIC_BODY_BYTES_MAX: u64 = 32 << 10;
+
 /// A response as hyper takes it.
 pub(crate) type Encoded = hyper::Response<Either<Full<Bytes>, Chunks>>;
 
@@ -36,7 +39,7 @@ impl<S: Service> Connection<S> {
         let mut exchange = Exchange { head, origin: Origin::Own, reply };
         let service = &self.server.service;
 
-        let request = match self.admit(&mut exchange, !body.is_end_stream()).await {
+        let request = match self.admit(&mut exchange, &body).await {
             Ok(request) => request,
             Err(response) => return self.send(exchange, response, Some(body)),
         };
@@ -76,7 +79,7 @@ impl<S: Service> Connection<S> {
     }
 
     /// The request with its caller and without its body, or the response to a request that does not reach the service.
-    async fn admit(&self, exchange: &mut Exchange, has_body: bool) -> Result<Request, Response> {
+    async fn admit(&self, exchange: &mut Exchange, body: &Incoming) -> Result<Request, Response> {
         let config = &self.server.config;
         let service = &self.server.service;
 
@@ -95,7 +98,13 @@ impl<S: Service> Connection<S> {
 
         let anonymous = Caller { principal: Principal::anonymous(), address: self.address };
         let request = decode(&exchange.head, anonymous, service.forwards_credentials(exchange.head.uri.path()));
-        if exchange.head.method == hyper::Method::GET && !has_body && service.is_public(&request) {
+        let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= PUBLIC_BODY_BYTES_MAX);
+        let is_public = match exchange.head.method {
+            hyper::Method::GET => body.is_end_stream() && service.is_public(&request),
+            hyper::Method::POST => is_small && service.is_public_post(&request),
+            _ => false,
+        };
+        if is_public {
             return Ok(request);
         }
 

@@ -75,6 +75,11 @@ pub trait Service: 'static {
         false
     }
 
+    /// Whether anybody may send this POST, as one that obtains credentials. Its body must declare a small length.
+    fn is_public_post(&self, _request: &Request) -> bool {
+        false
+    }
+
     /// Whose shares an authenticated caller uses.
     fn holder(&self, caller: &Caller) -> Holder {
         Holder::ordinary(caller.principal.clone())
