@@ -3,10 +3,13 @@
 //! The HTTP listeners have no security settings of their own. They share those of one Kafka listener, so a secured
 //! broker never gets an unauthenticated entrance through them.
 
+use highwater_security::Secret;
+
 use super::error::{Refusal, invalid};
 use super::key::Value;
 use super::listener::{Listener, parse_address};
 use super::reader::Reader;
+use super::{BearerConfig, BrokerConfig};
 
 const LISTENERS: &str = "http.listeners";
 const SECURITY_LISTENER: &str = "http.security.listener.name";
@@ -60,6 +63,23 @@ pub struct ConsoleConfig {
     pub sql_url: Option<String>,
     /// `http.console.truststore.location`.
     pub truststore: Option<String>,
+    /// `None` without `http.console.oidc.client.id`.
+    pub oidc: Option<OidcConfig>,
+}
+
+/// The keys that begin with `http.console.oidc.`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OidcConfig {
+    /// `client.id`.
+    pub client_id: String,
+    /// `client.secret`.
+    pub client_secret: Option<Secret>,
+    /// `scopes`.
+    pub scopes: Vec<String>,
+    /// `parameters`, each as `NAME=VALUE`.
+    pub parameters: Vec<String>,
+    /// Whether `token` is `id`.
+    pub sends_id_token: bool,
 }
 
 /// One element of `http.listeners`.
@@ -98,6 +118,13 @@ impl HttpConfig {
             connect_url: text("http.console.connect.url"),
             sql_url: text("http.console.sql.url"),
             truststore: text("http.console.truststore.location"),
+            oidc: text("http.console.oidc.client.id").map(|client_id| OidcConfig {
+                client_id,
+                client_secret: text("http.console.oidc.client.secret").map(Secret::from),
+                scopes: read.list("http.console.oidc.scopes"),
+                parameters: read.list("http.console.oidc.parameters"),
+                sends_id_token: read.text("http.console.oidc.token").eq_ignore_ascii_case("id"),
+            }),
         });
         Ok(Self {
             listeners,
@@ -110,6 +137,13 @@ impl HttpConfig {
             compatibility_level: read.text("schema.compatibility.level").to_ascii_uppercase(),
             schemas_replication_factor: read.integer("schema.topic.replication.factor"),
         })
+    }
+}
+
+impl BrokerConfig {
+    /// How the HTTP listeners check bearer tokens, if they take any.
+    pub fn http_bearer(&self) -> Option<&BearerConfig> {
+        self.access.logins.get(&self.listeners[self.http.security_listener].name)?.bearer.as_ref()
     }
 }
 

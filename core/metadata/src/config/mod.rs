@@ -50,7 +50,7 @@ pub use highwater_base::config::{
     Synonym, TLS_KEYS, TlsConfig, Update, Value,
 };
 use highwater_base::config::{error, key, reader};
-pub use http::{ConsoleConfig, HTTP_PORT, HttpConfig, HttpListener, SCHEMAS_TOPIC, SCHEMAS_TOPIC_CONFIGS};
+pub use http::{ConsoleConfig, HTTP_PORT, HttpConfig, HttpListener, OidcConfig, SCHEMAS_TOPIC, SCHEMAS_TOPIC_CONFIGS};
 pub use ignored_keys::IGNORED_KEYS;
 pub use layers::{Layers, Setting, Source};
 pub use listener::Listener;

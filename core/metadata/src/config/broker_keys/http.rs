@@ -21,7 +21,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         None,
         Check::Any,
-        "The REST API of a Connect worker, for the console's connector pages. Highwater's own key.",
+        "The REST API of a Connect worker, for the console's connector pages. If unset, those of the workers that \
+         have joined the cluster. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -31,6 +32,49 @@ pub(super) const KEYS: &[Key] = &[
         Check::Any,
         "Whether the HTTP listeners serve the console, and the broker samples rates and lags for it. The console also \
          needs http.rest.proxy.enable. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.console.oidc.client.id",
+        Kind::String,
+        None,
+        Check::Any,
+        "The console's client id at the OpenID Connect provider that sasl.oauthbearer.expected.issuer names. If it is \
+         set, the console offers single sign-on. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.console.oidc.client.secret",
+        Kind::Password,
+        None,
+        Check::Any,
+        "The secret of that client. If unset, the console is a public client. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.console.oidc.parameters",
+        Kind::List,
+        Some(""),
+        Check::With(parameters),
+        "More parameters of the console's authorization requests, each as NAME=VALUE, such as audience or resource. \
+         Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.console.oidc.scopes",
+        Kind::List,
+        Some(""),
+        Check::Any,
+        "The scopes that the console requests besides openid, such as email or offline_access. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "http.console.oidc.token",
+        Kind::String,
+        Some("access"),
+        Check::OneOf(&["access", "id"]),
+        "Which of the provider's tokens the console authenticates with. Use id if its access tokens are not JWTs. \
+         Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -46,7 +90,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         None,
         Check::Any,
-        "The REST API of a SQL server, for the console's SQL pages. Highwater's own key.",
+        "The REST API of a SQL server, for the console's SQL pages. If unset, those of the servers that have \
+         joined the cluster. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -55,7 +100,7 @@ pub(super) const KEYS: &[Key] = &[
         None,
         Check::Any,
         "A PEM file with the certificates that the console trusts for Connect and SQL over https. If unset, those of \
-         the operating system. Highwater's own key.",
+         the operating system and the cluster's own CA. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -75,7 +120,8 @@ pub(super) const KEYS: &[Key] = &[
         "The addresses of the schema registry, as http://HOST:PORT or https://HOST:PORT. Without a scheme, TLS is \
          used if the shared listener has it (http.security.listener.name). An empty value disables the registry. \
          If unset, a broker with a new data directory listens on 127.0.0.1:8081 provided that the port is free, and \
-         one with a directory of an earlier release does not listen. Highwater's own key.",
+         one with a directory of an earlier release does not listen. A directory that was created with --secure or \
+         --join also has port 8081 on the interfaces of its SASL_SSL listener. Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -120,4 +166,9 @@ fn level(text: &str) -> Result<(), String> {
         true => Ok(()),
         false => Err(format!("is not one of {}", LEVELS.join(", "))),
     }
+}
+
+fn parameters(text: &str) -> Result<(), String> {
+    let is_valid = text.split(',').all(|pair| pair.trim().is_empty() || pair.contains('='));
+    if is_valid { Ok(()) } else { Err("is not a list of NAME=VALUE".to_owned()) }
 }
