@@ -11,7 +11,7 @@ use std::path::Path;
 use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::controller::META_FILE;
-use highwater_security::Secret;
+use highwater_platform::ClientFile;
 use highwater_security::sasl::{Credential, Hash, Login, Mechanism, Nonces, jaas_options};
 use highwater_text::properties;
 use slog::{Logger, info};
@@ -22,13 +22,21 @@ use crate::listeners::listed;
 pub const FILE: &str = "admin.properties";
 
 const USER: &str = "admin";
+const HEADING: &str =
+    "# The initial admin user, a super user. For `highwater ... --config FILE` and for Kafka's tools.";
 
 /// Adds the admin user to the configuration of a node that may bootstrap a cluster, and writes the file if the
-/// directory is new. `authority` is the cluster's CA certificate as PEM.
+/// directory is new. `authority` is the cluster's CA certificate as PEM, and `https` the listener that services join.
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&str>, log: &Logger) -> io::Result<()> {
+pub fn prepare(
+    config: &mut BrokerConfig,
+    directory: &Path,
+    authority: Option<&str>,
+    https: Option<Address>,
+    log: &Logger,
+) -> io::Result<()> {
     let listener = password_listener(config).filter(|_| listed::may_bootstrap(config));
     let Some((listener, mechanism)) = listener else { return Ok(()) };
     let path = directory.join(FILE);
@@ -38,8 +46,15 @@ pub fn prepare(config: &mut BrokerConfig, directory: &Path, authority: Option<&s
             Some(_) => crate::tls::certificate_to_trust(tls),
             None => authority.map(str::to_owned),
         });
-        let trust = certificate.as_deref().map(trust).unwrap_or_default();
-        write(directory, &(text(listener, mechanism, &nonces.draw().into()) + &trust))?;
+        let http = https.map(|address| format!("https://{address}"));
+        let file = ClientFile {
+            bootstrap: &Address { host: listener.advertised_host.clone(), port: listener.advertised_port }.to_string(),
+            http: http.as_deref(),
+            login: &Login { mechanism, user: USER.to_owned(), secret: nonces.draw().into(), is_token: false },
+            has_tls: listener.protocol.is_encrypted(),
+            certificates: certificate.as_deref(),
+        };
+        write(directory, &format!("{HEADING}\n{}", file.to_text().expose()))?;
         info!(log, "created the initial admin user; authenticate with --config {}", path.display());
     }
     // After bootstrap, the operator may change or remove the file.
@@ -58,26 +73,6 @@ fn password_listener(config: &BrokerConfig) -> Option<(&Listener, Mechanism)> {
     });
     let with_password = ways.filter(|(_, mechanism)| *mechanism != Mechanism::OAuthBearer);
     with_password.max_by_key(|(listener, mechanism)| (listener.protocol.is_encrypted(), *mechanism))
-}
-
-fn text(listener: &Listener, mechanism: Mechanism, password: &Secret) -> String {
-    let address = Address { host: listener.advertised_host.clone(), port: listener.advertised_port };
-    let module = if mechanism == Mechanism::Plain { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
-    format!(
-        "# The initial admin user, a super user. For `highwater ... --config FILE` and for Kafka's tools.\n\
-         bootstrap.servers={address}\n\
-         security.protocol={}\n\
-         sasl.mechanism={mechanism}\n\
-         sasl.jaas.config=org.apache.kafka.common.security.{module} required username=\"{USER}\" password=\"{}\";\n",
-        listener.protocol.name(),
-        password.expose(),
-    )
-}
-
-/// The certificate is inlined, so that a copy of the file works on any machine.
-fn trust(certificate: &str) -> String {
-    let continued = certificate.lines().collect::<Vec<_>>().join("\\n\\\n  ");
-    format!("ssl.truststore.type=PEM\nssl.truststore.certificates={continued}\n")
 }
 
 /// Writes the file atomically, readable only by its owner. Also restricts the directory, whose metadata will hold

@@ -113,11 +113,13 @@ fn prepare(
     exposure::check_token(&config, &directory, token.as_ref())?;
     directory.check_owner(&config)?;
     let protections = Protections::check(&config, is_plaintext_intended, directory.path(), log)?;
-    let http = services::bind(&config, &directory, log)?;
+    let is_secure = args.secure || token.as_ref().is_some_and(|token| token.is_secure);
+    let http = services::bind(&config, &directory, is_secure, log)?;
     directory.prepare()?;
     let tls = open_tls(&config, &directory, token, log)?;
     let authority = Files::of(directory.path()).authority_certificate()?;
-    administrator::prepare(&mut config, directory.path(), authority.as_deref(), log)
+    let https = services::advertised(&config, &http);
+    administrator::prepare(&mut config, directory.path(), authority.as_deref(), https, log)
         .map_err(|error| format!("cannot write {} into the data directory: {error}", administrator::FILE))?;
     protections.record(directory.path(), log);
     raise_descriptor_limit(log);

@@ -13,6 +13,7 @@ use highwater_base::config::{Configs, TlsConfig};
 use highwater_client::Connector;
 use highwater_client::keys::{self, Security, parse_address};
 use highwater_client_machine::{Address, ClientConfig, Login};
+use highwater_platform::{Platform, PlatformError, URL_KEY};
 use highwater_text::properties;
 use highwater_text::text_file;
 
@@ -26,6 +27,8 @@ pub struct ClientProperties {
     bootstrap: Vec<Address>,
     /// `client.id`.
     client_id: Option<String>,
+    /// The value of [`URL_KEY`].
+    http_urls: Option<String>,
     connector: Connector,
     tls: Option<TlsConfig>,
     login: Option<Login>,
@@ -69,6 +72,20 @@ impl PropertiesOption {
     pub fn security(&self) -> (Option<&Login>, Option<&TlsConfig>) {
         self.command_config.as_ref().map_or((None, None), |file| (file.login.as_ref(), file.tls.as_ref()))
     }
+
+    /// The brokers' HTTP listeners, if the file names them.
+    pub fn http_urls(&self) -> Option<&str> {
+        self.command_config.as_ref()?.http_urls.as_deref()
+    }
+
+    /// A client of those listeners.
+    ///
+    /// # Errors
+    /// One of their URLs is invalid.
+    pub fn platform(&self) -> Result<Option<Platform>, PlatformError> {
+        let (login, tls) = self.security();
+        self.http_urls().map(|urls| Platform::new(urls, login, tls)).transpose()
+    }
 }
 
 impl ClientProperties {
@@ -84,7 +101,8 @@ impl ClientProperties {
         let Security { tls, sasl } = Security::of(properties)?;
         let connector = tls.as_ref().map(Connector::tls).transpose().map_err(|error| error.to_string())?;
         let login = sasl.as_ref().map(login::of).transpose()?;
-        Ok(Self { bootstrap, client_id, connector: connector.unwrap_or_default(), tls, login })
+        let http_urls = properties.get(URL_KEY).map(|urls| urls.trim().to_owned()).filter(|urls| !urls.is_empty());
+        Ok(Self { bootstrap, client_id, http_urls, connector: connector.unwrap_or_default(), tls, login })
     }
 }
 

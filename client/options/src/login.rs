@@ -1,8 +1,9 @@
 //! Turns a client's SASL settings into credentials, which for OAUTHBEARER means fetching a token.
 
-use highwater_base::config::TlsConfig;
-use highwater_client::keys::{Sasl, TOKEN_URL, TokenSource};
+use highwater_base::config::{Configs, TlsConfig};
+use highwater_client::keys::{Sasl, Security, TOKEN_URL, TokenSource};
 use highwater_http_client::{self as http, Credentials, oauth};
+use highwater_platform::URL_KEY;
 use highwater_security::Secret;
 use highwater_security::sasl::{Login, Mechanism};
 
@@ -31,4 +32,26 @@ fn bearer_token(TokenSource { url, options }: &TokenSource) -> Result<Secret, Bo
     let (id, secret) =
         option("clientId").zip(option("clientSecret")).ok_or("the client id or client secret is missing")?;
     Ok(oauth::fetch_token(url, &tls, &Credentials::basic(id, secret), option("scope"))?)
+}
+
+/// The keys with which a service reaches the registry of its own cluster, by the names of Confluent's serdes: the
+/// `urls`, with the password and the TLS settings of its `client` keys.
+///
+/// # Errors
+/// The keys are invalid, or a URL would expose the password.
+pub fn registry_keys(urls: &str, client: &Configs) -> Result<Configs, String> {
+    let Security { tls, sasl } = Security::of(client)?;
+    let mut keys = Configs::from([("schema.registry.url".to_owned(), urls.to_owned())]);
+    for (key, value) in client.iter().filter(|(key, _)| key.starts_with("ssl.")) {
+        keys.insert(format!("schema.registry.{key}"), value.clone());
+    }
+
+    if let Some(Sasl::Login(login)) = sasl {
+        if tls.is_some() && !urls.split(',').all(|url| http::is_private(url.trim())) {
+            return Err(format!("{URL_KEY}: {}", http::FetchError::ExposedCredentials));
+        }
+        keys.insert("basic.auth.credentials.source".to_owned(), "USER_INFO".to_owned());
+        keys.insert("basic.auth.user.info".to_owned(), format!("{}:{}", login.user, login.secret.expose()));
+    }
+    Ok(keys)
 }

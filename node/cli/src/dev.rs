@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use highwater_http_client::Endpoint;
 use highwater_program::signals::Signals;
 
 use self::platform::Platform;
@@ -34,6 +35,9 @@ pub struct Args {
     /// Require passwords and enforce ACLs. There is no TLS.
     #[arg(long)]
     passwords: bool,
+    /// Like --passwords, with TLS from the cluster's own CA. Connect and SQL join with tokens.
+    #[arg(long, conflicts_with = "passwords")]
+    secure: bool,
     /// Listen on any free ports instead of the usual ones.
     #[arg(long)]
     any_ports: bool,
@@ -92,10 +96,11 @@ async fn serve(args: &Args, programs: &mut Vec<Program>) -> Result<(), CliError>
     // The broker starts first, since it writes the credentials that the others need.
     let flags = broker_flags(args, ports, &installed);
     let executable = std::env::current_exe().map_err(failed("find this program"))?;
-    programs.push(Program::start("broker", &executable, &flags, &dir, &dir, ports.metrics)?);
+    let probe = Endpoint::new(&url(ports.metrics), None, program::PROBE_TIMEOUT).expect("the URL is valid");
+    programs.push(Program::start("broker", &executable, &flags, &dir, &dir, probe, None)?);
     programs[0].wait_until_ready().await?;
 
-    let platform = Platform::new(dir, ports, args.passwords)?;
+    let platform = Platform::new(dir, ports, args.passwords || args.secure)?;
     if let Some(path) = &installed.connect {
         programs.push(platform.start_connect(path)?);
     }
@@ -120,6 +125,7 @@ async fn serve(args: &Args, programs: &mut Vec<Program>) -> Result<(), CliError>
 /// The broker's command line. It has an authorizer even without passwords, so that ACLs can be tried out.
 fn broker_flags(args: &Args, ports: Ports, installed: &Installed) -> Vec<String> {
     let (protocol, access) = match args.passwords {
+        _ if args.secure => ("SASL_SSL", "sasl.enabled.mechanisms=SCRAM-SHA-256"),
         true => ("SASL_PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-256"),
         false => ("PLAINTEXT", "super.users=User:ANONYMOUS"),
     };
@@ -128,13 +134,13 @@ fn broker_flags(args: &Args, ports: Ports, installed: &Installed) -> Vec<String>
         AUTHORIZER.to_owned(),
         access.to_owned(),
         "group.initial.rebalance.delay.ms=0".to_owned(),
-        format!("http.listeners={}", url(ports.http)),
+        format!("http.listeners={}", address(ports.http)),
         format!("metrics.listener={}", address(ports.metrics)),
     ];
-    if installed.connect.is_some() {
+    if installed.connect.is_some() && !args.secure {
         settings.push(format!("http.console.connect.url={}", url(ports.connect)));
     }
-    if installed.sql.is_some() {
+    if installed.sql.is_some() && !args.secure {
         settings.push(format!("http.console.sql.url={}", url(ports.sql)));
     }
     settings.extend_from_slice(&args.set);

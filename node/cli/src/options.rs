@@ -6,6 +6,8 @@ use highwater_client::Session;
 use highwater_client::keys::parse_address;
 use highwater_client_machine::{Address, ClientConfig};
 use highwater_client_options::PropertiesOption;
+use highwater_metadata::config::HTTP_PORT;
+use highwater_platform::{Platform, https_url};
 
 use super::error::CliError;
 use super::registry::{Registry, RegistryOption};
@@ -62,6 +64,21 @@ impl ClientOptions {
     /// A client of a schema registry, with the same credentials.
     pub(crate) fn registry(&self, option: &RegistryOption) -> Result<Registry, CliError> {
         option.client(&self.properties, self.timeout)
+    }
+
+    /// A client of the API for services, which shares the registry's listener. By default it is on a bootstrap server.
+    pub(crate) fn platform(&self, option: &RegistryOption) -> Result<Platform, CliError> {
+        let (Some(login), Some(tls)) = self.properties.security() else {
+            return Err(usage(
+                "services join a cluster of `highwater serve --secure`; pass its admin.properties with --config",
+            ));
+        };
+        let default = https_url(&self.config().bootstrap[0].host, HTTP_PORT);
+        Ok(Platform::new(option.urls(&self.properties).unwrap_or(&default), Some(login), Some(tls))?)
+    }
+
+    pub(crate) fn properties(&self) -> &PropertiesOption {
+        &self.properties
     }
 
     /// The timeout in the form that requests carry.

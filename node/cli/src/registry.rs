@@ -6,6 +6,7 @@ use highwater_client_options::PropertiesOption;
 use highwater_formats::registry_client::{MEDIA_TYPE, RegistryClient, RegistryError, Transport};
 use highwater_http::{Method, Response};
 use highwater_http_client::Endpoint;
+use highwater_platform::PlatformError;
 use highwater_terminal::sanitize::printable;
 
 use super::error::CliError;
@@ -20,23 +21,23 @@ pub struct Connection(Endpoint);
 /// The flag that names a registry.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RegistryOption {
-    /// The schema registry. Credentials and TLS settings come from --config.
-    #[arg(
-        long,
-        value_name = "URL",
-        env = "HIGHWATER_REGISTRY",
-        hide_env_values = true,
-        default_value = "http://127.0.0.1:8081",
-        help_heading = "Connection"
-    )]
-    registry: String,
+    /// The schema registry. Credentials and TLS settings come from --config [default: its highwater.http.url, or
+    /// http://127.0.0.1:8081].
+    #[arg(long, value_name = "URL", env = "HIGHWATER_REGISTRY", hide_env_values = true, help_heading = "Connection")]
+    registry: Option<String>,
 }
 
 impl RegistryOption {
+    /// The URLs of the flag, or else of the file.
+    pub(crate) fn urls<'a>(&'a self, properties: &'a PropertiesOption) -> Option<&'a str> {
+        self.registry.as_deref().or(properties.http_urls())
+    }
+
     /// A client. It connects with its first request.
     pub fn client(&self, properties: &PropertiesOption, timeout_seconds: u64) -> Result<Registry, CliError> {
         let (login, tls) = properties.security();
-        let client = Endpoint::for_login(&self.registry, login, tls, Duration::from_secs(timeout_seconds));
+        let urls = self.urls(properties).unwrap_or("http://127.0.0.1:8081");
+        let client = Endpoint::for_login(urls, login, tls, Duration::from_secs(timeout_seconds));
         Ok(RegistryClient::new(client.map(Connection).map_err(|why| usage(format!("--registry: {why}")))?))
     }
 }
@@ -55,6 +56,21 @@ impl From<RegistryError> for CliError {
             Some(404) => Self::NotFound(message),
             Some(401) => Self::Failed(format!("{message}; pass credentials with --config FILE")),
             _ => Self::Failed(message),
+        }
+    }
+}
+
+impl From<PlatformError> for CliError {
+    fn from(error: PlatformError) -> Self {
+        let message = error.to_string();
+        match error {
+            PlatformError::Settings(_) | PlatformError::Rejected { status: 400, .. } => Self::Usage(message),
+            PlatformError::Rejected { status: 404, .. } => Self::NotFound(message),
+            PlatformError::Rejected { .. } => Self::Failed(message),
+            PlatformError::NoResponse(_) | PlatformError::Foreign(_) => Self::Failed(format!(
+                "{message}; name a broker's HTTPS listener with --registry URL, or start the brokers with --set \
+                 http.listeners=:8081"
+            )),
         }
     }
 }

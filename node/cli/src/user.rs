@@ -1,5 +1,7 @@
 //! `user create|list|delete`.
 
+mod client_file;
+
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
@@ -33,6 +35,9 @@ pub enum Command {
         /// Replace the password of an existing user.
         #[arg(long)]
         replace: bool,
+        /// Write the user's `client.properties` into this new file, with the brokers and the CA, and print no password.
+        #[arg(long, value_name = "FILE")]
+        client_file: Option<PathBuf>,
         #[command(flatten)]
         client: ClientOptions,
     },
@@ -53,15 +58,21 @@ pub enum Command {
 /// Runs a subcommand.
 pub async fn run(command: Command) -> Result<(), CliError> {
     match command {
-        Command::Create { name, password_file, replace, client } => {
-            create(&client, &name, password_file.as_deref(), replace).await
+        Command::Create { name, password_file, replace, client_file, client } => {
+            create(&client, &name, password_file.as_deref(), replace, client_file.as_deref()).await
         }
         Command::List { client } => list(&client).await,
         Command::Delete { name, client } => delete(&client, &name).await,
     }
 }
 
-async fn create(options: &ClientOptions, name: &str, file: Option<&Path>, may_replace: bool) -> Result<(), CliError> {
+async fn create(
+    options: &ClientOptions,
+    name: &str,
+    file: Option<&Path>,
+    may_replace: bool,
+    output: Option<&Path>,
+) -> Result<(), CliError> {
     let seed = highwater_entropy::seed::<32>()
         .map_err(|error| CliError::Failed(format!("cannot generate a salt: {error}")))?;
     let mut nonces = Nonces::new(&seed);
@@ -70,9 +81,20 @@ async fn create(options: &ClientOptions, name: &str, file: Option<&Path>, may_re
         return Err(CliError::Failed(format!("user {name:?} already exists; use --replace to change the password")));
     }
 
+    // The file comes first, so that a password is never set and then lost.
+    if let Some(path) = output {
+        client_file::write(options, path, name, &password)?;
+    }
+
     let request = admin::users::set_password(name, &password, || nonces.draw().into_bytes());
-    alter(options, &format!("create the user {name:?}"), request).await?;
-    let drawn = file.is_none().then(|| password.expose());
+    if let Err(error) = alter(options, &format!("create the user {name:?}"), request).await {
+        if let Some(path) = output {
+            _ = std::fs::remove_file(path);
+        }
+        return Err(error);
+    }
+
+    let drawn = file.or(output).is_none().then(|| password.expose());
     match (options.json, drawn) {
         (true, _) => json::print(&json!({ "user": name, "password": drawn }))?,
         (false, Some(password)) => print_line(password)?,

@@ -40,7 +40,7 @@ pub struct TokenSecret(pub [u8; 16]);
 
 /// Text that is not a token.
 #[derive(Debug, thiserror::Error)]
-#[error("--join needs the complete token that `highwater cluster invite` printed")]
+#[error("--join needs the complete token that `highwater cluster invite` printed, without --connect or --sql")]
 pub struct MalformedToken;
 
 impl Token {

@@ -3,11 +3,18 @@
 //! The default address is that of Confluent's registry. A broker that is upgraded on such a registry's machine must not
 //! take the port while that restarts, so the default applies only to a data directory that has a marker file, which a
 //! broker writes into a new one.
+//!
+//! The default is loopback. Services on other machines need the registry of a secured cluster, so a directory that is
+//! created for one also gets the interfaces of its Kafka listener. The marker records that, so an upgrade opens no port.
 
-use std::fs::File;
-use std::net::TcpListener;
+use std::fs::{self, File};
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
 
+use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, HttpListener};
+use highwater_platform::{https_url, is_loopback};
 use slog::{Logger, warn};
 
 use crate::data_dir::DataDir;
@@ -15,6 +22,8 @@ use crate::listeners::{self, BindError};
 
 /// The marker file.
 const FILE: &str = "http-by-default";
+/// Its contents in a directory that was created with `--secure` or `--join`.
+const SECURED: &str = "secured\n";
 
 /// An address on which HTTP is served.
 #[derive(Debug)]
@@ -22,6 +31,17 @@ pub struct HttpSocket {
     pub(super) listener: TcpListener,
     pub(super) has_tls: bool,
     pub(super) url: String,
+    address: SocketAddr,
+}
+
+impl HttpSocket {
+    /// Its URL, with the [`advertised`] host in place of a wildcard, which no certificate has.
+    pub(super) fn url_for_browsers(&self, advertised: Option<&Address>) -> String {
+        match advertised.filter(|_| self.has_tls && self.address.ip().is_unspecified()) {
+            Some(advertised) => https_url(&advertised.host, self.address.port()),
+            None => self.url.clone(),
+        }
+    }
 }
 
 /// An address in `http.listeners` cannot be bound.
@@ -29,20 +49,29 @@ pub struct HttpSocket {
 #[error("{} (http.listeners)", describe(.0))]
 pub struct HttpBindError(BindError);
 
-/// Binds `http.listeners`, or the default if that applies and is free.
+/// Binds `http.listeners`, or the default if that applies and is free. `is_secure` says that the flags secure clients.
 ///
 /// # Errors
 /// An explicitly configured address cannot be bound.
-pub fn bind(config: &BrokerConfig, directory: &DataDir, log: &Logger) -> Result<Vec<HttpSocket>, HttpBindError> {
+pub fn bind(
+    config: &BrokerConfig,
+    directory: &DataDir,
+    is_secure: bool,
+    log: &Logger,
+) -> Result<Vec<HttpSocket>, HttpBindError> {
     let marker = directory.path().join(FILE);
-    // Whatever keeps it from being written also keeps the broker from starting, with a better message.
-    let is_marked = if directory.owner().is_none() { File::create(marker).is_ok() } else { marker.exists() };
-    if config.http.is_default && !is_marked {
-        return Ok(Vec::new());
+    if directory.owner().is_none() {
+        // Whatever keeps it from being written also keeps the broker from starting, with a better message.
+        _ = write_marker(&marker, if is_secure { SECURED } else { "" });
     }
+    let listeners = match fs::read_to_string(marker) {
+        Ok(text) if config.http.is_default && text == SECURED => secured_defaults(config),
+        Err(_) if config.http.is_default => Vec::new(),
+        Ok(_) | Err(_) => config.http.listeners.clone(),
+    };
 
     let mut sockets = Vec::new();
-    for listener in &config.http.listeners {
+    for listener in &listeners {
         match bind_one(listener) {
             Ok(bound) => sockets.extend(bound),
             Err(error) if config.http.is_default => {
@@ -55,10 +84,37 @@ pub fn bind(config: &BrokerConfig, directory: &DataDir, log: &Logger) -> Result<
     Ok(sockets)
 }
 
+/// Where others reach the HTTPS listener, if its certificate is from the cluster's CA.
+pub fn advertised(config: &BrokerConfig, sockets: &[HttpSocket]) -> Option<Address> {
+    let addresses = sockets.iter().filter(|socket| socket.has_tls).map(|socket| socket.address);
+    let address = addresses.min_by_key(|address| address.ip().is_loopback())?;
+
+    let shared = &config.listeners[config.http.security_listener];
+    let host = if address.ip().is_loopback() { address.ip().to_string() } else { shared.advertised_host.clone() };
+    config.tls.get(&shared.name)?.keystore.is_none().then_some(Address { host, port: address.port() })
+}
+
+fn write_marker(path: &Path, text: &str) -> io::Result<()> {
+    fs::write(path, text)?;
+    if text.is_empty() { Ok(()) } else { File::open(path)?.sync_all() }
+}
+
+/// Loopback and the interfaces of the shared listener, as long as that has TLS and SASL.
+fn secured_defaults(config: &BrokerConfig) -> Vec<HttpListener> {
+    let Some(loopback) = config.http.listeners.first().cloned() else { return Vec::new() };
+    let shared = &config.listeners[config.http.security_listener];
+    if !loopback.has_tls || !shared.protocol.has_sasl() || is_loopback(&shared.host) {
+        return vec![loopback];
+    }
+
+    let public = HttpListener { host: shared.host.clone(), ..loopback };
+    if matches!(public.host.as_str(), "" | "0.0.0.0" | "::") { vec![public] } else { vec![public, loopback] }
+}
+
 fn bind_one(&HttpListener { has_tls, ref host, port }: &HttpListener) -> Result<Vec<HttpSocket>, BindError> {
     let sockets = listeners::bind_host(host, port)?;
     let scheme = if has_tls { "https" } else { "http" };
-    let socket = |(listener, address)| HttpSocket { listener, has_tls, url: format!("{scheme}://{address}") };
+    let socket = |(listener, address)| HttpSocket { listener, has_tls, url: format!("{scheme}://{address}"), address };
     Ok(sockets.into_iter().map(socket).collect())
 }
 

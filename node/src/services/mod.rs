@@ -6,6 +6,8 @@
 mod authentication;
 mod connections;
 mod listeners;
+mod oidc;
+mod platform;
 mod registry;
 mod rest;
 mod upstream;
@@ -27,7 +29,9 @@ use tokio::task::JoinSet;
 
 use self::authentication::Authenticator;
 use self::connections::Brokers;
-pub use self::listeners::{HttpSocket, bind};
+pub use self::listeners::{HttpSocket, advertised, bind};
+use self::oidc::SignIn;
+use self::platform::{Directory, PlatformApi};
 use self::registry::RegistryHandle;
 use self::rest::ProxyHost;
 use crate::broker::Setup;
@@ -37,6 +41,7 @@ use crate::repeats::Repeats;
 use crate::shard::{Images, InboxSender, ValidationRequests};
 use crate::signing_keys::Issuers;
 use crate::tls::ListenerTls;
+use crate::tls::cluster::Files;
 
 /// The name of the thread.
 pub const THREAD: &str = "http";
@@ -54,11 +59,14 @@ pub fn serve(
     issuers: &Issuers,
 ) -> io::Result<Arc<Rejections>> {
     let sockets = std::mem::take(&mut setup.http);
-    let console = upstream::settings(&setup.config).map_err(io::Error::other)?;
+    let directory = Directory::new(images.clone());
+    let files = Files::of(&setup.root);
+    let https = advertised(&setup.config, &sockets);
+    let console = upstream::settings(&setup.config, &directory, &files).map_err(io::Error::other)?;
     for socket in &sockets {
         info!(setup.log, "schema registry on {}", socket.url; "http" => &socket.url);
         if console.is_some() {
-            info!(setup.log, "console on {}/console/", socket.url);
+            info!(setup.log, "console on {}/console/", socket.url_for_browsers(https.as_ref()));
         }
     }
 
@@ -80,7 +88,10 @@ pub fn serve(
 
     // The proxy, the console and the authenticator are not `Send`, so they are created on their thread.
     host::start_thread(THREAD, move || async move {
-        let proxy = config.http.has_rest_proxy.then(|| Proxy::new(Rc::new(host)));
+        let host = Rc::new(host);
+        let platform = Rc::new(PlatformApi::new(host.clone(), directory, files, https, log.clone()));
+        let sign_in = SignIn::new(&config, clock, log.clone()).map(Rc::new);
+        let proxy = config.http.has_rest_proxy.then(|| Proxy::new(host));
         let console = proxy.clone().zip(console).map(|(proxy, settings)| Console::new(proxy, settings));
 
         let revocations = tls.as_ref().map(|tls| Arc::clone(&tls.revocations));
@@ -96,6 +107,8 @@ pub fn serve(
                 registry: registry.clone(),
                 proxy: proxy.clone(),
                 console: console.clone(),
+                platform: Rc::clone(&platform),
+                sign_in: sign_in.clone(),
                 refusals: Repeats::default(),
                 log: log.clone(),
             };
@@ -123,6 +136,8 @@ struct Services {
     registry: RegistryHandle,
     proxy: Option<Rc<Proxy>>,
     console: Option<Rc<Console>>,
+    platform: Rc<PlatformApi>,
+    sign_in: Option<Rc<SignIn>>,
     refusals: Repeats,
     log: Logger,
 }
@@ -130,6 +145,10 @@ struct Services {
 impl Services {
     fn console_for(&self, request: &Request) -> Option<&Rc<Console>> {
         self.console.as_ref().filter(|_| Console::serves(request))
+    }
+
+    fn sign_in_for(&self, request: &Request) -> Option<&Rc<SignIn>> {
+        self.sign_in.as_ref().filter(|_| SignIn::serves(request))
     }
 
     fn proxy_for(&self, request: &Request) -> Option<&Rc<Proxy>> {
@@ -162,11 +181,21 @@ impl Service for Services {
         self.console.is_some() && Console::is_public(request)
     }
 
+    fn is_public_post(&self, request: &Request) -> bool {
+        PlatformApi::is_public(request) || self.sign_in_for(request).is_some()
+    }
+
     fn forwards_credentials(&self, path: &str) -> bool {
         self.console.is_some() && Console::forwards_credentials(path)
     }
 
     async fn respond(&self, request: Request) -> Response {
+        if PlatformApi::serves(&request) {
+            return self.platform.respond(&request).await;
+        }
+        if let Some(sign_in) = self.sign_in_for(&request) {
+            return sign_in.respond(&request).await;
+        }
         if let Some(console) = self.console_for(&request) {
             return console.respond(request).await;
         }
@@ -178,7 +207,8 @@ impl Service for Services {
 
     /// A change through the proxy or the console can take several requests to brokers, and must not stop halfway.
     fn is_cancellable(&self, request: &Request) -> bool {
-        let is_for_registry = self.console_for(request).is_none() && self.proxy_for(request).is_none();
+        let is_for_registry =
+            self.console_for(request).is_none() && self.proxy_for(request).is_none() && !PlatformApi::serves(request);
         is_for_registry || request.method == Method::Get
     }
 

@@ -8,6 +8,7 @@ use highwater_client_options::PropertiesOption;
 use highwater_http::Method::{self, Delete, Get, Patch, Post, Put};
 use highwater_http::percent::encode;
 use highwater_http_client::Endpoint;
+use highwater_platform::Kind;
 use highwater_program::exit::Exit;
 use highwater_terminal::json;
 use highwater_terminal::table::{Table, print_line};
@@ -52,10 +53,10 @@ pub(crate) struct Connected<A: clap::Args> {
 #[derive(clap::Args)]
 #[command(mut_arg("command_config", |arg| arg.alias("config")))]
 pub(crate) struct Options {
-    /// Any worker. Credentials and TLS settings come from --config.
+    /// Any worker. Credentials and TLS settings come from --config [default: a worker that has joined that
+    /// cluster, or http://127.0.0.1:8083].
     #[arg(long, value_name = "URL", env = "HIGHWATER_CONNECT", hide_env_values = true, help_heading = "Connection")]
-    #[arg(default_value = "http://127.0.0.1:8083")]
-    url: String,
+    url: Option<String>,
     #[command(flatten)]
     properties: PropertiesOption,
     /// Request timeout.
@@ -127,7 +128,7 @@ impl Options {
     /// The body of a successful response; null if it has none.
     fn call(&self, method: Method, target: &str, body: Option<&Value>) -> Result<Value, Failure> {
         let (login, tls) = self.properties.security();
-        let client = Endpoint::for_login(&self.url, login, tls, Duration::from_secs(self.timeout));
+        let client = Endpoint::for_login(&self.urls()?, login, tls, Duration::from_secs(self.timeout));
         let client = client.map_err(|why| Failure::usage(format_args!("--url: {why}")))?;
 
         let body = body.map(|body| body.to_string().into_bytes());
@@ -150,6 +151,18 @@ impl Options {
             404 => Failure { exit: Exit::NotFound, message: message.to_owned() },
             _ => Failure::failed(message),
         })
+    }
+
+    fn urls(&self) -> Result<String, Failure> {
+        if let Some(url) = &self.url {
+            return Ok(url.clone());
+        }
+
+        let platform = self.properties.platform().map_err(Failure::usage)?;
+        let joined = platform.map(|platform| platform.locate(Kind::Connect)).transpose();
+        let joined =
+            joined.map_err(|why| Failure::failed(format_args!("cannot find a worker without --url: {why}")))?;
+        Ok(joined.flatten().unwrap_or_else(|| "http://127.0.0.1:8083".to_owned()))
     }
 
     fn confirm(&self, name: &str, action: &str) -> io::Result<()> {

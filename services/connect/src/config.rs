@@ -11,9 +11,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_client_options::login::registry_keys;
 use highwater_connect_api::{Access, Config, Error, Problem, Properties, with_prefix};
 use highwater_connect_worker::{Mode, Settings, StorageTopic, unknown_protections};
+use highwater_platform::URL_KEY;
 use highwater_program::failure::Failure;
+use highwater_service_join::Membership;
 
 pub(crate) use self::cluster::Environment;
 use self::keys::{CLIENT_KEYS, WORKER_KEYS};
@@ -56,21 +59,35 @@ pub(crate) struct WorkerConfig {
 impl WorkerConfig {
     /// Flags take precedence over the worker's file, and that over the environment.
     pub fn load(sources: &Sources, environment: &Environment) -> Result<Self, Failure> {
+        Self::of_member(sources, environment, None)
+    }
+
+    /// Like [`load`](Self::load), but a membership replaces the environment and `--config`.
+    pub fn of_member(
+        sources: &Sources,
+        environment: &Environment,
+        membership: Option<&Membership>,
+    ) -> Result<Self, Failure> {
         let (mut keys, connectors) = read_files(&sources.files)?;
 
         for pair in &sources.set {
             let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
             keys.insert(key.trim().to_owned(), value.to_owned());
         }
-        for (key, value) in environment.defaults(&keys, sources.config.as_deref())? {
-            keys.entry(key).or_insert(value);
+        if let Some(membership) = membership {
+            membership.configure(&mut keys)?;
+        } else {
+            for (key, value) in environment.defaults(&keys, sources.config.as_deref())? {
+                keys.entry(key).or_insert(value);
+            }
         }
         if let Some(servers) = &sources.bootstrap {
             keys.insert("bootstrap.servers".to_owned(), servers.clone());
         }
 
-        let files: Vec<_> =
+        let mut files: Vec<_> =
             sources.files.iter().chain(&sources.config).chain(&environment.client_file).cloned().collect();
+        files.extend(membership.map(|membership| membership.folder().to_owned()));
         Self::new(&keys, connectors, &files).map_err(invalid)
     }
 
@@ -123,6 +140,7 @@ impl WorkerConfig {
             consumer: with_prefix(keys.properties(), "consumer."),
             admin: with_prefix(keys.properties(), "admin."),
             converters: self.select(|key| CONVERTERS.iter().any(|name| key.starts_with(name)), &CONVERTERS),
+            registry: self.registry_keys()?,
             allows_overrides: keys.string("connector.client.config.override.policy") == "All",
             creates_topics: keys.boolean("topic.creation.enable"),
             is_exactly_once: keys.string("exactly.once.source.support") == "enabled",
@@ -137,6 +155,13 @@ impl WorkerConfig {
 
         check_settings(&settings).map_err(invalid)?;
         Ok(settings)
+    }
+
+    fn registry_keys(&self) -> Result<Properties, Failure> {
+        match self.keys.optional(URL_KEY).filter(|urls| !urls.is_empty()) {
+            Some(urls) => registry_keys(urls, &self.client_keys()).map_err(invalid),
+            None => Ok(Properties::new()),
+        }
     }
 
     /// The keys that are wanted, and those in `defaulted` also if they are not set.

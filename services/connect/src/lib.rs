@@ -38,7 +38,7 @@ pub use self::plugins::plugins;
 #[command(after_help = exit::HELP)]
 enum Command {
     /// Run a worker, and the connectors in the files.
-    Run(config::Sources),
+    Run(run::Args),
     /// Show a connector's first records before and after its transforms, without writing anything.
     Try(trial::Args),
     #[command(flatten)]
@@ -52,7 +52,7 @@ enum Command {
 pub fn main_with(plugins: Plugins) -> ExitCode {
     host::abort_on_panic_of_this_thread();
     let outcome = match Command::parse() {
-        Command::Run(sources) => run::run(&sources, plugins),
+        Command::Run(args) => run::run(&args, plugins),
         Command::Try(args) => trial::run(&args, plugins),
         Command::Client(command) => commands::run(&command),
         Command::Usage(command) => command.run::<Command>().map_err(failure::Failure::failed),

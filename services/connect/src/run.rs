@@ -5,8 +5,10 @@ use std::rc::Rc;
 use highwater_client::Clock;
 use highwater_connect_api::{Error, Plugins};
 use highwater_connect_worker::{Host, Level, Mode, Worker};
+use highwater_platform::Kind;
 use highwater_program::failure::Failure;
 use highwater_program::signals::Signals;
+use highwater_service_join::{JoinOptions, Membership};
 use highwater_terminal::sanitize::one_line;
 use slog::{Logger, info, warn};
 
@@ -15,9 +17,18 @@ use crate::host::Process;
 use crate::plugins::with_programs;
 use crate::server::Server;
 
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    sources: Sources,
+    #[command(flatten)]
+    join: JoinOptions,
+}
+
 /// Runs a worker until it gets SIGTERM or SIGINT.
-pub(crate) fn run(sources: &Sources, plugins: Plugins) -> Result<(), Failure> {
-    let config = WorkerConfig::load(sources, &Environment::read())?;
+pub(crate) fn run(args: &Args, plugins: Plugins) -> Result<(), Failure> {
+    let membership = args.join.membership(Kind::Connect)?;
+    let config = WorkerConfig::of_member(&args.sources, &Environment::read(), membership.as_ref())?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
 
     let logging = highwater_logging::Settings {
@@ -32,7 +43,8 @@ pub(crate) fn run(sources: &Sources, plugins: Plugins) -> Result<(), Failure> {
     }
 
     let process = Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone() };
-    let outcome = process.block_on(|host| Box::pin(serve(host, config, plugins, log))).map_err(cannot_start)?;
+    let outcome =
+        process.block_on(|host| Box::pin(serve(host, config, membership, plugins, log))).map_err(cannot_start)?;
     outcome.expect("a panic on this thread aborts")
 }
 
@@ -41,7 +53,13 @@ pub(crate) fn library_level(config: &WorkerConfig) -> slog::Level {
     config.keys.string("log.level").parse().expect("the choices are also slog's levels")
 }
 
-async fn serve(host: Rc<dyn Host>, config: WorkerConfig, plugins: Plugins, log: Logger) -> Result<(), Failure> {
+async fn serve(
+    host: Rc<dyn Host>,
+    config: WorkerConfig,
+    membership: Option<Membership>,
+    plugins: Plugins,
+    log: Logger,
+) -> Result<(), Failure> {
     let mut signals = Signals::listen().map_err(Failure::failed)?;
     let server = Server::bind(&config, &log)?;
     let settings = config.settings_to_run(&server.worker_id(&config.keys))?;
@@ -58,6 +76,9 @@ async fn serve(host: Rc<dyn Host>, config: WorkerConfig, plugins: Plugins, log: 
     }
 
     announce(&worker, &log);
+    if let Some(membership) = membership {
+        membership.maintain(server.https_port(&config.keys), &log)?;
+    }
     server.serve(&worker, &config.keys);
 
     signals.next().await;

@@ -71,6 +71,12 @@ impl Server {
         format!("{host}:{}", port.unwrap_or_else(std::process::id))
     }
 
+    /// The advertised port of its first HTTPS listener.
+    pub fn https_port(&self, keys: &Config) -> Option<u16> {
+        let listener = self.listeners.iter().find(|listener| listener.is_https)?;
+        Some(keys.optional_integer("rest.advertised.port").unwrap_or(listener.address.port()))
+    }
+
     /// Serves in the background of this thread.
     pub fn serve(self, worker: &Worker, keys: &Config) {
         let disabled = DisabledRoutes {

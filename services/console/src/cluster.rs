@@ -36,7 +36,8 @@ pub(crate) async fn about(call: &Call) -> Outcome {
     let mechanisms = || logins.iter().flat_map(|logins| &logins.mechanisms);
     let takes_password = mechanisms().any(|mechanism| *mechanism != Mechanism::OAuthBearer);
     let takes_token = mechanisms().any(|mechanism| *mechanism == Mechanism::OAuthBearer);
-    ok(&json!({"takes_password": takes_password, "takes_token": takes_token}))
+    let has_provider = config.http.console.as_ref().is_some_and(|console| console.oidc.is_some());
+    ok(&json!({"takes_password": takes_password, "takes_token": takes_token, "has_provider": has_provider}))
 }
 
 pub(crate) async fn session(call: &Call) -> Outcome {
@@ -50,8 +51,8 @@ pub(crate) async fn session(call: &Call) -> Outcome {
         "operations": operations(ResourceType::Cluster, cluster.cluster_authorized_operations),
         "has_authorizer": call.host().image().authorizer().is_some(),
         "is_read_only": settings.is_read_only,
-        "has_connect": settings.connect.is_some(),
-        "has_sql": settings.sql.is_some(),
+        "has_connect": settings.connect.exists(),
+        "has_sql": settings.sql.exists(),
     }))
 }
 

@@ -26,6 +26,9 @@ pub type Reply = (u16, Box<dyn Body>);
 
 /// The REST API of another program.
 pub trait Upstream: Send {
+    /// Whether the program is configured, or has joined the cluster.
+    fn exists(&self) -> bool;
+
     /// Sends a request, which counts against a user's share. Fails if there is no response.
     fn send(&self, request: Request, holder: &Holder) -> Task<'static, Result<Reply, UpstreamError>>;
 }
@@ -70,7 +73,7 @@ struct Statement {
 /// Connect or SQL.
 struct Service<'a> {
     name: &'static str,
-    upstream: Option<&'a dyn Upstream>,
+    upstream: &'a dyn Upstream,
     /// A path that is requested without credentials. A 401 shows that the service authenticates its callers.
     probe: &'static str,
 }
@@ -90,7 +93,7 @@ pub(crate) async fn registry(call: &Call) -> Outcome {
 }
 
 pub(crate) async fn connect(call: &Call) -> Outcome {
-    let service = Service { name: "Connect", upstream: call.console.settings.connect.as_deref(), probe: "/connectors" };
+    let service = Service { name: "Connect", upstream: &*call.console.settings.connect, probe: "/connectors" };
     service.collect(call, enclosed_request(call, |_| false)?).await
 }
 
@@ -165,12 +168,15 @@ impl Statement {
 
 impl<'a> Service<'a> {
     fn sql(call: &'a Call) -> Self {
-        Self { name: "SQL", upstream: call.console.settings.sql.as_deref(), probe: "/info" }
+        Self { name: "SQL", upstream: &*call.console.settings.sql, probe: "/info" }
     }
 
     async fn send(&self, call: &Call, mut request: Request) -> Result<Reply, Failure> {
         let name = self.name;
-        let upstream = self.upstream.ok_or_else(|| Failure::new(404, format_args!("{name} is not configured.")))?;
+        let upstream = self.upstream;
+        if !upstream.exists() {
+            return Err(Failure::new(404, format_args!("{name} is not configured.")));
+        }
         let unreachable = |reason| Failure::new(502, format_args!("{name} does not respond: {reason}"));
 
         let principal = &call.request.caller.principal;

@@ -54,9 +54,9 @@ pub struct Settings {
     /// Whether every change is refused.
     pub is_read_only: bool,
     /// The REST API of Connect.
-    pub connect: Option<Box<dyn Upstream>>,
+    pub connect: Box<dyn Upstream>,
     /// The REST API of SQL.
-    pub sql: Option<Box<dyn Upstream>>,
+    pub sql: Box<dyn Upstream>,
 }
 
 impl Console {

@@ -4,6 +4,8 @@ import { parseExact } from "./format.js";
 
 const CREDENTIALS = "highwater.credentials";
 
+let maybeRenew = async () => {};
+
 export class ApiError extends Error {
   /**
    * @param {number} status
@@ -22,6 +24,14 @@ export class ApiError extends Error {
 export function setCredentials(value) {
   if (value === null) sessionStorage.removeItem(CREDENTIALS);
   else sessionStorage.setItem(CREDENTIALS, value);
+}
+
+/**
+ * Sets what runs before each request, to replace credentials that are about to expire.
+ * @param {() => Promise<void>} renewal
+ */
+export function setRenewal(renewal) {
+  maybeRenew = renewal;
 }
 
 export function hasCredentials() {
@@ -101,6 +111,8 @@ export function messageOf(error) {
  * @param {AbortSignal} [signal]
  */
 async function send(method, route, body, signal) {
+  if (route !== "oidc" && route !== "about") await maybeRenew();
+
   const headers = new Headers({ "X-Requested-With": "console", "Content-Type": "application/json" });
   const credentials = sessionStorage.getItem(CREDENTIALS);
   if (credentials) headers.set("Authorization", credentials);

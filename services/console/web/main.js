@@ -1,7 +1,8 @@
 // The frame around the pages, and the choice of a page by the address.
 
-import { ApiError, get, hasCredentials, messageOf, setCredentials } from "./api.js";
+import { ApiError, hasCredentials, messageOf } from "./api.js";
 import { h, s } from "./dom.js";
+import { forgetSession, signOut } from "./oidc.js";
 import { accessPage } from "./pages/access.js";
 import { clusterPage } from "./pages/cluster.js";
 import { connectorFormPage } from "./pages/connector-form.js";
@@ -9,7 +10,7 @@ import { connectorPage, connectorsPage } from "./pages/connector.js";
 import { flowPage } from "./pages/flow.js";
 import { groupPage, groupsPage } from "./pages/group.js";
 import { schemaPage, schemasPage } from "./pages/schema.js";
-import { signIn } from "./pages/sign-in.js";
+import { authenticate } from "./pages/sign-in.js";
 import { sqlPage } from "./pages/sql.js";
 import { topicPage, topicsPage } from "./pages/topic.js";
 import { transactionsPage } from "./pages/transactions.js";
@@ -53,21 +54,10 @@ function setTheme(theme) {
   document.documentElement.dataset.theme = theme;
 }
 
-function signOut() {
-  setCredentials(null);
+/** The address stays, so the same page opens after the next sign-in. */
+function signInAgain() {
+  forgetSession();
   location.reload();
-}
-
-/** @returns {Promise<Session>} */
-async function authenticate() {
-  const about = await get("about");
-  if (!about.takes_password && !about.takes_token) return get("session");
-  const session =
-    hasCredentials() &&
-    (await get("session").catch((error) => {
-      if (error.status !== 401) throw error;
-    }));
-  return session || signIn(app, about);
 }
 
 /**
@@ -152,9 +142,9 @@ async function navigate(session, main) {
 }
 
 setTheme(localStorage.getItem(THEME) ?? "system");
-addEventListener("unauthenticated", () => hasCredentials() && signOut());
+addEventListener("unauthenticated", () => hasCredentials() && signInAgain());
 try {
-  const [session, main] = [await authenticate(), h("main", { tabindex: -1 })];
+  const [session, main] = [await authenticate(app), h("main", { tabindex: -1 })];
   app.replaceChildren(frame(session, main));
   addEventListener("hashchange", () => (main.focus({ preventScroll: true }), scrollTo(0, 0), navigate(session, main)));
   await navigate(session, main);

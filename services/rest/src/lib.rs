@@ -46,7 +46,7 @@ pub use self::host::Host;
 use self::memory::{Memory, Reservation};
 pub use self::rejections::Rejections;
 use self::routes::{Handler, Operation};
-pub use self::session::Lease;
+pub use self::session::{Lease, client_config, open as open_session};
 use self::workers::Workers;
 
 /// The REST proxy of one broker, as one user sees it.

@@ -43,7 +43,7 @@ pub(crate) fn pool(host: Rc<dyn Host>) -> Rc<Pool<Caller>> {
 }
 
 /// A session outside the pool. It connects with its first command.
-pub(crate) fn open(host: &Rc<dyn Host>, caller: &Caller, config: &ClientConfig) -> Session {
+pub fn open(host: &Rc<dyn Host>, caller: &Caller, config: &ClientConfig) -> Session {
     let user = ActAsRequest {
         user: caller.principal.name().expect("no node calls over HTTP").to_string(),
         is_administrator: matches!(caller.principal, Principal::Administrator(_)),

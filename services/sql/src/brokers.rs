@@ -160,7 +160,7 @@ impl Platform for Brokers {
         body: Option<&serde_json::Value>,
     ) -> Result<(u16, serde_json::Value)> {
         let body = body.map(|json| json.to_string().into_bytes());
-        let (status, response) = self.identity.send(&self.context.connect, method, path, body)?;
+        let (status, response) = self.identity.send(&self.context.connect()?, method, path, body)?;
         Ok((status, serde_json::from_slice(&response).unwrap_or_default()))
     }
 

@@ -4,9 +4,12 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use highwater_base::config::TlsConfig;
+use highwater_client_options::login::registry_keys;
 use highwater_http_access::UNAUTHENTICATED;
 use highwater_keys::{Key, Properties, Reader, list_items, with_prefix};
+use highwater_platform::URL_KEY;
 use highwater_program::failure::{Failure, invalid};
+use highwater_service_join::Membership;
 use highwater_sql_engine::{PROPERTIES, Settings, Venue};
 use highwater_sql_syntax::did_you_mean;
 use highwater_text::properties;
@@ -22,10 +25,18 @@ const BOOTSTRAP_VARIABLE: &str = "HIGHWATER_BOOTSTRAP";
 const CONFIG_VARIABLE: &str = "HIGHWATER_CLIENT_CONFIG";
 const CONNECT_VARIABLE: &str = "HIGHWATER_CONNECT";
 pub(crate) const REGISTRY_AS_CALLER: &str = "highwater.registry.as.caller";
+pub(crate) const DEFAULT_CONNECT: &str = "http://127.0.0.1:8083";
+const REGISTRY_PREFIX: &str = "ksql.schema.registry.";
 
 /// Each key with its default and its meaning. One that ends in `*` stands for all that start so.
 pub(crate) const KEYS: &[Key] = &[
     Key::text("bootstrap.servers", "127.0.0.1:9092", "The brokers."),
+    Key::text(
+        URL_KEY,
+        "",
+        "The brokers' HTTP listeners. They are the default registry, get the server's password, and say \
+         where Connect is.",
+    ),
     Key::text("listeners", "http://127.0.0.1:8088", "The URLs of the REST API, with `http` or `https`."),
     Key::text(
         "postgres.listener",
@@ -54,7 +65,7 @@ pub(crate) const KEYS: &[Key] = &[
         "auto",
         "Whether statements call the registry as their caller. `auto` is `false` if the server is another user there.",
     ),
-    Key::text("ksql.connect.url", "http://127.0.0.1:8083", "Connect's REST API, for the statements about connectors."),
+    Key::text("ksql.connect.url", DEFAULT_CONNECT, "Connect's REST API, for the statements about connectors."),
     Key::text("ksql.streams.state.dir", "sql-state", "The folder for local state. Each server needs its own."),
     Key::text(
         "ksql.streams.state.memory.bytes",
@@ -125,9 +136,12 @@ impl Sources {
 
 impl Config {
     /// The environment counts only if neither the file nor a flag names brokers, so it never moves a configured server.
-    pub fn of_server(file: Option<&Path>, sources: &Sources) -> Result<Self, Failure> {
+    pub fn of_server(file: Option<&Path>, sources: &Sources, membership: Option<&Membership>) -> Result<Self, Failure> {
         let mut keys = file_keys(file)?;
         keys.extend(sources.keys()?);
+        if let Some(membership) = membership {
+            membership.configure(&mut keys)?;
+        }
 
         if !keys.contains_key(BOOTSTRAP) {
             let has_own_security = keys.contains_key("security.protocol");
@@ -152,7 +166,7 @@ impl Config {
         keys.extend(sources.keys()?);
 
         // The registry gets the brokers' TLS settings and credentials, unless it has its own.
-        let registry_keys = with_prefix(&keys, "ksql.schema.registry.");
+        let registry_keys = with_prefix(&keys, REGISTRY_PREFIX);
         if registry.is_some() && !registry_keys.keys().any(|key| key.starts_with("ssl.")) {
             for (key, value) in with_prefix(&keys, "ssl.") {
                 keys.insert(format!("ksql.schema.registry.ssl.{key}"), value);
@@ -165,6 +179,7 @@ impl Config {
     }
 
     fn with_defaults(mut keys: Properties) -> Result<Self, Failure> {
+        add_own_services(&mut keys)?;
         for key in KEYS.iter().filter(|key| !key.has_wildcard()) {
             let default = key.default_value().unwrap_or_default();
             keys.entry(key.name.to_owned()).or_insert_with(|| default.to_owned());
@@ -193,7 +208,7 @@ impl Config {
         }
 
         // A registry with users of its own must not get Kafka's passwords, and would reject them.
-        let own = with_prefix(&self.0, "ksql.schema.registry.");
+        let own = with_prefix(&self.0, REGISTRY_PREFIX);
         let given = |key: &str| own.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
         Ok(match (kafka_user, given("basic.auth.user.info")) {
             (Some(user), Some(credentials)) => credentials.split(':').next() == Some(user),
@@ -263,6 +278,29 @@ impl Config {
 /// Whether a variable of the environment says which cluster to use.
 pub(crate) fn environment_names_cluster() -> bool {
     variable(BOOTSTRAP_VARIABLE).is_some() || variable(CONFIG_VARIABLE).is_some()
+}
+
+/// With [`URL_KEY`], the cluster's own registry and Connect apply unless the keys name others.
+fn add_own_services(keys: &mut Properties) -> Result<(), Failure> {
+    let Some(urls) = keys.get(URL_KEY).filter(|urls| !urls.trim().is_empty()).cloned() else { return Ok(()) };
+
+    // An empty URL is looked up for each statement, since workers may join later.
+    keys.entry("ksql.connect.url".to_owned()).or_default();
+
+    let given = with_prefix(keys, REGISTRY_PREFIX);
+    let is_own = |url: &str| list_items(&urls).any(|own| own.trim_end_matches('/') == url.trim_end_matches('/'));
+    if given.get("url").is_some_and(|named| !list_items(named).all(is_own)) {
+        return Ok(());
+    }
+
+    for (key, value) in registry_keys(&urls, keys).map_err(invalid)? {
+        let key = key.trim_start_matches("schema.registry.");
+        let is_given = |family: &str| key.contains(family) && given.keys().any(|other| other.contains(family));
+        if !is_given("ssl.") && !is_given(".auth.") {
+            keys.entry(format!("{REGISTRY_PREFIX}{key}")).or_insert(value);
+        }
+    }
+    Ok(())
 }
 
 fn variable(name: &str) -> Option<String> {

@@ -8,9 +8,11 @@ use std::sync::{Arc, Mutex};
 
 use highwater_http_access::{Interface, Listener, Listeners, UNAUTHENTICATED};
 use highwater_http_server::{Authorization, BrowserPolicy, Rejection};
+use highwater_platform::Kind;
 use highwater_program::failure::{Failure, invalid};
 use highwater_program::signals::Signals;
 use highwater_security::Principal;
+use highwater_service_join::{JoinOptions, Membership};
 use highwater_sql_engine::{Catalog, Discard, Session, Settings, Venue};
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, split};
@@ -34,6 +36,8 @@ pub(crate) struct Args {
     queries_file: Option<PathBuf>,
     #[command(flatten)]
     sources: Sources,
+    #[command(flatten)]
+    join: JoinOptions,
 }
 
 /// What the listeners share.
@@ -58,7 +62,8 @@ pub(crate) struct Admission {
 
 /// Runs a server until it gets SIGTERM or SIGINT.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
-    let config = Config::of_server(args.config.as_deref(), &args.sources)?;
+    let membership = args.join.membership(Kind::Sql)?;
+    let config = Config::of_server(args.config.as_deref(), &args.sources, membership.as_ref())?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
     let (log, _flushed_when_dropped) = highwater_logging::start(Default::default()).map_err(cannot_start)?;
     for warning in config.warnings() {
@@ -75,14 +80,14 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         .thread_stack_size(STACK_BYTES)
         .build()
         .map_err(cannot_start)?;
-    let outcome = tokio::task::LocalSet::new().block_on(&runtime, serve(args, &config, &log));
+    let outcome = tokio::task::LocalSet::new().block_on(&runtime, serve(args, &config, membership, &log));
 
     // Push queries would run for ever.
     runtime.shutdown_background();
     outcome
 }
 
-async fn serve(args: &Args, config: &Config, log: &Logger) -> Result<(), Failure> {
+async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log: &Logger) -> Result<(), Failure> {
     let mut signals = Signals::listen().map_err(Failure::failed)?;
     let context = Arc::new(Context::new(config, tokio::runtime::Handle::current())?);
     if context.lends_registry_user() {
@@ -96,7 +101,10 @@ async fn serve(args: &Args, config: &Config, log: &Logger) -> Result<(), Failure
         Some(path) => Some(run_file(path, config, &context).await?),
         None => None,
     };
-    let url = advertised_url(config, &http)?;
+    let url = advertised_url(config, &http, membership.as_ref().map(Membership::host))?;
+    if let Some(membership) = membership {
+        membership.maintain(https_port(&url), log)?;
+    }
     let settings = config.settings(if fixed.is_some() { Venue::Headless } else { Venue::Interactive })?;
 
     let stop = watch::Sender::new(false);
@@ -170,14 +178,16 @@ fn bind(config: &Config, log: &Logger) -> Result<(Listeners, Vec<Listener>), Fai
 }
 
 /// The URL at which other servers reach this one. By default it is that of the first listener.
-fn advertised_url(config: &Config, http: &[Listener]) -> Result<String, Failure> {
+fn advertised_url(config: &Config, http: &[Listener], certified_host: Option<&str>) -> Result<String, Failure> {
     let configured = config.text("ksql.advertised.listener");
     if !configured.is_empty() {
         return Ok(configured.to_owned());
     }
 
     let first = http.first().ok_or_else(|| invalid("listeners is empty"))?;
-    let host = if first.address.ip().is_unspecified() {
+    let host = if let Some(host) = certified_host.filter(|_| first.is_https) {
+        host.to_owned()
+    } else if first.address.ip().is_unspecified() {
         rustix::system::uname().nodename().to_string_lossy().into_owned()
     } else {
         first.host.clone()
@@ -186,6 +196,11 @@ fn advertised_url(config: &Config, http: &[Listener]) -> Result<String, Failure>
 
     let scheme = if first.is_https { "https" } else { "http" };
     Ok(format!("{scheme}://{host}:{}", first.address.port()))
+}
+
+fn https_port(url: &str) -> Option<u16> {
+    let authority = url.strip_prefix("https://")?.trim_end_matches('/');
+    Some(authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or(443))
 }
 
 /// The file that makes the server headless. The flag takes precedence over the key.

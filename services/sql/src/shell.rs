@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use highwater_platform::Kind;
 use highwater_program::exit::Exit;
 use highwater_program::failure::Failure;
 use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Session, Venue};
@@ -42,7 +43,8 @@ pub(crate) struct Args {
     /// Define a variable; repeatable.
     #[arg(long, short = 'd', value_name = "NAME=VALUE")]
     define: Vec<String>,
-    /// A server's URL [default: the one on 127.0.0.1:8088 if it serves the cluster, and no flag names brokers].
+    /// A server's URL [default: one that has joined the cluster, or the one on 127.0.0.1:8088 if it serves the cluster;
+    /// none with --bootstrap].
     #[arg(long, value_name = "URL", env = "HIGHWATER_SQL_SERVER")]
     server: Option<String>,
     /// The Kafka user to give to the server, instead of that of --config. The password is in HIGHWATER_PASSWORD.
@@ -136,15 +138,24 @@ impl Shell {
 }
 
 impl Backend {
-    /// Uses `--server` if given. Otherwise uses the default server if it responds, unless `--bootstrap` or `--config`
-    /// is given or the environment names another cluster. In all other cases statements run in this process.
+    /// Uses `--server` if given. Without `--bootstrap`, it next uses a server that has joined the cluster, and then the
+    /// default server if that responds, unless `--config` is given or the environment names another cluster. In all
+    /// other cases statements run in this process.
     fn choose(args: &Args, config: &Config, runtime: tokio::runtime::Handle) -> Result<Self, Failure> {
-        let remote = |url| Remote::new(url, args.user.as_deref(), config);
+        let remote = |url: &str| Remote::new(url, args.user.as_deref(), config);
         if let Some(url) = &args.server {
             return remote(url).map(Self::Remote);
         }
 
         let context = Arc::new(Context::new(config, runtime)?);
+        if args.sources.bootstrap.is_none() {
+            match context.locate(Kind::Sql) {
+                Ok(Some(urls)) => return remote(&urls).map(Self::Remote),
+                Ok(None) => {}
+                Err(why) => report(&Error::new(format_args!("warning: cannot look for a SQL server: {why}"))),
+            }
+        }
+
         let identity = Identity::of_shell(&context).map_err(Failure::usage)?;
         let brokers = Brokers::new(&context, Arc::new(Local::default()), identity);
 

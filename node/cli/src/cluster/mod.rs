@@ -1,4 +1,4 @@
-//! `cluster describe|health|rebalance|invite`, and `cluster start|status|stop` for local development clusters.
+//! `cluster describe|health|rebalance|invite|services|revoke`, and `cluster start|status|stop` for local clusters.
 
 mod describe;
 mod health;
@@ -7,6 +7,7 @@ mod local;
 mod ports;
 mod process;
 mod rebalance;
+mod services;
 mod start;
 mod status;
 mod stop;
@@ -20,7 +21,7 @@ pub(crate) use self::process::last_line;
 use super::error::CliError;
 use super::options::ClientOptions;
 
-/// Describe, check and rebalance a cluster, invite a node, or run a local cluster.
+/// Describe, check and rebalance a cluster, invite a node or a service, or run a local cluster.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Show the cluster id, the controller and the brokers, including those that are down.
@@ -35,8 +36,17 @@ pub enum Command {
     /// Waits for reassignments in progress, prints a plan, and carries it out in throttled batches. After an
     /// interruption the current batch continues, throttled. Run the command again to finish and remove the throttle.
     Rebalance(rebalance::Args),
-    /// Print a single-use token that adds a node to a secure cluster: `highwater serve --join TOKEN`.
+    /// Print a single-use token with which a node, a Connect worker or a SQL server joins a secure cluster.
     Invite(invite::Args),
+    /// List the Connect workers and SQL servers that have joined.
+    Services(services::Args),
+    /// Delete the user and the ACLs of a worker or a server that has joined, or cancel its token.
+    Revoke {
+        /// Its user, as `cluster services` or `cluster invite` has printed it.
+        user: String,
+        #[command(flatten)]
+        cluster: services::Args,
+    },
     /// Run a local cluster for development.
     ///
     /// Broker N listens on the N-th port counting from --port, and keeps its files in DIR/N: its process id in `pid`,
@@ -76,6 +86,8 @@ pub async fn run(command: Command) -> Result<(), CliError> {
         Command::Health(args) => health::run(&args).await,
         Command::Rebalance(args) => rebalance::run(&args).await,
         Command::Invite(args) => invite::run(&args).await,
+        Command::Services(args) => services::list(&args),
+        Command::Revoke { user, cluster } => services::revoke(&cluster, &user),
         Command::Start(args) => start::run(args).await,
         Command::Status { location, json } => status::run(&location, json).await,
         Command::Stop { location, only } => stop::run(&location, &only).await,

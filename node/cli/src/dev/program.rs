@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use highwater_http::Method;
 use highwater_http_client::Endpoint;
+use highwater_security::Secret;
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{failed, url};
+use super::failed;
 use crate::cluster::last_line;
 use crate::error::CliError;
 
@@ -23,14 +24,14 @@ pub(super) const ADVICE: &str = "run `cargo build --release --bin highwater-conn
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Program {
     name: &'static str,
     child: Child,
     log: PathBuf,
     /// Where it serves `/ready`.
-    port: u16,
+    probe: Endpoint,
 }
 
 impl Program {
@@ -43,7 +44,8 @@ impl Program {
         flags: &[String],
         logs: &Path,
         directory: &Path,
-        port: u16,
+        probe: Endpoint,
+        token: Option<Secret>,
     ) -> Result<Self, CliError> {
         let log = logs.join(format!("{name}.log"));
         let mut command = Command::new(path);
@@ -51,19 +53,19 @@ impl Program {
         command.args(flags).current_dir(directory).stdin(Stdio::null()).stdout(output()?).stderr(output()?);
         // These variables may name another cluster, or its credentials.
         command.env_remove("HIGHWATER_BOOTSTRAP").env_remove("HIGHWATER_CLIENT_CONFIG");
+        command.env_remove("HIGHWATER_JOIN").env_remove("HIGHWATER_IDENTITY");
+        command.envs(token.as_ref().map(|token| ("HIGHWATER_JOIN", token.expose())));
 
         // SAFETY: the closure makes one system call and allocates nothing, as is required between fork and exec.
         unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::TERM))?)) };
 
         let child = command.process_group(0).spawn().map_err(failed(&format!("start {}", path.display())))?;
-        Ok(Self { name, child, log, port })
+        Ok(Self { name, child, log, probe })
     }
 
     pub async fn wait_until_ready(&mut self) -> Result<(), CliError> {
-        let client =
-            Endpoint::new(&url(self.port), None, PROBE_TIMEOUT).map_err(|error| CliError::Failed(error.to_string()))?;
         let deadline = Instant::now() + START_TIMEOUT;
-        while !client.call(Method::Get, "/ready", "*/*", None).is_ok_and(|response| response.is_success()) {
+        while !self.probe.call(Method::Get, "/ready", "*/*", None).is_ok_and(|response| response.is_success()) {
             self.check()?;
             if Instant::now() > deadline {
                 return Err(self.failure("is not ready in time"));

@@ -14,7 +14,7 @@ use highwater_http_client::{Endpoint, FetchError, NoResponse};
 use highwater_security::sasl::Nonces;
 use serde_json::{Value, json};
 
-use super::{Platform, failed, program, url};
+use super::{Platform, failed, program};
 use crate::error::CliError;
 
 /// The user with few ACLs.
@@ -71,7 +71,7 @@ pub(super) async fn open(platform: &Platform) -> Result<String, CliError> {
 }
 
 fn set_up(platform: &Platform) -> Result<traffic::Traffic, ShopError> {
-    let service = |port| Endpoint::for_login(&url(port), platform.login.as_ref(), None, TIMEOUT).map(Service);
+    let service = |port| platform.endpoint(port, TIMEOUT).map(Service);
 
     let broker = service(platform.ports.http)?;
     let topics_path = create_topics(&broker)?;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use highwater_client::tls::Contents;
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    date_time_ymd,
+    BasicConstraints, Certificate, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, PublicKeyData, date_time_ymd,
 };
 use rustls::pki_types::UnixTime;
 use rustls::sign::CertifiedKey;
@@ -57,14 +57,29 @@ impl Authority {
     /// # Errors
     /// A host is not a valid subject alternative name.
     pub fn issue(&self, name: &str, hosts: Vec<String>, lifetime: Duration) -> Result<CertifiedKey, ManagedCertError> {
-        let (key, mut params) = (new_key()?, params(name, hosts, lifetime)?);
+        let key = new_key()?;
+        let certificates = vec![self.certify(&key, name, hosts, lifetime)?.into()];
+        let contents = Contents { certificates, keys: vec![key.into()] };
+        Ok(contents.certified_key().expect("the certificate was just made for the key"))
+    }
+
+    /// A certificate for a listener that has its own key. It authenticates no client, and signs nothing.
+    ///
+    /// # Errors
+    /// A host is not a valid subject alternative name.
+    pub fn certify(
+        &self,
+        key: &impl PublicKeyData,
+        name: &str,
+        hosts: Vec<String>,
+        lifetime: Duration,
+    ) -> Result<Certificate, ManagedCertError> {
+        let mut params = params(name, hosts, lifetime)?;
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         params.use_authority_key_identifier_extension = true;
-        let certificates = vec![params.signed_by(&key, &self.0)?.into()];
-        let contents = Contents { certificates, keys: vec![key.into()] };
-        Ok(contents.certified_key().expect("the certificate was just made for the key"))
+        Ok(params.signed_by(key, &self.0)?)
     }
 }
 

@@ -14,8 +14,8 @@ use highwater_security::sasl::jaas_options;
 use super::standalone;
 use crate::providers::{Providers, real_paths};
 
-/// The worker's environment, and the default data directory of a broker that was started in the same folder.
-const ALWAYS_PROTECTED: [&str; 2] = ["/proc", "highwater-data"];
+/// The worker's environment, and the default folders of a broker and of services that were started in the same folder.
+const ALWAYS_PROTECTED: [&str; 4] = ["/proc", "highwater-data", "connect-identity", "sql-identity"];
 /// The variables that name the files with which a pod proves its role.
 const TOKEN_FILE_VARIABLES: [&str; 2] = ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"];
 

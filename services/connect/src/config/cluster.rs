@@ -53,7 +53,7 @@ fn client_keys(file: &Path) -> Result<Properties, Failure> {
     let text = text_file::read(file, FILE_BYTES_MAX).map_err(unreadable)?;
     Ok(properties::parse(&text)
         .into_iter()
-        .filter(|(key, _)| key == BOOTSTRAP_KEY || CLIENT_KEYS.covers(key))
+        .filter(|(key, _)| key == BOOTSTRAP_KEY || key == highwater_platform::URL_KEY || CLIENT_KEYS.covers(key))
         .collect())
 }
 

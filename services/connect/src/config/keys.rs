@@ -32,6 +32,12 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
     Key::new("bootstrap.servers", List, "The brokers to connect to first.").default("127.0.0.1:9092"),
     CLIENT_KEYS,
     Key::new(
+        highwater_platform::URL_KEY,
+        List,
+        "The brokers' HTTP listeners. They are the registry of converters that name no other, and get the worker's \
+         password and `ssl.*` keys.",
+    ),
+    Key::new(
         "group.id",
         String,
         "The workers with this id share their connectors. Without it, a worker is standalone.",

@@ -24,6 +24,7 @@ mod keys;
 mod membership;
 mod node;
 mod outline;
+mod own_registry;
 mod pipeline;
 mod protection;
 mod recipe;

@@ -10,13 +10,14 @@ use highwater_base::time::WallMs;
 use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{
-    Access, Config, Context, Converter, Data, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Plugin,
-    Predicate, Problem, Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
+    Access, Config, Converter, Data, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Plugin, Predicate,
+    Problem, Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
 };
 use highwater_wire::records;
 
 use crate::keys::STEP_KEYS;
 use crate::outline::STEPS_MAX;
+use crate::own_registry::{self, Completed};
 use crate::recipe::Recipe;
 use crate::waiting::{Backoff, sleep};
 use crate::{Host, unknown_protections};
@@ -246,7 +247,7 @@ fn converter<T: ?Sized>(
         }
     };
     let place = Place { class_key: key, prefix: &format!("{key}."), keys, side, access };
-    place.create(plugins, class, &recipe.context)
+    place.create(plugins, class, recipe)
 }
 
 fn steps(recipe: &Recipe) -> Result<Vec<Step>, Vec<Problem>> {
@@ -288,7 +289,7 @@ fn named<T: ?Sized>(
     let class = config.string("type");
     let side = if class.ends_with("$Key") { Side::Key } else { Side::Value };
     let place = Place { class_key: &format!("{prefix}type"), prefix, keys, side, access: Arc::clone(recipe.access()) };
-    Ok((place.create(plugins, class, &recipe.context)?, config))
+    Ok((place.create(plugins, class, recipe)?, config))
 }
 
 /// Where in a configuration a plug-in is.
@@ -305,13 +306,21 @@ impl Place<'_> {
         self,
         plugins: &[Plugin<T>],
         class: &str,
-        context: &Context,
+        recipe: &Recipe,
     ) -> Result<Instance<T>, Vec<Problem>> {
         let Self { class_key, prefix, keys, side, access } = self;
         let plugin = find_plugin(plugins, class, |plugin| &plugin.description)
             .ok_or_else(|| vec![Problem::new(class_key, format_args!("no plug-in has the class {class}"))])?;
 
-        let config = plugin_config(with_prefix(keys, prefix), plugin.description.keys);
+        let keys = with_prefix(keys, prefix);
+        let completed = own_registry::complete(&plugin.description, keys, &recipe.settings.registry);
+        let (keys, access) = match completed {
+            Completed::AsWorker(keys) => (keys, recipe.settings.operator_access()),
+            Completed::AsConfigured(keys) => (keys, access),
+        };
+
+        let context = &recipe.context;
+        let config = plugin_config(keys, plugin.description.keys);
         let setup = Setup {
             config: config.map_err(|problems| below(prefix, problems))?,
             side,

@@ -31,6 +31,8 @@ pub struct Settings {
     pub admin: Properties,
     /// The worker's keys that start with `key.converter`, `value.converter` or `header.converter`.
     pub converters: Properties,
+    /// A converter's keys for the cluster's own registry, with the worker's credentials. Empty if it has none.
+    pub registry: Properties,
     /// Whether connectors may set `producer.override.*` and the like (`connector.client.config.override.policy`).
     pub allows_overrides: bool,
     /// Whether sources' `topic.creation.*` keys apply (`topic.creation.enable`).
@@ -98,6 +100,7 @@ impl Settings {
             consumer: Properties::new(),
             admin: Properties::new(),
             converters: Properties::new(),
+            registry: Properties::new(),
             allows_overrides: true,
             creates_topics: true,
             is_exactly_once: true,

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use highwater_base::config::TlsConfig;
 use highwater_http_client::Endpoint;
+use highwater_platform::{Kind, Platform, PlatformError, URL_KEY};
 use highwater_program::failure::{Failure, invalid};
-use highwater_sql_engine::Services;
+use highwater_sql_engine::{Error, Services};
 use tokio::runtime::Handle;
 
 use super::Identity;
-use crate::config::Config;
+use crate::config::{Config, DEFAULT_CONNECT};
 use crate::services;
 
 /// How long a request to Kafka Connect may take.
@@ -24,8 +25,10 @@ pub(crate) struct Context {
     /// The service's own credentials.
     pub own: Identity,
     pub tls: Option<TlsConfig>,
-    /// The REST API of Kafka Connect.
-    pub(super) connect: Endpoint,
+    /// The REST API of Kafka Connect, unless it is looked up.
+    connect: Option<Endpoint>,
+    /// The brokers' HTTP listeners, if they are configured.
+    platform: Option<Platform>,
     /// The runtime that serves the sockets of blocking calls.
     pub(super) runtime: Handle,
 }
@@ -37,13 +40,35 @@ impl Context {
         let (client, _) = keys.resolve().map_err(invalid)?;
         let own = Identity::of_service(keys);
 
-        let connect = Endpoint::new(config.text("ksql.connect.url"), tls.as_ref(), CONNECT_TIMEOUT);
+        let given = |key| Some(config.text(key)).filter(|urls| !urls.is_empty());
+        let platform = given(URL_KEY).map(|urls| Platform::new(urls, client.login.as_ref(), tls.as_ref()));
+        let platform = platform.transpose().map_err(invalid)?;
+
+        let connect =
+            given("ksql.connect.url").map(|url| Endpoint::new(url, tls.as_ref(), CONNECT_TIMEOUT)).transpose();
         let connect = connect.map_err(|error| invalid(format_args!("ksql.connect.url: {error}")))?;
 
         let registry = services::registry(config)?;
         let kafka_user = client.login.as_ref().map(|login| login.user.as_str());
         let callers_registry = config.calls_registry_as_caller(kafka_user)?.then(|| registry.clone());
-        Ok(Self { services: services::of(registry), callers_registry, own, tls, connect, runtime })
+        Ok(Self { services: services::of(registry), callers_registry, own, tls, connect, platform, runtime })
+    }
+
+    /// The URLs of the workers or the servers that have joined the cluster.
+    pub fn locate(&self, kind: Kind) -> Result<Option<String>, PlatformError> {
+        self.platform.as_ref().map_or(Ok(None), |platform| platform.locate(kind))
+    }
+
+    /// The REST API of Kafka Connect.
+    pub(super) fn connect(&self) -> Result<Endpoint, Error> {
+        if let Some(configured) = &self.connect {
+            return Ok(configured.clone());
+        }
+
+        let joined =
+            self.locate(Kind::Connect).map_err(|why| Error::new(format_args!("cannot find Connect: {why}")))?;
+        Endpoint::new(joined.as_deref().unwrap_or(DEFAULT_CONNECT), self.tls.as_ref(), CONNECT_TIMEOUT)
+            .map_err(Error::new)
     }
 
     /// Whether callers' statements reach the registry with the server's permissions.

@@ -1,0 +1,88 @@
+//! The blocking client of the API.
+
+use std::time::Duration;
+
+use highwater_base::config::TlsConfig;
+use highwater_http::Method;
+use highwater_http_client::{Endpoint, FetchError, NoResponse};
+use highwater_security::sasl::Login;
+use serde_json::Value;
+
+use crate::messages::{Call, Describe, Kind, PREFIX};
+
+/// How long a request to one broker may take.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The HTTP listeners of a cluster's brokers, with one user's credentials.
+#[derive(Clone)]
+pub struct Platform(Endpoint);
+
+/// Why a call has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum PlatformError {
+    /// A URL or the TLS settings are invalid.
+    #[error("{key}: {0}", key = crate::URL_KEY)]
+    Settings(#[from] FetchError),
+    /// No broker has responded.
+    #[error(transparent)]
+    NoResponse(#[from] NoResponse),
+    /// A broker has responded with an error.
+    #[error("{message}")]
+    Rejected {
+        /// The HTTP status.
+        status: u16,
+        /// The broker's message.
+        message: String,
+    },
+    /// The response is not one of this API.
+    #[error("{0} is not the HTTP listener of a broker that services can join")]
+    Foreign(String),
+}
+
+impl Platform {
+    /// The brokers at these comma-separated URLs. It connects with its first call.
+    ///
+    /// # Errors
+    /// A URL or the TLS settings are invalid, or a URL would expose the credentials.
+    pub fn new(urls: &str, login: Option<&Login>, tls: Option<&TlsConfig>) -> Result<Self, PlatformError> {
+        Ok(Self(Endpoint::for_login(urls, login, tls, TIMEOUT)?))
+    }
+
+    /// Sends a request to a broker that takes the connection.
+    ///
+    /// # Errors
+    /// There is none, or it rejects the request.
+    pub fn call<C: Call>(&self, request: &C) -> Result<C::Response, PlatformError> {
+        let body = serde_json::to_vec(request).expect("a request has texts and numbers");
+        let response = self.0.call(Method::Post, &format!("{PREFIX}{}", C::ROUTE), "application/json", Some(&body))?;
+
+        let foreign = || PlatformError::Foreign(self.0.url().to_owned());
+        if response.is_success() {
+            return serde_json::from_slice(&response.body).map_err(|_| foreign());
+        }
+
+        let failure: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let message = failure["message"].as_str().ok_or_else(foreign)?.replace(char::is_control, " ");
+        Err(PlatformError::Rejected { status: response.status, message })
+    }
+
+    /// The comma-separated URLs of Connect or of SQL, if a member of that kind has joined.
+    ///
+    /// # Errors
+    /// As for [`call`](Self::call).
+    pub fn locate(&self, kind: Kind) -> Result<Option<String>, PlatformError> {
+        match self.call(&Describe {}) {
+            Ok(description) => Ok(kind.urls_among(&description.members)),
+            // The broker is of an earlier release, or its listener is not one that services can join.
+            Err(PlatformError::Rejected { status: 404 | 501, .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl PlatformError {
+    /// Whether the same call may succeed later.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::NoResponse(_) | Self::Rejected { status: 408 | 429 | 500 | 502..=504, .. })
+    }
+}
