@@ -66,7 +66,8 @@ async fn versions(config: &Config, broker: &MetadataResponseBroker) -> Result<Ve
     let address = format!("[{}]:{}", broker.host, broker.port);
     let (client, connector) = config.clone().set("bootstrap.servers", address).resolve()?;
     let request = ApiVersionsRequest {
-        client_software_name: "highwater".to_owned(),
+        // A broker lists its private APIs only for the name `highwater`.
+        client_software_name: TOOL.name.to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
     };
 

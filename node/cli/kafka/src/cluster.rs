@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_base::ids::BrokerId;
-use highwater_client::{Config, Session, SessionError};
+use highwater_client::{Config, LinkError, Session, SessionError};
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::admin::error_of;
 use highwater_client_machine::{CallError, Target, admin};
@@ -60,6 +60,8 @@ impl Cluster {
                         return Ok(Self { session, id, brokers: metadata.brokers, timeout: client.call_timeout });
                     }
                     Ok(metadata) => format!("{} of {brokers_min} brokers are up", metadata.brokers.len()),
+                    // A published port closes the handshake in this way until its container listens.
+                    Err(SessionError::Refused(reason)) if reason.contains(&LinkError::NoTls.to_string()) => reason,
                     Err(error @ SessionError::Refused(_)) => return Err(error.into()),
                     Err(error @ SessionError::Call(CallError::Unanswered(_))) => {
                         format!("{error}; the listener may require TLS or SASL")
@@ -142,7 +144,7 @@ impl Cluster {
         let request = admin::coordinators::of_group(group);
         let response = self.call(Target::Any, request, |found| Some(found.coordinators.first()?.error_code)).await?;
         let found = single(response.coordinators)?;
-        check(found.error_code, &found.error_message)?;
+        check(found.error_code, &None)?;
         Ok((BrokerId(found.node_id), format!("{}:{}", found.host, found.port)))
     }
 

@@ -41,10 +41,15 @@ pub struct Member {
 impl Group {
     pub async fn describe(cluster: &mut Cluster, id: &str) -> Result<Self> {
         match Self::describe_consumer(cluster, id).await {
-            Err(
-                ToolError::Unsupported(_)
-                | ToolError::Rejected(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion, _),
-            ) => Self::describe_classic(cluster, id).await,
+            Err(missing @ ToolError::Rejected(ErrorCode::GroupIdNotFound, _)) => {
+                match Self::describe_classic(cluster, id).await {
+                    Err(ToolError::Rejected(ErrorCode::GroupIdNotFound, _)) => Err(missing),
+                    outcome => outcome,
+                }
+            }
+            Err(ToolError::Unsupported(_) | ToolError::Rejected(ErrorCode::UnsupportedVersion, _)) => {
+                Self::describe_classic(cluster, id).await
+            }
             outcome => outcome,
         }
     }

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use highwater_cli::{Scope, parse_scope};
 use highwater_terminal::sanitize::one_line;
 use highwater_terminal::table::print_line;
+use highwater_wire::ErrorCode;
 
 pub use self::list::all_groups;
 use crate::Tool;
@@ -81,8 +82,12 @@ async fn run(arguments: &Arguments) -> Result<()> {
     };
 
     // Kafka's tool exits with 0 when a broker rejects a request, and scripts under `set -e` depend on that.
-    let Err(error @ ToolError::Rejected(..)) = &outcome else { return outcome };
-    announce("Error", &format!("Executing consumer group command failed due to {}", error.with_class()));
+    let reason = match outcome {
+        Err(ToolError::Rejected(ErrorCode::UnknownTopicOrPartition, message)) => message,
+        Err(error @ ToolError::Rejected(..)) => error.with_class(),
+        outcome => return outcome,
+    };
+    announce("Error", &format!("Executing consumer group command failed due to {reason}"));
     Ok(())
 }
 

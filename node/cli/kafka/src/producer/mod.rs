@@ -157,6 +157,11 @@ fn client_settings(arguments: &Arguments) -> Result<Settings> {
     if settings.duration("linger.ms")?.is_some_and(|linger| linger > LINGER_MAX) {
         settings.set("linger.ms", &LINGER_MAX.as_millis().to_string());
     }
+    // Only an acknowledgement shows that the last records have left this process before it exits.
+    if settings.get("acks") == Some("0") {
+        note("warning: using acks=1 instead of acks=0");
+        settings.set("acks", "1");
+    }
     settings.set_default("client.id", "console-producer");
     // With this key the producer also waits for its first connection.
     settings.set_default("delivery.timeout.ms", "120000");
