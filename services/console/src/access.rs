@@ -1,11 +1,11 @@
 //! Users, quotas, and the reason for an authorization decision. The REST proxy has the ACLs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client_machine::admin::{acls, quotas, users};
 use highwater_rest::Failure;
 use highwater_security::Secret;
-use highwater_security::acl::{Operation, ResourceType};
+use highwater_security::acl::{Operation, Resource, ResourceType, reserved};
 use highwater_security::sasl::{Hash, Mechanism};
 use highwater_wire::AlterUserScramCredentialsRequest;
 use highwater_wire::alter_client_quotas::OpData;
@@ -96,6 +96,43 @@ pub(crate) async fn explain(call: &Call) -> Outcome {
     let response = call.send(acls::explain(&principal, &host, operation, resource_type, &resource_name)).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
     ok(&json!({"is_allowed": response.is_allowed, "reason": response.reason}))
+}
+
+/// Whether the caller may perform each operation on a topic, or on the reserved name of a connector or a query.
+pub(crate) async fn permissions(call: &Call) -> Outcome {
+    let questions: Vec<(String, String)> = call.body()?;
+    let mut checks = Vec::new();
+    for (operation, name) in &questions {
+        let operation = operation.parse::<Operation>().map_err(|reason| Failure::new(400, reason))?;
+        checks.push((operation, Resource { kind: ResourceType::Topic, name }));
+    }
+
+    let response = call.send(acls::check(None, checks)).await?;
+    Failure::check(response.error_code, None)?;
+    ok(&response.allowed)
+}
+
+/// What the caller may do to at least one connector. Without it, each visit of the first page would be a denied request
+/// to Connect for most users.
+pub(crate) fn connector_operations(call: &Call) -> Vec<String> {
+    let image = call.host().image();
+    let caller = &call.request.caller;
+    let is_allowed = |on_connector, on_cluster| {
+        let Some(authorizer) = image.authorizer() else { return true };
+        let allows = |operation, resource| {
+            authorizer.decide(&caller.principal, caller.address, operation, resource).is_allowed()
+        };
+        let names: BTreeSet<_> =
+            authorizer.acls.iter().map(|acl| &*acl.name).filter(|name| name.starts_with(reserved::CONNECTOR)).collect();
+        allows(on_cluster, Resource::CLUSTER)
+            || names.into_iter().any(|name| allows(on_connector, Resource { kind: ResourceType::Topic, name }))
+    };
+
+    [(Operation::Describe, Operation::DescribeConfigs), (Operation::Alter, Operation::AlterConfigs)]
+        .into_iter()
+        .filter(|(on_connector, on_cluster)| is_allowed(*on_connector, *on_cluster))
+        .map(|(on_connector, _)| on_connector.to_string())
+        .collect()
 }
 
 /// The users that exist: all, or one.

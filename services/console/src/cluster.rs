@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::activity::Activity;
 use crate::call::{Call, Outcome, TIMEOUT_MS, ok, only, operations};
-use crate::topics;
+use crate::{access, topics};
 
 /// The most partitions that are listed as unhealthy, or as being reassigned.
 const LISTED_MAX: usize = 200;
@@ -49,6 +49,7 @@ pub(crate) async fn session(call: &Call) -> Outcome {
         "cluster_id": cluster.cluster_id,
         "version": env!("CARGO_PKG_VERSION"),
         "operations": operations(ResourceType::Cluster, cluster.cluster_authorized_operations),
+        "connector_operations": access::connector_operations(call),
         "has_authorizer": call.host().image().authorizer().is_some(),
         "is_read_only": settings.is_read_only,
         "has_connect": settings.connect.exists(),
@@ -61,8 +62,7 @@ pub(crate) async fn overview(call: &Call) -> Outcome {
     let cluster = describe(call).await?;
     let topics = topics::all(call).await?;
     let activity = Activity::read(call).await?;
-    let may_describe =
-        operations(ResourceType::Cluster, cluster.cluster_authorized_operations).contains(&"Describe".to_owned());
+    let may_describe = may_describe(&cluster);
 
     let or_error =
         |outcome: Result<Value, Failure>| outcome.unwrap_or_else(|failure| json!({"error": failure.message}));
@@ -76,11 +76,16 @@ pub(crate) async fn overview(call: &Call) -> Outcome {
     ok(&body)
 }
 
-async fn describe(call: &Call) -> Result<DescribeClusterResponse, Failure> {
+pub(crate) async fn describe(call: &Call) -> Result<DescribeClusterResponse, Failure> {
     let mut request = cluster::describe_with_fenced();
     request.include_cluster_authorized_operations = true;
     let response = call.send(request).await?;
     Failure::check(response.error_code, response.error_message.as_deref()).map(|()| response)
+}
+
+/// Whether the caller has `Describe` on the cluster.
+pub(crate) fn may_describe(cluster: &DescribeClusterResponse) -> bool {
+    operations(ResourceType::Cluster, cluster.cluster_authorized_operations).contains(&"Describe".to_owned())
 }
 
 fn health(topics: &[MetadataResponseTopic]) -> Value {

@@ -11,8 +11,11 @@
 mod access;
 mod activity;
 mod assets;
+mod brokers;
 mod call;
 mod cluster;
+mod configs;
+mod emptying;
 mod forward;
 mod groups;
 mod offsets;

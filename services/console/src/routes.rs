@@ -6,7 +6,7 @@ use highwater_rest::{Failure, Task};
 
 use self::Effect::{Changes, Reads, Varies};
 use crate::call::{Call, JSON, Outcome};
-use crate::{access, activity, cluster, forward, groups, offsets, search, topics, transactions};
+use crate::{access, activity, brokers, cluster, emptying, forward, groups, offsets, search, topics, transactions};
 
 /// A handler that returns a complete response.
 pub(crate) type Whole = for<'a> fn(&'a Call) -> Task<'a, Outcome>;
@@ -47,7 +47,7 @@ macro_rules! route {
     };
 }
 
-const NAME: &[Parameter] = &[Parameter::new("name", ParameterType::Text, "The topic, group or user.")];
+const NAME: &[Parameter] = &[Parameter::new("name", ParameterType::Text, "The topic, broker, group or user.")];
 
 pub(crate) const API: Api<Operation> = Api {
     title: "Highwater console",
@@ -56,10 +56,13 @@ pub(crate) const API: Api<Operation> = Api {
         route!(Get "about", Reads, cluster::about),
         route!(Get "session", Reads, cluster::session),
         route!(Get "cluster", Reads, cluster::overview),
+        route!(Get "broker/replicas", Reads, brokers::replicas),
+        route!(Get "broker/configs", Reads, brokers::configs),
         route!(Get "lags", Reads, activity::lags),
         route!(Get "topics", Reads, topics::list),
         route!(Get "topic", Reads, topics::describe),
         route!(Get "topic/configs", Reads, topics::configs),
+        route!(Post "topic/empty", Changes, emptying::run),
         route!(Post "search", Reads, streamed search::run),
         route!(Get "groups", Reads, groups::list),
         route!(Get "group", Reads, groups::describe),
@@ -67,6 +70,7 @@ pub(crate) const API: Api<Operation> = Api {
         route!(Post "group/preview", Reads, offsets::preview),
         route!(Post "group/offsets", Changes, offsets::commit),
         route!(Get "transactions", Reads, transactions::list),
+        route!(Post "permissions", Reads, access::permissions),
         route!(Get "users", Reads, access::users),
         route!(Post "user", Changes, access::set_password),
         route!(Delete "user", Changes, access::delete_user),

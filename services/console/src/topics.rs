@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_client_machine::Isolation;
-use highwater_client_machine::admin::configs::{self, Resource};
+use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::admin::topics::{self, name_of};
 use highwater_rest::Failure;
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::activity::{Activity, Traffic};
 use crate::call::{Call, Outcome, ok, only, operations};
-use crate::offsets;
+use crate::{configs, offsets};
 
 #[derive(Serialize)]
 struct List<'a> {
@@ -89,22 +89,7 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
 }
 
 pub(crate) async fn configs(call: &Call) -> Outcome {
-    let topic = Resource::Topic(call.name()?);
-    let mut request = configs::describe([topic], None);
-    request.include_documentation = true;
-    let result = only(call.send(request).await?.results)?;
-    Failure::check(result.error_code, result.error_message.as_deref())?;
-
-    let rows = result.configs.iter().map(|config| {
-        json!({
-            "name": config.name,
-            "value": config.value,
-            "is_own": config.config_source == topic.source(),
-            "is_read_only": config.read_only,
-            "documentation": config.documentation,
-        })
-    });
-    ok(&rows.collect::<Value>())
+    configs::describe(call, call.proxy.nearest_broker(), Resource::Topic(call.name()?)).await
 }
 
 /// All topics that the caller may describe.
@@ -123,6 +108,16 @@ pub(crate) async fn named(call: &Call, name: &str) -> Result<MetadataResponseTop
     let mut topic = only(metadata(call, topics::describe([name])).await?)?;
     topic.partitions.sort_by_key(|partition| partition.partition_index);
     Failure::check(topic.error_code, Some(&format!("topic {name}"))).map(|()| topic)
+}
+
+/// A topic with only one of its partitions, or with `None` all.
+pub(crate) async fn narrowed(call: &Call, name: &str, index: Option<i32>) -> Result<MetadataResponseTopic, Failure> {
+    let mut topic = named(call, name).await?;
+    topic.partitions.retain(|partition| index.is_none_or(|index| index == partition.partition_index));
+    if topic.partitions.is_empty() {
+        return Err(Failure::new(404, "The topic has no such partition."));
+    }
+    Ok(topic)
 }
 
 pub(crate) fn is_healthy(partition: &MetadataResponsePartition) -> bool {
