@@ -9,6 +9,9 @@
 //! * The cursor at its end continues it without a gap or a repetition.
 //! * A record that may match but cannot be decoded is reported as *unsearched*.
 
+mod condition;
+mod criteria;
+mod decoding;
 mod filter;
 mod row;
 mod scanner;
@@ -33,6 +36,7 @@ use highwater_wire::records::Record;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use self::decoding::Decodings;
 use self::filter::{Filter, Verdict};
 use crate::call::{Call, lines_head};
 use crate::{offsets, topics};
@@ -43,6 +47,8 @@ const LIMIT_MAX: usize = 500;
 const ROUND_OFFSETS_MAX: usize = 200_000;
 /// The largest key and value of a record that is returned whole.
 const WHOLE_BYTES_MAX: usize = 8 << 20;
+/// The size of a fetch for that one record, unless its batch is larger. It counts against the caller's quota.
+const WHOLE_FETCH_BYTES: i32 = 16 << 10;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// The time without a fetch after which a search fails.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
@@ -58,6 +64,8 @@ struct Query {
     cursor: Option<BTreeMap<i32, i64>>,
     #[serde(flatten)]
     texts: filter::Texts,
+    #[serde(default)]
+    decoders: Decodings,
     limit: usize,
     #[serde(default)]
     is_committed: bool,
@@ -125,7 +133,7 @@ enum Interruption {
 pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Failure> {
     let mut query: Query = call.body()?;
     query.limit = query.limit.clamp(1, if query.is_whole { 1 } else { LIMIT_MAX });
-    let filter = Filter::new(&query.texts)?;
+    let filter = Filter::new(&query.texts, query.decoders)?;
     let left = query.ranges(call).await?;
 
     let mut search = Search {
@@ -161,11 +169,7 @@ impl Query {
 
     /// The offsets to scan in each partition that has any.
     async fn ranges(&self, call: &Call) -> Result<Ranges, Failure> {
-        let mut topics = [topics::named(call, &self.topic).await?];
-        topics[0].partitions.retain(|partition| self.partition.is_none_or(|only| only == partition.partition_index));
-        if topics[0].partitions.is_empty() {
-            return Err(Failure::new(404, "The topic has no such partition."));
-        }
+        let topics = [topics::narrowed(call, &self.topic, self.partition).await?];
 
         let at = async |timestamp| offsets::list(call, &topics, timestamp, self.isolation()).await;
         let starts = at(EARLIEST).await?;
@@ -266,6 +270,9 @@ impl Search<'_> {
         if self.query.from != Start::Live {
             config.consumer.fetch_wait_max = FETCH_WAIT;
         }
+        if self.query.is_whole {
+            config.consumer.partition_bytes_max = WHOLE_FETCH_BYTES;
+        }
 
         let mut fetcher = Fetcher::new(&self.call.proxy, &self.call.request.caller, &config);
         fetcher.submit(windows.iter().map(|(index, window)| Command::Assign {
@@ -337,7 +344,7 @@ impl Search<'_> {
             return Err(Failure::new(422, format_args!("{reason}. Use highwater consume.")));
         }
 
-        let mut row = row::of(proxy, &mut self.decoder, index, record, self.query.is_whole).await;
+        let mut row = row::of(proxy, &mut self.decoder, index, record, &self.query).await?;
         let _converted = match self.decoder.finish_record() {
             // A record that is too large to convert is listed with its first bytes.
             Err(Failure { status: 422, .. }) if !self.query.is_whole => None,

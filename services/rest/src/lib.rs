@@ -47,7 +47,7 @@ use self::memory::{Memory, Reservation};
 pub use self::rejections::Rejections;
 use self::routes::{Handler, Operation};
 pub use self::session::{Lease, client_config, open as open_session};
-use self::workers::Workers;
+use self::workers::{Lane, Workers};
 
 /// The REST proxy of one broker, as one user sees it.
 pub struct Proxy {
@@ -150,6 +150,18 @@ impl Proxy {
     /// The response is too large, or other requests keep the memory for too long.
     pub async fn reserve_response(&self, bytes: usize) -> Result<Reservation, Failure> {
         self.memory.responses.reserve(bytes).await
+    }
+
+    /// Runs a job whose time is proportional to the `bytes` of its input, on a worker unless they are few.
+    ///
+    /// # Errors
+    /// The broker is too busy.
+    pub async fn convert<T: Send + 'static>(
+        &self,
+        bytes: usize,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        self.workers.turn(Lane::for_linear(bytes)).await?.run(job).await
     }
 
     /// The target of a request that any broker can handle. This one is preferred, so that a caller reads its own

@@ -1,20 +1,17 @@
-//! Which records a search finds: those that contain all of its texts, in any case.
+//! Which records a search finds: those whose key, value and headers meet all of its criteria.
 
 use std::sync::Arc;
 
-use highwater_formats::SchemaType;
 use highwater_formats::framing::{Framed, KEY_HEADER, VALUE_HEADER};
-use highwater_formats::model::CodecError;
-use highwater_formats::transcoder::Transcoder;
 use highwater_rest::reading::{Decoder, Inspection, Part};
 use highwater_rest::{Failure, Proxy};
 use highwater_wire::records::Record;
 use regex_automata::meta::Regex;
-use regex_automata::util::syntax;
 use serde::Deserialize;
 
-use super::scanner::Scanner;
-use super::text;
+use super::condition;
+use super::criteria::{Criteria, compile, contains};
+use super::decoding::Decodings;
 
 const TEXT_BYTES_MAX: usize = 1000;
 
@@ -26,15 +23,21 @@ pub(super) struct Texts {
     value: String,
     /// In a header's `name=value`.
     header: String,
+    exact_key: String,
+    /// A header's whole `name=value`.
+    exact_header: String,
+    /// Conditions on fields.
+    fields: String,
 }
 
 pub(super) struct Filter {
-    key: Option<Arc<Regex>>,
-    value: Option<Arc<Regex>>,
-    header: Option<Arc<Regex>>,
+    key: Arc<Criteria>,
+    value: Arc<Criteria>,
+    header: Option<Regex>,
+    exact_header: Option<String>,
 }
 
-/// Whether a record has the texts.
+/// Whether a record meets the criteria.
 pub(super) enum Verdict {
     Hit,
     Miss,
@@ -43,11 +46,23 @@ pub(super) enum Verdict {
 }
 
 impl Filter {
-    pub fn new(texts: &Texts) -> Result<Self, Failure> {
-        Ok(Self { key: compile(&texts.key)?, value: compile(&texts.value)?, header: compile(&texts.header)? })
+    pub fn new(texts: &Texts, decodings: Decodings) -> Result<Self, Failure> {
+        let Texts { key, value, header, exact_key, exact_header, fields } = texts;
+        if [key, value, header, exact_key, exact_header, fields].iter().any(|text| text.len() > TEXT_BYTES_MAX) {
+            return Err(Failure::new(400, format_args!("A search text may have {TEXT_BYTES_MAX} bytes.")));
+        }
+
+        let conditions = condition::parse(fields).map_err(|error| Failure::new(400, error))?;
+        let (on_key, on_value) = conditions.into_iter().partition(|condition| condition.part == Part::Key);
+        let exact = (!exact_key.is_empty()).then(|| exact_key.clone());
+
+        let key = Criteria { decoding: decodings.key, contained: compile(key)?, exact, conditions: on_key };
+        let value =
+            Criteria { decoding: decodings.value, contained: compile(value)?, exact: None, conditions: on_value };
+        let exact_header = (!exact_header.is_empty()).then(|| exact_header.clone());
+        Ok(Self { key: Arc::new(key), value: Arc::new(value), header: compile(header)?, exact_header })
     }
 
-    /// Only what has a schema is decoded. The rest is searched without parsing, which is many times faster.
     pub async fn matches(&self, proxy: &Proxy, decoder: &mut Decoder, record: &Record) -> Result<Verdict, Failure> {
         let has_header = |wanted: &Regex| {
             let mut headers = record.headers.iter();
@@ -56,111 +71,74 @@ impl Filter {
                 contains(value, wanted) || wanted.is_match(&[name.as_bytes(), b"=", value].concat())
             })
         };
-        if !self.header.as_deref().is_none_or(has_header) {
+        let has_exact_header = |wanted: &str| {
+            record.headers.iter().any(|(name, value)| {
+                let rest = wanted.strip_prefix(name).and_then(|rest| rest.strip_prefix('='));
+                rest.is_some_and(|rest| value.as_deref() == Some(rest.as_bytes()))
+            })
+        };
+        if !self.header.as_ref().is_none_or(has_header) || !self.exact_header.as_deref().is_none_or(has_exact_header) {
             return Ok(Verdict::Miss);
         }
 
         let mut verdict = Verdict::Hit;
-        let parts =
-            [(&self.key, &record.key, Part::Key, KEY_HEADER), (&self.value, &record.value, Part::Value, VALUE_HEADER)];
-        for (wanted, bytes, part, header) in parts {
-            let Some(wanted) = wanted else { continue };
-            let Some(bytes) = bytes else { return Ok(Verdict::Miss) };
-
-            let may_have_schema = bytes.first().is_some_and(|magic| *magic <= 1) || !record.headers.is_empty();
-            let is_framed = may_have_schema && Framed::new(&record.headers, header, bytes).is_ok();
-            let inspection = if is_framed {
-                let wanted = Arc::clone(wanted);
-                decoder
-                    .inspect(proxy, record, part, move |transcoder, framed| shows(transcoder, framed, &wanted))
-                    .await?
-            } else {
-                Inspection::Schemaless
-            };
-
-            let reason = match inspection {
-                Inspection::Done(Ok(true)) => continue,
-                Inspection::Done(Ok(false)) => return Ok(Verdict::Miss),
-                Inspection::Done(Err(error)) => Some(error.message),
-                Inspection::SchemaUnavailable(failure) => Some(failure.message),
-                Inspection::Schemaless => None,
-            };
-            if !contains(bytes, wanted) {
-                let Some(reason) = reason else { return Ok(Verdict::Miss) };
-                verdict = Verdict::Unknown(format!("its {part} cannot be decoded: {reason}"));
+        for (criteria, part) in [(&self.key, Part::Key), (&self.value, Part::Value)] {
+            if criteria.is_empty() {
+                continue;
+            }
+            match match_part(proxy, decoder, record, part, criteria).await? {
+                Ok(true) => {}
+                Ok(false) => return Ok(Verdict::Miss),
+                Err(reason) => verdict = Verdict::Unknown(format!("its {part} cannot be decoded: {reason}")),
             }
         }
         Ok(verdict)
     }
 }
 
-/// Whether the text is in the JSON form of a key or value, which may be too large to build.
-fn shows(transcoder: &mut Transcoder, framed: &Framed<'_>, wanted: &Regex) -> Result<bool, CodecError> {
-    if transcoder.schema().kind() == SchemaType::Json {
-        let (_, document) = framed.payload(SchemaType::Json)?;
-        return Ok(contains(document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document), wanted));
-    }
-
-    let mut scanner = Scanner::new(wanted);
-    let streamed = transcoder.stream(framed, &mut |piece| scanner.push(piece));
-    if scanner.is_found() { Ok(true) } else { streamed.map(|()| false) }
-}
-
-/// Whether the text is in the bytes, or in the strings of the JSON that they are.
-fn contains(bytes: &[u8], wanted: &Regex) -> bool {
-    if wanted.is_match(bytes) {
-        return true;
-    }
-    let has_escapes = matches!(bytes.trim_ascii_start(), [b'{' | b'[' | b'"', ..]) && bytes.contains(&b'\\');
-    has_escapes
-        && str::from_utf8(bytes)
-            .is_ok_and(|json| wanted.is_match(&text::unescaped(json)) || wanted.is_match(&text::readable(json)))
-}
-
-/// A text that looks like a piece of JSON matches with any white space around its punctuation.
-fn pattern(text: &str) -> String {
-    const PUNCTUATION: [char; 6] = ['{', '}', '[', ']', ':', ','];
-    if !text.contains(['"', '{', '[']) {
-        return regex_syntax::escape(text);
-    }
-
-    let pieces = text.split_inclusive(PUNCTUATION).flat_map(|piece| {
-        let (word, punctuation) = piece.split_at(piece.trim_end_matches(PUNCTUATION).len());
-        [word.trim_ascii(), punctuation]
-    });
-    pieces.filter(|piece| !piece.is_empty()).map(regex_syntax::escape).collect::<Vec<_>>().join(r"[ \t\r\n]*")
-}
-
-fn compile(text: &str) -> Result<Option<Arc<Regex>>, Failure> {
-    if text.len() > TEXT_BYTES_MAX {
-        return Err(Failure::new(400, format_args!("A search text may have {TEXT_BYTES_MAX} bytes.")));
-    }
-    let build = || {
-        Regex::builder()
-            .syntax(syntax::Config::new().case_insensitive(true))
-            .build(&pattern(text))
-            .map(Arc::new)
-            .map_err(|error| Failure::new(400, error))
+/// Whether a key or value meets its criteria, or the reason why that is unknown.
+async fn match_part(
+    proxy: &Proxy,
+    decoder: &mut Decoder,
+    record: &Record,
+    part: Part,
+    criteria: &Arc<Criteria>,
+) -> Result<Result<bool, String>, Failure> {
+    let (bytes, header) = match part {
+        Part::Key => (&record.key, KEY_HEADER),
+        Part::Value => (&record.value, VALUE_HEADER),
     };
-    (!text.is_empty()).then(build).transpose()
-}
+    let Some(bytes) = bytes else { return Ok(Ok(criteria.match_null())) };
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    let may_have_schema = bytes.first().is_some_and(|magic| *magic <= 1) || !record.headers.is_empty();
+    let is_framed =
+        criteria.decoding.is_none() && may_have_schema && Framed::new(&record.headers, header, bytes).is_ok();
+    let inspection = if is_framed {
+        let criteria = Arc::clone(criteria);
+        decoder
+            .inspect(proxy, record, part, move |transcoder, framed| criteria.match_framed(transcoder, framed))
+            .await?
+    } else {
+        Inspection::Schemaless
+    };
+    let schema_problem = match inspection {
+        Inspection::Done(Ok(is_match)) => return Ok(Ok(is_match)),
+        Inspection::Done(Err(error)) => Some(error.to_string()),
+        Inspection::SchemaUnavailable(failure) => Some(failure.message),
+        Inspection::Schemaless => None,
+    };
 
-    #[test]
-    fn json_is_searched_by_its_values_and_not_by_its_spelling() {
-        for (payload, text, is_found) in [
-            (r#"{"to":"Z\u00fcrich \ud83d\ude00"}"#, "ZÜRICH 😀", true),
-            (r#"["C:\\temp"]"#, r"C:\temp", true),
-            (r#"{"a":"\u003c\"b\""}"#, r#"  "a": "<\"b\"""#, true),
-            ("{\"a\" : [1,\n 2]}", r#""a":[1,2]"#, true),
-            (r#"{"a":"b c"}"#, r#""bc""#, false),
-            (r#"["\\u00fc"]"#, "ü", false),
-            ("a,b", "a, b", false),
-        ] {
-            assert_eq!(contains(payload.as_bytes(), &compile(text).unwrap().unwrap()), is_found, "{text}");
-        }
-    }
+    // A search for a text alone parses nothing, and is too fast to need a worker.
+    let outcome = if criteria.decoding.is_none() && !criteria.compares() {
+        criteria.match_plain(bytes)
+    } else {
+        let criteria = Arc::clone(criteria);
+        let bytes = bytes.clone();
+        proxy.convert(bytes.len(), move || criteria.match_plain(&bytes)).await?
+    };
+    Ok(match (outcome, schema_problem) {
+        (outcome, None) => outcome.map_err(|error| error.to_string()),
+        (Ok(true), Some(_)) if criteria.conditions.is_empty() => Ok(true),
+        (_, Some(reason)) => Err(reason),
+    })
 }

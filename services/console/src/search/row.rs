@@ -11,7 +11,9 @@ use highwater_rest::{Failure, Proxy};
 use highwater_wire::records::Record;
 use serde_json::{Value, json};
 
-use super::text::readable;
+use super::Query;
+use super::decoding::Decoding;
+use super::text::{printable, readable};
 
 /// The most bytes of a key's, a value's or a header's text in a shortened record.
 const TEXT_BYTES_MAX: usize = 4096;
@@ -25,13 +27,28 @@ struct Renderer {
     is_shortened: bool,
 }
 
-/// The row for a record. Unless `is_whole`, long texts and lists of headers are truncated.
-pub(super) async fn of(proxy: &Proxy, decoder: &mut Decoder, partition: i32, record: &Record, is_whole: bool) -> Value {
+/// The row for a record. Unless the query asks for it whole, long texts and lists of headers are truncated.
+pub(super) async fn of(
+    proxy: &Proxy,
+    decoder: &mut Decoder,
+    partition: i32,
+    record: &Record,
+    query: &Query,
+) -> Result<Value, Failure> {
+    let is_whole = query.is_whole;
     let headers_max = if is_whole { usize::MAX } else { HEADERS_MAX };
     let mut renderer = Renderer { is_whole, is_shortened: record.headers.len() > headers_max };
     let mut row = json!({"partition": partition, "offset": record.offset, "time": record.timestamp});
 
-    for (name, part, bytes) in [("key", Part::Key, &record.key), ("value", Part::Value, &record.value)] {
+    for (name, part, bytes, decoding) in [
+        ("key", Part::Key, &record.key, query.decoders.key),
+        ("value", Part::Value, &record.value, query.decoders.value),
+    ] {
+        if let (Some(bytes), Some(decoding)) = (bytes, decoding) {
+            row[name] = renderer.decode(proxy, bytes, decoding).await?;
+            continue;
+        }
+
         let detected = decoder.detect(proxy, record, part).await;
         row[name] = match (bytes, detected) {
             (Some(bytes), Some((format, json))) => renderer.describe(bytes, format, text_of(format, json.get())),
@@ -46,7 +63,7 @@ pub(super) async fn of(proxy: &Proxy, decoder: &mut Decoder, partition: i32, rec
     let headers = record.headers.iter().take(headers_max);
     row["headers"] = headers.map(|(name, value)| renderer.header(name, value.as_ref())).collect();
     row["is_shortened"] = renderer.is_shortened.into();
-    row
+    Ok(row)
 }
 
 /// Adds the names of the Protobuf messages to a row, so that an edited copy can be written as the same ones.
@@ -75,10 +92,29 @@ fn message_name(transcoder: &mut Transcoder, framed: &Framed<'_>) -> Option<Stri
 }
 
 impl Renderer {
+    /// Bytes that do not fit their decoder are shown in hexadecimal, with the reason.
+    async fn decode(&mut self, proxy: &Proxy, bytes: &Bytes, decoding: Decoding) -> Result<Value, Failure> {
+        let bytes_max = if self.is_whole { usize::MAX } else { TEXT_BYTES_MAX };
+        let input = bytes.clone();
+        let job = move || match decoding.text(&input, bytes_max) {
+            Ok(text) => (decoding, text, None),
+            Err(error) => {
+                let text = Decoding::Hex.text(&input, bytes_max).expect("hexadecimal takes any size");
+                (Decoding::Hex, text, Some(error.to_string()))
+            }
+        };
+        let (used, text, problem) = proxy.convert(bytes.len(), job).await?;
+
+        let mut described = self.describe(bytes, Format::String, text);
+        described["format"] = json!(used);
+        described["problem"] = problem.into();
+        Ok(described)
+    }
+
     fn header(&mut self, name: &str, value: Option<&Bytes>) -> Value {
-        let value = value.map(|bytes| match str::from_utf8(bytes) {
-            Ok(text) if !text.contains(is_unprintable) => self.describe(bytes, Format::String, text.to_owned()),
-            _ => self.describe(bytes, Format::Binary, STANDARD.encode(bytes)),
+        let value = value.map(|bytes| match printable(bytes) {
+            Some(text) => self.describe(bytes, Format::String, text.to_owned()),
+            None => self.describe(bytes, Format::Binary, STANDARD.encode(bytes)),
         });
         json!({"name": self.shorten(name.to_owned()), "value": value})
     }
@@ -106,9 +142,4 @@ fn text_of(format: Format, json: &str) -> String {
         return text;
     }
     readable(json)
-}
-
-/// Whether a character marks a header as binary. Valid UTF-8 is no proof of text: small binary numbers are valid too.
-fn is_unprintable(character: char) -> bool {
-    character.is_control() && !matches!(character, '\t' | '\n' | '\r')
 }
