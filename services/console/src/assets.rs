@@ -16,6 +16,9 @@ const FILES: &[(&str, &str)] = files!(
     "format.js" "layout.js" "table.js" "view.js" "widgets.js" "pages/access.js" "pages/cluster.js" "pages/connector.js"
     "pages/connector-form.js" "pages/flow.js" "pages/group.js" "pages/produce.js" "pages/records.js" "pages/schema.js"
     "pages/sign-in.js" "pages/sql.js" "pages/topic.js" "pages/transactions.js" "oidc.js"
+    "time.js" "sql/completion.js" "sql/editor.js" "sql/tokens.js" "pages/broker.js" "pages/configuration.js"
+    "pages/connector-offsets.js" "pages/connector-skipped.js" "pages/failures.js" "pages/queries.js"
+    "pages/record-search.js" "pages/resend.js" "pages/topic-empty.js"
 );
 
 pub(crate) fn respond(request: &Request) -> Response {
@@ -54,7 +57,7 @@ mod tests {
     #[test]
     fn every_module_that_a_script_imports_is_served() {
         for (name, text) in FILES {
-            let folder = if name.starts_with("pages/") { "pages/" } else { "" };
+            let folder = name.trim_end_matches(|character| character != '/');
             let imports = text.lines().filter_map(|line| line.split_once(" from \".")?.1.strip_suffix("\";"));
             for import in imports {
                 let path = import.strip_prefix("./").map_or_else(|| format!("{folder}{}", &import[1..]), str::to_owned);

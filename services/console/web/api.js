@@ -42,13 +42,33 @@ export function hasCredentials() {
  * Calls a route of the console.
  * @param {string} method
  * @param {string} route
- * @param {{name?: string, body?: unknown}} [options]
+ * @param {{name?: string, body?: unknown, signal?: AbortSignal}} [options]
  * @returns {Promise<any>}
  */
-export async function call(method, route, { name, body } = {}) {
-  const query = name === undefined ? "" : `?name=${encodeURIComponent(name)}`;
-  const text = await (await send(method, route + query, body)).text();
+export async function call(method, route, options) {
+  const text = await callForText(method, route, options);
   return text ? JSON.parse(text) : null;
+}
+
+/**
+ * The same without parsing the response, which would round its large numbers.
+ * @param {string} method
+ * @param {string} route
+ * @param {Parameters<typeof call>[2]} [options]
+ */
+export async function callForText(method, route, { name, body, signal } = {}) {
+  const query = name === undefined ? "" : `?name=${encodeURIComponent(name)}`;
+  return (await send(method, route + query, body, signal)).text();
+}
+
+/**
+ * Whether the user may perform each operation on a topic, or on the reserved name of a connector or a query. The list is
+ * empty if the broker cannot say. It only decides what a page offers.
+ * @param {[operation: string, name: string][]} checks
+ * @returns {Promise<boolean[]>}
+ */
+export function allowed(checks) {
+  return call("POST", "permissions", { body: checks }).catch(() => []);
 }
 
 /**
@@ -83,7 +103,7 @@ export function path(parts, ...values) {
  * The values of a streamed response, one in each line. A value that is an error is thrown.
  * @param {string} route
  * @param {unknown} body
- * @param {AbortSignal} signal
+ * @param {AbortSignal} [signal]
  * @returns {AsyncGenerator<any>}
  */
 export async function* stream(route, body, signal) {

@@ -1,7 +1,8 @@
 // A line chart over time. Its legend has the newest values, or those under the pointer.
 
 import { h, s } from "./dom.js";
-import { clock, UNKNOWN } from "./format.js";
+import { UNKNOWN } from "./format.js";
+import { clock } from "./time.js";
 import { card, empty } from "./widgets.js";
 
 /** @import { View } from "./view.js" */

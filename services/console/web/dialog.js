@@ -26,6 +26,7 @@ import { banner, button, field, input, notify, valuesOf } from "./widgets.js";
  */
 
 /**
+ * Returns what a long action needs: a function that shows its progress, and a signal that aborts at the close.
  * @param {View} view
  * @param {Spec} spec
  */
@@ -84,6 +85,10 @@ export function dialog(view, { title, content, actions, isWide, onclose }) {
   render();
   document.body.append(element);
   element.showModal();
+
+  const closing = new AbortController();
+  element.addEventListener("close", () => closing.abort());
+  return { render, closed: closing.signal };
 }
 
 /**
@@ -95,9 +100,10 @@ export function dialog(view, { title, content, actions, isWide, onclose }) {
  * @param {string} spec.name
  * @param {Child} spec.consequence
  * @param {boolean} [spec.losesData]
- * @param {() => Promise<string>} spec.run Returns the notice.
+ * @param {() => Node} [spec.fields] For the choices that `run` takes.
+ * @param {(values: Values) => Promise<string>} spec.run Returns the notice.
  */
-export function confirm(view, { verb, noun, name, consequence, losesData, run }) {
+export function confirm(view, { verb, noun, name, consequence, losesData, fields, run }) {
   // A field cannot hold a line break, and nobody would type a long name.
   const word = /^[ -~]{1,60}$/.test(name) ? name : verb.toLowerCase();
   dialog(view, {
@@ -105,9 +111,12 @@ export function confirm(view, { verb, noun, name, consequence, losesData, run })
     content: () => [
       h("p", { class: "subject name" }, name),
       h("p", {}, consequence),
+      fields?.(),
       losesData && field(word === name ? "Type the name to confirm" : `Type “${word}” to confirm`, input("name")),
     ],
-    actions: (values) => [{ label: verb, run, isDestructive: true, isDisabled: losesData && values.name !== word }],
+    actions: (values) => [
+      { label: verb, run: () => run(values), isDestructive: true, isDisabled: losesData && values.name !== word },
+    ],
   });
 }
 

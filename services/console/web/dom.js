@@ -5,7 +5,17 @@
 /** @typedef {Record<string, string | number | boolean | null | undefined | ((event: any) => unknown)>} Props */
 
 const SVG = "http://www.w3.org/2000/svg";
-const HANDLERS = ["onclick", "onchange", "oninput", "onsubmit", "onkeydown", "onpointermove", "onpointerleave"];
+const HANDLERS = [
+  "onclick",
+  "onchange",
+  "oninput",
+  "onsubmit",
+  "onkeydown",
+  "onblur",
+  "onmousedown",
+  "onpointermove",
+  "onpointerleave",
+];
 
 /**
  * An HTML element. Functions are handlers, and other props attributes.
@@ -51,6 +61,10 @@ export function patch(parent, ...children) {
  * @param {Element} wanted
  */
 function patchElement(present, wanted) {
+  // Once the user has clicked a box, its attribute no longer sets its state.
+  if (present instanceof HTMLInputElement && present.defaultChecked !== wanted.hasAttribute("checked")) {
+    present.checked = !present.defaultChecked;
+  }
   for (const name of present.getAttributeNames()) {
     // Whether details are open is the user's choice.
     if (!wanted.hasAttribute(name) && name !== "open") present.removeAttribute(name);
@@ -63,11 +77,13 @@ function patchElement(present, wanted) {
 }
 
 /**
- * A field must not inherit what was typed into another.
+ * A field must not inherit what was typed into another, or under another `data-key`.
  * @param {Node} node
  */
 function identity(node) {
-  return node instanceof Element ? `${node.nodeName} ${node.getAttribute("name")}` : node.nodeName;
+  return node instanceof Element
+    ? `${node.nodeName} ${node.getAttribute("name")} ${node.getAttribute("data-key")}`
+    : node.nodeName;
 }
 
 /**

@@ -1,4 +1,4 @@
-// Numbers, times and JSON as text.
+// Numbers, durations and JSON as text.
 
 const WHOLE = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
@@ -66,20 +66,6 @@ export function duration(ms) {
 }
 
 /**
- * In the browser's time zone, as `2026-01-31 12:00:00.000`.
- * @param {number} ms
- */
-export function timestamp(ms) {
-  const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
-  return ms < 0 || Number.isNaN(local.getTime()) ? UNKNOWN : local.toISOString().replace("T", " ").slice(0, -1);
-}
-
-/** @param {number} ms */
-export function clock(ms) {
-  return timestamp(ms).slice(11, 19);
-}
-
-/**
  * Like `JSON.parse`, but a number that JavaScript would round becomes a string.
  * @param {string} text
  * @returns {any}
@@ -87,6 +73,43 @@ export function clock(ms) {
 export function parseExact(text) {
   const isRounded = (/** @type {string} */ token) => /^-?[\d.]{16,}$/.test(token) && String(Number(token)) !== token;
   return JSON.parse(text.replace(JSON_TOKEN, (token) => (isRounded(token) ? `"${token}"` : token)));
+}
+
+/**
+ * Throws a message for the user unless a text is JSON.
+ * @param {string} noun
+ * @param {string} text
+ */
+export function checkJson(noun, text) {
+  try {
+    JSON.parse(text);
+  } catch (error) {
+    throw new Error(`The ${noun} is not JSON: ${error instanceof Error && error.message}`, { cause: error });
+  }
+}
+
+/**
+ * The members of an object by name, or the elements of an array by index, each as JSON with its literals unchanged.
+ * @param {string} text
+ * @returns {Record<string, string>}
+ */
+export function jsonChildren(text) {
+  const [opening, ...tokens] = text.match(JSON_TOKEN) ?? [];
+  /** @type {string[][]} */
+  const children = tokens.length > 0 ? [[]] : [];
+  let depth = 0;
+  for (const token of tokens.slice(0, -1)) {
+    if (token === "{" || token === "[") depth++;
+    if (token === "}" || token === "]") depth--;
+    if (token === "," && depth === 0) children.push([]);
+    else children[children.length - 1].push(token);
+  }
+
+  return Object.fromEntries(
+    children.map((child, index) =>
+      opening === "{" ? [JSON.parse(child[0]), child.slice(2).join("")] : [index, child.join("")],
+    ),
+  );
 }
 
 /**

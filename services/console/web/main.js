@@ -1,9 +1,11 @@
 // The frame around the pages, and the choice of a page by the address.
 
 import { ApiError, hasCredentials, messageOf } from "./api.js";
+import { dialog } from "./dialog.js";
 import { h, s } from "./dom.js";
 import { forgetSession, signOut } from "./oidc.js";
 import { accessPage } from "./pages/access.js";
+import { brokerPage } from "./pages/broker.js";
 import { clusterPage } from "./pages/cluster.js";
 import { connectorFormPage } from "./pages/connector-form.js";
 import { connectorPage, connectorsPage } from "./pages/connector.js";
@@ -14,8 +16,9 @@ import { authenticate } from "./pages/sign-in.js";
 import { sqlPage } from "./pages/sql.js";
 import { topicPage, topicsPage } from "./pages/topic.js";
 import { transactionsPage } from "./pages/transactions.js";
+import { chosenZone, setZone, zoneName, zones } from "./time.js";
 import { View } from "./view.js";
-import { address, badge, button, empty, heading, select } from "./widgets.js";
+import { address, badge, button, empty, field, heading, select } from "./widgets.js";
 
 /** @import { Session } from "./view.js" */
 /** @typedef {(view: View, ...segments: string[]) => Promise<void>} Page */
@@ -25,7 +28,7 @@ import { address, badge, button, empty, heading, select } from "./widgets.js";
  * @type {Map<string, [string, string, Page, Page?]>}
  */
 const SECTIONS = new Map([
-  ["cluster", ["Cluster", "M3 4h14v5H3zM3 11h14v5H3zM6 6.5h.1M6 13.5h.1", clusterPage]],
+  ["cluster", ["Cluster", "M3 4h14v5H3zM3 11h14v5H3zM6 6.5h.1M6 13.5h.1", clusterPage, brokerPage]],
   ["flow", ["Flow", "M2 8h4v4H2zM14 3h4v4h-4zM14 13h4v4h-4zM6 10h4M14 5h-4v10h4", flowPage]],
   ["topics", ["Topics", "M3 5h14M3 10h14M3 15h9", topicsPage, topicPage]],
   [
@@ -47,6 +50,8 @@ const THEME = "highwater.theme";
 
 const app = /** @type {HTMLElement} */ (document.getElementById("app"));
 let visit = new AbortController();
+/** @type {View} */
+let currentView;
 
 /** @param {string} theme */
 function setTheme(theme) {
@@ -58,6 +63,30 @@ function setTheme(theme) {
 function signInAgain() {
   forgetSession();
   location.reload();
+}
+
+function zoneButton() {
+  const label = () => `Time zone: ${zoneName()}`;
+  const apply = async (/** @type {string} */ zone) => {
+    setZone(zone);
+    opener.textContent = label();
+    currentView.update();
+    return `Times are in ${zoneName()}.`;
+  };
+  const choose = () =>
+    dialog(currentView, {
+      title: "Time zone",
+      content: () =>
+        field(
+          "Zone",
+          select("zone", [["", `That of the browser (${zoneName("")})`], ...zones()], chosenZone()),
+          "Times are shown and entered in this zone. Exports and SQL statements stay in UTC.",
+        ),
+      actions: ({ zone }) => [{ label: "Apply", run: () => apply(zone) }],
+    });
+
+  const opener = button(label(), choose, { class: "zone" });
+  return opener;
 }
 
 /**
@@ -94,6 +123,7 @@ function frame(session, main) {
         { class: "account" },
         hasCredentials() && h("p", { class: "name" }, "Signed in as ", h("strong", {}, session.user)),
         hasCredentials() && button("Sign out", signOut),
+        zoneButton(),
         select(
           "theme",
           [
@@ -119,6 +149,7 @@ async function navigate(session, main) {
   visit = new AbortController();
   const [target, query] = location.hash.slice(2).split(/\?(.*)/s);
   const view = new View(main, session, new URLSearchParams(query), visit.signal);
+  currentView = view;
   main.replaceChildren();
   view.update();
   try {

@@ -1,7 +1,7 @@
 // A table whose filter, order and page are in the address. Only one page of it is ever in the document.
 
 import { h } from "./dom.js";
-import { count } from "./format.js";
+import { count, UNKNOWN } from "./format.js";
 import { button, empty, input } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -13,7 +13,8 @@ import { button, empty, input } from "./widgets.js";
  * @property {string} name
  * @property {(row: T) => Child} cell
  * @property {(row: T) => string | number} [sort]
- * @property {"number" | "text" | "actions"} [kind] A number is aligned right. A text takes the rest, in one line.
+ * @property {"number" | "text" | "prose" | "actions"} [kind] A number is aligned right. A text takes the rest in one
+ *   line, and prose in several.
  */
 
 const PAGE_ROWS = 50;
@@ -28,6 +29,24 @@ const PAGE_ROWS = 50;
  */
 export function numbers(name, value, format = count) {
   return { name, kind: "number", cell: (row) => format(value(row)), sort: (row) => value(row) ?? -1 };
+}
+
+/**
+ * A column of owners, unless no row has one.
+ * @template T
+ * @param {T[]} rows
+ * @param {(row: T) => string | null | undefined} owner
+ * @returns {Column<T>[]}
+ */
+export function ownerColumn(rows, owner) {
+  if (!rows.some(owner)) return [];
+  return [
+    {
+      name: "Owner",
+      cell: (row) => h("span", { class: "name" }, owner(row) ?? UNKNOWN),
+      sort: (row) => owner(row) ?? "",
+    },
+  ];
 }
 
 /**

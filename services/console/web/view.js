@@ -1,8 +1,8 @@
 // One visit of one address: its parameters, its data and its part of the document.
 
-import { messageOf, path } from "./api.js";
+import { ApiError, messageOf, path } from "./api.js";
 import { h, patch } from "./dom.js";
-import { clock } from "./format.js";
+import { clock } from "./time.js";
 
 /** @import { Child } from "./dom.js" */
 
@@ -13,6 +13,7 @@ import { clock } from "./format.js";
  * @property {string} cluster_id
  * @property {string} version
  * @property {string[]} operations What the user may do to the cluster.
+ * @property {string[]} connector_operations What the user may do to at least one connector.
  * @property {boolean} has_authorizer
  * @property {boolean} is_read_only
  * @property {boolean} has_connect
@@ -98,6 +99,36 @@ export class View {
   }
 
   /**
+   * Like `poll`, for data that the page does not wait for. A denial is no problem, and ends the requests.
+   * @template T
+   * @param {() => Promise<T>} load
+   * @param {{isOnce?: boolean}} [options]
+   */
+  watch(load, { isOnce = false } = {}) {
+    /** @type {{data?: T, problem?: string}} */
+    const resource = {};
+    const report = (/** @type {T | undefined} */ data, /** @type {string | undefined} */ problem) => {
+      Object.assign(resource, { data, problem });
+      this.update();
+    };
+
+    const attempt = async () => {
+      const overdue = setTimeout(() => report(resource.data, "There is no response yet."), REFRESH_MS);
+      try {
+        report(await load(), undefined);
+      } catch (error) {
+        if (!isOnce && error instanceof ApiError && error.status === 403) return report(undefined, undefined);
+        report(undefined, messageOf(error));
+      } finally {
+        clearTimeout(overdue);
+      }
+      if (!isOnce) this.#later(attempt);
+    };
+    attempt();
+    return resource;
+  }
+
+  /**
    * Runs changes and refreshes one after the other, so that no refresh asks for what is being deleted.
    * @template T
    * @param {() => Promise<T>} task
@@ -151,10 +182,21 @@ export class View {
   }
 
   #scheduleRefresh() {
-    setTimeout(async () => {
-      if (this.signal.aborted) return;
-      if (!document.hidden && this.#loaders.length) await this.refresh();
+    this.#later(async () => {
+      if (this.#loaders.length) await this.refresh();
       this.#scheduleRefresh();
+    });
+  }
+
+  /**
+   * Runs a task after an interval, once the page is visible.
+   * @param {() => unknown} task
+   */
+  #later(task) {
+    setTimeout(() => {
+      if (this.signal.aborted) return;
+      if (document.hidden) this.#later(task);
+      else task();
     }, REFRESH_MS);
   }
 }

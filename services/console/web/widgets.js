@@ -2,6 +2,7 @@
 
 import { h } from "./dom.js";
 import { indentJson } from "./format.js";
+import { toInput, zoneName } from "./time.js";
 
 /** @import { Child, Props } from "./dom.js" */
 /** @typedef {"good" | "warning" | "bad" | "neutral"} Tone */
@@ -181,6 +182,19 @@ export function input(name, props = {}) {
 }
 
 /**
+ * The field `time`, in the chosen zone. `parseTime` reads its value.
+ * @param {number} ms Its first value, or 0 for none.
+ * @param {Props} [props]
+ */
+export function timeField(ms, props = {}) {
+  const value = ms > 0 && toInput(ms);
+  return field(
+    `Time (${zoneName()})`,
+    input("time", { type: "datetime-local", step: 1, value, "data-key": zoneName(), ...props }),
+  );
+}
+
+/**
  * @param {string} name
  * @param {string} text
  * @param {Props} [props]
@@ -242,11 +256,17 @@ export function json(text) {
 }
 
 /**
- * Confirms a change for a few seconds.
+ * Confirms a change, for a few seconds or until the user dismisses it.
  * @param {string} text
+ * @param {{isLasting?: boolean}} [options]
  */
-export function notify(text) {
+export function notify(text, { isLasting = false } = {}) {
   const notice = h("p", {}, text);
   document.getElementById("notices")?.replaceChildren(notice);
-  setTimeout(() => notice.remove(), 5000);
+  if (isLasting)
+    notice.append(
+      " ",
+      button("Dismiss", () => notice.remove()),
+    );
+  else setTimeout(() => notice.remove(), 5000);
 }

@@ -36,6 +36,16 @@ const OPERATIONS = {
   GROUP: ["READ", "DELETE", "DESCRIBE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS"],
   CLUSTER: ["CREATE", "ALTER", "DESCRIBE", "CLUSTER_ACTION", "DESCRIBE_CONFIGS", "ALTER_CONFIGS", "IDEMPOTENT_WRITE"],
   TRANSACTIONAL_ID: ["WRITE", "DESCRIBE"],
+  CONNECTOR: ["ALTER", "DESCRIBE"],
+  QUERY: ["ALTER", "DESCRIBE"],
+};
+/**
+ * The types that an ACL stores as topics with a reserved prefix.
+ * @type {Record<string, {prefix: string, help: string}>}
+ */
+const RESERVED = {
+  CONNECTOR: { prefix: "connector:", help: "Describe shows a connector. Alter also creates and manages it." },
+  QUERY: { prefix: "query:", help: "A query is named by the stream or table that it writes, usually in capitals." },
 };
 const CLUSTER_NAME = "kafka-cluster";
 const QUOTAS = ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
@@ -87,6 +97,25 @@ function choices(constants) {
 /** @param {string} name */
 function principalOf(name) {
   return name.includes(":") ? name : `User:${name}`;
+}
+
+/**
+ * A resource of a form as the brokers know it.
+ * @param {string} type
+ * @param {string} name
+ * @param {string} pattern
+ */
+function stored(type, name, pattern) {
+  const prefix = RESERVED[type]?.prefix;
+  if (!prefix) return { resource_type: type, resource_name: name, pattern_type: pattern };
+  if (name === "*") return { resource_type: "TOPIC", resource_name: prefix, pattern_type: "PREFIXED" };
+  return { resource_type: "TOPIC", resource_name: prefix + name, pattern_type: pattern };
+}
+
+/** @param {Acl} acl */
+function typeOf({ resource_type, resource_name }) {
+  const reserved = Object.keys(RESERVED).find((type) => resource_name.startsWith(RESERVED[type].prefix));
+  return spelled(resource_type === "TOPIC" && reserved ? reserved : resource_type);
 }
 
 /** @param {View} view */
@@ -170,7 +199,7 @@ async function aclsTab(view) {
   const acls = await view.poll(() => forward("rest", "GET", view.v3("/acls")));
   const resource = (/** @type {Acl} */ it) => `${it.resource_name}${it.pattern_type === "PREFIXED" ? "…" : ""}`;
   const sentence = (/** @type {Acl} */ it) =>
-    `${spelled(it.permission)} ${it.principal} from ${it.host} to ${spelled(it.operation)} ${spelled(it.resource_type)} ${resource(it)}`;
+    `${spelled(it.permission)} ${it.principal} from ${it.host} to ${spelled(it.operation)} ${typeOf(it)} ${resource(it)}`;
   const remove = (/** @type {Acl} */ acl) => {
     const { resource_type, resource_name, pattern_type, principal, host, operation, permission } = acl;
     const filter = Object.entries({
@@ -213,7 +242,7 @@ async function aclsTab(view) {
               cell: (it) => badge(spelled(it.permission), it.permission === "DENY" ? "bad" : "good"),
             },
             { name: "Operation", cell: (it) => spelled(it.operation), sort: (it) => it.operation },
-            { name: "Type", cell: (it) => spelled(it.resource_type), sort: (it) => it.resource_type },
+            { name: "Type", cell: typeOf, sort: typeOf },
             {
               name: "Resource",
               sort: resource,
@@ -264,6 +293,7 @@ function aclDialog(view) {
             ]),
           ),
         ),
+      RESERVED[resource_type] && h("small", {}, RESERVED[resource_type].help),
       field("From host", input("host", { value: "*", required: true })),
     ],
     actions: (values) => [
@@ -282,9 +312,7 @@ function aclDialog(view) {
           await forward("rest", "POST", view.v3("/acls"), {
             principal: principalOf(principal),
             permission,
-            resource_type,
-            resource_name,
-            pattern_type,
+            ...stored(resource_type, resource_name, pattern_type),
             operation,
             host,
           });
@@ -305,7 +333,7 @@ async function whyTab(view) {
       view.param("operation"),
       type === "CLUSTER" ? CLUSTER_NAME : view.param("resource"),
     ];
-    const body = { principal, host: view.param("host"), operation, resource_type: type, resource_name };
+    const body = { principal, host: view.param("host"), operation, ...stored(type, resource_name, "LITERAL") };
     answer = await call("POST", "explain", { body }).then(
       ({ is_allowed, reason }) => {
         const verdict = `${principal} ${is_allowed ? "may" : "may not"} ${spelled(operation)} ${spelled(type)} ${resource_name}.`;

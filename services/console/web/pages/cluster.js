@@ -5,7 +5,8 @@ import { chart } from "../chart.js";
 import { h } from "../dom.js";
 import { byteRate, bytes, count, counted, duration, recordRate, UNKNOWN } from "../format.js";
 import { grid, numbers, table } from "../table.js";
-import { badge, banner, card, denied, empty, heading, link, silentBrokers, stats } from "../widgets.js";
+import { address, badge, banner, card, denied, empty, heading, link, silentBrokers, stats } from "../widgets.js";
+import { watchFailures } from "./failures.js";
 
 /** @import { View } from "../view.js" */
 /**
@@ -31,6 +32,7 @@ const FREE_MIN = 0.1;
 
 /** @param {View} view */
 export async function clusterPage(view) {
+  const failures = watchFailures(view);
   /** @type {{data: Cluster}} */
   const cluster = await view.poll(() => get("cluster"));
   view.show(() => {
@@ -52,19 +54,31 @@ export async function clusterPage(view) {
         ["Consumed", byteRate(now?.bytes_out)],
         ["Connections", count(now?.connections)],
       ]),
-      quorum
-        ? h(
-            "div",
-            { class: "columns" },
-            chart(view, "Throughput", series, { In: (it) => it.bytes_in, Out: (it) => it.bytes_out }, byteRate),
-            chart(view, "Produce latency", series, { p50: (it) => it.p50, p99: (it) => it.p99 }, duration),
-          )
-        : card("Throughput, latency and quorum", denied("Describe")),
+      failures(),
+      quorum ? trafficCharts(view, series) : card("Throughput, latency and quorum", denied("Describe")),
       cluster.data.unhealthy.length > 0 && card("Unhealthy partitions", unhealthyTable(view, cluster.data)),
       card("Brokers", brokerTable(view, brokers)),
       quorum && h("div", { class: "columns" }, quorumCard(quorum), reassignmentCard(view, cluster.data)),
     ];
   });
+}
+
+/**
+ * @param {View} view
+ * @param {Point[]} series
+ */
+export function trafficCharts(view, series) {
+  return h(
+    "div",
+    { class: "columns" },
+    chart(view, "Throughput", series, { In: (it) => it.bytes_in, Out: (it) => it.bytes_out }, byteRate),
+    chart(view, "Produce latency", series, { p50: (it) => it.p50, p99: (it) => it.p99 }, duration),
+  );
+}
+
+/** @param {Broker} broker */
+export function brokerBadge({ is_fenced }) {
+  return is_fenced ? badge("Fenced", "bad") : badge("Online", "good");
 }
 
 /**
@@ -120,8 +134,12 @@ function brokerTable(view, rows) {
     id: "brokers",
     rows,
     columns: [
-      { name: "Broker", cell: (it) => h("strong", {}, it.id), sort: (it) => it.id },
-      { name: "State", cell: (it) => (it.is_fenced ? badge("Fenced", "bad") : badge("Online", "good")) },
+      {
+        name: "Broker",
+        cell: (it) => h("a", { class: "name", href: address(["cluster", String(it.id)]) }, `Broker ${it.id}`),
+        sort: (it) => it.id,
+      },
+      { name: "State", cell: brokerBadge },
       { name: "Address", cell: (it) => h("span", { class: "name" }, it.address ?? UNKNOWN) },
       { name: "Rack", cell: (it) => it.rack ?? UNKNOWN },
       numbers("Leaders", (it) => it.leaders),

@@ -17,7 +17,7 @@ import {
   textarea,
   valuesOf,
 } from "../widgets.js";
-import { showsObstacle, simpleClass } from "./connector.js";
+import { mayAlterConnector, showsObstacle, simpleClass } from "./connector.js";
 
 /** @import { View } from "../view.js" */
 /**
@@ -36,7 +36,8 @@ const OTHERS = "other keys";
  */
 export async function connectorFormPage(view, existing) {
   if (showsObstacle(view)) return;
-  if (!view.may("AlterConfigs")) throw new ApiError(403, "You may not change connectors.");
+  if (!(await mayAlterConnector(view, existing)))
+    throw new ApiError(403, "You may not create or change this connector.");
   if (existing === undefined && !view.param("class")) return chooseClass(view);
   /** @type {Record<string, string>} */
   const initial =

@@ -1,10 +1,11 @@
 // The list of connectors, and one connector with its tasks and configuration.
 
-import { forward, path } from "../api.js";
+import { allowed, call, forward, path } from "../api.js";
 import { confirm, perform } from "../dialog.js";
 import { h } from "../dom.js";
-import { count, counted, timestamp, UNKNOWN } from "../format.js";
-import { grid, numbers, table } from "../table.js";
+import { count, counted, UNKNOWN } from "../format.js";
+import { grid, numbers, ownerColumn, table } from "../table.js";
+import { dateAndTime } from "../time.js";
 import {
   address,
   badge,
@@ -12,23 +13,30 @@ import {
   button,
   card,
   code,
-  denied,
   empty,
   facts,
   heading,
   link,
   stateBadge,
   stats,
+  tabs,
 } from "../widgets.js";
+import { offsetsTab } from "./connector-offsets.js";
+import { skippedTab } from "./connector-skipped.js";
 
+/** @import { Child } from "../dom.js" */
 /** @import { View } from "../view.js" */
 /**
  * @typedef {{state: string, worker_id: string, trace?: string, failures?: number, last_failure?: string,
  *   restart_at_ms?: number, last_progress_ms?: number, records?: Record<string, number>,
- *   lag?: {records?: number, bytes?: number}, warnings?: {message: string}[]}} Job
- * @typedef {{name: string, type: string, delivery?: string, connector: Job, tasks: (Job & {id: number})[]}} Status
+ *   lag?: {records?: number, bytes?: number}, warnings?: {kind: string, message: string}[]}} Job
+ * @typedef {{name: string, type: string, delivery?: string, owner?: string, editor?: string, connector: Job,
+ *   tasks: (Job & {id: number})[]}} Status
  * @typedef {{status: Status, info: {config: Record<string, string>}}} Connector
  */
+
+/** The kind of warning with which a worker pauses what its owner may no longer do. */
+const MISSING_PERMISSION = "missing_permission";
 
 /**
  * Shows why there are no connectors to see, if so. Returns whether it has.
@@ -43,14 +51,35 @@ export function showsObstacle(view) {
           h("code", {}, "http.console.connect.url"),
           " on the broker to a worker's REST API.",
         )
-      : !view.session.operations.includes("DescribeConfigs") && denied("DescribeConfigs");
+      : !view.session.connector_operations.includes("Describe") &&
+        empty(
+          "You do not have access to this",
+          "It needs the permission Describe on a connector, or DescribeConfigs on the cluster.",
+        );
   if (obstacle()) view.show(() => [heading("Connectors"), h("div", { class: "card" }, obstacle())]);
   return Boolean(obstacle());
 }
 
-/** @returns {Promise<Connector[]>} */
-export async function listConnectors() {
-  return Object.values(await forward("connect", "GET", "/connectors?expand=status&expand=info"));
+/**
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Connector[]>}
+ */
+export async function listConnectors(signal) {
+  const body = { method: "GET", target: "/connectors?expand=status&expand=info" };
+  return Object.values(await call("POST", "connect", { body, signal }));
+}
+
+/**
+ * Whether to offer changes of a connector, or without a name the creation of one.
+ * @param {View} view
+ * @param {string} [name]
+ */
+export async function mayAlterConnector(view, name) {
+  if (!view.may("Alter", view.session.connector_operations)) return false;
+  if (name === undefined || view.may("AlterConfigs")) return true;
+
+  const [mayAlter = true] = await allowed([["Alter", `connector:${name}`]]);
+  return mayAlter;
 }
 
 /**
@@ -62,11 +91,13 @@ export async function topicsOf(name) {
 }
 
 /**
- * A connector whose task has failed does not work, although its own state is RUNNING.
+ * A connector whose task has failed or lacks a permission does not work, although its own state is RUNNING.
  * @param {Status} status
  */
-export function stateOf({ connector, tasks }) {
-  return tasks.some((it) => it.state === "FAILED") ? "FAILED" : connector.state;
+export function stateOf(status) {
+  const { connector, tasks } = status;
+  if (tasks.some((task) => task.state === "FAILED")) return "FAILED";
+  return connector.state === "RUNNING" && missingPermissions(status).length > 0 ? "PAUSED" : connector.state;
 }
 
 /** @param {string} name */
@@ -78,9 +109,9 @@ export function simpleClass(name) {
 export async function connectorsPage(view) {
   if (showsObstacle(view)) return;
   const list = await view.poll(listConnectors);
+  const mayCreate = await mayAlterConnector(view);
   const create = () =>
-    view.may("AlterConfigs") &&
-    h("a", { class: "button primary", href: address(["connector-form"]) }, "Create connector");
+    mayCreate && h("a", { class: "button primary", href: address(["connector-form"]) }, "Create connector");
   view.show(() => [
     heading("Connectors", { actions: create() }),
     h(
@@ -89,15 +120,16 @@ export async function connectorsPage(view) {
       table(view, {
         id: "connectors",
         rows: list.data,
-        text: (it) => it.status.name,
+        text: ({ status }) => `${status.name} ${status.owner ?? ""}`,
         none: empty("No connectors", "A connector moves data between topics and another system."),
         columns: [
           { name: "Name", cell: (it) => link("connectors", it.status.name), sort: (it) => it.status.name },
           { name: "State", cell: (it) => stateBadges(it.status), sort: (it) => stateOf(it.status) },
           { name: "Type", cell: (it) => it.status.type, sort: (it) => it.status.type },
           { name: "Class", cell: (it) => simpleClass(it.info.config["connector.class"]) },
+          ...ownerColumn(list.data, (it) => it.status.owner),
           { name: "Tasks running", kind: "number", cell: (it) => running(it.status) },
-          { name: "Cause of failure", kind: "text", cell: (it) => causes(it.status)[0] },
+          { name: "Problem", kind: "text", cell: (it) => causes(it.status)[0] ?? missingPermissions(it.status)[0] },
         ],
       }),
     ),
@@ -107,8 +139,9 @@ export async function connectorsPage(view) {
 /**
  * @param {View} view
  * @param {string} name
+ * @param {string} [tab]
  */
-export async function connectorPage(view, name) {
+export async function connectorPage(view, name, tab = "overview") {
   if (showsObstacle(view)) return;
   const base = path`/connectors/${name}`;
   /** @type {{data: [Status, Record<string, string>, string[]]}} */
@@ -123,15 +156,23 @@ export async function connectorPage(view, name) {
     button(label, () =>
       perform(view, `${label}: requested for ${name}.`, () => forward("connect", method, base + below)),
     );
+
+  const mayAlter = await mayAlterConnector(view, name);
+  /** @type {(status: Status) => Child} */
+  let content = () => overview(...connector.data);
+  if (tab === "offsets") content = await offsetsTab(view, name, mayAlter);
+  if (tab === "skipped") content = await skippedTab(view, name, connector.data[1]);
+
   view.show(() => {
-    const [status, config, topics] = connector.data;
+    const [status] = connector.data;
     const isHalted = ["PAUSED", "STOPPED"].includes(status.connector.state);
     return [
       heading(name, {
         parent: ["Connectors", "connectors"],
         status: stateBadges(status),
-        actions: view.may("AlterConfigs") && [
+        actions: mayAlter && [
           isHalted ? change("Resume", "PUT", "/resume") : change("Pause", "PUT", "/pause"),
+          status.connector.state !== "STOPPED" && change("Stop", "PUT", "/stop"),
           change("Restart", "POST", "/restart?includeTasks=true"),
           button("Delete", () => deleteDialog(view, status), { class: "danger" }),
           h("a", { class: "button primary", href: address(["connector-form", name]) }, "Edit"),
@@ -141,27 +182,46 @@ export async function connectorPage(view, name) {
         "div",
         { class: "page" },
         causes(status).map((it) => banner("bad", h("strong", {}, "Cause of failure"), code(it))),
-        warnings(status).map((message) => banner("warning", message)),
-      ),
-      stats([
-        ["Class", simpleClass(config["connector.class"]), status.type],
-        ["Tasks running", running(status)],
-        ["Delivery", status.delivery?.replaceAll("_", " ").replace(/^./, (it) => it.toUpperCase()) ?? UNKNOWN],
-      ]),
-      card("Tasks", status.tasks.length ? taskTable(status) : empty("No tasks")),
-      h(
-        "div",
-        { class: "columns" },
-        card("Configuration", facts(Object.entries(config).map(([key, value]) => [key, h("code", {}, value)]))),
-        card(
-          "Topics",
-          topics.length
-            ? grid("Topics", [{ name: "Name", cell: (it) => link("topics", it) }], topics)
-            : empty("It has used no topic yet"),
+        warnings(status).map(({ kind, message }) =>
+          banner(
+            "warning",
+            kind === MISSING_PERMISSION && h("strong", {}, "Paused for a missing permission: "),
+            message,
+          ),
         ),
       ),
+      tabs(["connectors", name], { overview: "Overview", offsets: "Offsets", skipped: "Skipped records" }, tab),
+      h("div", { class: "page" }, content(status)),
     ];
   });
+}
+
+/**
+ * @param {Status} status
+ * @param {Record<string, string>} config
+ * @param {string[]} topics
+ */
+function overview(status, config, topics) {
+  return [
+    stats([
+      ["Class", simpleClass(config["connector.class"]), status.type],
+      ["Owner", status.owner ?? "None", status.editor && `last edited by ${status.editor}`],
+      ["Tasks running", running(status)],
+      ["Delivery", status.delivery?.replaceAll("_", " ").replace(/^./, (it) => it.toUpperCase()) ?? UNKNOWN],
+    ]),
+    card("Tasks", status.tasks.length ? taskTable(status) : empty("No tasks")),
+    h(
+      "div",
+      { class: "columns" },
+      card("Configuration", facts(Object.entries(config).map(([key, value]) => [key, h("code", {}, value)]))),
+      card(
+        "Topics",
+        topics.length
+          ? grid("Topics", [{ name: "Name", cell: (it) => link("topics", it) }], topics)
+          : empty("It has used no topic yet"),
+      ),
+    ),
+  ];
 }
 
 /** @param {Status} status */
@@ -170,13 +230,19 @@ function running({ tasks }) {
 }
 
 /** @param {Status} status */
-function causes({ connector, tasks }) {
+export function causes({ connector, tasks }) {
   return [...new Set([connector, ...tasks].flatMap((it) => (it.trace ? [it.trace] : [])))];
 }
 
 /** @param {Status} status */
 function warnings({ connector, tasks }) {
-  return [...new Set([connector, ...tasks].flatMap((job) => job.warnings ?? []).map(({ message }) => message))];
+  const all = [connector, ...tasks].flatMap((job) => job.warnings ?? []);
+  return [...new Map(all.map((warning) => [warning.message, warning])).values()];
+}
+
+/** @param {Status} status */
+export function missingPermissions(status) {
+  return warnings(status).flatMap(({ kind, message }) => (kind === MISSING_PERMISSION ? [message] : []));
 }
 
 /** @param {Status} status */
@@ -187,7 +253,6 @@ function stateBadges(status) {
 
 /** @param {Status} status */
 function taskTable({ tasks }) {
-  const time = (/** @type {number | undefined} */ ms) => (ms ? timestamp(ms).slice(0, 19) : UNKNOWN);
   return grid(
     "Tasks",
     [
@@ -196,7 +261,7 @@ function taskTable({ tasks }) {
         name: "State",
         cell: (it) => [
           stateBadge(it.state),
-          Boolean(it.restart_at_ms) && h("small", {}, `Restarts at ${time(it.restart_at_ms)}`),
+          Boolean(it.restart_at_ms) && h("small", {}, `Restarts at ${dateAndTime(it.restart_at_ms)}`),
         ],
       },
       { name: "Worker", cell: (it) => it.worker_id },
@@ -204,7 +269,7 @@ function taskTable({ tasks }) {
       numbers("Skipped", (it) => it.records?.skipped),
       numbers("Ignored", (it) => it.records?.ignored),
       numbers("Failures", (it) => it.failures ?? 0),
-      { name: "Last progress", cell: (it) => time(it.last_progress_ms) },
+      { name: "Last progress", cell: (it) => dateAndTime(it.last_progress_ms) },
     ],
     tasks,
   );

@@ -95,11 +95,11 @@ async function load(view) {
   const optional = (/** @type {unknown} */ error) => void problems.push(messageOf(error));
   const withTopics = async () =>
     Promise.all((await listConnectors()).map(async (it) => ({ ...it, topics: await topicsOf(it.status.name) })));
-  const { has_connect, has_sql, operations } = view.session;
+  const { has_connect, has_sql, connector_operations } = view.session;
   const [topics, lags, connectors, sql] = await Promise.all([
     /** @type {Promise<{topics: TopicRow[]}>} */ (get("topics")),
     /** @type {Promise<{lags: Reading[], silent: number[]}>} */ (get("lags")),
-    has_connect && operations.includes("DescribeConfigs") ? withTopics().catch(optional) : undefined,
+    has_connect && connector_operations.includes("Describe") ? withTopics().catch(optional) : undefined,
     has_sql ? catalog().catch(optional) : undefined,
   ]);
   /** @type {Map<string, FlowNode>} */

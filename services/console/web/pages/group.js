@@ -4,8 +4,9 @@ import { call, get } from "../api.js";
 import { chart } from "../chart.js";
 import { confirm, dialog } from "../dialog.js";
 import { h } from "../dom.js";
-import { count, counted, duration, rate, short, timestamp, UNKNOWN } from "../format.js";
+import { count, counted, duration, rate, short, UNKNOWN } from "../format.js";
 import { grid, numbers, table } from "../table.js";
+import { dateAndTime, parseTime } from "../time.js";
 import {
   address,
   banner,
@@ -20,6 +21,7 @@ import {
   silentBrokers,
   stateBadge,
   stats,
+  timeField,
 } from "../widgets.js";
 import { internalSwitch, isInternal } from "./topic.js";
 
@@ -121,7 +123,7 @@ export async function groupPage(view, name) {
           h(
             "p",
             { class: "note" },
-            h("strong", {}, `Last rebalance, ${timestamp(rebalance.time).slice(0, 19)}: `),
+            h("strong", {}, `Last rebalance, ${dateAndTime(rebalance.time)}: `),
             rebalance.reason,
           ),
         memberTable(view, members),
@@ -218,14 +220,14 @@ function offsetsDialog(view, name, group) {
         field("Topic", select("topic", [["", "All of the group"], ...topics])),
         field("Partition", input("partition", { type: "number", min: 0, placeholder: "All" })),
         field("Move to", select("to", DESTINATIONS)),
-        values.to === "time" && field("Time", input("time", { type: "datetime-local", step: 1, required: true })),
+        values.to === "time" && timeField(0, { required: true }),
         ["offset", "shift"].includes(values.to) && field("Number", input("number", { type: "number", required: true })),
       ),
       previewTable(changesFor(values)),
     ],
     actions: (values) => {
       const { topic, partition, to, time, number } = values;
-      const amount = to === "time" ? Math.max(0, new Date(time).getTime()) : Number(number);
+      const amount = to === "time" ? parseTime(time) : Number(number);
       const body = {
         topic: topic || null,
         partition: partition ? Number(partition) : null,

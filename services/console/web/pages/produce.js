@@ -3,11 +3,11 @@
 import { call, path } from "../api.js";
 import { dialog } from "../dialog.js";
 import { h } from "../dom.js";
-import { indentJson, toBase64 } from "../format.js";
+import { checkJson, indentJson, toBase64 } from "../format.js";
 import { field, input, select, textarea } from "../widgets.js";
 
 /** @import { View } from "../view.js" */
-/** @import { Part, TopicRecord } from "./records.js" */
+/** @import { Part, TopicRecord } from "./record-search.js" */
 /** @typedef {TopicRecord["headers"][number]} Header */
 
 /** What precedes the value of a binary header in the form. */
@@ -89,33 +89,15 @@ export function produceDialog(view, topic, model) {
 }
 
 /**
- * Writes the same bytes again.
+ * Writes the same bytes again, and returns the notice.
  * @param {View} view
  * @param {string} topic
  * @param {TopicRecord} record
+ * @param {number | null} partition
+ * @param {string | null} time In RFC 3339.
  */
-export function resendDialog(view, topic, record) {
-  dialog(view, {
-    title: "Resend record",
-    content: () =>
-      field(
-        "To topic",
-        input("topic", { value: topic, required: true }),
-        "Key, value and headers are copied byte for byte, with a new timestamp. In the same topic, the partition stays the same.",
-      ),
-    actions: (values) => [
-      {
-        label: "Send",
-        run: () =>
-          send(view, values.topic, {
-            key: copy(record.key),
-            value: copy(record.value),
-            partition: values.topic === topic ? record.partition : null,
-            headers: record.headers.map(copyHeader),
-          }),
-      },
-    ],
-  });
+export function sendCopy(view, topic, { key, value, headers }, partition, time) {
+  return send(view, topic, { key: copy(key), value: copy(value), headers: headers.map(copyHeader), partition, time });
 }
 
 /** @param {Part | null} part */
@@ -166,11 +148,7 @@ function parseHeaders(text, originals) {
 function encode(name, format, text, message) {
   if (format === "null") return "null";
   if (format === "string" || format === "binary") return JSON.stringify({ type: format.toUpperCase(), data: text });
-  try {
-    JSON.parse(text);
-  } catch (error) {
-    throw new Error(`The ${name} is not JSON: ${error instanceof Error && error.message}`, { cause: error });
-  }
+  checkJson(name, text);
   // With other white space it would be another key.
   if (name === "key" && format === "json") return encode(name, "string", text);
   const compact = indentJson(text)
@@ -184,10 +162,11 @@ function encode(name, format, text, message) {
  * Returns the notice.
  * @param {View} view
  * @param {string} topic
- * @param {{key: string, value: string, partition: number | null, headers: {name: string, value: string | null}[]}} record
+ * @param {{key: string, value: string, partition: number | null, time?: string | null,
+ *   headers: {name: string, value: string | null}[]}} record
  */
-async function send(view, topic, { key, value, partition, headers }) {
-  const entry = `{"id":"1","key":${key},"value":${value},"partition_id":${partition},"headers":${JSON.stringify(headers)}}`;
+async function send(view, topic, { key, value, partition, time = null, headers }) {
+  const entry = `{"id":"1","key":${key},"value":${value},"partition_id":${partition},"timestamp":${JSON.stringify(time)},"headers":${JSON.stringify(headers)}}`;
   const envelope = {
     method: "POST",
     target: view.v3(path`/topics/${topic}/records:batch`),

@@ -1,11 +1,11 @@
 // Searches and follows the records of a topic.
 
-import { messageOf, stream } from "../api.js";
 import { dialog, perform } from "../dialog.js";
 import { h } from "../dom.js";
 import { saveCsv, saveJsonLines } from "../export.js";
-import { bytes, count, counted, timestamp } from "../format.js";
+import { bytes, count } from "../format.js";
 import { grid } from "../table.js";
+import { parseTime, timestamp } from "../time.js";
 import {
   badge,
   banner,
@@ -18,23 +18,17 @@ import {
   input,
   json,
   select,
+  timeField,
   valuesOf,
 } from "../widgets.js";
-import { produceDialog, resendDialog } from "./produce.js";
+import { produceDialog } from "./produce.js";
+import { RECORDS_MAX, Search, whole } from "./record-search.js";
+import { resendDialog, resendManyDialog } from "./resend.js";
 
 /** @import { View } from "../view.js" */
+/** @import { Part, TopicRecord } from "./record-search.js" */
 /** @import { Topic } from "./topic.js" */
-/**
- * @typedef {{format: string, text: string, size: number, base64: string | null, message?: string}} Part
- * @typedef {{partition: number, offset: number, time: number, key: Part | null, value: Part | null,
- *   headers: {name: string, value: Part | null}[], is_shortened: boolean}} TopicRecord
- */
 
-const PAGE_RECORDS = 50;
-/** The most records that a page holds. */
-const RECORDS_MAX = 1000;
-/** The most while it follows, since every update renders them all. */
-const LIVE_RECORDS_MAX = 100;
 const PREVIEW_CHARS_MAX = 300;
 /** @type {[string, string][]} */
 const STARTS = [
@@ -45,102 +39,22 @@ const STARTS = [
   ["live", "Follow live"],
 ];
 
-class Search {
-  /** @type {TopicRecord[]} */
-  records = [];
-  /** @type {unknown} */
-  cursor = null;
-  scanned = 0;
-  total = 0;
-  problem = "";
-  /** The records that could not be searched, in all pages so far. */
-  unsearched = 0;
-  unsearchedExample = { partition: 0, offset: 0, reason: "" };
-  /** @type {"running" | "done" | "stopped"} */
-  state = "running";
-  #stop = new AbortController();
-
-  /**
-   * @param {View} view
-   * @param {string} topic
-   */
-  constructor(view, topic) {
-    const [from, partition] = [view.param("from") || "newest", view.param("partition")];
-    const starts = {
-      offset: Number(view.param("offset")),
-      time: Math.max(0, new Date(view.param("time")).getTime() || 0),
-    };
-    this.view = view;
-    this.from = from;
-    this.query = {
-      topic,
-      from: from === "offset" || from === "time" ? { [from]: starts[from] } : from,
-      partition: partition ? Number(partition) : null,
-      key: view.param("key"),
-      value: view.param("value"),
-      header: view.param("header"),
-      is_committed: Boolean(view.param("committed")),
-      limit: PAGE_RECORDS,
-    };
-  }
-
-  /** Starts, or continues from the cursor. */
-  async run() {
-    const [signal, body] = [
-      AbortSignal.any([this.#stop.signal, this.view.signal]),
-      { ...this.query, cursor: this.cursor },
-    ];
-    [this.state, this.cursor, this.scanned, this.total] = ["running", null, 0, 0];
-    const unsearchedBefore = this.unsearched;
-    this.view.update();
-    try {
-      for await (const line of stream("search", body, signal)) {
-        if (line.record) this.#add(line.record);
-        else [this.scanned, this.total] = [line.scanned, Number(line.total)];
-        if (!line.record) this.unsearched = unsearchedBefore + (line.unsearched?.count ?? 0);
-        if (line.unsearched) this.unsearchedExample = line.unsearched.example;
-        if (line.is_done) [this.state, this.cursor] = ["done", line.cursor];
-        this.view.updateSoon();
-      }
-      if (this.state === "running") throw new Error("The connection to the broker has ended.");
-    } catch (error) {
-      [this.state, this.problem] = ["stopped", signal.aborted ? "" : messageOf(error)];
-    }
-    this.view.update();
-  }
-
-  stop() {
-    this.#stop.abort();
-  }
-
-  /** By time. Within a partition, records of the same time stay in the order of their offsets. */
-  sorted() {
-    const sign = this.from === "newest" || this.from === "live" ? -1 : 1;
-    return this.records.toSorted(
-      (a, b) => sign * (a.time - b.time || a.partition - b.partition || a.offset - b.offset),
-    );
-  }
-
-  status() {
-    if (this.from === "live") {
-      return `${this.state === "running" ? "Following" : "Stopped"}. ${counted(this.scanned, "new offset")}, of which the last ${LIVE_RECORDS_MAX} matches are shown.`;
-    }
-    const start = { running: "Searching: ", stopped: "Stopped: ", done: "" }[this.state];
-    return `${start}${counted(this.records.length, "record")}, ${count(this.scanned)} of ${count(this.total)} offsets scanned`;
-  }
-
-  warning() {
-    const { partition, offset, reason } = this.unsearchedExample;
-    const example = `One is in partition ${partition} at offset ${offset}, and ${reason}`;
-    return `${counted(this.unsearched, "record")} could not be searched and may match. ${example}`;
-  }
-
-  /** @param {TopicRecord} record */
-  #add(record) {
-    this.records.push(record);
-    if (this.from === "live" && this.records.length > LIVE_RECORDS_MAX) this.records.shift();
-  }
-}
+/** @type {[string, string][]} */
+const DECODERS = [
+  ["", "Automatic"],
+  ["string", "UTF-8"],
+  ["latin1", "Latin-1"],
+  ["hex", "Hexadecimal"],
+  ["binary", "Base64"],
+  ["int16", "Int16"],
+  ["int32", "Int32"],
+  ["int64", "Int64"],
+  ["uint32", "UInt32"],
+  ["uint64", "UInt64"],
+  ["float", "Float"],
+  ["double", "Double"],
+  ["uuid", "UUID"],
+];
 
 /**
  * @param {View} view
@@ -154,22 +68,28 @@ export function recordsTab(view, name, topic) {
     search = new Search(view, name);
     search.run();
   };
-  const restart = (/** @type {HTMLFormElement} */ form) => (
-    view.set({ offset: "", time: "", committed: "", ...valuesOf(form) }),
-    again()
-  );
+  const restart = (/** @type {HTMLFormElement} */ form) => {
+    const values = valuesOf(form);
+    // In UTC, so that a shared address means the same time to everybody.
+    const time = values.time ? new Date(parseTime(values.time)).toISOString() : "";
+    view.set({ offset: "", committed: "", ...values, time });
+    again();
+  };
   view.onchange = () => search.from === "newest" && again();
   const open = (/** @type {string} */ place) => {
     const [partition, offset] = place.split(":").map(Number);
     view.set({ record: place });
-    perform(view, "", async () => recordDialog(view, name, await whole(view, name, partition, offset), topic.data));
+    perform(view, "", async () =>
+      recordDialog(view, name, await whole(search.query, partition, offset, view.signal), topic.data),
+    );
   };
   search.run();
   if (view.param("record")) open(view.param("record"));
   return () => {
+    search.dropDeleted(topic.data);
     const { state, problem, records, cursor } = search;
     const save = (/** @type {"csv" | "jsonl"} */ format) => () =>
-      perform(view, "", () => exportAll(view, name, search.sorted(), format));
+      perform(view, "", () => exportAll(view, search, format));
     const noMatch = search.unsearched ? "No searched record matches" : "No record matches";
     const nothing =
       state === "done"
@@ -193,16 +113,20 @@ export function recordsTab(view, name, topic) {
             search.from !== "live" &&
             h("progress", { value: search.scanned, max: search.total || 1, "aria-label": "Scanned" }),
           state === "running" && button("Stop", () => search.stop()),
+          !view.session.is_read_only && resendControls(view, search),
           button("Export CSV", save("csv"), { disabled: !records.length }),
           button("Export JSON", save("jsonl"), { disabled: !records.length }),
         ),
-        records.length ? recordTable(search.sorted(), open) : nothing,
+        records.length ? recordTable(view, search, open) : nothing,
         Boolean(cursor) &&
           h(
             "div",
             { class: "pager" },
             records.length < RECORDS_MAX
-              ? button("Load more", () => search.run())
+              ? [
+                  button("Load more", () => search.run()),
+                  button(`Load up to ${count(RECORDS_MAX)}`, () => search.runToLimit()),
+                ]
               : "There are more. Narrow the search to see them.",
           ),
       ),
@@ -223,34 +147,75 @@ function searchForm(view, { partitions }, restart) {
     restart(event.target)
   );
   const text = (/** @type {string} */ name, placeholder = "") =>
-    input(name, { value: view.param(name), placeholder, maxlength: 250 });
+    input(name, { value: view.param(name), placeholder, maxlength: 1000 });
   return h(
     "form",
     { class: "card search", role: "search", onsubmit },
     field("From", select("from", STARTS, from, { onchange })),
     from === "offset" && field("Offset", input("offset", { type: "number", min: 0, value: view.param("offset") || 0 })),
-    from === "time" && field("Time", input("time", { type: "datetime-local", step: 1, value: view.param("time") })),
+    from === "time" && timeField(parseTime(view.param("time"))),
     field(
       "Partition",
       select("partition", [["", "All"], ...partitions.map((it) => String(it.partition))], view.param("partition"), {
         onchange,
       }),
     ),
-    field("Key contains", text("key")),
-    field("Value contains", text("value")),
-    field("Header contains", text("header", "name=value")),
+    field("Key decoder", select("keyDecoder", DECODERS, view.param("keyDecoder"), { onchange })),
+    field("Value decoder", select("valueDecoder", DECODERS, view.param("valueDecoder"), { onchange })),
     checkbox("Committed only", "committed", { checked: Boolean(view.param("committed")), onchange }),
-    h("button", { class: "primary" }, "Search"),
+    h(
+      "div",
+      { class: "fields" },
+      field("Key equals", text("exactKey")),
+      field("Key contains", text("key")),
+      field("Value contains", text("value")),
+      field("Header equals", text("exactHeader", "name=value")),
+      field("Header contains", text("header", "name=value")),
+      field("Fields", text("fields", "customer.id = 7 and items[*].price > 9.5")),
+      h("button", { class: "primary" }, "Search"),
+    ),
   );
 }
 
 /**
- * @param {TopicRecord[]} records
+ * A reader of this topic may be able to write to another, so the dialog checks the permission.
+ * @param {View} view
+ * @param {Search} search
+ */
+function resendControls(view, search) {
+  const { records, query } = search;
+  const selected = records.filter((record) => search.selected.has(record));
+  const label = selected.length > 0 ? `Resend ${count(selected.length)} selected` : "Resend selected";
+  return [
+    checkbox("Select all loaded", "all", {
+      checked: selected.length > 0 && selected.length === records.length,
+      disabled: records.length === 0,
+      onchange: (event) => search.select(records, event.target.checked),
+    }),
+    button(label, () => resendManyDialog(view, query.topic, selected), { disabled: selected.length === 0 }),
+  ];
+}
+
+/** @param {Part | null} part */
+export function preview(part) {
+  if (!part) return h("span", { class: "muted" }, "null");
+  return [part.problem ? badge("wrong size", "warning") : null, h("code", {}, part.text.slice(0, PREVIEW_CHARS_MAX))];
+}
+
+/**
+ * @param {View} view
+ * @param {Search} search
  * @param {(place: string) => void} open
  */
-function recordTable(records, open) {
-  const preview = (/** @type {Part | null} */ part) =>
-    part ? h("code", {}, part.text.slice(0, PREVIEW_CHARS_MAX)) : h("span", { class: "muted" }, "null");
+function recordTable(view, search, open) {
+  const selector = (/** @type {TopicRecord} */ record) =>
+    !view.session.is_read_only &&
+    h("input", {
+      type: "checkbox",
+      checked: search.selected.has(record),
+      "aria-label": `Select offset ${record.offset} of partition ${record.partition}`,
+      onchange: (event) => search.select([record], event.target.checked),
+    });
   const opener = (/** @type {TopicRecord} */ it) =>
     button(timestamp(it.time), () => open(`${it.partition}:${it.offset}`), {
       class: "link",
@@ -262,37 +227,16 @@ function recordTable(records, open) {
     grid(
       "Records",
       [
-        { name: "Time", cell: opener },
+        { name: "Time", cell: (it) => [selector(it), opener(it)] },
         { name: "Partition", kind: "number", cell: (it) => it.partition },
         { name: "Offset", kind: "number", cell: (it) => it.offset },
         { name: "Key", cell: (it) => preview(it.key) },
         { name: "Value", kind: "text", cell: (it) => preview(it.value) },
         { name: "Format", cell: (it) => it.value && badge(it.value.format) },
       ],
-      records,
+      search.sorted(),
     ),
   );
-}
-
-/**
- * A record unshortened, and with its bytes.
- * @param {View} view
- * @param {string} topic
- * @param {number} partition
- * @param {number} offset
- * @returns {Promise<TopicRecord>}
- */
-async function whole(view, topic, partition, offset) {
-  let found;
-  for await (const line of stream(
-    "search",
-    { topic, partition, from: { offset }, limit: 1, is_whole: true },
-    view.signal,
-  )) {
-    if (line.record?.offset === offset) found = line.record;
-  }
-  if (!found) throw new Error(`Partition ${partition} has no record at offset ${offset}. It may have been deleted.`);
-  return found;
 }
 
 /**
@@ -307,8 +251,18 @@ function recordDialog(view, name, record, { operations, is_internal }) {
       "section",
       {},
       h("h3", {}, title, part && badge(part.format), part && h("span", { class: "muted" }, bytes(part.size))),
+      part?.problem && banner("warning", `It is shown in hexadecimal, since ${part.problem}.`),
       !part ? h("p", { class: "muted" }, "null") : isJson(part) ? json(part.text) : code(part.text),
     );
+  const edit = async () => {
+    // The form writes only the formats that are detected.
+    const hasDecoder = view.param("keyDecoder") || view.param("valueDecoder");
+    produceDialog(
+      view,
+      name,
+      hasDecoder ? await whole({ topic: name }, record.partition, record.offset, view.signal) : record,
+    );
+  };
   dialog(view, {
     title: "Record",
     isWide: true,
@@ -334,30 +288,29 @@ function recordDialog(view, name, record, { operations, is_internal }) {
           ),
         ),
     ],
-    actions: () =>
-      view.may("Write", operations) && !is_internal
-        ? [
-            { label: "Edit a copy", run: async () => produceDialog(view, name, record) },
-            { label: "Resend", run: async () => resendDialog(view, name, record) },
-          ]
-        : [],
+    actions: () => [
+      ...(view.may("Write", operations) && !is_internal ? [{ label: "Edit a copy", run: edit }] : []),
+      ...(view.session.is_read_only ? [] : [{ label: "Resend", run: async () => resendDialog(view, name, record) }]),
+    ],
   });
 }
 
 /** @param {Part} part */
 function isJson(part) {
-  return part.format !== "string" && part.format !== "binary";
+  return ["json", "avro", "jsonschema", "protobuf"].includes(part.format);
 }
 
 /**
  * @param {View} view
- * @param {string} topic
- * @param {TopicRecord[]} shown
+ * @param {Search} search
  * @param {"csv" | "jsonl"} format
  */
-async function exportAll(view, topic, shown, format) {
+async function exportAll(view, search, format) {
+  const { topic } = search.query;
   const records = [];
-  for (const it of shown) records.push(it.is_shortened ? await whole(view, topic, it.partition, it.offset) : it);
+  for (const it of search.sorted()) {
+    records.push(it.is_shortened ? await whole(search.query, it.partition, it.offset, view.signal) : it);
+  }
   const headers = (/** @type {TopicRecord} */ it) =>
     JSON.stringify(it.headers.map(({ name, value }) => ({ name, value: value?.text ?? null })));
   if (format === "csv") {

@@ -1,33 +1,23 @@
 // An editor for statements, their results as they arrive, and the persistent queries.
 
-import { call, messageOf, stream } from "../api.js";
-import { confirm, dialog, perform } from "../dialog.js";
+import { messageOf, stream } from "../api.js";
+import { confirm } from "../dialog.js";
 import { h } from "../dom.js";
 import { saveCsv } from "../export.js";
-import { count, counted } from "../format.js";
+import { count, counted, UNKNOWN } from "../format.js";
+import { Editor } from "../sql/editor.js";
+import { quoted } from "../sql/tokens.js";
 import { grid, table } from "../table.js";
-import {
-  badge,
-  banner,
-  button,
-  card,
-  checkbox,
-  code,
-  empty,
-  heading,
-  json,
-  link,
-  stateBadge,
-  textarea,
-  valuesOf,
-} from "../widgets.js";
+import { timestamp } from "../time.js";
+import { badge, banner, button, card, checkbox, code, empty, heading, json, link, valuesOf } from "../widgets.js";
+import { execute, listManagedQueries, problemBanner, queryTable } from "./queries.js";
 
 /** @import { View } from "../view.js" */
+/** @import { Query } from "./queries.js" */
 /**
- * @typedef {{id: string, state: string, queryString: string, sinkKafkaTopics: string[],
- *   droppedRecords?: Record<string, number>, stalled?: string | null, problems?: string[]}} Query
- * @typedef {{name: string, type: string, topic: string, fields: {name: string, schema: {text?: string, type: string}}[],
- *   readQueries: Query[], writeQueries: Query[]}} Source
+ * @typedef {{name: string, schema: {text?: string, type: string, fields?: Field[] | null}}} Field
+ * @typedef {{name: string, type: string, topic: string, fields: Field[], readQueries: Query[],
+ *   writeQueries: Query[]}} Source
  */
 
 /** A push query shows this many of its newest rows, and any other query is stopped after so many. */
@@ -35,25 +25,19 @@ const PUSHED_ROWS_MAX = 100;
 const ROWS_MAX = 10_000;
 const COMMENTS = /'(?:[^']|'')*'|--.*|\/\*[^]*?\*\//g;
 
-/**
- * @param {string} sql
- * @returns {Promise<any[]>}
- */
-function execute(sql) {
-  return call("POST", "sql", { body: { sql } });
-}
-
 /** The streams and tables, and the queries between them. */
 export async function catalog() {
-  const lists = await Promise.all(["DESCRIBE STREAMS;", "DESCRIBE TABLES;"].map(execute));
+  const lists = await Promise.all(["DESCRIBE STREAMS;", "DESCRIBE TABLES;"].map((sql) => execute(sql)));
   /** @type {Source[]} */
   const sources = lists.flatMap(([it]) => it.sourceDescriptions);
-  return { sources, queries: sources.flatMap((it) => it.writeQueries) };
+  return { sources };
 }
 
 class Run {
   /** @type {string[]} */
   columns = [];
+  /** @type {string[]} */
+  types = [];
   /** @type {unknown[][]} */
   rows = [];
   /** @type {any[]} */
@@ -94,7 +78,7 @@ class Run {
   /** @param {any} line */
   #take(line) {
     if (Array.isArray(line) || line.deleted) this.#add(line.deleted ?? line);
-    else if (line.columnNames) this.columns = line.columnNames;
+    else if (line.columnNames) Object.assign(this, { columns: line.columnNames, types: line.columnTypes });
     else if (line.warning) this.warnings = [...this.warnings.slice(-4), line.warning];
     else if (line.progress?.[1])
       this.progress = `, ${Math.floor((100 * line.progress[0]) / line.progress[1])} % scanned`;
@@ -120,7 +104,14 @@ export async function sqlPage(view) {
     const advice = () => ["Set ", h("code", {}, "http.console.sql.url"), " on the broker to a SQL server's REST API."];
     return view.show(() => [heading("SQL"), h("div", { class: "card" }, empty("SQL is not configured", advice()))]);
   }
-  const known = await view.poll(catalog);
+  const [known, queries] = await Promise.all([view.poll(catalog), view.poll(() => listManagedQueries(view))]);
+  const functions = view.watch(() => execute("SHOW FUNCTIONS;", view.signal), { isOnce: true });
+  const editor = new Editor(view, view.param("sql"), () => ({
+    sources: known.data.sources,
+    queries: queries.data,
+    functions: functions.data?.[0].functions ?? [],
+  }));
+
   /** @type {Run | undefined} */
   let run;
   // A statement in the address is only shown, since anybody can send a link.
@@ -141,19 +132,10 @@ export async function sqlPage(view) {
     ];
     confirm(view, { verb: "Run", noun: "statement", name, consequence, run: async () => (begin(), "Submitted.") });
   };
-  const edit = (/** @type {string} */ sql) => {
-    const editor = /** @type {HTMLTextAreaElement} */ (view.root.querySelector("textarea"));
-    editor.value = sql;
-    editor.focus();
-  };
   const onsubmit = (/** @type {SubmitEvent & {target: HTMLFormElement}} */ event) => (
     event.preventDefault(),
     start(event.target)
   );
-  const onkeydown = (/** @type {KeyboardEvent & {target: HTMLTextAreaElement}} */ event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.target.form?.requestSubmit();
-  };
-  const first = view.param("sql");
   view.show(() => [
     heading("SQL"),
     h(
@@ -165,19 +147,13 @@ export async function sqlPage(view) {
         h(
           "form",
           { class: "card editor", onsubmit },
-          textarea("sql", first, {
-            rows: 6,
-            required: true,
-            "aria-label": "Statement",
-            placeholder: "SELECT * FROM orders EMIT CHANGES;",
-            onkeydown,
-          }),
+          editor.render(),
           h(
             "div",
             { class: "toolbar" },
             h("button", { class: "primary" }, "Run"),
             run?.isRunning && button("Stop", () => run?.stopper.abort()),
-            h("span", { class: "muted grow" }, "Ctrl+Enter"),
+            h("span", { class: "muted grow" }, "Ctrl+Enter runs · Ctrl+Space suggests · Tab completes"),
             checkbox("Start push queries at the oldest record", "fromStart"),
           ),
         ),
@@ -189,10 +165,13 @@ export async function sqlPage(view) {
               empty("No result yet", "With EMIT CHANGES, a SELECT shows rows as they arrive."),
             ),
       ),
-      card("Streams and tables", sourceList(known.data.sources, edit)),
+      card(
+        "Streams and tables",
+        sourceList(known.data.sources, (sql) => editor.replaceAll(sql)),
+      ),
     ),
-    problemBanner(known.data.queries),
-    card("Persistent queries", queryTable(view, known.data.queries)),
+    problemBanner(queries.data),
+    card("Persistent queries", queryTable(view, queries.data)),
   ]);
 }
 
@@ -200,7 +179,7 @@ export async function sqlPage(view) {
  * @param {View} view
  * @param {Run} run
  */
-function result(view, { columns, rows, entities, warnings, received, progress, problem, isRunning, isPush }) {
+function result(view, { columns, types, rows, entities, warnings, received, progress, problem, isRunning, isPush }) {
   const text = (/** @type {unknown} */ value) =>
     value === null ? null : typeof value === "object" ? JSON.stringify(value) : String(value);
   const summary = isRunning
@@ -211,7 +190,8 @@ function result(view, { columns, rows, entities, warnings, received, progress, p
   const cells = columns.map((name, at) => ({
     name,
     kind: typeof rows[0]?.[at] === "number" ? /** @type {const} */ ("number") : undefined,
-    cell: (/** @type {unknown[]} */ row) => text(row[at]) ?? h("span", { class: "muted" }, "null"),
+    cell: (/** @type {unknown[]} */ row) =>
+      (types[at] === "TIMESTAMP" ? zoned(text(row[at])) : text(row[at])) ?? h("span", { class: "muted" }, "null"),
   }));
   return card(
     "Result",
@@ -240,6 +220,12 @@ function result(view, { columns, rows, entities, warnings, received, progress, p
       rows.length > 0 && button("Export CSV", () => saveCsv("result", [columns, ...rows.map((row) => row.map(text))])),
     ],
   );
+}
+
+/** @param {string | null} utc A TIMESTAMP as the server writes it. */
+function zoned(utc) {
+  const shown = timestamp(Date.parse(`${utc}Z`));
+  return utc && (shown === UNKNOWN ? `${utc} UTC` : shown);
 }
 
 /**
@@ -272,8 +258,6 @@ function entity(it) {
  * @param {(sql: string) => void} edit
  */
 function sourceList(sources, edit) {
-  const quoted = (/** @type {string} */ name) =>
-    /^[A-Z_][A-Z0-9_]*$/.test(name) ? name : `\`${name.replaceAll("`", "``")}\``;
   return h(
     "div",
     { class: "sources" },
@@ -299,76 +283,4 @@ function sourceList(sources, edit) {
       ),
     ),
   );
-}
-
-/** @param {Query[]} queries */
-function problemBanner(queries) {
-  const lines = queries.flatMap(({ id, problems = [] }) => problems.map((text) => h("p", {}, `${id}: ${text}`)));
-  return lines.length > 0 && banner("warning", h("div", {}, lines));
-}
-
-/** @param {Query} query */
-function queryState({ state, stalled }) {
-  return stalled && state === "RUNNING" ? badge("Stalled", "bad") : stateBadge(state);
-}
-
-/** @param {Query} query */
-function droppedBadges({ droppedRecords = {} }) {
-  const reasons = Object.entries(droppedRecords).filter(([, records]) => records > 0);
-  if (reasons.length === 0) return h("span", { class: "muted" }, "None");
-  return reasons.map(([reason, records]) =>
-    h("div", {}, badge(`${count(records)} ${reason.replaceAll("_", " ")}`, "warning")),
-  );
-}
-
-/**
- * @param {View} view
- * @param {Query[]} rows
- */
-function queryTable(view, rows) {
-  const statement = (/** @type {string} */ verb, /** @type {Query} */ { id }) => execute(`${verb} \`${id}\`;`);
-  const explain = (/** @type {Query} */ it) =>
-    perform(view, "", async () => {
-      const [
-        {
-          queryDescription: { executionPlan, queryErrors },
-        },
-      ] = await statement("EXPLAIN ANALYZE", it);
-      const content = () => [
-        queryErrors[0] && banner("bad", queryErrors[0].errorMessage),
-        code(it.queryString),
-        code(executionPlan),
-      ];
-      dialog(view, { title: it.id, isWide: true, content, actions: () => [] });
-    });
-  const terminate = (/** @type {Query} */ it) =>
-    confirm(view, {
-      verb: "Terminate",
-      noun: "query",
-      name: it.id,
-      losesData: true,
-      consequence: `It stops for good, and its state is deleted. The topic ${it.sinkKafkaTopics.join(", ")} stays.`,
-      run: async () => (await statement("TERMINATE", it), `Terminated ${it.id}.`),
-    });
-  const actions = (/** @type {Query} */ it) => {
-    const verb = it.state === "PAUSED" ? "Resume" : "Pause";
-    return [
-      button("Explain", () => explain(it)),
-      !view.session.is_read_only && button(verb, () => perform(view, `${verb}d ${it.id}.`, () => statement(verb, it))),
-      !view.session.is_read_only && button("Terminate", () => terminate(it), { class: "danger" }),
-    ];
-  };
-  return table(view, {
-    id: "queries",
-    rows,
-    none: empty("No persistent queries", "CREATE STREAM or CREATE TABLE … AS SELECT starts one."),
-    columns: [
-      { name: "Id", cell: (it) => h("span", { class: "name" }, it.id), sort: (it) => it.id },
-      { name: "State", cell: queryState, sort: (it) => it.state },
-      { name: "Dropped records", cell: droppedBadges },
-      { name: "Writes to", cell: (it) => it.sinkKafkaTopics.map((topic) => link("topics", topic)) },
-      { name: "Statement", kind: "text", cell: (it) => h("code", {}, it.queryString) },
-      { name: "Actions", kind: "actions", cell: actions },
-    ],
-  });
 }

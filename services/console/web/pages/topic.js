@@ -2,7 +2,7 @@
 
 import { forward, get, path } from "../api.js";
 import { chart } from "../chart.js";
-import { confirm, dialog } from "../dialog.js";
+import { confirm, dialog, perform } from "../dialog.js";
 import { h } from "../dom.js";
 import { byteRate, bytes, count, counted, duration, rate, recordRate } from "../format.js";
 import { numbers, table } from "../table.js";
@@ -22,8 +22,10 @@ import {
   stats,
   tabs,
 } from "../widgets.js";
+import { configurationTab } from "./configuration.js";
 import { produceDialog } from "./produce.js";
 import { recordsTab } from "./records.js";
+import { emptyDialog } from "./topic-empty.js";
 
 /** @import { Child } from "../dom.js" */
 /** @import { View } from "../view.js" */
@@ -41,8 +43,6 @@ import { recordsTab } from "./records.js";
  * @property {(Traffic & {time: number})[]} series
  * @property {Reading[]} lags
  * @property {number[]} silent
- * @typedef {{name: string, value: string | null, is_own: boolean, is_read_only: boolean,
- *   documentation: string | null}} Config
  */
 
 /**
@@ -132,13 +132,16 @@ export async function topicPage(view, name, tab) {
   /** @type {() => Child} */
   let content = () => overview(view, topic.data);
   if (current === "records") content = lacking("Read") || recordsTab(view, name, topic);
-  if (current === "configuration") content = lacking("DescribeConfigs") || (await configTab(view, name, operations));
+  if (current === "configuration")
+    content = lacking("DescribeConfigs") || (await configurationTab(view, { kind: "topic", name }, operations));
   view.show(() => [
     heading(name, {
       parent: ["Topics", "topics"],
       actions: [
         h("a", { class: "button", href: address(["flow"], { around: `topic:${name}` }) }, "Show in flow"),
         may("Alter") && button("Add partitions", () => growDialog(view, name, topic.data.partitions.length)),
+        may("Delete") &&
+          button("Empty", () => perform(view, "", () => emptyDialog(view, name, topic.data)), { class: "danger" }),
         may("Delete") && button("Delete", () => deleteDialog(view, name, topic.data), { class: "danger" }),
         may("Write") && button("Produce", () => produceDialog(view, name), { class: "primary" }),
       ],
@@ -201,67 +204,6 @@ function overview(view, { partitions, traffic, series, lags, silent }) {
 /** @param {Topic["partitions"]} partitions */
 function offsetsOf(partitions) {
   return partitions.reduce((sum, { start, end }) => sum + (start === null || end === null ? 0 : end - start), 0);
-}
-
-/**
- * @param {View} view
- * @param {string} name
- * @param {string[]} operations
- */
-async function configTab(view, name, operations) {
-  /** @type {{data: Config[]}} */
-  const configs = await view.poll(() => get("topic/configs", name));
-  const edit = (/** @type {Config} */ it) =>
-    view.may("AlterConfigs", operations) &&
-    !it.is_read_only &&
-    button("Edit", () => configDialog(view, name, it), { "aria-label": `Edit ${it.name}` });
-  return () =>
-    h(
-      "div",
-      { class: "card" },
-      table(view, {
-        id: "keys",
-        rows: configs.data.toSorted((a, b) => Number(b.is_own) - Number(a.is_own)),
-        text: (it) => `${it.name} ${it.documentation}`,
-        columns: [
-          { name: "Key", cell: (it) => [h("code", {}, it.name), h("small", {}, it.documentation)] },
-          { name: "Value", cell: (it) => [h("code", {}, it.value), h("small", {}, readable(it))] },
-          { name: "Source", cell: (it) => (it.is_own ? badge("Topic", "good") : badge("Default")) },
-          { name: "Actions", kind: "actions", cell: edit },
-        ],
-      }),
-    );
-}
-
-/** @param {Config} config */
-function readable({ name, value }) {
-  const number = Number(value);
-  if (!(number >= 1000)) return "";
-  if (number >= Number.MAX_SAFE_INTEGER) return "No limit";
-  return name.endsWith(".ms") ? duration(number) : name.endsWith(".bytes") ? bytes(number) : "";
-}
-
-/**
- * @param {View} view
- * @param {string} topic
- * @param {Config} config
- */
-function configDialog(view, topic, config) {
-  const target = view.v3(path`/topics/${topic}/configs/${config.name}`);
-  const reset = async () => (await forward("rest", "DELETE", target), `${config.name} has its default again.`);
-  const mayDelete = /^(retention\.|cleanup\.policy)/.test(config.name);
-  dialog(view, {
-    title: config.name,
-    content: ({ value }) => [
-      h("p", {}, config.documentation),
-      field("Value", input("value", { value: config.value }), readable({ ...config, value }) || " "),
-      mayDelete && h("p", {}, h("strong", {}, `Records of ${topic} beyond the new setting are deleted permanently.`)),
-    ],
-    actions: ({ value }) => [
-      ...(config.is_own ? [{ label: "Restore default", run: reset }] : []),
-      { label: "Save", run: async () => (await forward("rest", "PUT", target, { value }), `Saved ${config.name}.`) },
-    ],
-  });
 }
 
 /** @param {View} view */
