@@ -50,10 +50,19 @@ await check(async () => {
     },
 
     async "a killed broker shows, with its partitions"() {
+      cli(["topic", "create", "single", "--partitions", "3", "--replication-factor", "1"]);
       process.kill(Number(fileOf(3, "pid")), "SIGKILL");
       await user.sees("Broker 3 is fenced", "under-replicated", "Unhealthy partitions");
       await user.inspect("cluster-degraded");
       await user.open("topics/spread/overview", "3 out of sync");
+      await user.open("cluster/3/replicas", "Fenced", "Out of sync");
+      await user.open("cluster/2/configuration?keys=node.id", /\s2\s+Static/);
+    },
+
+    async "emptying a topic names the partitions that it has not reached"() {
+      await user.open("topics/single/overview");
+      await user.submit("Empty", { "Type the name to confirm": "single" }, "Empty", "Emptied 2 partitions of single.");
+      await user.sees(/may still have records: \d\. The partition has no leader/);
     },
   };
 });

@@ -158,6 +158,9 @@ await check(async () => {
       for (const [address, text] of Object.entries({
         topics: "orders",
         "topics/orders/configuration": "retention.ms",
+        "topics/orders/records": /^\d+ records?,/m,
+        "cluster/1/configuration": "Static",
+        "connectors/web-log/offsets": "Committed offsets",
         "groups/billing": "Lag",
         "schemas/orders-value": "express",
         "connectors/web-log": "Tasks",
@@ -169,13 +172,16 @@ await check(async () => {
         await reader.open(address, text);
         assert.deepEqual(
           (await reader.controls()).filter((it) =>
-            /^(Create|Delete|Produce|Edit|Add|Set|Pause|Restart|Terminate|Change|Register)/.test(it),
+            /^(Create|Delete|Produce|Edit|Add|Set|Pause|Restart|Terminate|Change|Register|Empty|Resend|Reset|Stop)/.test(
+              it,
+            ),
           ),
           [],
           address,
         );
       }
       const changes = [
+        ["POST", "topic/empty?name=orders", {}],
         ["DELETE", "group?name=nightly-report"],
         ["POST", "group/offsets?name=nightly-report", []],
         ["POST", "user?name=eve", { password: "x" }],

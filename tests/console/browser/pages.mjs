@@ -21,7 +21,8 @@ function clusterStatus() {
 
 /** By address: what the administrator must find there. */
 const PAGES = {
-  cluster: [clusterStatus(), "Metadata quorum", "p99"],
+  cluster: [clusterStatus(), "Metadata quorum", "p99", "stock-import"],
+  "cluster/1": ["Free disk"],
   flow: ["web-log", "warehouse", "CTAS_REVENUE", "nightly-report", /lag \d/],
   topics: ["orders", / kB/],
   "topics/orders": ["avro", '"quantity"'],
@@ -34,6 +35,7 @@ const PAGES = {
   "schemas/orders-value?compare=1": [/\+ +"name": "express"/],
   connectors: ["web-log", "Failed"],
   "connectors/stock-import": ["Cause of failure", "line 3"],
+  "connectors/warehouse/offsets": ["Committed offsets"],
   "connector-form": ["PostgresConnector"],
   "connector-form/warehouse": ["Main keys"],
   sql: ["REVENUE", "Running"],
@@ -389,6 +391,8 @@ await check(async () => {
       const denied = ["You do not have access"];
       await walk(alice, "-alice", {
         cluster: denied,
+        "cluster/1/replicas": ["orders"],
+        "cluster/1/configuration": denied,
         flow: ["billing"],
         topics: ["orders"],
         "topics/orders": ["avro"],
@@ -432,6 +436,7 @@ await check(async () => {
         ["POST", "query", { sql: "SELECT * FROM clicks;" }],
         ["GET", "group?name=analytics"],
         ["DELETE", "group?name=billing"],
+        ["GET", "broker/configs?name=1"],
         ["GET", "users"],
         ["POST", "user?name=eve", { password: "x" }],
         ["GET", "quotas"],
