@@ -16,6 +16,9 @@ import { whole } from "./record-search.js";
 /** @import { Topic } from "./topic.js" */
 /** @typedef {{topic: string, partitions: number, keepsPartition: boolean, keepsTime: boolean}} Target */
 
+/** Painting the page after each record would take as long as sending it. */
+const PROGRESS_MS = 500;
+
 /** @type {[string, string][]} */
 const PLACEMENTS = [
   ["", "The same in this topic, by key in another"],
@@ -54,10 +57,11 @@ class Transfer {
     addEventListener("beforeunload", askBeforeLeaving);
     this.problem = "";
     this.isRunning = true;
+    onprogress();
+    const reporting = setInterval(onprogress, PROGRESS_MS);
 
     try {
       while (this.left.length > 0 && !signal.aborted) {
-        onprogress();
         await write(this.view, await this.#read(this.left[0]), this.target);
         this.left.shift();
         this.written++;
@@ -67,6 +71,7 @@ class Transfer {
     }
 
     this.isRunning = false;
+    clearInterval(reporting);
     removeEventListener("beforeunload", askBeforeLeaving);
   }
 
