@@ -39,6 +39,8 @@ pub(crate) enum Command {
     Delete(Connected<Named>),
     /// Show a connector's offsets, or change those of a stopped connector.
     Offsets(Connected<OffsetsArgs>),
+    /// Give a connector an owner, another one, or none. It needs AlterConfigs on the cluster.
+    Transfer(Connected<TransferArgs>),
 }
 
 /// The flags of a subcommand, with those for connection and output.
@@ -108,6 +110,21 @@ pub(crate) struct OffsetsArgs {
     reset: bool,
 }
 
+#[derive(clap::Args)]
+pub(crate) struct TransferArgs {
+    #[command(flatten)]
+    connector: Named,
+    /// The new owner.
+    #[arg(long, value_name = "USER", required_unless_present = "no_owner")]
+    to: Option<String>,
+    /// Remove the owner, so that only the worker's permissions limit the connector.
+    #[arg(long, conflicts_with = "to")]
+    no_owner: bool,
+    /// Change a key in the same step, such as a path that must be in the new owner's folder; repeatable.
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+}
+
 pub(crate) fn run(command: &Command) -> Result<(), Failure> {
     match command {
         Command::List(options) => list(options),
@@ -121,6 +138,7 @@ pub(crate) fn run(command: &Command) -> Result<(), Failure> {
         }
         Command::Delete(Connected { options, args }) => act(options, args, Delete, "", "deleted"),
         Command::Offsets(Connected { options, args }) => offsets(options, args),
+        Command::Transfer(Connected { options, args }) => transfer(options, args),
     }
 }
 
@@ -195,7 +213,7 @@ fn act(options: &Options, connector: &Named, method: Method, route: &str, action
 
 fn list(options: &Options) -> Result<(), Failure> {
     let all = options.call(Get, "/connectors?expand=status", None)?;
-    let mut table = Table::new(&["NAME", "TYPE", "STATE", "TASKS", "RUNNING", "FAILED"]);
+    let mut table = Table::new(&["NAME", "TYPE", "STATE", "TASKS", "RUNNING", "FAILED", "OWNER"]);
     for connector in all.as_object().into_iter().flat_map(|all| all.values()) {
         let status = &connector["status"];
         if options.json {
@@ -208,7 +226,7 @@ fn list(options: &Options) -> Result<(), Failure> {
         let count = |state| tasks.iter().filter(|task| task["state"] == state).count();
         let texts = [&status["name"], &status["type"], &status["connector"]["state"]].map(cell);
         let counts = [tasks.len(), count("RUNNING"), count("FAILED")].map(|count| count.to_string());
-        table.row([texts, counts].concat());
+        table.row([&texts[..], &counts, &[cell(&status["owner"])]].concat());
     }
     Ok(table.print_unless(options.json)?)
 }
@@ -241,7 +259,7 @@ fn status(options: &Options, connector: &Named) -> Result<(), Failure> {
     let tasks = items(&status["tasks"]).iter().map(|task| (format!("task {}", cell(&task["id"])), task));
     let jobs: Vec<_> = [("connector".to_owned(), &status["connector"])].into_iter().chain(tasks).collect();
 
-    let mut table = Table::new(&["JOB", "STATE", "WORKER", "RECORDS", "LAG", "FAILURES"]);
+    let mut table = Table::new(&["JOB", "STATE", "WORKER", "RECORDS", "LAG", "FAILURES", "OWNER"]);
     for (name, job) in &jobs {
         let units = ["records", "bytes", "ms"].into_iter().filter(|unit| !job["lag"][unit].is_null());
         let lag = units.map(|unit| format!("{} {unit}", cell(&job["lag"][unit]))).collect::<Vec<_>>().join(", ");
@@ -252,6 +270,7 @@ fn status(options: &Options, connector: &Named) -> Result<(), Failure> {
             cell(&job["records"]["total"]),
             lag,
             cell(&job["failures"]),
+            cell(&status["owner"]),
         ]);
     }
 
@@ -300,6 +319,17 @@ fn offsets(options: &Options, args: &OffsetsArgs) -> Result<(), Failure> {
         table.row(vec![cell(&entry["partition"]), cell(&entry["offset"])]);
     }
     Ok(table.print("")?)
+}
+
+fn transfer(options: &Options, args: &TransferArgs) -> Result<(), Failure> {
+    let mut body = json!({ "owner": args.to, "config": {} });
+    for pair in &args.set {
+        let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
+        body["config"][key.trim()] = value.into();
+    }
+
+    options.call(Put, &args.connector.path("/owner"), Some(&body))?;
+    Ok(options.confirm(&args.connector.name, "transferred")?)
 }
 
 fn items(array: &Value) -> &[Value] {

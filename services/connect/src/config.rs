@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use highwater_client_options::login::registry_keys;
 use highwater_connect_api::{Access, Config, Error, Problem, Properties, with_prefix};
-use highwater_connect_worker::{Mode, Settings, StorageTopic, unknown_protections};
+use highwater_connect_worker::{Mode, Scope, Settings, StorageTopic, unknown_protections};
 use highwater_platform::URL_KEY;
 use highwater_program::failure::Failure;
 use highwater_service_join::Membership;
@@ -93,7 +93,7 @@ impl WorkerConfig {
 
     fn new(written: &Properties, connectors: Connectors, files: &[PathBuf]) -> Result<Self, Error> {
         let mut providers = Providers::new(written)?;
-        let keys = Config::new(providers.resolve(written, true)?, WORKER_KEYS)?;
+        let keys = Config::new(providers.resolve(written, &Scope::Operator)?, WORKER_KEYS)?;
         check_keys(&keys)?;
 
         let operators: Vec<_> = connectors.values().map(|(_, config)| config).collect();
@@ -149,6 +149,7 @@ impl WorkerConfig {
             offset_flush_interval: duration("offset.flush.interval.ms"),
             shutdown_timeout: duration("task.shutdown.graceful.timeout.ms"),
             access: Arc::new(self.access.clone()),
+            owner_tasks_max: keys.integer("connect.owner.tasks.max"),
             operator_connectors: connectors.collect(),
             ..defaults
         };

@@ -2,19 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::Ipv4Addr;
 use std::panic::{self, AssertUnwindSafe};
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::thread;
 
+use highwater_audit::{Interface, Outcome, Record};
 use highwater_base::ids::ConnectionId;
 use highwater_base::time::{Instant, Now};
 use highwater_client::{Clock, Connector, Event, Link};
 use highwater_client_machine::{ClientConfig, Effect, PeerInput};
 use highwater_connect_api::{Access, Pending, Properties, Result};
 use highwater_connect_net::kafka;
-use highwater_connect_worker::{Host, Isolated, Level, Runtime, Transport};
+use highwater_connect_worker::{Denial, Host, Isolated, Level, Runtime, Scope, Transport};
+use highwater_http_access::Reporter;
 use slog::Logger;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{LocalSet, spawn_local};
@@ -34,6 +37,8 @@ pub(crate) struct Process {
     pub clock: Clock,
     pub log: Logger,
     pub providers: Arc<Providers>,
+    /// Set once the listeners are bound. A trial has none.
+    pub audit: Arc<OnceLock<Reporter>>,
 }
 
 struct ThreadHost {
@@ -116,8 +121,16 @@ impl Host for ThreadHost {
         Ok((config, Box::new(Links { links: BTreeMap::new(), connector, events, sender })))
     }
 
-    fn resolve(&self, config: &Properties, is_operators: bool) -> Result<Properties> {
-        self.process.providers.resolve(config, is_operators)
+    fn resolve(&self, config: &Properties, scope: &Scope) -> Result<Properties> {
+        self.process.providers.resolve(config, scope)
+    }
+
+    fn audit_pause(&self, connector: &str, denial: &Denial) {
+        let Some(audit) = self.process.audit.get() else { return };
+        let address = Ipv4Addr::UNSPECIFIED.into();
+        let record = Record::new(Interface::Connect, &denial.user, address, "RunConnector", Outcome::Denied);
+        let detail = format!("paused, because {denial}");
+        audit.record(record.on("Connector", connector).lacking(denial.need.operation).with_detail(detail));
     }
 
     fn log(&self, level: Level, message: &str) {
@@ -190,7 +203,12 @@ mod tests {
     use super::*;
 
     fn process() -> Process {
-        Process { clock: Clock::start(), log: Logger::root(slog::Discard, slog::o!()), providers: Arc::default() }
+        Process {
+            clock: Clock::start(),
+            log: Logger::root(slog::Discard, slog::o!()),
+            providers: Arc::default(),
+            audit: Arc::default(),
+        }
     }
 
     #[test]

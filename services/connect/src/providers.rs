@@ -1,19 +1,19 @@
 //! Config providers: `${file:PATH:KEY}`, `${directory:FOLDER:FILE}` and `${env:NAME}` (KIP-297, KIP-632, KIP-887).
 //!
-//! `is_operators` marks a configuration from the operator's own files, as opposed to one from the REST API.
-//!
 //! Invariants:
 //! * Only the names in `config.providers` are providers. Any other `${...}` stays as it is.
 //! * What a provider returns is not searched for references.
 //! * Unless the operator allows it (KIP-993), a configuration from the REST API reads no variable, and no file that a
 //!   connector could not read.
 //! * Whatever the operator allows, it reads neither the files nor the secret variables of the worker's own keys.
+//! * A configuration of a user who is no administrator reads only that user's part of what is allowed.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use highwater_connect_api::{Access, Error, Pattern, Properties, Result, with_prefix};
 use highwater_connect_net::allowed_path;
+use highwater_connect_worker::Scope;
 use highwater_keys::list_items;
 use highwater_text::properties;
 use highwater_text::text_file;
@@ -92,8 +92,8 @@ impl Providers {
     }
 
     /// Replaces all references. One that cannot be resolved is an error.
-    pub fn resolve(&self, config: &Properties, is_operators: bool) -> Result<Properties> {
-        config.iter().map(|(key, value)| Ok((key.clone(), self.expand(value, is_operators)?))).collect()
+    pub fn resolve(&self, config: &Properties, scope: &Scope) -> Result<Properties> {
+        config.iter().map(|(key, value)| Ok((key.clone(), self.expand(value, scope)?))).collect()
     }
 
     fn secret_variables_of(&self, worker: &Properties) -> Vec<String> {
@@ -101,7 +101,7 @@ impl Providers {
         for (key, value) in worker {
             // A URL may have a password or a token in it.
             let is_public = PUBLIC_ENDINGS.iter().any(|ending| key.ends_with(ending))
-                && self.expand(value, true).is_ok_and(|resolved| !resolved.contains(['@', '?']));
+                && self.expand(value, &Scope::Operator).is_ok_and(|resolved| !resolved.contains(['@', '?']));
             for reference in self.references(value) {
                 if !is_public && matches!(reference.provider, Provider::Environment(_)) {
                     variables.push(reference.key.to_owned());
@@ -111,13 +111,13 @@ impl Providers {
         variables
     }
 
-    fn expand(&self, value: &str, is_operators: bool) -> Result<String> {
+    fn expand(&self, value: &str, scope: &Scope) -> Result<String> {
         let mut expanded = String::new();
         let mut copied_end = 0;
 
         for reference in self.references(value) {
             let written = &value[reference.span.clone()];
-            let resolved = self.read(&reference, is_operators).map_err(|error| error.about(written))?;
+            let resolved = self.read(&reference, scope).map_err(|error| error.about(written))?;
 
             expanded.push_str(&value[copied_end..reference.span.start]);
             expanded.push_str(&resolved);
@@ -143,10 +143,10 @@ impl Providers {
         })
     }
 
-    fn read(&self, reference: &Reference<'_>, is_operators: bool) -> Result<String> {
+    fn read(&self, reference: &Reference<'_>, scope: &Scope) -> Result<String> {
         let text = |folders| {
             let file = reference.file().ok_or_else(|| Error::config("expected a path, a colon and a name"))?;
-            read_file(&self.access(folders, is_operators), &file, Option::is_some(folders))
+            read_file(&self.access(folders, scope), &file, Option::is_some(folders), scope)
         };
 
         match reference.provider {
@@ -155,15 +155,23 @@ impl Providers {
                 let found = properties::parse(&text(folders)?).into_iter().rfind(|(key, _)| key == reference.key);
                 found.map(|(_, value)| value).ok_or_else(|| Error::config("the file has no such key"))
             }
-            Provider::Environment(allowlist) => self.read_variable(reference.key, allowlist.as_ref(), is_operators),
+            Provider::Environment(allowlist) => self.read_variable(reference.key, allowlist.as_ref(), scope),
         }
     }
 
-    fn read_variable(&self, name: &str, allowlist: Option<&Pattern>, is_operators: bool) -> Result<String> {
+    fn read_variable(&self, name: &str, allowlist: Option<&Pattern>, scope: &Scope) -> Result<String> {
         // The C library would take `NAME=start` for a name, and return what follows the next `=` in NAME's value.
         if name.contains('=') {
             return Err(Error::config("the name is invalid"));
         }
+
+        let prefix = scope.variable_prefix().ok_or_else(|| Error::config("this connector may read no variable"))?;
+        if !name.starts_with(&prefix) {
+            return Err(Error::config("the variable is not the owner's")
+                .with_remedy(format_args!("Choose one whose name starts with {prefix}.")));
+        }
+
+        let is_operators = *scope == Scope::Operator;
         if !is_operators && self.own_variables.iter().any(|own| own == name) {
             return Err(Error::config("the worker's own configuration uses the variable")
                 .with_remedy("Give the connector a variable of its own."));
@@ -179,14 +187,14 @@ impl Providers {
     }
 
     /// The files that a provider may read, given the `folders` of its `allowed.paths`.
-    fn access(&self, folders: &Option<Vec<PathBuf>>, is_operators: bool) -> Access {
+    fn access(&self, folders: &Option<Vec<PathBuf>>, scope: &Scope) -> Access {
         let within = |folders, protected| Access { folders, protected, ..Access::OPERATOR };
-        match &self.limits {
-            _ if is_operators => within(folders.clone(), Vec::new()),
+        scope.narrow(match &self.limits {
+            _ if *scope == Scope::Operator => within(folders.clone(), Vec::new()),
             Some(limits) if folders.is_some() => within(folders.clone(), limits.own_files.clone()),
             Some(limits) => limits.access.clone(),
             None => within(Some(Vec::new()), Vec::new()),
-        }
+        })
     }
 }
 
@@ -239,8 +247,12 @@ pub(crate) fn real_paths(list: &str) -> Result<Vec<PathBuf>> {
     list_items(list).map(|path| allowed_path(&Access::OPERATOR, path)).collect()
 }
 
-fn read_file(access: &Access, path: &Path, has_own_folders: bool) -> Result<String> {
-    let remedy = "Choose a file below the provider's param.allowed.paths that the worker itself does not use.";
+fn read_file(access: &Access, path: &Path, has_own_folders: bool, scope: &Scope) -> Result<String> {
+    let remedy = if scope.is_confined() {
+        "Choose a file below owners/USER in the provider's param.allowed.paths."
+    } else {
+        "Choose a file below the provider's param.allowed.paths that the worker itself does not use."
+    };
     let path =
         allowed_path(access, path).map_err(|error| if has_own_folders { error.with_remedy(remedy) } else { error })?;
 
@@ -267,9 +279,9 @@ mod tests {
         let at = folder.path().display();
         let value = format!("${{topic}}-${{vault:a:b}}-${{file:{at}/db:user}}-${{dir:{at}:db}}${{");
         let expected = "${topic}-${vault:a:b}-${env:PATH}-user = ${env:PATH}\n${";
-        assert_eq!(providers.expand(&value, true).unwrap(), expected);
+        assert_eq!(providers.expand(&value, &Scope::Operator).unwrap(), expected);
         for missing in [format!("file:{at}/db:other"), format!("dir:{at}:../db"), format!("file:{at}:a")] {
-            assert!(providers.expand(&format!("${{{missing}}}"), true).is_err(), "{missing}");
+            assert!(providers.expand(&format!("${{{missing}}}"), &Scope::Operator).is_err(), "{missing}");
         }
     }
 
@@ -284,7 +296,7 @@ mod tests {
         let reads = |lines: &str, reference: &str| {
             let mut providers = providers(lines).unwrap();
             providers.restrict(Access { folders: Some(Vec::new()), ..Access::OPERATOR }, vec![at.join("own")]);
-            providers.expand(&format!("${{{reference}}}"), false).is_ok()
+            providers.expand(&format!("${{{reference}}}"), &Scope::Shared).is_ok()
         };
         let allowed = format!("config.providers.file.param.allowed.paths={}", at.display());
         let file = |name| format!("file:{}/{name}:k", at.display());
@@ -298,12 +310,12 @@ mod tests {
         for (line, is_shared) in [
             ("sasl.password=${env:CARGO_PKG_NAME}", false),
             ("value.converter.schema.registry.url=https://me:${env:CARGO_PKG_NAME}@registry", false),
-            ("bootstrap.servers=${env:CARGO_PKG_NAME}", true),
+            ("bootstrap.servers=${env:CARGO_PKG_NAME}", &Scope::Operator),
         ] {
             let providers = providers(&format!("config.providers.env.param.allowlist.pattern=.*\n{line}")).unwrap();
             for reference in ["${env:CARGO_PKG_NAME}", "${env:any:CARGO_PKG_NAME}"] {
-                assert_eq!(providers.expand(reference, false).is_ok(), is_shared, "{line}");
-                assert!(providers.expand(reference, true).is_ok());
+                assert_eq!(providers.expand(reference, &Scope::Shared).is_ok(), is_shared, "{line}");
+                assert!(providers.expand(reference, &Scope::Operator).is_ok());
             }
         }
     }

@@ -1,6 +1,7 @@
 //! `connect run`: a worker from its start to its shutdown.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use highwater_client::Clock;
 use highwater_connect_api::{Error, Plugins};
@@ -42,9 +43,10 @@ pub(crate) fn run(args: &Args, plugins: Plugins) -> Result<(), Failure> {
         warn!(log, "{}", one_line(&warning));
     }
 
-    let process = Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone() };
-    let outcome =
-        process.block_on(|host| Box::pin(serve(host, config, membership, plugins, log))).map_err(cannot_start)?;
+    let process = Process { clock: Clock::start(), log, providers: config.providers.clone(), audit: Arc::default() };
+    let outcome = process
+        .block_on(|host| Box::pin(serve(host, config, membership, plugins, process.clone())))
+        .map_err(cannot_start)?;
     outcome.expect("a panic on this thread aborts")
 }
 
@@ -58,10 +60,12 @@ async fn serve(
     config: WorkerConfig,
     membership: Option<Membership>,
     plugins: Plugins,
-    log: Logger,
+    process: Process,
 ) -> Result<(), Failure> {
+    let log = process.log;
     let mut signals = Signals::listen().map_err(Failure::failed)?;
     let server = Server::bind(&config, &log)?;
+    let audit = process.audit.get_or_init(|| server.audit.clone());
     let settings = config.settings_to_run(&server.worker_id(&config.keys))?;
     let plugins = with_programs(plugins, &config.keys, &log).await;
 
@@ -83,8 +87,12 @@ async fn serve(
 
     signals.next().await;
     info!(log, "shutting down");
+    let shutdown = async {
+        worker.shut_down().await;
+        audit.flush().await;
+    };
     tokio::select! {
-        () = worker.shut_down() => Ok(()),
+        () = shutdown => Ok(()),
         () = signals.next() => Err(Failure::failed("a second signal has cut the shutdown short")),
     }
 }

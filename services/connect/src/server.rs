@@ -6,22 +6,33 @@ mod permissions;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
+use highwater_audit::{Outcome, Record};
 use highwater_connect_api::{Config, Properties};
-use highwater_connect_rest::{AllowAll, BODY_BYTES_MAX, DisabledRoutes, Permission, Permissions, Rest, error};
+use highwater_connect_rest::{AllowAll, BODY_BYTES_MAX, Caller, DisabledRoutes, Permission, Rest, error};
 use highwater_connect_worker::Worker;
 use highwater_http::{Method, Request, Response};
-use highwater_http_access::{Callers, Certificate, Interface, Listener, Listeners, UNAUTHENTICATED};
+use highwater_http_access::{Callers, Certificate, Interface, Listener, Listeners, Reporter, UNAUTHENTICATED};
 use highwater_http_server::{BrowserPolicy, Credentials, Holder, Rejection, Service};
 use highwater_security::Principal;
+use highwater_shares::Shares;
 use slog::{Logger, info};
 
 use self::permissions::BrokerPermissions;
 use crate::config::{WorkerConfig, host_name};
 use highwater_program::failure::Failure;
 
+/// The bodies of one user's requests that are in progress or wait for their turn.
+const REQUEST_BYTES_MAX: usize = 64 << 20;
+/// What a request counts for at least.
+const REQUEST_BYTES_MIN: usize = 64 << 10;
+/// The wait before the brokers are asked again whether connectors can have owners.
+const PROBE_DELAY: Duration = Duration::from_secs(1);
+
 /// The bound listeners.
 pub(crate) struct Server {
+    pub audit: Reporter,
     listeners: Vec<Listener>,
     certificate: Option<Rc<Certificate>>,
     /// Set if callers need Kafka credentials.
@@ -32,9 +43,12 @@ pub(crate) struct Server {
 }
 
 /// What one listener serves.
+#[derive(Clone)]
 struct Routes {
     worker: Worker,
     rest: Rc<Rest>,
+    audit: Reporter,
+    requests: Shares,
     certificate: Option<Rc<Certificate>>,
     /// Set if callers need Kafka credentials.
     callers: Option<Rc<Callers>>,
@@ -49,7 +63,7 @@ impl Server {
         let keys = &config.keys;
         let urls = keys.list("listeners");
         let allows_anybody = keys.boolean(UNAUTHENTICATED);
-        let Listeners { bound, certificate, callers, .. } =
+        let Listeners { bound, certificate, callers, audit } =
             Listeners::bind(Interface::Connect, &urls, keys.properties(), config.client_keys(), allows_anybody, log)?;
         let listeners: Vec<_> = bound.into_iter().flatten().collect();
 
@@ -57,7 +71,15 @@ impl Server {
         let hosts = list("http.allowed.hosts").chain(list("rest.advertised.host.name"));
         let hosts = hosts.chain(listeners.iter().map(|listener| listener.host.clone())).collect();
         let browsers = BrowserPolicy { hosts, cors_origins: list("access.control.allow.origin").collect() };
-        Ok(Self { listeners, certificate, callers, client_keys: config.client_keys(), browsers, log: log.clone() })
+        Ok(Self {
+            audit,
+            listeners,
+            certificate,
+            callers,
+            client_keys: config.client_keys(),
+            browsers,
+            log: log.clone(),
+        })
     }
 
     /// The advertised host and port. They tell the workers of a group apart, so the default listener's is not used.
@@ -93,14 +115,18 @@ impl Server {
 
         if let Some(callers) = &self.callers {
             tokio::task::spawn_local(Rc::clone(callers).keep_forgetting());
+            tokio::task::spawn_local(probe_owners(worker.clone()));
         }
 
+        let requests = Shares::new(REQUEST_BYTES_MAX);
         for listener in self.listeners {
             info!(self.log, "REST API on {}", listener.url());
             let certificate = self.certificate.clone().filter(|_| listener.is_https);
             let routes = Routes {
                 worker: worker.clone(),
                 rest: Rc::clone(&rest),
+                audit: self.audit.clone(),
+                requests: requests.clone(),
                 certificate,
                 callers: self.callers.clone(),
                 client_keys: self.client_keys.clone(),
@@ -124,18 +150,63 @@ impl Routes {
         request.headers.get("origin").is_none() || self.cors_methods.is_empty() || self.cors_methods.iter().any(covers)
     }
 
-    async fn respond_with(&self, request: Request, permissions: &dyn Permissions) -> Response {
+    /// Identifies the caller, and responds within its share of the requests.
+    async fn admit(self, request: Request) -> Response {
+        let address = request.caller.address;
+        let holder = self.holder(&request.caller);
+        let principal = &holder.principal;
+        let anybody = Caller { principal, is_identified: false, address, permissions: &AllowAll };
+        if request.method == Method::Get && self.is_public(&request) {
+            return self.respond_to(request, anybody).await;
+        }
+
+        let Some(_share) = self.requests.try_take(&holder, request.body.len().max(REQUEST_BYTES_MIN)) else {
+            self.audit.record(Record::throttled(
+                Interface::Connect,
+                principal,
+                address,
+                request.method.name(),
+                "requests",
+            ));
+            return error(429, "This user has too many requests in progress").with_header("retry-after", "1");
+        };
+
+        let Some(callers) = &self.callers else { return self.respond_to(request, anybody).await };
+        let Some(known) = callers.find(&request.caller.principal) else {
+            return error(503, "The authentication has expired during the request; try again");
+        };
+        let is_identified = known.has_check_access;
+        let permissions = &BrokerPermissions::new(callers, known, &self.client_keys);
+        self.respond_to(request, Caller { principal, is_identified, address, permissions }).await
+    }
+
+    async fn respond_to(&self, request: Request, caller: Caller<'_>) -> Response {
         match (request.method, request.path.as_str()) {
             (Method::Get, "/ready") => match self.worker.readiness() {
                 Ok(()) => Response::new(200, "text/plain", "ready\n"),
                 Err(why) => Response::new(503, "text/plain", format!("{why}\n")),
             },
-            (Method::Get, "/metrics") => match permissions.allows(&Permission::DescribeClusterConfigs).await {
-                Ok(true) => Response::new(200, highwater_metrics::MEDIA_TYPE, metrics::render(&self.worker)),
-                Ok(false) => error(403, &format!("Metrics need the permission {}", Permission::DescribeClusterConfigs)),
-                Err(why) => error(503, &format!("The permissions could not be checked: {why}")),
-            },
-            _ => self.rest.respond(request, permissions).await,
+            (Method::Get, "/metrics") => self.metrics(caller).await,
+            _ => {
+                let (response, record) = self.rest.respond(request, caller).await;
+                if let Some(record) = record {
+                    self.audit.record(record);
+                }
+                response
+            }
+        }
+    }
+
+    async fn metrics(&self, Caller { principal, address, permissions, .. }: Caller<'_>) -> Response {
+        match permissions.allows(&Permission::DescribeClusterConfigs).await {
+            Ok(true) => Response::new(200, highwater_metrics::MEDIA_TYPE, metrics::render(&self.worker, &self.audit)),
+            Ok(false) => {
+                let message = format!("Metrics need the permission {}", Permission::DescribeClusterConfigs);
+                let record = Record::new(Interface::Connect, principal, address, "ReadMetrics", Outcome::Denied);
+                self.audit.record(record.on("Workers", &self.worker.settings().group).with_detail(&message));
+                error(403, &message)
+            }
+            Err(why) => error(503, &format!("The permissions could not be checked: {why}")),
         }
     }
 }
@@ -166,19 +237,18 @@ impl Service for Routes {
             return error(403, "The worker's access.control.allow.methods does not list this method");
         }
 
-        let is_public = request.method == Method::Get && self.is_public(&request);
-        let Some(callers) = self.callers.as_ref().filter(|_| !is_public) else {
-            return self.respond_with(request, &AllowAll).await;
-        };
-        match callers.find(&request.caller.principal) {
-            Some(caller) => {
-                self.respond_with(request, &BrokerPermissions::new(callers, caller, &self.client_keys)).await
-            }
-            None => error(503, "The authentication has expired during the request; try again"),
-        }
+        // A caller that hangs up must not leave a change without its audit record, or work beyond its share.
+        tokio::task::spawn_local(self.clone().admit(request)).await.expect("a panic on this thread aborts")
     }
 
     fn error(&self, status: u16, message: &str) -> Response {
         error(status, message)
+    }
+}
+
+/// Has the worker warn at its start, and not only at the first request, if connectors cannot have owners.
+async fn probe_owners(worker: Worker) {
+    while worker.obstacle_to_owners().await.is_err() {
+        tokio::time::sleep(PROBE_DELAY).await;
     }
 }

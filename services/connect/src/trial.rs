@@ -1,5 +1,6 @@
 //! `connect try`: prints a connector's first records before and after its transforms.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::value_parser;
@@ -65,7 +66,8 @@ fn sample(args: &Args, plugins: Plugins) -> Result<Vec<Sample>, Failure> {
     };
     let (log, _flushed_when_dropped) = highwater_logging::start(logging).map_err(cannot_start)?;
 
-    let process = Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone() };
+    let process =
+        Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone(), audit: Arc::default() };
     let count = args.count.into();
     let patience = Duration::from_secs(args.timeout);
     let outcome = process.block_on(|host| {

@@ -15,6 +15,7 @@ BODIES = {
     "PUT /connectors/{connector}/config": SINK | CHANGES,
     "PATCH /connectors/{connector}/config": CHANGES,
     "PATCH /connectors/{connector}/offsets": OFFSETS,
+    "PUT /connectors/{connector}/owner": {"owner": "User:alice"},
     "PUT /connector-plugins/{plugin}/config/validate": SINK,
     "PUT /admin/loggers/{logger}": {"level": "TRACE"},
 }
@@ -24,6 +25,7 @@ WITH_TOPIC_PERMISSIONS = {
     "PUT /connectors/{connector}/config",
     "PATCH /connectors/{connector}/config",
     "PATCH /connectors/{connector}/offsets",
+    "PUT /connectors/{connector}/owner",
     "DELETE /connectors/{connector}/offsets",
 }
 CONNECTORS = ("running", "stopped")

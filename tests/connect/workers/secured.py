@@ -62,9 +62,13 @@ def callers_need_their_own_permissions(worker, bob):
     grant("alter-configs", "--cluster")
     wait_for("permission to create", lambda: put(SINK) == 201)
     with_group = SINK | {"consumer.override.group.id": "billing"}
-    for config in (SINK | {"topics": "orders,salaries"}, SINK | {"topics": "", "topics.regex": "o.*"}, with_group,
+    for config in (SINK | {"topics": "orders,salaries"}, with_group,
                    SINK | {"errors.deadletterqueue.topic.name": "rejected"}, SOURCE):
         assert put(config) == 403, config
+    # In another user's connector, nothing would limit a pattern to bob's topics.
+    worker.put("of-alice", SINK | {"file": "of-alice.txt"})
+    assert worker.code(bob, "/connectors/of-alice/config", SINK | {"topics": "", "topics.regex": "o.*"}) == 403
+    worker.call("DELETE", "/connectors/of-alice")
     grant("read", "--group", "billing")
     grant("write", "--topic", "*")
     wait_for("permission for the group", lambda: put(with_group) == 200)

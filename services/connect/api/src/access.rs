@@ -57,8 +57,14 @@ impl Access {
             return Ok(());
         }
 
+        let allowed: Vec<_> = folders.iter().map(|folder| folder.to_string_lossy()).collect();
+        let remedy = if allowed.is_empty() {
+            "The worker's connect.allowed.paths has no folder for this connector.".to_owned()
+        } else {
+            format!("Choose another path below {}, or change the worker's connect.allowed.paths.", allowed.join(" or "))
+        };
         Err(Error::config(format_args!("{} is outside the folders that this worker allows", path.display()))
-            .with_remedy("Choose a path below one of them, or add its folder to the worker's connect.allowed.paths."))
+            .with_remedy(remedy))
     }
 
     /// Checks a host's name before it is resolved.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use highwater_client_machine::TopicPartition;
 
 use crate::{
-    Access, Config, Description, Pending, Problem, Properties, Result, Sink, Source, SourceOffset, SourceOffsets,
-    Warnings,
+    Access, Config, Description, Pending, Permit, Problem, Properties, Result, Sink, Source, SourceOffset,
+    SourceOffsets, Warnings,
 };
 
 /// A kind of connector. It has no state: one value serves all connectors of its class, on all threads.
@@ -22,6 +22,11 @@ pub trait Connector: Send + Sync {
 
     /// Checks what the table of keys cannot: keys that depend on each other, patterns, and paths. It opens no connection.
     fn check(&self, _config: &Config, _access: &Access) -> Vec<Problem> {
+        Vec::new()
+    }
+
+    /// The topics that a source's configuration names, so that a missing permission shows before it is stored.
+    fn topics(&self, _config: &Config) -> Vec<String> {
         Vec::new()
     }
 
@@ -85,6 +90,8 @@ pub struct Context {
     pub access: Arc<Access>,
     /// The client keys by which the worker reaches its own cluster, for a connector that administers topics there.
     pub cluster: Arc<Properties>,
+    /// What the connector's owner may do. It must be asked before `cluster` is used for a topic or a group.
+    pub permit: Permit,
     /// Whether this is `connect try`: the task must leave nothing behind in the other system, and is never confirmed.
     pub is_trial: bool,
     /// Where it reports data that it does not deliver.

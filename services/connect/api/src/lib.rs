@@ -12,6 +12,7 @@ mod access;
 mod connector;
 mod error;
 mod pattern;
+mod permit;
 mod plugin;
 mod record;
 mod redaction;
@@ -26,11 +27,13 @@ pub use highwater_formats::model;
 pub use highwater_keys::{
     Config, Importance, Key, KeyType, Presence, Problem, Properties, asks_for_protection, is_protective, with_prefix,
 };
+pub use highwater_security::acl::{Operation as AclOperation, ResourceType};
 
 pub use self::access::{Access, Hosts};
 pub use self::connector::{Connector, Context, Delivery, Direction, OffsetChange, Task};
 pub use self::error::{Error, ErrorKind, Result};
 pub use self::pattern::Pattern;
+pub use self::permit::{Authority, Need, Permit};
 pub use self::plugin::{
     Converter, Description, HeaderConverter, Plugin, Plugins, Predicate, Setup, Side, Transform, find_plugin,
 };

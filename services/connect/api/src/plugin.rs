@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::{Access, Config, Connector, Data, Key, Pending, Record, Result, Warnings};
+use crate::{Access, Config, Connector, Data, Key, Pending, Permit, Record, Result, Warnings};
 
 /// The names and keys of a plug-in. Validation, the REST API and the manual are made from it.
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +63,8 @@ pub struct Setup {
     pub side: Side,
     /// The files and hosts that the configuration may name.
     pub access: Arc<Access>,
+    /// What the connector's owner may do, if the credentials in `config` are the worker's.
+    pub permit: Permit,
     /// Whether this is `connect try`, in which a converter registers no schema.
     pub is_trial: bool,
     /// Where it reports data that it does not deliver.

@@ -48,6 +48,8 @@ pub enum WarningKind {
     SkippedRecord,
     /// The task may miss or repeat records, so the status does not claim exactly-once delivery.
     WeakDelivery,
+    /// The job is paused, because its owner lacks a permission or cannot be checked. The worker raises this kind.
+    MissingPermission,
     /// Anything else.
     Other,
 }
@@ -135,7 +137,7 @@ impl Warnings {
 
 impl WarningKind {
     /// Every kind.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::UncapturedTable,
         Self::OmittedColumn,
         Self::StalledInput,
@@ -143,6 +145,7 @@ impl WarningKind {
         Self::LostInput,
         Self::SkippedRecord,
         Self::WeakDelivery,
+        Self::MissingPermission,
         Self::Other,
     ];
 
@@ -156,6 +159,7 @@ impl WarningKind {
             Self::LostInput => "lost_input",
             Self::SkippedRecord => "skipped_record",
             Self::WeakDelivery => "weak_delivery",
+            Self::MissingPermission => "missing_permission",
             Self::Other => "other",
         }
     }

@@ -51,6 +51,7 @@ impl Converters {
                 config,
                 side: Side::Value,
                 access: Arc::new(Access::OPERATOR),
+                permit: Default::default(),
                 is_trial: false,
                 warnings: Warnings::default(),
             };

@@ -21,7 +21,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use highwater_connect_api::model::{Kind, Schema, Value};
-use highwater_connect_api::{Config, Converter, Data, Error, ErrorKind, Pending, Plugin, Result, Setup, Side};
+use highwater_connect_api::{
+    AclOperation, Config, Converter, Data, Error, ErrorKind, Pending, Plugin, Result, Setup, Side,
+};
 use highwater_formats::connect::{Decoding, Encoding, Options};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
 use highwater_formats::registry_client::{self, Call, Closure, Definition, Version};
@@ -149,6 +151,7 @@ impl RegistryConverter {
             Choice::Register { normalize } => {
                 let subject = self.subject(topic, schema)?;
                 let definition = self.definition(schema)?;
+                self.registry.authorize(AclOperation::Write, &subject).await?;
                 let registered = self.registry.send(&Call::register(&subject, &definition, normalize)).await;
                 let registered = registered.map_err(|error| error.about(format_args!("registering in {subject}")))?;
                 (registered.id, None, None)
@@ -156,6 +159,7 @@ impl RegistryConverter {
             Choice::LookUp { normalize } => {
                 let subject = self.subject(topic, schema)?;
                 let definition = self.definition(schema)?;
+                self.registry.authorize(AclOperation::Describe, &subject).await?;
                 let found = self.registry.send(&Call::look_up(&subject, &definition, normalize)).await;
                 let found = found.map_err(|error| error.about(format_args!("looking up the schema in {subject}")))?;
                 (found.id, None, None)
@@ -166,6 +170,7 @@ impl RegistryConverter {
             }
             Choice::Latest { lifetime } => {
                 let subject = self.subject(topic, schema)?;
+                self.registry.authorize(AclOperation::Describe, &subject).await?;
                 let latest =
                     self.registry.send(&Call::version(&subject, Version::Latest, false)).await.map_err(unusable)?;
                 let expires = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));

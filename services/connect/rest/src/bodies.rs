@@ -13,7 +13,7 @@ use crate::failure::Failure;
 pub const BODY_BYTES_MAX: usize = 1024 * 1024;
 
 /// A configuration as it is sent. `None` is JSON's `null`, which leaves a key out.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub(crate) struct Changes(BTreeMap<String, Option<Scalar>>);
 
 /// A string, or a number or a boolean as it is spelled.

@@ -1,12 +1,16 @@
 //! One request: its admission, and the handler that it goes to.
 
+use std::cell::Cell;
+
 use highwater_connect_worker::{Target, Worker};
 use highwater_http::{Arguments, Response};
 use serde_json::{Value, json};
 
+use crate::audit::Limit;
+use crate::authorization::{Action, Subject};
 use crate::failure::Failure;
 use crate::routes::{API, JSON, Operation};
-use crate::{Permission, Permissions, connectors, loggers, offsets, plugins, status};
+use crate::{Caller, connectors, edits, loggers, offsets, plugins, status};
 
 /// The version of the worker, and of every plug-in.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -18,28 +22,48 @@ pub(crate) type Outcome = Result<Response, Failure>;
 /// A request that has a route.
 pub(crate) struct Call<'a> {
     pub worker: &'a Worker,
-    pub permissions: &'a dyn Permissions,
+    pub caller: Caller<'a>,
     pub arguments: Arguments,
     pub body: &'a [u8],
+    /// Set by a handler, for the audit log.
+    pub exceeded: Cell<Option<Limit>>,
 }
 
 impl Call<'_> {
     pub async fn serve(&self, operation: Operation) -> Outcome {
-        self.require(&operation.permission()).await?;
+        let admission = operation.admission();
+        if let Some((action, subject)) = admission {
+            self.admit(action, subject).await?;
+        }
         if operation.needs_state() {
             self.worker.wait_until_loaded().await?;
         }
+        let Some((Action::Manage, subject)) = admission else { return self.dispatch(operation).await };
+
+        // An administrator's edits take turns too, or they would keep invalidating each other.
+        let takes_turn = operation.is_edit() || !self.is_administrator().await?;
+        let _turn = if takes_turn { Some(self.worker.take_turn(self.caller.principal).await?) } else { None };
+
+        // An edit checks this itself, against the version that it replaces.
+        if matches!(subject, Subject::Named) && !operation.is_edit() {
+            self.protect_ownerless().await?;
+        }
+        self.dispatch(operation).await
+    }
+
+    async fn dispatch(&self, operation: Operation) -> Outcome {
         match operation {
             Operation::DescribeWorker => self.describe_worker(),
             Operation::CheckHealth => Ok(self.health()),
             Operation::DescribeApi => ok(&API.openapi()),
-            Operation::ListConnectors => connectors::list(self),
-            Operation::CreateConnector => connectors::create(self).await,
+            Operation::ListConnectors => connectors::list(self).await,
+            Operation::CreateConnector => edits::create(self).await,
             Operation::DescribeConnector => connectors::describe(self),
             Operation::DeleteConnector => connectors::delete(self).await,
             Operation::ReadConfig => connectors::config(self),
-            Operation::ReplaceConfig => connectors::replace(self).await,
-            Operation::PatchConfig => connectors::patch(self).await,
+            Operation::ReplaceConfig => edits::replace(self).await,
+            Operation::PatchConfig => edits::patch(self).await,
+            Operation::SetOwner => edits::transfer(self).await,
             Operation::ListTasks => connectors::tasks(self),
             Operation::ListTopics => connectors::topics(self),
             Operation::ResetTopics => connectors::reset_topics(self).await,
@@ -55,22 +79,11 @@ impl Call<'_> {
             Operation::ResetOffsets => offsets::reset(self).await,
             Operation::ListPlugins => plugins::list(self),
             Operation::DescribePlugin => plugins::describe(self),
-            Operation::Validate => plugins::validate(self),
+            Operation::Validate => plugins::validate(self).await,
             Operation::ListLoggers => loggers::list(self),
             Operation::ReadLogger => loggers::read(self),
             Operation::SetLogger => loggers::set(self).await,
         }
-    }
-
-    /// Fails unless the caller has all these permissions.
-    pub async fn require(&self, needed: impl IntoIterator<Item = &Permission>) -> Result<(), Failure> {
-        for permission in needed {
-            let unknown = |error| Failure::new(503, format_args!("The permissions could not be checked: {error}"));
-            if !self.permissions.allows(permission).await.map_err(unknown)? {
-                return Err(Failure::new(403, format_args!("This request needs the permission {permission}")));
-            }
-        }
-        Ok(())
     }
 
     /// A text parameter of the route's path.

@@ -29,14 +29,23 @@ impl Failure {
     pub fn bad_request(message: impl Display) -> Self {
         Self::new(400, message)
     }
+
+    pub fn lacks(permission: impl Display) -> Self {
+        Self::new(403, format_args!("This request needs the permission {permission}"))
+    }
+
+    pub fn unchecked(error: impl Display) -> Self {
+        Self::new(503, format_args!("The permissions could not be checked: {error}"))
+    }
 }
 
 impl From<Rejection> for Failure {
     fn from(rejection: Rejection) -> Self {
         let status = match &rejection {
+            Rejection::Denied(_) => 403,
             Rejection::NotFound(_) => 404,
             Rejection::Exists(_) => 409,
-            Rejection::BadRequest(_) => 400,
+            Rejection::BadRequest(_) | Rejection::OverShare(_) => 400,
             Rejection::Invalid(problems) => {
                 // Scripts search for the first words, which are Java's.
                 let count = problems.len();

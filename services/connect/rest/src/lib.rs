@@ -12,9 +12,12 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod audit;
+mod authorization;
 mod bodies;
 mod call;
 mod connectors;
+mod edits;
 mod failure;
 #[cfg(test)]
 mod fixtures;
@@ -27,13 +30,17 @@ mod secrets;
 mod status;
 mod warnings;
 
+use std::cell::Cell;
+
+use highwater_audit::Record;
 use highwater_connect_worker::Worker;
 use highwater_http::{Request, Response};
 
 pub use self::bodies::BODY_BYTES_MAX;
 use self::call::Call;
+use self::failure::Failure;
 pub use self::failure::error;
-pub use self::permissions::{AllowAll, Permission, Permissions};
+pub use self::permissions::{AllowAll, Caller, Permission, Permissions};
 use self::routes::{API, Operation};
 pub use self::warnings::warnings;
 
@@ -60,17 +67,32 @@ impl Rest {
         Self { worker, disabled }
     }
 
-    /// Responds to a request of a caller who has `permissions`.
-    pub async fn respond(&self, request: Request, permissions: &dyn Permissions) -> Response {
+    /// Responds to a request. A change and a denial come with their record for the audit log.
+    pub async fn respond(&self, request: Request, caller: Caller<'_>) -> (Response, Option<Record>) {
         let resolved = match API.resolve(&request) {
             Ok(resolved) => resolved,
-            Err(failure) => return failure.response(error),
+            Err(failure) => return (failure.response(error), None),
         };
-        if let Some(key) = self.disabled.key_against(resolved.operation) {
-            return error(403, &format!("The worker's {key} disables this route"));
-        }
-        let call = Call { worker: &self.worker, permissions, arguments: resolved.arguments, body: &request.body };
-        call.serve(resolved.operation).await.unwrap_or_else(|failure| error(failure.status, &failure.message))
+        let operation = resolved.operation;
+        let call = Call {
+            worker: &self.worker,
+            caller,
+            arguments: resolved.arguments,
+            body: &request.body,
+            exceeded: Cell::default(),
+        };
+
+        let outcome = match self.disabled.key_against(operation) {
+            Some(key) => Err(Failure::new(403, format_args!("The worker's {key} disables this route"))),
+            None => call.serve(operation).await,
+        };
+        let (response, message) = match outcome {
+            Ok(response) => (response, None),
+            Err(failure) => (error(failure.status, &failure.message), Some(failure.message)),
+        };
+
+        let record = audit::record(&call, operation, response.status, message.as_deref());
+        (response, record)
     }
 }
 

@@ -1,15 +1,16 @@
 //! Reading, changing and resetting a connector's offsets (KIP-875).
 
 use highwater_base::ids::PartitionIndex;
-use highwater_connect_api::{Direction, Object, OffsetChange, SourceOffset, SourcePartition, TopicPartition};
-use highwater_connect_worker::Offsets;
+use highwater_connect_api::{
+    AclOperation, Direction, Need, Object, OffsetChange, SourceOffset, SourcePartition, TopicPartition,
+};
+use highwater_connect_worker::{ConnectorInfo, Offsets};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::bodies::parse;
 use crate::call::{Call, Outcome, ok};
 use crate::failure::Failure;
-use crate::permissions::needed_for;
 use crate::secrets;
 
 /// The most offsets in one request.
@@ -67,8 +68,15 @@ pub(crate) async fn reset(call: &Call<'_>) -> Outcome {
 /// Changes the connector's offsets, or with `None` deletes all of them.
 async fn apply(call: &Call<'_>, change: Option<OffsetChange>) -> Result<(), Failure> {
     let plugins = call.worker.plugins();
-    let config = call.worker.info(call.connector())?.config;
-    call.require(&needed_for(plugins, &config)).await?;
+    let ConnectorInfo { config, ownership, .. } = call.worker.info(call.connector())?;
+
+    let mut needs = call.worker.review(config.clone(), ownership.clone()).await?.needs;
+    if let Some(OffsetChange::Sink(offsets)) = &change {
+        let committed = offsets.iter().filter(|(_, offset)| offset.is_some());
+        needs.extend(committed.map(|(partition, _)| Need::topic(AclOperation::Read, &partition.topic)));
+    }
+    call.authorize_use(&config, ownership.as_ref(), &needs).await?;
+
     let outcome = call.worker.alter_offsets(call.connector(), change).await;
     outcome.map_err(|rejection| secrets::redact_failure(plugins, &config, rejection))
 }

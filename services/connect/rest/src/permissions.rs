@@ -1,11 +1,26 @@
 //! What a caller must be permitted to do in the Kafka cluster.
 //!
-//! A connector runs with the worker's credentials, so whoever configures it must be permitted to do the same.
+//! These checks work with any brokers. Those for owners are the worker's.
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::net::IpAddr;
 
 use highwater_connect_api::{Direction, Pending, Plugins, Properties, Result};
+use highwater_security::Principal;
+
+/// The sender of a request.
+#[derive(Clone, Copy)]
+pub struct Caller<'a> {
+    /// Who it is.
+    pub principal: &'a Principal,
+    /// Whether the brokers have named `principal`. Only then can it own connectors.
+    pub is_identified: bool,
+    /// The peer of its connection.
+    pub address: IpAddr,
+    /// What it may do.
+    pub permissions: &'a dyn Permissions,
+}
 
 /// The permissions of one caller.
 pub trait Permissions {
@@ -56,7 +71,8 @@ impl fmt::Display for Permission {
     }
 }
 
-/// The permissions for the topics and the group that a connector with this configuration can use.
+/// The permissions for the topics and the group that a connector with this configuration can use. A group
+/// from a provider is left out, and must be checked once it is resolved.
 pub(crate) fn needed_for(plugins: &Plugins, config: &Properties) -> BTreeSet<Permission> {
     let value = |key: &str| config.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
     // A provider's value can change after the check.
@@ -86,7 +102,7 @@ pub(crate) fn needed_for(plugins: &Plugins, config: &Properties) -> BTreeSet<Per
             if is_literal(topic) { Permission::WriteTopic(topic.to_owned()) } else { Permission::WriteAllTopics };
         needed.insert(write);
     }
-    if let Some(group) = config.get("consumer.override.group.id") {
+    if let Some(group) = config.get("consumer.override.group.id").filter(|group| is_literal(group)) {
         needed.insert(Permission::ReadGroup(group.clone()));
     }
     needed

@@ -12,11 +12,13 @@ use highwater_connect_api::{
 use highwater_connect_worker::Outline;
 use serde_json::{Value, json};
 
+use crate::audit::Limit;
+use crate::authorization::Action;
 use crate::bodies::{Changes, parse};
 use crate::call::{Call, Outcome, VERSION, ok};
 use crate::connectors::type_name;
 use crate::failure::Failure;
-use crate::{secrets, warnings};
+use crate::{edits, secrets, warnings};
 
 /// The row for a problem with a key that no table has.
 const UNKNOWN_KEY: Key = Key::new("", KeyType::String, "");
@@ -61,8 +63,7 @@ pub(crate) fn describe(call: &Call) -> Outcome {
     ok(&fields.iter().map(Field::definition).collect())
 }
 
-pub(crate) fn validate(call: &Call) -> Outcome {
-    let worker = call.worker;
+pub(crate) async fn validate(call: &Call<'_>) -> Outcome {
     let plugins = call.worker.plugins();
     let sent = parse::<Changes>(call.body)?.applied_to(Properties::new());
     let outline = Outline::of(plugins, &sent);
@@ -72,19 +73,32 @@ pub(crate) fn validate(call: &Call) -> Outcome {
         return Err(Failure::bad_request(message));
     }
 
-    let stored = sent.get("name").and_then(|name| worker.info(name).ok()).map(|info| info.config);
-    let problems = match secrets::restore(plugins, sent.clone(), stored.as_ref()) {
-        Ok(config) => {
-            let redact =
-                |problem: Problem| Problem { message: secrets::redact(plugins, &config, &problem.message), ..problem };
-            worker.validate(&config).into_iter().map(redact).collect()
-        }
-        Err(problems) => problems,
-    };
-
+    let problems = problems_of(call, &sent).await?;
     let mut body = validation_json(plugins, &outline, &secrets::mask(plugins, &sent), &problems);
     warnings::add_to(&mut body, plugins, &sent);
     ok(&body)
+}
+
+/// What would be wrong if the caller stored a configuration.
+async fn problems_of(call: &Call<'_>, sent: &Properties) -> Result<Vec<Problem>, Failure> {
+    let plugins = call.worker.plugins();
+    let name = sent.get("name").filter(|name| !name.is_empty());
+    if let Some(name) = name {
+        call.admit_to(Action::Manage, name).await?;
+    }
+
+    let stored = name.and_then(|name| call.worker.info(name).ok());
+    let ownership = edits::ownership_after(call, stored.as_ref(), sent).await?;
+    let config = match secrets::restore(plugins, sent.clone(), stored.as_ref().map(|stored| &stored.config)) {
+        Ok(config) => config,
+        Err(problems) => return Ok(problems),
+    };
+
+    let review = call.worker.review(config.clone(), ownership).await?;
+    call.exceeded.set(review.exceeds_scope.then_some(Limit::Scope));
+
+    let redact = |problem: Problem| Problem { message: secrets::redact(plugins, &config, &problem.message), ..problem };
+    Ok(review.problems.into_iter().map(redact).collect())
 }
 
 fn validation_json(plugins: &Plugins, outline: &Outline, masked: &Properties, problems: &[Problem]) -> Value {

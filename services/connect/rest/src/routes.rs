@@ -6,7 +6,7 @@ use highwater_http::Method::{Delete, Get, Patch, Post, Put};
 use highwater_http::ParameterType::{Boolean, Text, Texts};
 use highwater_http::{Api, Content, Parameter, Reply, Route};
 
-use crate::Permission;
+use crate::authorization::{Action, Subject};
 use crate::call::VERSION;
 
 pub(crate) const JSON: &str = "application/json";
@@ -32,6 +32,7 @@ pub(crate) enum Operation {
     ReadConfig,
     ReplaceConfig,
     PatchConfig,
+    SetOwner,
     ReadStatus,
     Pause,
     Resume,
@@ -54,24 +55,21 @@ pub(crate) enum Operation {
 }
 
 impl Operation {
-    /// The permission that every caller of this operation needs. Its handler may require more.
-    pub fn permission(self) -> Option<Permission> {
-        match self {
-            Self::DescribeWorker | Self::CheckHealth | Self::DescribeApi => None,
-            Self::ListConnectors
-            | Self::DescribeConnector
+    /// What every caller of this operation must be permitted. Its handler may require more.
+    pub fn admission(self) -> Option<(Action, Subject)> {
+        Some(match self {
+            Self::DescribeWorker | Self::CheckHealth | Self::DescribeApi => return None,
+            Self::ListConnectors | Self::ListPlugins | Self::DescribePlugin => (Action::View, Subject::Any),
+            Self::DescribeConnector
             | Self::ReadConfig
             | Self::ReadStatus
             | Self::ListTasks
             | Self::ReadTaskStatus
             | Self::ListTopics
-            | Self::ReadOffsets
-            | Self::ListPlugins
-            | Self::DescribePlugin
-            | Self::ListLoggers
-            | Self::ReadLogger => Some(Permission::DescribeClusterConfigs),
-            Self::CreateConnector
-            | Self::DeleteConnector
+            | Self::ReadOffsets => (Action::View, Subject::Named),
+            Self::ListLoggers | Self::ReadLogger => (Action::View, Subject::Worker),
+            Self::CreateConnector | Self::Validate => (Action::Manage, Subject::Any),
+            Self::DeleteConnector
             | Self::ReplaceConfig
             | Self::PatchConfig
             | Self::Pause
@@ -81,10 +79,19 @@ impl Operation {
             | Self::RestartTask
             | Self::ResetTopics
             | Self::AlterOffsets
-            | Self::ResetOffsets
-            | Self::Validate
-            | Self::SetLogger => Some(Permission::AlterClusterConfigs),
-        }
+            | Self::ResetOffsets => (Action::Manage, Subject::Named),
+            Self::SetOwner | Self::SetLogger => (Action::Manage, Subject::Worker),
+        })
+    }
+
+    /// Whether it stores a configuration.
+    pub fn is_edit(self) -> bool {
+        matches!(self, Self::CreateConnector | Self::ReplaceConfig | Self::PatchConfig | Self::SetOwner)
+    }
+
+    /// Whether it changes anything.
+    pub fn is_change(self) -> bool {
+        matches!(self.admission(), Some((Action::Manage, _))) && self != Self::Validate
     }
 
     /// Whether it has to wait until the worker has read its topics.
@@ -154,6 +161,10 @@ const ROUTES: &[Route<Operation>] = &[
     .parameters(&[CONNECTOR])
     .body(json("Changes"))
     .replies(&[INFO, Reply::status(409, "Other requests keep changing it.")]),
+    Route::new(Put, "/connectors/{connector}/owner", Operation::SetOwner, "Assigns, transfers or removes the owner.")
+        .parameters(&[CONNECTOR])
+        .body(json("Transfer"))
+        .replies(&[INFO]),
     Route::new(
         Get,
         "/connectors/{connector}/status",

@@ -6,7 +6,7 @@ use highwater_http::Response;
 use serde_json::{Value, json};
 
 use crate::call::{Call, Outcome, VERSION, ok};
-use crate::connectors::type_name;
+use crate::connectors::{type_name, with_ownership};
 use crate::failure::Failure;
 use crate::routes::JSON;
 use crate::secrets;
@@ -41,20 +41,21 @@ pub(crate) async fn restart_task(call: &Call<'_>) -> Outcome {
 }
 
 pub(crate) fn status_json(worker: &Worker, name: &str, status: &ConnectorStatus) -> Result<Value, Failure> {
-    let config = worker.info(name)?.config;
-    let redact = |message: &str| secrets::redact(worker.plugins(), &config, message);
+    let info = worker.info(name)?;
+    let redact = |message: &str| secrets::redact(worker.plugins(), &info.config, message);
     let delivery = worker.delivery(name).map(|delivery| match delivery {
         Delivery::ExactlyOnce => "exactly_once",
         Delivery::AtLeastOnce => "at_least_once",
     });
 
-    Ok(json!({
+    let body = json!({
         "name": name,
         "type": type_name(status.direction),
         "delivery": delivery,
         "connector": job_json(&status.connector, redact),
         "tasks": status.tasks.iter().enumerate().map(|(id, task)| task_json(id, task, redact)).collect::<Value>(),
-    }))
+    });
+    Ok(with_ownership(body, info.ownership.as_ref()))
 }
 
 fn task_json(id: usize, status: &Status, redact: impl Fn(&str) -> String) -> Value {

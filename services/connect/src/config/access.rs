@@ -119,6 +119,8 @@ mod tests {
     use std::fs;
     use std::os::unix::fs::symlink;
 
+    use highwater_connect_worker::Scope;
+
     use super::*;
     use crate::config::tests::config;
 
@@ -150,7 +152,8 @@ mod tests {
         for name in ["own", "first", "second", "hard", "absent/../own", ".//own", "shared"] {
             assert_eq!(allowed_path(&worker.access, at(name)).is_ok(), name == "shared", "{name}");
             for reference in [format!("${{file:@/{name}:k}}"), format!("${{dir:@:{name}}}")] {
-                let resolved = worker.providers.resolve(&[("key".to_owned(), located(&reference))].into(), false);
+                let resolved =
+                    worker.providers.resolve(&[("key".to_owned(), located(&reference))].into(), &Scope::Shared);
                 assert_eq!(resolved.is_ok(), name == "shared", "{reference}");
             }
         }

@@ -147,6 +147,12 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
         "Whether a connector without keys may use the credentials of the cloud instance.",
     )
     .default("false"),
+    Key::new(
+        "connect.owner.tasks.max",
+        Integer(1, i32::MAX as i64),
+        "The largest sum of `tasks.max` over the connectors of one owner who is no administrator.",
+    )
+    .default("128"),
     Key::new("config.providers", List, "The names of the config providers."),
     Key::new(
         "config.providers.*",

@@ -2,6 +2,7 @@
 
 use highwater_connect_api::WarningKind;
 use highwater_connect_worker::{State, Status, Worker};
+use highwater_http_access::Reporter;
 use highwater_metrics::{Family, Kind};
 
 /// A family of series. It is a counter if its name ends in `_total`, and otherwise a gauge.
@@ -13,6 +14,7 @@ pub(crate) struct Metric {
 
 enum Source {
     Worker(fn(&Worker) -> usize),
+    DroppedAuditRecords,
     /// One series for each state of each connector, or of each task.
     State {
         is_task: bool,
@@ -26,6 +28,11 @@ enum Source {
 pub(crate) const METRICS: &[Metric] = &[
     metric("ready", "1 if the worker is ready, else 0.", Source::Worker(|worker| worker.readiness().is_ok().into())),
     metric("connectors", "The connectors of the worker's group.", Source::Worker(|worker| worker.connectors().len())),
+    metric(
+        "audit_records_dropped_total",
+        "Audit records that have not reached the brokers.",
+        Source::DroppedAuditRecords,
+    ),
     metric("connector_state", "1 for the connector's state, 0 for the others.", Source::State { is_task: false }),
     metric("task_state", "1 for the task's state, 0 for the others.", Source::State { is_task: true }),
     metric("warnings", "The warnings of a connector or a task, by kind.", Source::Warnings),
@@ -73,7 +80,7 @@ const fn task(name: &'static str, help: &'static str, read: fn(&Status) -> Optio
     metric(name, help, Source::Task(read))
 }
 
-pub(super) fn render(worker: &Worker) -> String {
+pub(super) fn render(worker: &Worker, audit: &Reporter) -> String {
     let jobs = worker.own_jobs();
     let mut text = String::new();
     for Metric { name, help, source } in METRICS {
@@ -82,6 +89,8 @@ pub(super) fn render(worker: &Worker) -> String {
 
         if let Source::Worker(read) = source {
             family.sample(&[], read(worker));
+        } else if let Source::DroppedAuditRecords = source {
+            family.sample(&[], audit.dropped());
         }
         for (connector, task, status) in &jobs {
             write_job(&mut family, source, connector, *task, status);
@@ -116,6 +125,6 @@ fn write_job(family: &mut Family<'_>, source: &Source, connector: &str, task: Op
                 family.sample(&labels_and(("kind", kind)), count);
             }
         }
-        Source::Worker(_) | Source::State { .. } | Source::Task(_) => {}
+        Source::Worker(_) | Source::DroppedAuditRecords | Source::State { .. } | Source::Task(_) => {}
     }
 }

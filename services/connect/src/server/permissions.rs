@@ -4,13 +4,14 @@
 
 use std::rc::Rc;
 
-use highwater_client::Session;
+use highwater_client::{Session, SessionError};
 use highwater_client_machine::admin::configs::Resource;
-use highwater_client_machine::{Target, admin};
+use highwater_client_machine::{CallError, Target, admin};
 use highwater_connect_api::{Access, Error, Pending, Properties, Result};
 use highwater_connect_net::kafka;
 use highwater_connect_rest::{Permission, Permissions};
 use highwater_http_access::{Caller, Callers, READ, WRITE};
+use highwater_security::acl::{self, Operation};
 use highwater_wire::ErrorCode;
 use tokio::sync::Mutex;
 
@@ -37,8 +38,10 @@ impl<'a> BrokerPermissions<'a> {
         };
 
         match permission {
-            Permission::DescribeClusterConfigs => may_describe(session).await,
-            Permission::AlterClusterConfigs => may_alter(session).await,
+            Permission::DescribeClusterConfigs => {
+                may_on_cluster(session, Operation::DescribeConfigs, may_describe).await
+            }
+            Permission::AlterClusterConfigs => may_on_cluster(session, Operation::AlterConfigs, may_alter).await,
             Permission::ReadTopic(topic) => may_use(session, vec![topic.clone()], READ).await,
             Permission::WriteTopic(topic) => may_use(session, vec![topic.clone()], WRITE).await,
             Permission::ReadAllTopics => may_use(session, self.all_topics().await?, READ).await,
@@ -75,6 +78,20 @@ impl Permissions for BrokerPermissions<'_> {
             }
             Ok(is_allowed)
         })
+    }
+}
+
+/// Uses `probe` only on a broker without CheckAccess. Its denial is audited, also if an ACL on a connector is enough.
+async fn may_on_cluster(
+    session: &mut Session,
+    operation: Operation,
+    probe: impl AsyncFnOnce(&mut Session) -> Result<bool>,
+) -> Result<bool> {
+    match session.call(Target::Any, admin::acls::check(None, [(operation, acl::Resource::CLUSTER)])).await {
+        Ok(response) if response.error_code == 0 => Ok(response.allowed == [true]),
+        Ok(response) => Err(unexpected(response.error_code)),
+        Err(SessionError::Call(CallError::Unsupported(_))) => probe(session).await,
+        Err(error) => Err(Error::unavailable(error)),
     }
 }
 

@@ -50,6 +50,7 @@ fn create<T: ?Sized>(plugins: &[Plugin<T>], spec: &Json) -> Result<Box<T>> {
         config,
         side,
         access: Arc::new(Access::OPERATOR),
+        permit: Default::default(),
         is_trial: false,
         warnings: Warnings::default(),
     })

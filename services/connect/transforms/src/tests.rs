@@ -26,6 +26,7 @@ fn create(class: &str, properties: &[(&str, &str)]) -> Result<Box<dyn Transform>
         config,
         side,
         access: Arc::new(Access::OPERATOR),
+        permit: Default::default(),
         is_trial: false,
         warnings: Warnings::default(),
     })

@@ -7,6 +7,8 @@ use highwater_client_session::{Runtime, Transport};
 use highwater_connect_api::{Access, Pending, Properties, Result};
 use serde::{Deserialize, Serialize};
 
+use crate::{Denial, Scope};
+
 /// Work for a thread of its own. It is given that thread's host.
 pub type Isolated = Box<dyn FnOnce(Rc<dyn Host>) -> Pending<'static, ()> + Send>;
 
@@ -26,12 +28,14 @@ pub trait Host: Runtime {
         access: &Access,
     ) -> Result<(ClientConfig, Box<dyn Transport>)>;
 
-    /// Replaces the references to config providers in a connector's values. One that the operator has written is not
-    /// limited to what is allowed over REST.
-    fn resolve(&self, config: &Properties, is_operators: bool) -> Result<Properties>;
+    /// Replaces the references to config providers in a connector's values. It reads only what is in `scope`.
+    fn resolve(&self, config: &Properties, scope: &Scope) -> Result<Properties>;
 
     /// Writes a line to the log.
     fn log(&self, level: Level, message: &str);
+
+    /// Records in the audit log, if there is one, that a denial has paused a job of a connector.
+    fn audit_pause(&self, _connector: &str, _denial: &Denial) {}
 
     /// The bug that the simulator has planted, to see it found.
     fn planted_bug(&self) -> Option<Bug> {

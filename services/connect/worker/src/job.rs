@@ -5,6 +5,7 @@
 //! state, and interrupts the job when that changes. An `Order` is the configuration for one run. A task runs only once
 //! it is planned for the current configuration, and the tasks that it replaces are fenced.
 
+mod guard;
 mod planner;
 mod runner;
 mod warnings;
@@ -189,22 +190,32 @@ impl Supervisor {
     /// Runs the job once, and publishes its warnings meanwhile.
     async fn attempt(&self, directive: Directive, order: Order) -> Result<()> {
         let mut publisher = Publisher::new(&self.node, &self.job, order.secrets(&*self.node.host));
+
+        // A connector that is paused or stopped only fences its tasks, which no missing permission may prevent.
+        let ownership = self.stored(&self.node.read()).and_then(|stored| stored.ownership.clone());
+        let run = async {
+            match ownership.filter(|_| matches!(directive, Directive::Run(_, Target::Started))) {
+                Some(ownership) => self.run_for(&ownership, directive, order).await,
+                None => self.run(directive, order, std::future::pending()).await,
+            }
+        };
         let outcome = tokio::select! {
             biased;
-            outcome = self.run(directive, order) => outcome,
+            outcome = run => outcome,
             never = publisher.keep_publishing() => match never {},
         };
         publisher.finish();
         outcome
     }
 
-    /// Runs the job until it fails or has to stop.
-    async fn run(&self, directive: Directive, order: Order) -> Result<()> {
+    /// Runs the job until it fails or has to stop, which it also has once `halt` completes.
+    async fn run(&self, directive: Directive, order: Order, halt: impl Future<Output = ()>) -> Result<()> {
         let node = &self.node;
         if self.job.task.is_none() {
             return tokio::select! {
                 biased;
                 () = self.interruption(directive) => Ok(()),
+                () = halt => Ok(()),
                 error = planner::plan_forever(node, &self.job, order) => Err(error),
             };
         }
@@ -216,6 +227,7 @@ impl Supervisor {
         tokio::select! {
             biased;
             () = self.interruption(directive) => {}
+            () = halt => {}
             outcome = &mut task => return outcome,
         }
 

@@ -9,7 +9,8 @@
 //! * A source task reads its offsets only after every earlier task that could change them has been fenced.
 //! * A sink's offsets are committed only once the sink has reported them as durable.
 //! * A change of the configuration topic is decided on all earlier changes.
-//! * A job gets a new owner only after the old one has stopped it or has been expelled from the group.
+//! * A connector that a user owns reads and writes only what that user may.
+//! * A job gets a new worker only after the old one has stopped it or has been expelled from the group.
 //!
 //! Sources: KIP-26, KIP-298 (errors), KIP-415 (cooperative rebalancing), KIP-618 (exactly once), KIP-875 (offsets).
 //! Deliberately absent: requests between workers. Any worker writes to the configuration topic, under a transaction.
@@ -25,6 +26,7 @@ mod membership;
 mod node;
 mod outline;
 mod own_registry;
+mod owner;
 mod pipeline;
 mod protection;
 mod recipe;
@@ -43,6 +45,7 @@ pub use highwater_client_session::{Runtime, Transport};
 pub use self::host::{Bug, Host, Isolated, Level};
 pub use self::keys::{COMMON_KEYS, SINK_KEYS, SOURCE_KEYS, STEP_KEYS};
 pub use self::outline::{Outline, Section};
+pub use self::owner::{Denial, Ownership, Scope};
 pub use self::protection::unknown_protections;
 pub use self::settings::{Mode, Settings, StorageTopic};
 pub use self::trial::{Sample, try_connector};
@@ -50,4 +53,4 @@ pub use self::view::{
     ConnectorInfo, ConnectorStatus, Offsets, Progress, Rejection, State, Status, StatusWarning, Target,
 };
 pub use self::waiting::PANICKED;
-pub use self::worker::{Logger, NotReady, Restart, Worker};
+pub use self::worker::{Basis, Logger, NotReady, Restart, Review, Worker};

@@ -3,16 +3,18 @@
 use std::cell::{Ref, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use highwater_connect_api::{Access, Plugins, Properties, Result, Warnings};
+use highwater_connect_api::{Access, Error, Plugins, Properties, Result, Warnings};
+use highwater_security::Principal;
 use tokio::sync::{Mutex, Notify};
 
 use crate::job::{Job, Owned};
+use crate::owner::Checker;
 use crate::recipe::Order;
 use crate::session::{Producer, Session};
 use crate::store::Stores;
-use crate::{Host, Level, Settings};
+use crate::{Host, Level, Scope, Settings};
 
 /// The name of the logger that applies where a connector has no level of its own.
 pub(crate) const ROOT_LOGGER: &str = "root";
@@ -30,6 +32,14 @@ pub(crate) struct Node {
     pub producer: Producer,
     /// Held while this worker changes the configuration topic, so that it does not fence itself.
     pub writing: Mutex<()>,
+    /// For each user with a change under way, the queue of its changes.
+    pub turns: RefCell<BTreeMap<Principal, Weak<Mutex<()>>>>,
+    /// Checks the owners of running jobs.
+    pub job_checker: Checker,
+    /// Checks users for the REST API, on connections of its own, so that a flood of requests pauses no job.
+    pub request_checker: Checker,
+    /// What kept connectors from getting owners at the last check.
+    pub obstacle_to_owners: RefCell<Option<Error>>,
     shared: RefCell<Shared>,
     changed: Notify,
 }
@@ -53,11 +63,16 @@ pub(crate) struct Shared {
 
 impl Node {
     pub fn new(host: Rc<dyn Host>, settings: Settings, plugins: Plugins) -> Result<Self> {
+        let settings = Arc::new(settings);
         let session = open(&host, &settings, "writer")?;
         Ok(Self {
             reader: open(&host, &settings, "reader")?,
+            job_checker: Checker::new(&host, &settings, "owners"),
+            request_checker: Checker::new(&host, &settings, "callers"),
+            obstacle_to_owners: RefCell::default(),
+            turns: RefCell::default(),
             host,
-            settings: Arc::new(settings),
+            settings,
             plugins: Arc::new(plugins),
             producer: session.producer(None),
             session,
@@ -100,17 +115,20 @@ impl Node {
         self.find(|shared| condition(shared).then_some(())).await;
     }
 
-    /// What it takes to run a connector's configuration, or with `planned` that of one of its tasks.
+    /// What it takes to run a connector's configuration, or with `planned` that of one of its tasks. For a connector
+    /// with an owner, it must be limited with [`Order::within`] before it runs.
     pub fn order(&self, config: &Properties, planned: Option<(u32, &Properties)>) -> Order {
         let mut additions = planned.map(|(_, of_task)| of_task.clone()).unwrap_or_default();
         // A task's stored configuration repeats the connector's. Only what differs was planned for the task.
         additions.retain(|key, value| config.get(key) != Some(value));
+        let is_operators = config.get("name").is_some_and(|name| self.settings.is_operators(name, config));
         Order {
             settings: Arc::clone(&self.settings),
             plugins: Arc::clone(&self.plugins),
             config: config.clone(),
             planned: additions,
-            is_operators: config.get("name").is_some_and(|name| self.settings.is_operators(name, config)),
+            scope: if is_operators { Scope::Operator } else { Scope::Shared },
+            gate: None,
             task: planned.map_or(0, |(task, _)| task),
             warnings: Warnings::default(),
         }
@@ -131,7 +149,8 @@ impl Node {
     }
 }
 
-fn open(host: &Rc<dyn Host>, settings: &Settings, purpose: &str) -> Result<Session> {
+/// A client with the worker's own keys.
+pub(crate) fn open(host: &Rc<dyn Host>, settings: &Settings, purpose: &str) -> Result<Session> {
     // A storage topic that has been deleted must not come back without compaction.
     let defaults = [("allow.auto.create.topics", "false")];
     let mut keys = Session::default_keys(&format!("connect-{purpose}-{}", settings.worker_id), &defaults);

@@ -10,7 +10,7 @@ use highwater_base::time::WallMs;
 use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{
-    Access, Config, Converter, Data, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Plugin, Predicate,
+    Config, Converter, Data, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Permit, Plugin, Predicate,
     Problem, Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
 };
 use highwater_wire::records;
@@ -239,14 +239,10 @@ fn converter<T: ?Sized>(
     side: Side,
     default: &str,
 ) -> Result<Instance<T>, Vec<Problem>> {
-    let (class, keys, access) = match recipe.common.optional(key) {
-        Some(class) => (class, recipe.common.properties(), Arc::clone(recipe.access())),
-        None => {
-            let keys = &recipe.settings.converters;
-            (keys.get(key).map_or(default, String::as_str), keys, recipe.settings.operator_access())
-        }
-    };
-    let place = Place { class_key: key, prefix: &format!("{key}."), keys, side, access };
+    let own_class = recipe.common.optional(key);
+    let keys = if own_class.is_some() { recipe.common.properties() } else { &recipe.settings.converters };
+    let class = own_class.or(keys.get(key).map(String::as_str)).unwrap_or(default);
+    let place = Place { class_key: key, prefix: &format!("{key}."), keys, side, is_workers: own_class.is_none() };
     place.create(plugins, class, recipe)
 }
 
@@ -288,7 +284,7 @@ fn named<T: ?Sized>(
     let config = Config::new(with_prefix(keys, prefix), STEP_KEYS).map_err(|problems| below(prefix, problems))?;
     let class = config.string("type");
     let side = if class.ends_with("$Key") { Side::Key } else { Side::Value };
-    let place = Place { class_key: &format!("{prefix}type"), prefix, keys, side, access: Arc::clone(recipe.access()) };
+    let place = Place { class_key: &format!("{prefix}type"), prefix, keys, side, is_workers: false };
     Ok((place.create(plugins, class, recipe)?, config))
 }
 
@@ -298,7 +294,8 @@ struct Place<'a> {
     prefix: &'a str,
     keys: &'a Properties,
     side: Side,
-    access: Arc<Access>,
+    /// Whether `keys` are the worker's, and not the connector's.
+    is_workers: bool,
 }
 
 impl Place<'_> {
@@ -308,23 +305,28 @@ impl Place<'_> {
         class: &str,
         recipe: &Recipe,
     ) -> Result<Instance<T>, Vec<Problem>> {
-        let Self { class_key, prefix, keys, side, access } = self;
+        let Self { class_key, prefix, keys, side, is_workers } = self;
         let plugin = find_plugin(plugins, class, |plugin| &plugin.description)
             .ok_or_else(|| vec![Problem::new(class_key, format_args!("no plug-in has the class {class}"))])?;
 
         let keys = with_prefix(keys, prefix);
         let completed = own_registry::complete(&plugin.description, keys, &recipe.settings.registry);
-        let (keys, access) = match completed {
-            Completed::AsWorker(keys) => (keys, recipe.settings.operator_access()),
-            Completed::AsConfigured(keys) => (keys, access),
+        let (keys, is_workers) = match completed {
+            Completed::AsWorker(keys) => (keys, true),
+            Completed::AsConfigured(keys) => (keys, is_workers),
         };
 
+        // The worker's credentials come with the owner's limits. With the connector's own, the registry decides.
         let context = &recipe.context;
+        let access = if is_workers { recipe.settings.operator_access() } else { Arc::clone(recipe.access()) };
+        let permit = if is_workers { context.permit.clone() } else { Permit::default() };
+
         let config = plugin_config(keys, plugin.description.keys);
         let setup = Setup {
             config: config.map_err(|problems| below(prefix, problems))?,
             side,
             access,
+            permit,
             is_trial: context.is_trial,
             warnings: context.warnings.clone(),
         };

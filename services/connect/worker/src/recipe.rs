@@ -8,19 +8,22 @@ use std::time::Duration;
 
 use highwater_client_machine::{GroupConfig, Position, Topics};
 use highwater_connect_api::{
-    Access, Config, Connector, Context, Delivery, Direction, Error, Pattern, Plugins, Problem, Properties, Warnings,
-    replace_secrets, with_prefix,
+    Access, AclOperation, Config, Connector, Context, Delivery, Direction, Error, Need, Pattern, Permit, Plugins,
+    Problem, Properties, Warnings, replace_secrets, with_prefix,
 };
 
 use crate::keys::COMMON_KEYS;
 use crate::outline::keys_of;
+use crate::owner::{Gate, share};
 use crate::pipeline::Pipeline;
 use crate::session::Session;
 use crate::task::TopicRules;
-use crate::{Host, Settings, unknown_protections};
+use crate::{Host, Scope, Settings, unknown_protections};
 
 /// The longest connector name. It is a part of group ids, transactional ids and record keys.
 const NAME_BYTES_MAX: usize = 200;
+/// The largest configuration, so that its record fits a topic with the default `max.message.bytes`.
+const CONFIG_BYTES_MAX: usize = 256 * 1024;
 /// How long a sink's group waits for a task that flushes the partitions that it gives up.
 const SINK_REBALANCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Shorter values are not removed from messages, since they would match by chance.
@@ -35,8 +38,9 @@ pub(crate) struct Order {
     pub config: Properties,
     /// The keys that the connector has planned for a task. They may quote the other system, so they are never resolved.
     pub planned: Properties,
-    /// Whether the configuration is from the operator's files, and so is free of the limits of the REST API.
-    pub is_operators: bool,
+    pub scope: Scope,
+    /// Set while it runs for an owner.
+    pub gate: Option<Arc<Gate>>,
     pub task: u32,
     pub warnings: Warnings,
 }
@@ -51,6 +55,8 @@ pub(crate) struct Recipe {
     pub common: Config,
     /// The values of the keys that all sources have, or all sinks, by the connector's direction.
     pub directed: Config,
+    /// Set while it runs for an owner.
+    pub gate: Option<Arc<Gate>>,
     /// The keys that the connector has added for a task.
     planned: Properties,
 }
@@ -67,9 +73,18 @@ pub(crate) enum Role {
 }
 
 impl Order {
+    /// The same order with no more than an owner's scope.
+    pub fn within(self, scope: &Scope) -> Self {
+        if scope.is_confined() { Self { scope: scope.clone(), ..self } } else { self }
+    }
+
     /// Resolves the configuration, and checks it against the tables of keys.
     pub fn recipe(&self, host: &dyn Host) -> Result<Recipe, Vec<Problem>> {
         let config = self.resolve(host)?;
+        if self.scope.is_confined() {
+            share::check_resolved(&config).map_err(|problem| vec![problem])?;
+        }
+
         let common = Config::new(config.clone(), COMMON_KEYS);
         let Some(connector) = config.get("connector.class").and_then(|class| self.plugins.connector(class)) else {
             let unknown = Problem::new("connector.class", "no connector has this class; see /connector-plugins");
@@ -92,23 +107,52 @@ impl Order {
             connector: self.config["name"].clone(),
             task: self.task,
             config,
-            access: if self.is_operators { settings.operator_access() } else { Arc::clone(&settings.access) },
+            access: settings.access_in(&self.scope),
             cluster: Arc::new(layered(&[&settings.client, &settings.admin])),
+            permit: self.gate.clone().map_or_else(Permit::default, |gate| Permit::new(gate)),
             is_trial: false,
             warnings: self.warnings.clone(),
         };
         let plugins = Arc::clone(&self.plugins);
         let connector = Arc::clone(connector);
-        Ok(Recipe { settings, plugins, connector, context, common, directed, planned: self.planned.clone() })
+        Ok(Recipe {
+            settings,
+            plugins,
+            connector,
+            context,
+            common,
+            directed,
+            gate: self.gate.clone(),
+            planned: self.planned.clone(),
+        })
     }
 
     /// Everything that is wrong with the configuration, as far as it shows without a connection.
     pub fn problems(&self, host: &dyn Host) -> Vec<Problem> {
+        if self.config.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() > CONFIG_BYTES_MAX {
+            return vec![Problem::new("name", format_args!("the configuration is over {CONFIG_BYTES_MAX} bytes"))];
+        }
+
+        let secrets = self.secrets(host);
         let mut problems = self.recipe(host).map_or_else(|problems| problems, |recipe| recipe.problems());
         for problem in &mut problems {
-            problem.message = self.redact(host, &problem.message);
+            problem.message = secrets.redact(&problem.message);
         }
         problems
+    }
+
+    /// Whether the configuration has its `problems` because it names a file or a secret outside its owner's scope.
+    pub fn exceeds_scope(&self, host: &dyn Host, problems: &[Problem]) -> bool {
+        if problems.is_empty() || !self.scope.is_confined() || share::check_written(&self.config).is_err() {
+            return false;
+        }
+
+        // A secret from outside the scope must not reach a plug-in, even for a validation.
+        let unconfined = Self { scope: Scope::Shared, ..self.clone() };
+        match self.resolve(host) {
+            Ok(_) => unconfined.problems(host) != problems,
+            unresolved => unconfined.resolve(host) != unresolved,
+        }
     }
 
     /// Replaces the values in a message that providers have supplied with the names of their keys.
@@ -126,10 +170,14 @@ impl Order {
 
     /// Resolves the references to providers key by key, so that a problem names its key.
     fn resolve(&self, host: &dyn Host) -> Result<Properties, Vec<Problem>> {
+        if self.scope.is_confined() {
+            share::check_written(&self.config)?;
+        }
+
         let mut resolved = self.config.clone();
         for (key, value) in self.config.iter().filter(|(_, value)| value.contains("${")) {
             let one = Properties::from([(key.clone(), value.clone())]);
-            resolved.extend(host.resolve(&one, self.is_operators).map_err(|error| vec![Problem::new(key, error)])?);
+            resolved.extend(host.resolve(&one, &self.scope).map_err(|error| vec![Problem::new(key, error)])?);
         }
         resolved.extend(self.planned.clone());
         Ok(resolved)
@@ -149,6 +197,35 @@ impl Recipe {
     pub fn checked(self) -> Result<Self, Error> {
         let problems = self.problems();
         if problems.is_empty() { Ok(self) } else { Err(problems.into()) }
+    }
+
+    /// The permissions for the topics and the group that the configuration names.
+    pub fn needs(&self) -> Vec<Need> {
+        let write = |topic: &str| Need::topic(AclOperation::Write, topic);
+        match self.connector.direction() {
+            // A transform may route the records elsewhere.
+            Direction::Source if !self.common.list("transforms").is_empty() => Vec::new(),
+            Direction::Source => self.connector.topics(&self.context.config).iter().map(|topic| write(topic)).collect(),
+            Direction::Sink => {
+                let reads =
+                    self.directed.list("topics").into_iter().map(|topic| Need::topic(AclOperation::Read, topic));
+                reads.chain(self.dead_letter_topic().map(write)).chain(self.group_need()).collect()
+            }
+        }
+    }
+
+    /// The permission for a sink's group, unless that is named after the connector and so belongs to it.
+    pub fn group_need(&self) -> Option<Need> {
+        let group = self.overrides(Role::Consumer).remove("group.id")?;
+        (self.connector.direction() == Direction::Sink).then(|| Need::group(AclOperation::Read, &group))
+    }
+
+    /// Fails, and has the job paused, unless its owner has these permissions. They apply to administrators too.
+    pub async fn require(&self, needs: Vec<Need>) -> Result<(), Error> {
+        match &self.gate {
+            Some(gate) => gate.require(needs).await,
+            None => Ok(()),
+        }
     }
 
     /// A client of the worker's cluster. The `fixed` keys apply whatever the worker and the connector set.
@@ -307,6 +384,13 @@ impl Recipe {
 }
 
 impl Secrets {
+    /// The need with a label that reveals no value, nor an item of a list in one.
+    pub fn conceal(&self, mut need: Need) -> Need {
+        let listing = self.0.iter().find(|(_, value)| value.split(',').any(|item| item.trim() == need.label.trim()));
+        need.label = listing.map_or_else(|| self.redact(&need.label), |(key, _)| format!("[the value of {key}]"));
+        need
+    }
+
     /// The message with the name of a key in the place of its value.
     pub fn redact(&self, message: &str) -> String {
         replace_secrets(message, self.0.iter().map(|(key, value)| (value, format!("[the value of {key}]"))))

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use highwater_connect_api::{Access, Properties, SourceOffsets};
 
+use crate::Scope;
+
 /// A worker's configuration. It has secrets, so it cannot be printed.
 #[derive(Clone)]
 pub struct Settings {
@@ -49,6 +51,8 @@ pub struct Settings {
     pub shutdown_timeout: Duration,
     /// What a configuration from the REST API may name.
     pub access: Arc<Access>,
+    /// `connect.owner.tasks.max`.
+    pub owner_tasks_max: usize,
     /// The connectors whose files the operator has given to this worker. They are created or updated at the start, and
     /// may name any file and host for as long as they are unchanged.
     pub operator_connectors: BTreeMap<String, Properties>,
@@ -109,6 +113,7 @@ impl Settings {
             offset_flush_interval: Duration::from_secs(60),
             shutdown_timeout: Duration::from_secs(5),
             access: Arc::new(Access { folders: Some(Vec::new()), hosts, ..Access::OPERATOR }),
+            owner_tasks_max: 128,
             operator_connectors: BTreeMap::new(),
             inherited_offsets: BTreeMap::new(),
         }
@@ -117,6 +122,15 @@ impl Settings {
     /// The names of the workers' own topics, which no connector may read by a pattern or write.
     pub fn storage_topics(&self) -> [&str; 3] {
         [&self.config_topic.name, &self.offset_topic.name, &self.status_topic.name]
+    }
+
+    /// What a configuration in this scope may name.
+    pub(crate) fn access_in(&self, scope: &Scope) -> Arc<Access> {
+        if *scope == Scope::Operator {
+            self.operator_access()
+        } else {
+            Arc::new(scope.narrow(Access::clone(&self.access)))
+        }
     }
 
     /// What the operator's own configurations may name.

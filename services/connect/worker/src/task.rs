@@ -3,6 +3,7 @@
 mod dead_letters;
 mod sink;
 mod source;
+mod subscription;
 mod topics;
 
 use std::collections::BTreeSet;
@@ -55,6 +56,8 @@ struct Run {
 /// Runs a task until it fails or is told to stop.
 pub(crate) async fn run(host: Rc<dyn Host>, order: Order, link: Link) -> Result<()> {
     let recipe = order.recipe(&*host)?.checked()?;
+    recipe.require(recipe.needs()).await?;
+
     let run = Run { host, recipe, link };
     match run.recipe.connector.direction() {
         Direction::Source => source::run(&run).await,

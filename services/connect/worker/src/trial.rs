@@ -16,7 +16,7 @@ use crate::pipeline::{Fault, Pipeline};
 use crate::recipe::{Order, Recipe, Role};
 use crate::task::wrong_direction;
 use crate::waiting::timeout;
-use crate::{Host, Level, Settings};
+use crate::{Host, Level, Scope, Settings};
 
 /// One record on its way through a connector.
 #[derive(Clone, Debug)]
@@ -42,7 +42,8 @@ pub async fn try_connector(
         plugins: Arc::new(plugins),
         config,
         planned: Properties::new(),
-        is_operators: true,
+        scope: Scope::Operator,
+        gate: None,
         task: 0,
         warnings: Warnings::default(),
     };

@@ -3,6 +3,8 @@
 use highwater_connect_api::{Direction, Error, Lag, Problem, Properties, SinkOffsets, SourceOffsets};
 use serde::{Deserialize, Serialize};
 
+use crate::{Denial, Ownership};
+
 /// A connector's configuration, with references to providers unresolved and secrets unmasked.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConnectorInfo {
@@ -12,6 +14,10 @@ pub struct ConnectorInfo {
     pub direction: Option<Direction>,
     /// Its configuration.
     pub config: Properties,
+    /// The users for whom it runs, if it has an owner.
+    pub ownership: Option<Ownership>,
+    /// It changes whenever `config` or `ownership` does.
+    pub version: i64,
     /// The configuration of each task.
     pub tasks: Vec<Properties>,
 }
@@ -150,6 +156,12 @@ pub enum Rejection {
     /// The request does not fit the connector or its state.
     #[error("{0}")]
     BadRequest(String),
+    /// The connector would exceed its owner's share of the workers.
+    #[error("{0}")]
+    OverShare(Problem),
+    /// A user for whom the connector runs lacks a permission.
+    #[error("{0}")]
+    Denied(Denial),
     /// The brokers or the connector's system have failed. The request may have taken effect.
     #[error(transparent)]
     Failed(#[from] Error),

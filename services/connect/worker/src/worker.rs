@@ -1,12 +1,14 @@
 //! A running worker, and the requests that it takes.
 
 mod offsets;
+mod owners;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use highwater_connect_api::{Delivery, Direction, Error, Plugins, Problem, Properties, WarningKind};
 
+pub use self::owners::{Basis, Review};
 use crate::job::Job;
 use crate::node::{Node, ROOT_LOGGER, Shared};
 use crate::store::{self, Entry, RestartRequest, Stored, Stores};
@@ -16,8 +18,6 @@ use crate::{membership, reporter};
 
 /// The most connectors of a group.
 const CONNECTORS_MAX: usize = 10_000;
-/// The largest configuration, so that its record fits a topic with the default `max.message.bytes`.
-const CONFIG_BYTES_MAX: usize = 256 * 1024;
 /// How long a request waits for a worker that is starting.
 const LOAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 /// The wait before the operator's connectors are submitted again.
@@ -150,7 +150,14 @@ impl Worker {
         let stored = existing(&shared.stores, name)?;
         let config = stored.config.clone();
         let tasks = stored.tasks.clone();
-        Ok(ConnectorInfo { name: name.to_owned(), direction: self.direction(stored), config, tasks })
+        Ok(ConnectorInfo {
+            name: name.to_owned(),
+            direction: self.direction(stored),
+            config,
+            ownership: stored.ownership.clone(),
+            version: stored.version,
+            tasks,
+        })
     }
 
     /// The status of a connector and of its tasks.
@@ -185,14 +192,13 @@ impl Worker {
 
     /// What is wrong with a configuration, as far as it shows without connecting to the connector's system.
     pub fn validate(&self, config: &Properties) -> Vec<Problem> {
-        if config.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() > CONFIG_BYTES_MAX {
-            return vec![Problem::new("name", format_args!("the configuration is over {CONFIG_BYTES_MAX} bytes"))];
-        }
         self.0.order(config, None).problems(&*self.0.host)
     }
 
     /// Creates or changes a connector, and returns whether it is new. `configure` derives the configuration from the
     /// current one, if there is any, and may be called again. `initial` applies to a new connector.
+    ///
+    /// It acts for the operator, so a configuration that it changes has no owner.
     pub async fn put(
         &self,
         name: &str,
@@ -207,11 +213,11 @@ impl Worker {
             match current {
                 _ if !problems.is_empty() => Err(Rejection::Invalid(problems)),
                 Some(current) if *current == config => Ok((Vec::new(), false)),
-                Some(_) => Ok((vec![Entry::connector(name, &config)], false)),
-                None if stores.configs.connectors().count() >= CONNECTORS_MAX => {
-                    Err(Rejection::BadRequest(format!("A group has at most {CONNECTORS_MAX} connectors")))
-                }
-                None => Ok((vec![Entry::target(name, initial), Entry::connector(name, &config)], true)),
+                Some(_) => Ok((vec![Entry::connector(name, &config, None)], false)),
+                None => Ok((
+                    vec![creation(stores, name, initial, CONNECTORS_MAX)?, Entry::connector(name, &config, None)],
+                    true,
+                )),
             }
         };
         store::update(&self.0, decide).await
@@ -329,6 +335,14 @@ impl Worker {
     fn direction(&self, stored: &Stored) -> Option<Direction> {
         Some(self.0.plugins.connector(stored.config.get("connector.class")?)?.direction())
     }
+}
+
+/// The entry that precedes a new connector's configuration, unless the group has `connectors_max` already.
+fn creation(stores: &Stores, name: &str, initial: Target, connectors_max: usize) -> Result<Entry, Rejection> {
+    if stores.configs.connectors().count() >= connectors_max {
+        return Err(Rejection::BadRequest(format!("A group has at most {connectors_max} connectors")));
+    }
+    Ok(Entry::target(name, initial))
 }
 
 fn existing<'a>(stores: &'a Stores, name: &str) -> Result<&'a Stored, Rejection> {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use highwater_connect_api::{Access, Pending, Properties, Result};
-use highwater_connect_worker::{Bug, Host, Isolated, Level, Runtime, Transport};
+use highwater_connect_worker::{Bug, Host, Isolated, Level, Runtime, Scope, Transport};
 use highwater_core::Now;
 use highwater_core::client::{Address, ClientConfig, Effect};
 use highwater_core::ids::ConnectionId;
@@ -223,7 +223,7 @@ impl Host for Thread {
         Ok((config, Box::new(sockets)))
     }
 
-    fn resolve(&self, config: &Properties, _: bool) -> Result<Properties> {
+    fn resolve(&self, config: &Properties, _: &Scope) -> Result<Properties> {
         Ok(config.clone())
     }
 

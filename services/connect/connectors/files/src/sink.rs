@@ -165,14 +165,31 @@ impl Sink for FileSink {
 
 /// Opens or creates the file, and makes its name durable.
 fn create(access: &Access, path: &Path) -> Result<File> {
+    let resolved = allowed_path(access, path)?;
+
+    // An owner has no other way to create its own folder.
+    let mut allowed = access.folders.iter().flatten();
+    if let Some(folder) = allowed.find(|folder| resolved.parent() == Some(folder) && !folder.exists()) {
+        create_folder(folder).map_err(|error| explain(&error).about(folder.display()))?;
+    }
+
     let file = open_regular(access, path, File::options().read(true).append(true).create(true))?.ok_or_else(|| {
         Error::config(format_args!("the folder of {} does not exist", path.display())).with_remedy("Create it.")
     })?;
 
-    let resolved = allowed_path(access, path)?;
     let folder = resolved.parent().expect("a regular file is in a folder");
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(|error| explain(&error).about(folder.display()))?;
     Ok(file)
+}
+
+/// Creates a folder with those above it, and makes their names durable.
+fn create_folder(folder: &Path) -> io::Result<()> {
+    let missing_count = folder.ancestors().position(Path::exists).unwrap_or_default();
+    std::fs::create_dir_all(folder)?;
+    for parent in folder.ancestors().skip(1).take(missing_count) {
+        File::open(parent)?.sync_all()?;
+    }
+    Ok(())
 }
 
 /// Appends `lines` under the file's lock. After an error the file is closed, which releases the lock.

@@ -105,6 +105,10 @@ impl Connector for FileStreamSource {
         problems
     }
 
+    fn topics(&self, config: &Config) -> Vec<String> {
+        vec![config.string("topic").to_owned()]
+    }
+
     fn start(&self, context: Context, offsets: SourceOffsets) -> Pending<'_, Result<Task>> {
         Box::pin(async move {
             let settings = Settings::new(&context.config)?;

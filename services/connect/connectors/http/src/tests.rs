@@ -40,8 +40,17 @@ async fn start(url: (&str, &str), keys: Keys<'_>) -> Box<dyn Sink> {
 async fn start_with_warnings(url: (&str, &str), keys: Keys<'_>, warnings: Warnings) -> Box<dyn Sink> {
     let (connector, config) = configure(url, keys);
     let (group, name, access) = ("g".to_owned(), "c".to_owned(), Arc::new(Access::OPERATOR));
-    let context =
-        Context { group, connector: name, task: 0, config, access, cluster: Arc::default(), is_trial: false, warnings };
+    let context = Context {
+        group,
+        connector: name,
+        task: 0,
+        config,
+        access,
+        cluster: Arc::default(),
+        permit: Default::default(),
+        is_trial: false,
+        warnings,
+    };
     let Ok(Task::Sink(sink)) = connector.start(context, SourceOffsets::new()).await else { panic!("no sink") };
     sink
 }

@@ -16,8 +16,8 @@ use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
 use highwater_client::Session;
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position};
 use highwater_connect_api::{
-    Context, Error, Object, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition,
-    TopicPartition, WarningKind, Warnings,
+    AclOperation, Context, Error, Need, Object, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
+    SourcePartition, TopicPartition, WarningKind, Warnings,
 };
 use highwater_wire::Uuid;
 use serde_json::json;
@@ -162,6 +162,7 @@ impl CheckpointTask {
         }
         self.warnings.clear(WarningKind::StalledInput, topic);
 
+        self.target.permit.require(Need::topic(AclOperation::Read, topic)).await?;
         self.reader.catch_up().await.map_err(|error| Side::Target.blame(error.about(&self.reader.partition)))?;
 
         let mut groups = self.source.groups().await?;
@@ -179,6 +180,9 @@ impl CheckpointTask {
 
         let copies = offsets.keys().map(|partition| self.copy_of(partition));
         let unknown: BTreeSet<_> = copies.filter(|copy| !self.round.log_starts.contains_key(copy)).collect();
+        for copy in unknown.iter().filter(|copy| self.round.target.topics.contains_key(&copy.topic)) {
+            self.target.permit.require(Need::topic(AclOperation::Describe, &copy.topic)).await?;
+        }
         let log_starts = self.target.log_starts(&self.round.target, unknown.iter()).await?;
         self.round.log_starts.extend(log_starts);
 

@@ -8,7 +8,7 @@ use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::admin::offsets::EARLIEST;
 use highwater_client_machine::{CallError, ClientConfig, Isolation, Target, admin};
-use highwater_connect_api::{Access, Context, Error, ErrorKind, Properties, Result, TopicPartition, Warnings};
+use highwater_connect_api::{Access, Context, Error, ErrorKind, Permit, Properties, Result, TopicPartition, Warnings};
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage, Uuid};
 use tokio::time::{Instant, sleep};
 
@@ -23,6 +23,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 pub(crate) struct Cluster {
     pub session: Session,
     pub warnings: Warnings,
+    /// Limits the session to the owner's permissions, if it has the worker's credentials.
+    pub permit: Permit,
     side: Side,
 }
 
@@ -53,12 +55,16 @@ pub(crate) struct Topic {
 impl Side {
     /// A client of this cluster. `adjust` takes precedence over the keys.
     pub fn session(self, context: &Context, role: Role, adjust: impl FnOnce(&mut ClientConfig)) -> Result<Session> {
-        let session = if self == Self::Target && !client_keys::names_target(&context.config) {
+        let session = if self.has_workers_keys(context) {
             session(&Access::OPERATOR, &context.cluster, adjust)
         } else {
             session(&context.access, &client_keys::of(&context.config, self, role), adjust)
         };
         session.map_err(|error| self.blame(error))
+    }
+
+    fn has_workers_keys(self, context: &Context) -> bool {
+        self == Self::Target && !client_keys::names_target(&context.config)
     }
 
     /// The same error, with the cluster's name.
@@ -107,7 +113,8 @@ impl Cluster {
     }
 
     fn new(context: &Context, side: Side, session: Session) -> Self {
-        Self { session, warnings: context.warnings.clone(), side }
+        let permit = if side.has_workers_keys(context) { context.permit.clone() } else { Permit::default() };
+        Self { session, warnings: context.warnings.clone(), permit, side }
     }
 
     pub async fn call<R>(&mut self, target: Target, request: R) -> Result<R::Response>

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::SessionError;
 use highwater_client_machine::{CallError, Target, admin};
-use highwater_connect_api::{Result, TopicPartition};
+use highwater_connect_api::{AclOperation, Need, Result, TopicPartition};
 use highwater_wire::ErrorCode;
 use highwater_wire::offset_fetch::OffsetFetchResponse;
 
@@ -32,6 +32,8 @@ impl Cluster {
 
     /// A group's offsets in the topics of the listing. `hint` is the broker that was its coordinator a moment ago.
     pub async fn offsets(&mut self, group: &str, hint: Option<BrokerId>, listing: &Listing) -> Result<GroupOffsets> {
+        self.permit.require(Need::group(AclOperation::Describe, group)).await?;
+
         if let Some(broker) = hint
             && let Ok(offsets) = self.offsets_at(broker, group, listing).await
         {
@@ -48,6 +50,11 @@ impl Cluster {
     /// Commits offsets for a group that has no members. Returns false if it has some: the coordinator decides that
     /// together with the commit, so a running consumer's offsets are never overwritten.
     pub async fn commit(&mut self, group: &str, offsets: &GroupOffsets, listing: &Listing) -> Result<bool> {
+        self.permit.require(Need::group(AclOperation::Read, group)).await?;
+        for partition in offsets.keys() {
+            self.permit.require(Need::topic(AclOperation::Read, &partition.topic)).await?;
+        }
+
         let rows = offsets.iter().map(|(partition, (offset, metadata))| {
             (partition, admin::group_offsets::offset(partition.index.0, *offset, Some(metadata.clone())))
         });

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::partition_of_key;
-use highwater_connect_api::{Context, Error, Result, TopicPartition};
+use highwater_connect_api::{AclOperation, Context, Error, Need, Result, TopicPartition};
 use highwater_wire::Uuid;
 
 use crate::cluster::{Cluster, Listing};
@@ -153,6 +153,8 @@ impl Replicas {
     /// Creates the copy of a source topic, or brings its partition count and configuration up to date.
     async fn prepare(&mut self, topic: &str, partitions: usize, target: &Listing) -> Result<()> {
         let remote = self.naming.remote(topic);
+        self.target.permit.require(Need::topic(AclOperation::Write, &remote)).await?;
+
         let Some(copy) = target.topics.get(&remote) else {
             let settings = self.rules.settings(self.source.describe(topic).await?);
             self.configured.insert(topic.to_owned());

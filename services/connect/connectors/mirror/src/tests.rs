@@ -32,6 +32,7 @@ fn context(mirror: Mirror, pairs: &[(&str, &str)]) -> Context {
         config: config(mirror, pairs),
         access: Arc::new(Access::OPERATOR),
         cluster: Arc::default(),
+        permit: Default::default(),
         is_trial: false,
         warnings: Warnings::default(),
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Target, admin};
-use highwater_connect_api::{Config, Error, Pattern, Result, WarningKind};
+use highwater_connect_api::{AclOperation, Config, Error, Need, Pattern, Result, WarningKind};
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 
@@ -86,6 +86,8 @@ impl Cluster {
         replicas: i16,
         mut settings: Settings,
     ) -> Result<()> {
+        self.permit.require(Need::topic(AclOperation::Create, topic)).await?;
+
         let partitions = i32::try_from(partitions).unwrap_or(i32::MAX);
         settings.retain(|_, value| value.is_some());
 
@@ -117,6 +119,8 @@ impl Cluster {
 
     /// Gives a topic at least this many partitions.
     pub async fn grow(&mut self, topic: &str, partitions: usize) -> Result<()> {
+        self.permit.require(Need::topic(AclOperation::Alter, topic)).await?;
+
         let count = i32::try_from(partitions).unwrap_or(i32::MAX);
         let request = admin::topics::grow([(topic, count)], CREATE_TIMEOUT_MS);
         let attempt = async |cluster: &mut Self| {
@@ -135,6 +139,7 @@ impl Cluster {
         if changes.is_empty() {
             return Ok(());
         }
+        self.permit.require(Need::topic(AclOperation::AlterConfigs, topic)).await?;
 
         let send = async |cluster: &mut Self, settings: Settings, validate_only| {
             let changes = settings.iter().map(|(key, value)| (key.as_str(), value.clone()));

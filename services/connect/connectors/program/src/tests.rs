@@ -98,6 +98,7 @@ fn context(program: &dyn Connector, properties: &[(&str, &str)]) -> Context {
         config,
         access,
         cluster: Arc::default(),
+        permit: Default::default(),
         is_trial: false,
         warnings: Warnings::default(),
     }

@@ -1,14 +1,17 @@
 //! Requests to the registry, and what their failures mean for a task.
 
+mod permissions;
+
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_connect_api::{Access, Config, Error, Result, Setup, with_prefix};
+use highwater_connect_api::{Access, AclOperation, Config, Error, Permit, Result, Setup, with_prefix};
 use highwater_connect_net::http::{self, Client, HeaderMap, HeaderValue, Limits, Request, StatusCode, Uri, header};
 use highwater_connect_net::{Authorization, Grant};
 use highwater_formats::CLOSURE_BYTES_MAX;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{Call, Closure, Definition, ErrorCode, MEDIA_TYPE, RegistryError, Resolver};
+use highwater_http::Method;
 use serde::de::DeserializeOwned;
 
 /// The subject's or the registry's mode allows no registration.
@@ -21,10 +24,11 @@ pub(super) struct Registry {
     headers: HeaderMap,
     authorization: Authorization,
     limits: Limits,
+    permit: Permit,
 }
 
 impl Registry {
-    pub(super) fn new(Setup { config, access, .. }: &Setup) -> Result<Self> {
+    pub(super) fn new(Setup { config, access, permit, .. }: &Setup) -> Result<Self> {
         let urls = config.list("schema.registry.url").into_iter().map(|url| http::parse_url(access, url));
         let urls = urls.collect::<Result<Vec<_>>>().map_err(|error| error.about("schema.registry.url"))?;
         let first = urls.first().ok_or_else(|| Error::config("schema.registry.url: is required"))?;
@@ -38,35 +42,43 @@ impl Registry {
             authorization: authorization(config, access, first)?,
             urls: urls.iter().map(base).collect(),
             limits: Limits { timeout, response_bytes_max: CLOSURE_BYTES_MAX },
+            permit: permit.clone(),
         })
     }
 
-    /// Tries each URL once.
     pub(super) async fn send<R: DeserializeOwned>(&mut self, call: &Call<R>) -> Result<R> {
-        let mut response = self.exchange(call).await;
+        let response = self.request(call.method, &call.target, call.body.as_deref().unwrap_or_default()).await?;
+        let (head, body) = response.into_parts();
+        let response = highwater_http::Response::new(head.status.as_u16(), MEDIA_TYPE, body);
+        call.read(&response).map_err(|error| classify(head.status, &error))
+    }
+
+    /// Tries each URL once.
+    async fn request(&mut self, method: Method, target: &str, body: &[u8]) -> Result<http::Response<Bytes>> {
+        let mut response = self.exchange(method, target, body).await;
         for _ in 1..self.urls.len() {
             if response.as_ref().is_ok_and(|response| !http::is_transient(response.status())) {
                 break;
             }
             self.urls.rotate_left(1);
-            response = self.exchange(call).await;
+            response = self.exchange(method, target, body).await;
         }
 
         if response.as_ref().is_ok_and(|response| response.status() == StatusCode::UNAUTHORIZED)
             && self.authorization.discard_token()
         {
-            response = self.exchange(call).await;
+            response = self.exchange(method, target, body).await;
         }
 
-        let (head, body) = response.map_err(|error| error.about("the schema registry"))?.into_parts();
-        let response = highwater_http::Response::new(head.status.as_u16(), MEDIA_TYPE, body);
-        call.read(&response).map_err(|error| classify(head.status, &error))
+        response.map_err(|error| error.about("the schema registry"))
     }
 
     pub(super) async fn resolve(&mut self, definition: Definition) -> Result<Closure> {
         let mut resolver = Resolver::new(definition);
         while let Some(call) = resolver.next_call().map_err(Error::data)? {
-            resolver.handle_response(self.send(&call).await?).map_err(Error::data)?;
+            let version = self.send(&call).await?;
+            self.authorize(AclOperation::Describe, &version.subject).await?;
+            resolver.handle_response(version).map_err(Error::data)?;
         }
         Ok(resolver.finish())
     }
@@ -74,15 +86,16 @@ impl Registry {
     /// The schema that a record of `subject` names.
     pub(super) async fn schema(&mut self, schema: SchemaRef, subject: &str) -> Result<Definition> {
         let definition = self.send(&Call::schema_in(schema, subject)).await?;
+        self.authorize_schema(schema, subject).await?;
         if !definition.has_relative_references() {
             return Ok(definition);
         }
         Ok(definition.located(&self.send(&Call::locations(schema, subject)).await?))
     }
 
-    async fn exchange<R>(&mut self, call: &Call<R>) -> Result<http::Response<Bytes>> {
-        let request = Request::builder().method(call.method.name()).uri(format!("{}{}", self.urls[0], call.target));
-        let mut request = request.body(call.body.clone().unwrap_or_default().into()).map_err(Error::data)?;
+    async fn exchange(&mut self, method: Method, target: &str, body: &[u8]) -> Result<http::Response<Bytes>> {
+        let request = Request::builder().method(method.name()).uri(format!("{}{target}", self.urls[0]));
+        let mut request = request.body(body.to_vec().into()).map_err(Error::data)?;
         request.headers_mut().clone_from(&self.headers);
         self.authorization.apply(&self.client, request.headers_mut()).await?;
         self.client.send(request, self.limits).await

@@ -18,6 +18,7 @@ fn create(class: &str, url: &str, keys: &[(&str, &str)], is_trial: bool) -> Resu
         config,
         side: Side::Value,
         access: Arc::new(Access::OPERATOR),
+        permit: Default::default(),
         is_trial,
         warnings: Warnings::default(),
     })

@@ -44,6 +44,13 @@ pub(super) const SCHEMAS: &[NamedSchema] = &[
             "initial_state": {"enum": ["RUNNING", "PAUSED", "STOPPED"]}}}"##,
     ),
     schema(
+        "Transfer",
+        r##"{"type": "object", "required": ["owner"], "description": "`config` has keys that change with the owner.",
+            "properties": {"owner": {"type": ["string", "null"]}, "config": {"$ref": "#/components/schemas/Changes"}},
+            "examples": [{"owner": "User:alice"}]}"##,
+    ),
+    schema("User", r#"{"type": "string", "description": "`User:NAME`. Absent if there is none."}"#),
+    schema(
         "Warnings",
         r#"{"type": "array", "description": "The keys that are unknown or have no effect. Absent if there is none.",
             "items": {"type": "object", "required": ["key", "message"],
@@ -59,6 +66,7 @@ pub(super) const SCHEMAS: &[NamedSchema] = &[
         "Info",
         r##"{"type": "object", "required": ["name", "config", "tasks", "type"], "properties": {
             "name": {"type": "string"}, "config": {"$ref": "#/components/schemas/Config"},
+            "owner": {"$ref": "#/components/schemas/User"}, "editor": {"$ref": "#/components/schemas/User"},
             "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/TaskId"}},
             "type": {"$ref": "#/components/schemas/Type"}, "warnings": {"$ref": "#/components/schemas/Warnings"}}}"##,
     ),
@@ -100,6 +108,7 @@ pub(super) const SCHEMAS: &[NamedSchema] = &[
         "Status",
         r##"{"type": "object", "required": ["name", "type", "connector", "tasks"], "properties": {
             "name": {"type": "string"}, "type": {"$ref": "#/components/schemas/Type"},
+            "owner": {"$ref": "#/components/schemas/User"}, "editor": {"$ref": "#/components/schemas/User"},
             "delivery": {"enum": ["exactly_once", "at_least_once", null]},
             "connector": {"$ref": "#/components/schemas/State"},
             "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/TaskStatus"}}}}"##,

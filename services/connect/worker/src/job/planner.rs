@@ -66,6 +66,8 @@ async fn plan_once(node: &Node, job: &Job, order: &Order) -> Result<Duration> {
 async fn plan(node: &Node, job: &Job, order: Order) -> Result<(Vec<Properties>, Duration)> {
     let planned = isolate(&*node.host, &job.to_string(), move |host| async move {
         let recipe = order.recipe(&*host)?.checked()?;
+        recipe.require(recipe.needs()).await?;
+
         let tasks_max: usize = recipe.common.integer("tasks.max");
         let additions = recipe.connector.plan(&recipe.context, tasks_max).await?;
         if additions.len() > tasks_max {

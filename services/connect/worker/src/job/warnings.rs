@@ -115,6 +115,7 @@ fn is_lasting(kind: WarningKind) -> bool {
         | WarningKind::OmittedColumn
         | WarningKind::StalledInput
         | WarningKind::WeakDelivery
+        | WarningKind::MissingPermission
         | WarningKind::Other => false,
     }
 }

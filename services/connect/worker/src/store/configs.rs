@@ -1,4 +1,5 @@
-//! The configuration topic, in Java's format.
+//! The configuration topic, in Java's format. A connector's record has the additional field `ownership`, which
+//! other readers ignore.
 //!
 //! Task configurations take effect together, at the `commit-` record that follows them. A later `tasks-fencing-` record
 //! says that the producers of all earlier tasks are fenced (KIP-618).
@@ -16,7 +17,7 @@ use super::{Entry, Store};
 use crate::job::Job;
 use crate::keys::TASKS_MAX;
 use crate::node::ROOT_LOGGER;
-use crate::{Level, Logger, State, Target};
+use crate::{Level, Logger, Ownership, State, Target};
 
 /// The `task.class` of the task configurations that Highwater has planned. Those that Java has left are not run.
 pub(crate) const TASK_CLASS: &str = "highwater";
@@ -34,6 +35,7 @@ pub(crate) struct Configs {
 pub(crate) struct Stored {
     /// Empty if the connector does not exist.
     pub config: Properties,
+    pub ownership: Option<Ownership>,
     /// The offset of the configuration.
     pub version: i64,
     pub target: Target,
@@ -61,6 +63,11 @@ pub(crate) struct RestartRequest {
 #[derive(Deserialize)]
 struct PropertiesRecord {
     properties: BTreeMap<String, Option<String>>,
+}
+
+#[derive(Deserialize)]
+struct ConnectorRecord {
+    ownership: Option<Ownership>,
 }
 
 #[derive(Deserialize)]
@@ -135,8 +142,10 @@ impl Configs {
         if let Some(name) = key.strip_prefix("connector-") {
             let mut config = properties_in(value)?;
             config.insert("name".to_owned(), name.to_owned());
+            let ownership = from_slice::<ConnectorRecord>(value)?.ownership;
             let stored = self.entry(name);
             stored.config = config;
+            stored.ownership = ownership;
             stored.version = offset;
         } else if let Some((name, task)) = key.strip_prefix("task-").and_then(Job::split_task) {
             self.entry(name).uncommitted.insert(task, properties_in(value)?);
@@ -200,8 +209,12 @@ impl RestartRequest {
 }
 
 impl Entry {
-    pub fn connector(name: &str, config: &Properties) -> Self {
-        Self::json(Store::Configs, format!("connector-{name}"), &json!({"properties": config}))
+    pub fn connector(name: &str, config: &Properties, ownership: Option<&Ownership>) -> Self {
+        let mut record = json!({"properties": config});
+        if let Some(ownership) = ownership {
+            record["ownership"] = json!(ownership);
+        }
+        Self::json(Store::Configs, format!("connector-{name}"), &record)
     }
 
     /// Tombstones for a connector and for its tasks, whose configurations hold its secrets too.
@@ -277,6 +290,14 @@ mod tests {
             let stored = configs.connector("a-1").unwrap();
             assert_eq!((stored.has_current_tasks(), stored.is_fenced()), expected, "{records:?}");
         }
+    }
+
+    #[test]
+    fn an_owner_is_read_from_the_record_and_never_from_the_properties() {
+        let owner = |value| read(&[("connector-a", value)]).connector("a").unwrap().ownership.clone();
+        let owned = r#"{"properties":{},"ownership":{"owner":{"name":"admin","first-administrator":true}}}"#;
+        assert_eq!(owner(owned), Some(Ownership::of(highwater_security::Principal::named("admin", true))));
+        assert_eq!(owner(r#"{"properties":{"owner":"User:admin","ownership":"User:admin"}}"#), None);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_base::time::WallMs;
 use highwater_client_machine::{OutgoingRecord, TopicPartition};
-use highwater_connect_api::{Backlog, Error, Origin, Pending, Properties, Rejections, Result};
+use highwater_connect_api::{AclOperation, Backlog, Error, Need, Origin, Pending, Properties, Rejections, Result};
 use highwater_wire::records::Record;
 
 use super::Run;
@@ -46,6 +46,7 @@ impl<'a> DeadLetters<'a> {
             replication_factor: recipe.directed.integer("errors.deadletterqueue.topic.replication.factor"),
             configs: Properties::new(),
         };
+        recipe.context.permit.require(Need::topic(AclOperation::Create, name)).await?;
         Admin { host: Rc::clone(host), session: recipe.session(host, Role::Admin, &[])? }.ensure_topic(&topic).await?;
         dead_letters.producer = Some((recipe.session(host, Role::Producer, &[])?.producer(None), name.into()));
         Ok(dead_letters)

@@ -12,14 +12,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::ids::{Offset, TopicId};
-use highwater_client_machine::{Command, Completion, ConsumeError, Event, Operation, Position, TopicPartition};
+use highwater_client_machine::{Command, Completion, ConsumeError, Event, Operation, Position, TopicPartition, Topics};
 use highwater_connect_api::{
-    Backlog, Error, Flush, Lag, Origin, Result, Sink, SinkBatch, SinkOffsets, SourceOffsets, Task, TopicIds,
-    WarningKind,
+    AclOperation, Backlog, Error, Flush, Lag, Need, Origin, Result, Sink, SinkBatch, SinkOffsets, SourceOffsets, Task,
+    TopicIds, WarningKind,
 };
 use highwater_wire::{ErrorCode, Uuid, records};
 
 use super::dead_letters::DeadLetters;
+use super::subscription::ReadableTopics;
 use super::{Request, Run, wrong_direction};
 use crate::Bug;
 use crate::admin::Admin;
@@ -73,8 +74,18 @@ struct Partition {
 }
 
 pub(super) async fn run(run: &Run) -> Result<()> {
+    let Some(readable) = run.unless_stopped(ReadableTopics::find(run)).await else { return Ok(()) };
+    let Some(readable) = readable? else { return follow(run, run.recipe.topics()?).await };
+    tokio::select! {
+        biased;
+        outcome = follow(run, readable.subscription()) => outcome,
+        never = readable.keep_refreshing() => match never {},
+    }
+}
+
+async fn follow(run: &Run, topics: Topics) -> Result<()> {
     let mut recreated = BTreeSet::new();
-    while let Some(reader) = run.unless_stopped(start(run, recreated)).await {
+    while let Some(reader) = run.unless_stopped(start(run, topics.clone(), recreated)).await {
         recreated = consume(run, reader?).await?;
     }
     Ok(())
@@ -92,7 +103,7 @@ async fn consume(run: &Run, mut reader: Reader<'_>) -> Result<BTreeSet<String>> 
     outcome.map(|()| recreated)
 }
 
-async fn start(run: &Run, fresh_topics: BTreeSet<String>) -> Result<Reader<'_>> {
+async fn start(run: &Run, topics: Topics, fresh_topics: BTreeSet<String>) -> Result<Reader<'_>> {
     let recipe = &run.recipe;
     let Task::Sink(sink) = run.start(SourceOffsets::new()).await? else { return Err(wrong_direction()) };
     let dead_letters = DeadLetters::open(run).await?;
@@ -100,7 +111,7 @@ async fn start(run: &Run, fresh_topics: BTreeSet<String>) -> Result<Reader<'_>> 
     // The reader resets positions itself, so that it can report what is lost.
     let fixed = [("allow.auto.create.topics", "false"), ("auto.offset.reset", "none")];
     let session = recipe.session(&run.host, Role::Consumer, &fixed)?;
-    session.operate(Operation::Subscribe { group: recipe.group(), topics: recipe.topics()? });
+    session.operate(Operation::Subscribe { group: recipe.group(), topics });
     let records_max = recipe.client_key(Role::Consumer, "max.poll.records").and_then(|text| text.trim().parse().ok());
     Ok(Reader {
         run,
@@ -159,7 +170,12 @@ impl Reader<'_> {
         let committed: SinkOffsets =
             assigned.iter().filter_map(|(partition, offset)| Some((partition.clone(), (*offset)?.0))).collect();
         let partitions: Vec<_> = assigned.into_iter().map(|(partition, _)| partition).collect();
-        let topic_ids = self.topic_ids(&partitions).await?;
+
+        // The group's leader may be any client, and may assign topics that this task has not subscribed to.
+        let names: BTreeSet<_> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+        self.run.recipe.require(names.iter().map(|name| Need::topic(AclOperation::Read, name)).collect()).await?;
+
+        let topic_ids = self.topic_ids(names).await?;
         let printed: TopicIds = topic_ids.iter().map(|(name, id)| (name.clone(), Uuid(id.0).to_string())).collect();
         let mut stored = self.sink.open(&partitions, &committed, &printed).await?;
         if self.run.host.is_planted(Bug::TargetOffsetsIgnored) {
@@ -191,8 +207,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    async fn topic_ids(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<String, TopicId>> {
-        let names: BTreeSet<_> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+    async fn topic_ids(&self, names: BTreeSet<&str>) -> Result<BTreeMap<String, TopicId>> {
         let admin = Admin { host: Rc::clone(&self.run.host), session: self.session.clone() };
         admin.topic_ids(&Vec::from_iter(names)).await
     }

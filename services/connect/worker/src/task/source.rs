@@ -13,7 +13,8 @@ use highwater_base::ids::Offset;
 use highwater_base::time::Instant;
 use highwater_client_machine::{OutgoingRecord, TopicPartition, TransactionStep};
 use highwater_connect_api::{
-    Committed, Error, Object, Pending, Record, Result, Source, SourceBatch, SourceOffset, SourcePartition, Task,
+    AclOperation, Committed, Error, Need, Object, Pending, Record, Result, Source, SourceBatch, SourceOffset,
+    SourcePartition, Task,
 };
 use tokio::sync::oneshot;
 
@@ -53,6 +54,8 @@ struct Writer<'a> {
     known_topics: BTreeSet<Arc<str>>,
     /// The `max.message.bytes` of some of them.
     size_limits: BTreeMap<Arc<str>, usize>,
+    /// Topics for which the owner's permission has been checked. The main thread keeps checking it.
+    writable_topics: BTreeSet<Arc<str>>,
     stored: ConnectorOffsets,
     boundary: Boundary,
     in_flight: VecDeque<Pending<'static, Result<BTreeMap<TopicPartition, Offset>>>>,
@@ -114,6 +117,7 @@ async fn start(run: &Run) -> Result<(Writer<'_>, Box<dyn Source>)> {
         admin: None,
         known_topics: BTreeSet::new(),
         size_limits: BTreeMap::new(),
+        writable_topics: BTreeSet::new(),
         stored,
         boundary,
         in_flight: VecDeque::new(),
@@ -230,10 +234,14 @@ impl Writer<'_> {
     async fn convert(&mut self, record: Record) -> Result<Option<OutgoingRecord>> {
         let topic = Arc::clone(&record.topic);
         let fault = match self.pipeline.transform(record) {
-            Ok(Some(record)) => match self.pipeline.encode(&self.run.host, &record).await {
-                Ok(encoded) => return Ok(Some(encoded)),
-                Err(fault) => fault,
-            },
+            Ok(Some(record)) => {
+                // A converter may register a schema for the topic.
+                self.authorize(&record.topic).await?;
+                match self.pipeline.encode(&self.run.host, &record).await {
+                    Ok(encoded) => return Ok(Some(encoded)),
+                    Err(fault) => fault,
+                }
+            }
             Ok(None) => {
                 self.run.note(|progress| progress.filtered += 1);
                 return Ok(None);
@@ -241,6 +249,19 @@ impl Writer<'_> {
             Err(fault) => fault,
         };
         self.run.tolerate(&fault, format_args!("a record for topic {topic}")).await.map(|()| None)
+    }
+
+    async fn authorize(&mut self, topic: &Arc<str>) -> Result<()> {
+        let recipe = &self.run.recipe;
+        if recipe.gate.is_some() && !self.writable_topics.contains(topic) {
+            recipe.require(vec![Need::topic(AclOperation::Write, topic)]).await?;
+            self.writable_topics.insert(Arc::clone(topic));
+        }
+        Ok(())
+    }
+
+    async fn authorize_creation(&self, topic: &str) -> Result<()> {
+        self.run.recipe.context.permit.require(Need::topic(AclOperation::Create, topic)).await
     }
 
     async fn prepare_topic(&mut self, topic: &Arc<str>) -> Result<()> {
@@ -255,8 +276,10 @@ impl Writer<'_> {
             return Err(Error::config(format_args!("topic {topic} holds the workers' state, and takes no records")));
         }
         if let Some(wanted) = self.rules.topic(topic).filter(|_| recipe.settings.creates_topics) {
+            self.authorize_creation(topic).await?;
             self.admin()?.ensure_topic(&wanted).await?;
         } else if self.may_auto_create() {
+            self.authorize_creation(topic).await?;
             self.producer.request_creation([topic]);
         }
 
@@ -327,12 +350,15 @@ impl Writer<'_> {
     }
 
     /// Waits for the result of records, whose topic may have been deleted since it was prepared.
-    async fn acknowledgement<T>(&self, mut produced: Pending<'static, T>) -> T {
+    async fn acknowledgement<T>(&self, mut produced: Pending<'static, Result<T>>) -> Result<T> {
         loop {
             if let Some(outcome) = timeout(&*self.run.host, CREATION_INTERVAL, &mut produced).await {
                 return outcome;
             }
             if self.may_auto_create() {
+                for topic in &self.open.topics {
+                    self.authorize_creation(topic).await?;
+                }
                 self.producer.request_creation(&self.open.topics);
             }
         }
@@ -350,13 +376,18 @@ impl Writer<'_> {
         if self.run.host.is_planted(Bug::OffsetsAfterRecords) {
             self.transact(TransactionStep::Commit(None)).await?;
         }
+
+        let summary = self.open.summary();
+        let annotations = source.annotate(&summary);
+        for annotation in &annotations {
+            self.authorize(&annotation.topic).await?;
+            self.open.topics.insert(Arc::clone(&annotation.topic));
+        }
+
         let record = |(partition, offset): (&SourcePartition, &Option<Object>)| {
             let offset = SourceOffset { partition: partition.clone(), offset: offset.clone() };
             self.stored.entry(&offset).into_record(&self.run.recipe.settings)
         };
-        let summary = self.open.summary();
-        let annotations = source.annotate(&summary);
-        self.open.topics.extend(annotations.iter().map(|annotation| Arc::clone(&annotation.topic)));
         let records = self.open.offsets.iter().map(record).chain(annotations).collect();
         self.acknowledgement(self.producer.produce(records)).await?;
 

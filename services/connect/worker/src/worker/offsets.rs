@@ -21,7 +21,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 impl Worker {
     /// A connector's committed offsets.
     pub async fn offsets(&self, name: &str) -> Result<Offsets, Rejection> {
-        let recipe = self.order(name)?.recipe(&*self.0.host).map_err(Rejection::Invalid)?;
+        let (_, recipe) = self.permitted(name).await?;
         Ok(match recipe.connector.direction() {
             Direction::Source => {
                 self.in_time(store::catch_up(&self.0, &[Store::Offsets])).await?;
@@ -40,8 +40,7 @@ impl Worker {
         let is_settled = |stores: &Stores| stopped(stores, name).map_or(true, is_quiet);
         self.in_time(node.find(|shared| is_settled(&shared.stores).then_some(Ok(())))).await?;
 
-        let order = self.order(name)?;
-        let recipe = order.recipe(&*node.host).map_err(Rejection::Invalid)?;
+        let (order, recipe) = self.permitted(name).await?;
         let change = match (change, self.offsets(name).await?) {
             (None, Offsets::Source(all)) => OffsetChange::Source(
                 all.into_keys().map(|partition| SourceOffset { partition, offset: None }).collect(),
@@ -95,9 +94,22 @@ impl Worker {
         self.in_time(told).await.map_err(redact).map_err(rejection_of)
     }
 
-    pub(super) async fn in_time(&self, step: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
+    pub(super) async fn in_time<T>(&self, step: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         let outcome = timeout(&*self.0.host, STEP_TIMEOUT, step).await;
         outcome.unwrap_or_else(|| Err(Error::unavailable(format_args!("the request took over {STEP_TIMEOUT:?}"))))
+    }
+
+    /// A connector's configuration, provided that its owner may use the group that it resolves to now.
+    async fn permitted(&self, name: &str) -> Result<(Order, Recipe), Rejection> {
+        let host = &*self.0.host;
+        let ownership = existing(&self.0.read().stores, name)?.ownership.clone();
+        let order = self.scoped(self.order(name)?, ownership.as_ref()).await?;
+        let recipe = order.recipe(host).map_err(Rejection::Invalid)?;
+
+        if let Some((ownership, need)) = ownership.zip(recipe.group_need()) {
+            self.authorize(&ownership, &[order.secrets(host).conceal(need)]).await?;
+        }
+        Ok((order, recipe))
     }
 
     pub(super) fn order(&self, name: &str) -> Result<Order, Rejection> {

@@ -1,0 +1,55 @@
+//! What the audit log says about a request: every change and every denial, and no value of a configuration.
+
+use highwater_audit::{Interface, Outcome, Record};
+
+use crate::call::Call;
+use crate::edits;
+use crate::routes::Operation;
+
+/// A limit of an owner that a configuration exceeds. The response only calls the configuration invalid.
+#[derive(Clone, Copy)]
+pub(crate) enum Limit {
+    Scope,
+    Share,
+}
+
+/// The record of a request that got this status, if it needs one. `message` is that of its failure.
+pub(crate) fn record(call: &Call<'_>, operation: Operation, status: u16, message: Option<&str>) -> Option<Record> {
+    let (outcome, reason) = match call.exceeded.get() {
+        // The messages of other failures may quote the configuration.
+        _ if status == 403 => (Outcome::Denied, message),
+        Some(Limit::Scope) => (Outcome::Denied, Some("it names a file or a secret that is not its owner's")),
+        Some(Limit::Share) => (Outcome::Throttled, Some("its owner would exceed connect.owner.tasks.max")),
+        None => (Outcome::of_status(status), None),
+    };
+    if outcome != Outcome::Denied && !operation.is_change() {
+        return None;
+    }
+
+    // A PUT of a configuration may create the connector.
+    let done = if status == 201 { Operation::CreateConnector } else { operation };
+    let caller = call.caller;
+    let record = Record::new(Interface::Connect, caller.principal, caller.address, format!("{done:?}"), outcome);
+
+    let created = (operation == Operation::CreateConnector).then(|| edits::created_name(call.body)).flatten();
+    let connector = created.as_deref().or(call.arguments.text("connector"));
+    let record = match (connector, call.arguments.text("logger")) {
+        (Some(name), _) => record.on("Connector", name),
+        (None, Some(name)) => record.on("Logger", name),
+        (None, None) => record.on("Workers", &call.worker.settings().group),
+    };
+
+    let changed = connector.filter(|_| outcome == Outcome::Succeeded);
+    let detail = reason.map(str::to_owned).or_else(|| owner_detail(call, changed?));
+    Some(match detail {
+        Some(detail) => record.with_detail(detail),
+        None => record,
+    })
+}
+
+fn owner_detail(call: &Call<'_>, connector: &str) -> Option<String> {
+    let ownership = call.worker.info(connector).ok()?.ownership;
+    Some(
+        ownership.map_or_else(|| "it has no owner".to_owned(), |ownership| format!("its owner is {}", ownership.owner)),
+    )
+}
