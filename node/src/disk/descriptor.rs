@@ -117,7 +117,8 @@ impl Descriptor {
     /// Makes durable what was written before.
     pub fn sync(self: &Arc<Self>) -> io::Result<()> {
         let file = self.file()?;
-        self.is_written.store(false, Ordering::Release);
+        // A plain store could erase the mark of a write that this thread, and so the fsync, does not see yet.
+        self.is_written.swap(false, Ordering::AcqRel);
         file.sync_data()?;
 
         // A newer descriptor is not told of an error that another process has seen first.
