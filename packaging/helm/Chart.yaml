@@ -1,6 +1,6 @@
 apiVersion: v2
 name: highwater
-description: A cluster of Highwater brokers, with the schema registry, the REST proxy and the console
+description: Highwater brokers with the schema registry, the REST proxy and the console; Connect; and SQL
 version: 0.1.1
 appVersion: 0.1.1
 # For the label with a pod's index.

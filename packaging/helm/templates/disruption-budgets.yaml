@@ -1,0 +1,12 @@
+{{- include "highwater.completeValues" . }}
+{{- range include "highwater.servers" . | fromJsonArray }}
+{{- $server := list $ . }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "highwater.metadata" (append $server (include "highwater.name" $server)) }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "highwater.labels" $server | nindent 6 }}
+{{- end }}
