@@ -1,36 +1,54 @@
-"""Runs the pods that the chart describes."""
+"""chart.py BINARIES RELEASED_CHART HELM_3 HELM_4 PART..."""
 
-import json
+import ctypes
 import os
-import subprocess
+import sys
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
 
-import yaml
-from containers import PACKAGING, Container, instructions, running, survives_a_restart
+import secured
+import upgrade
+import values
+from cluster import Cluster
+from control_plane import ControlPlane
+from engine import built_image
+from kubelet import Kubelet
+from net_cluster import ip
+
+BIN, RELEASED_CHART, HELM_3, HELM_4 = map(Path, sys.argv[1:5])
+CLONE_NEWNET = 0x40000000
 
 
-def of_chart(*values):
-    command = [os.environ["HELM"], "template", "logs", PACKAGING / "helm", "--namespace=shop", "--kube-version=1.28.0"]
-    rendered = subprocess.run([*command, *values], check=True, stdout=subprocess.PIPE).stdout
-    spec = next(it for it in yaml.safe_load_all(rendered) if it["kind"] == "StatefulSet")["spec"]
-    container = spec["template"]["spec"]["containers"][0]
-    ports = {it["name"]: it["containerPort"] for it in container["ports"]}
-    assert container["volumeMounts"][0]["mountPath"] == instructions("VOLUME")[0]
-    for index in range(spec["replicas"]):
-        pod, env = f"logs-{index}", {}
-        fields = {"metadata.name": pod, "metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
-        for it in container["env"]:
-            value = it["value"] if "value" in it else fields[it["valueFrom"]["fieldRef"]["fieldPath"]]
-            env[it["name"]] = value.replace("$(POD)", env.get("POD", ""))
-        probe = ["is-ready", str(ports[container["readinessProbe"]["httpGet"]["port"]])]
-        yield Container([pod, f"{pod}.{spec['serviceName']}.shop.svc.cluster.local"], env, container["args"], probe,
-                        volume=(0, spec["template"]["spec"]["securityContext"]["fsGroup"], 0o2775))
+def enter_new_network():
+    """It has no route to anything else, so that nobody else reaches the control plane."""
+    assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "the suite needs root"
+    ip("link", "set", "lo", "up")
+    os.environ["no_proxy"] = "*"
+
+
+def start_cluster(cleanup):
+    image = cleanup.enter_context(built_image(BIN))
+    work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="highwater-chart-")))
+    enter_new_network()
+    api = ControlPlane(work, cleanup)
+    return Cluster(api, Kubelet(api, image, cleanup))
 
 
 def main():
-    with running(list(of_chart("--set-json", 'config={"log.retention.ms": 604800001}'))) as pods:
-        assert "604800001" in pods[0].output("highwater", "broker", "describe", "0")
-        assert len(json.loads(pods[0].get("logs.shop.svc", "/console/api/cluster"))["brokers"]) == 3
-        survives_a_restart(pods, 9092)
+    for part in sys.argv[5:]:
+        with ExitStack() as cleanup:
+            match part:
+                case "values":
+                    values.check(HELM_3, RELEASED_CHART)
+                    values.check(HELM_4, RELEASED_CHART)
+                case "upgrade":
+                    upgrade.check(start_cluster(cleanup), HELM_3, RELEASED_CHART)
+                case "secured":
+                    secured.check(start_cluster(cleanup), HELM_4)
+                case _:
+                    sys.exit(f"chart: there is no part {part}")
+        print(f"chart: the part {part} has passed", flush=True)
 
 
 main()

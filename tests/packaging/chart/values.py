@@ -1,0 +1,77 @@
+"""What the chart accepts and refuses, without a cluster."""
+
+import json
+import shutil
+import subprocess
+
+import yaml
+from cluster import CHART
+
+SECURED = "security.enabled=true"
+EXTERNAL = "external.enabled=true,external.type=NodePort"
+INGRESS = "ingress.enabled=true,ingress.hosts.broker=console.test"
+REFUSED = [
+    ("security.enable=true", "enable"),
+    ("nodeTls.mode=on", "mode"),
+    ("connect.topicPrefixes[0]=a b", "topicPrefixes"),
+    ("config.log.retention.ms=1", "log"),
+    ("nodeTls.secret=own", "together"),
+    (r"nodeTls.mode=required,config.unsafe\.allow\.unauthenticated\.nodes=true", "conflicts with the value nodeTls"),
+    (f"{SECURED},nodeTls.mode=permissive", "nodeTls.mode=required"),
+    (f"{SECURED},clientProtocol=SSL", "remove clientProtocol"),
+    (f"{SECURED},sql.enabled=true,security.tlsSecrets.broker=own", "or for none"),
+    (EXTERNAL, "external.allowInsecure"),
+    (f"{EXTERNAL},clientProtocol=SSL", "external.allowInsecure"),
+    (f"{EXTERNAL},clientProtocol=SASL_PLAINTEXT", "external.allowInsecure"),
+    (rf"{EXTERNAL},clientProtocol=SSL,config.listener\.name\.ssl\.ssl\.client\.auth=required", "allowInsecure"),
+    (f"{EXTERNAL},{SECURED}", "set external.host"),
+    (f"{EXTERNAL},{SECURED},external.host=nodes.test,external.sourceRanges[0]=10.0.0.0/8", "firewall"),
+    (f"{SECURED},external.enabled=true,external.host=kafka.test", "load balancer of its own"),
+    (f"{INGRESS},ingress.tlsSecret=own", "ingress.allowInsecure"),
+    (f"{INGRESS},{SECURED}", "ingress.allowInsecure"),
+    (f"{INGRESS},ingress.allowInsecure=true,ingress.hosts.sql=sql.test", "needs sql.enabled"),
+]
+RELEASED = [
+    {},
+    {"replicas": "5", "storage": {"size": 1000, "className": "fast"}, "global": {"team": "shop"}, "x-anchor": [1]},
+    {"resources": None, "config": None, "secret": None, "nodeSelector": None, "tolerations": None},
+    {"clientProtocol": "CLIENTS", "config": {"listener.security.protocol.map": "CLIENTS:SSL,INTERNAL:PLAINTEXT"}},
+    {"http": {"enabled": False, "allowedHosts": ["a.test"]}, "networkPolicy": {"enabled": False, "clients": []}},
+    {"replicas": 0, "imagePullSecrets": [{"name": "pull"}], "tolerations": [{"operator": "Exists"}], "secret": "keys"},
+]
+# Everything that generates no secret, since that differs each time.
+EVERYTHING = (f"{INGRESS},ingress.allowInsecure=true,connect.enabled=true,sql.enabled=true,racks.enabled=true,"
+              "serviceMonitor.enabled=true,external.enabled=true,external.allowInsecure=true,external.host=k{id}.test")
+
+
+def render(helm, chart, flags="", values=None):
+    command = [helm, "template", "logs", chart, "--kube-version=1.28.0", f"--set={flags}", "--values=-"]
+    return subprocess.run(command, input=json.dumps(values or {}), capture_output=True, text=True, check=False)
+
+
+def manifests(*arguments, **options):
+    result = render(*arguments, **options)
+    assert result.returncode == 0, result.stderr
+    return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(result.stdout) if item}
+
+
+def check(helm, released_chart):
+    subprocess.run([helm, "lint", "--quiet", "--strict", "--kube-version=1.28.0", CHART], check=True)
+
+    for flags, reason in REFUSED:
+        result = render(helm, CHART, flags)
+        assert result.returncode != 0 and reason in result.stderr, (flags, result.stderr)
+
+    for values in RELEASED:
+        before = manifests(helm, released_chart, values=values)
+        after = manifests(helm, CHART, values=values)
+        assert after.keys() ^ before.keys() == {("ConfigMap", "logs-scripts"), ("Secret", "logs-broker-properties")}
+        old, new = (each["StatefulSet", "logs"]["spec"] | {"template": None} for each in (before, after))
+        assert old == new, values
+
+    # This is what --reuse-values renders.
+    reused = released_chart.with_name("reused")
+    shutil.copytree(CHART, reused, dirs_exist_ok=True)
+    shutil.copy(released_chart / "values.yaml", reused)
+    for flags in ("", EVERYTHING, f"{EVERYTHING},{EXTERNAL},sql.replicas=0"):
+        assert manifests(helm, reused, flags) == manifests(helm, CHART, flags), flags
