@@ -47,7 +47,7 @@ grant_sql() {
   done
   own=_highwater-sql-$SQL_SERVICE_ID
   allow All --topic "$own" --group "$own" --transactional-id "$own" --prefix
-  allow "$use_topic" --topic="${SQL_SERVICE_ID}ksql_processing_log"
+  allow All --topic="${SQL_SERVICE_ID}ksql_processing_log"
   grant_service "$SQL_PREFIXES"
 }
 
