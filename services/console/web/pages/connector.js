@@ -183,11 +183,7 @@ export async function connectorPage(view, name, tab = "overview") {
         { class: "page" },
         causes(status).map((it) => banner("bad", h("strong", {}, "Cause of failure"), code(it))),
         warnings(status).map(({ kind, message }) =>
-          banner(
-            "warning",
-            kind === MISSING_PERMISSION && h("strong", {}, "Paused for a missing permission: "),
-            message,
-          ),
+          banner("warning", kind === MISSING_PERMISSION && h("strong", {}, "Missing permission: "), message),
         ),
       ),
       tabs(["connectors", name], { overview: "Overview", offsets: "Offsets", skipped: "Skipped records" }, tab),

@@ -58,7 +58,7 @@ export function problemBanner(queries) {
 
 /** @param {Query} query */
 export function queryState({ state, stalled, suspended }) {
-  if (suspended) return [stateBadge(state), h("small", {}, "Missing permission")];
+  if (suspended) return badge("Paused: missing permission", "warning");
   return stalled && state === "RUNNING" ? badge("Stalled", "bad") : stateBadge(state);
 }
 

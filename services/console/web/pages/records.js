@@ -171,7 +171,7 @@ function searchForm(view, { partitions }, restart) {
       field("Value contains", text("value")),
       field("Header equals", text("exactHeader", "name=value")),
       field("Header contains", text("header", "name=value")),
-      field("Fields", text("fields", "customer.id = 7 and items[*].price > 9.5")),
+      field("Fields", text("fields", "customer.id = 7 and total > 9.5")),
       h("button", { class: "primary" }, "Search"),
     ),
   );
