@@ -41,7 +41,8 @@ await check(async () => {
     async "a broker has its replicas and its configuration"() {
       platform.cli(["topic", "create", "events", "--partitions", "1"]);
       platform.cli(["produce", "events"], `1\n${MARKUP}\n3\n`);
-      await user.click("Broker 1");
+      // A click could miss, since the link moves when the charts appear.
+      await (await user.page.waitForSelector("[aria-label=brokers] a")).press("Enter");
       await user.sees("Role in the metadata quorum", platform.kafka);
       await user.inspect("broker");
 
@@ -67,7 +68,7 @@ await check(async () => {
       }
       await until("both dead letters", async () => (await recordsIn("dead")) === 2);
 
-      await user.open("connectors/lenient/skipped", /Skipped\n1\n/, "1 warning", "VALUE_CONVERTER");
+      await user.open("connectors/lenient/skipped", /Skipped\n1\n/, "1 warning", /events-0 at 1\s+invalid JSON/);
       assert.deepEqual(
         (await user.rows("Dead letters")).map((row) => [row[1], row[3]]),
         [["events-0 at 1", MARKUP]],
