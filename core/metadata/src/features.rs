@@ -29,11 +29,13 @@ pub enum CapabilityLevel {
     FetchAhead = 4,
     /// Full disks in the metadata: an older controller would never clear that mark.
     DiskSpace = 5,
+    /// The audit topic: an older broker would let clients write and delete it.
+    Audit = 6,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::DiskSpace;
+    pub const OWN: Self = Self::Audit;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -48,7 +50,8 @@ impl CapabilityLevel {
             2 => Self::Security,
             3 => Self::Hardening,
             4 => Self::FetchAhead,
-            5.. => Self::OWN,
+            5 => Self::DiskSpace,
+            6.. => Self::OWN,
         }
     }
 }
@@ -71,6 +74,11 @@ pub fn has_hardening(image: &Image) -> bool {
 /// Whether every broker supports [`CapabilityLevel::DiskSpace`].
 pub fn tracks_full_disks(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::DiskSpace)
+}
+
+/// Whether every broker supports [`CapabilityLevel::Audit`].
+pub fn protects_audit_topic(image: &Image) -> bool {
+    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Audit)
 }
 
 /// The cluster's level of a feature: the highest that all brokers support, unless an operator has set one.

@@ -24,6 +24,7 @@ pub mod validation;
 pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
 pub use counts::Counts;
 use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
+use highwater_security::acl::reserved::AUDIT_TOPIC;
 pub use image::{Access, Broker, Image, Partition, ReportedLog, Topic};
 pub use keys::{DataKeyRecord, KeysRetiredRecord, TopicKeys};
 pub use record::Endpoint;
@@ -43,5 +44,5 @@ pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// Whether a topic with this name is internal.
 pub fn is_internal(name: &str) -> bool {
-    matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | METADATA_TOPIC)
+    matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | METADATA_TOPIC | AUDIT_TOPIC)
 }

@@ -22,7 +22,7 @@ use highwater_wire::incremental_alter_configs::{
 use super::draft::Draft;
 use super::topics::{check_topic_name, named_twice};
 use super::transition::transition_within;
-use super::{keys, schemas_topic};
+use super::{audit_topic, keys, schemas_topic};
 use crate::error::ApiError;
 
 /// Codes of resource types.
@@ -173,6 +173,7 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed:
         .collect();
     owner.check(draft.image(), &changed, &after)?;
     if let Owner::Topic(id) = owner {
+        audit_topic::check_configs(name, &before, &after)?;
         schemas_topic::check_configs(draft.image(), name, &before, &after)?;
         let topic = draft.image().topic_by_id(id).expect("it was found by its name");
         keys::next_key(draft.image(), topic, &after, seed)?.into_iter().for_each(|key| draft.push(key));

@@ -1,4 +1,4 @@
-//! Raises the replication factor of the coordinators' topics and of `_schemas` as brokers join.
+//! Raises the replication factor of the coordinators' topics, `_schemas` and the audit topic as brokers join.
 //!
 //! Each of these topics is created on first use, possibly long before the second broker starts.
 
@@ -6,6 +6,7 @@ use highwater_base::limits::MOVED_PARTITIONS_MAX;
 use highwater_metadata::config::SCHEMAS_TOPIC;
 use highwater_metadata::coordinator_topics;
 use highwater_metadata::record::Record;
+use highwater_security::acl::reserved::AUDIT_TOPIC;
 
 use super::draft::Draft;
 use super::placement::{Load, replacement};
@@ -20,6 +21,9 @@ pub(super) fn advance(draft: &mut Draft) {
     }
     let wanted = draft.image().broker_config().http.schemas_replication_factor;
     grow(draft, SCHEMAS_TOPIC, wanted.into());
+
+    let wanted = draft.image().broker_config().offsets_topic.replication_factor;
+    grow(draft, AUDIT_TOPIC, usize::try_from(wanted).unwrap_or(1));
 }
 
 fn grow(draft: &mut Draft, topic: &str, wanted: usize) {

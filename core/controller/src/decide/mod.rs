@@ -2,6 +2,7 @@
 
 mod acls;
 mod alter;
+mod audit_topic;
 mod brokers;
 mod draft;
 mod drain;
@@ -153,6 +154,7 @@ impl StateMachine for Controller {
             }
         }
         drain::advance(&mut draft);
+        audit_topic::advance(&mut draft);
         growth::advance(&mut draft);
         keys::advance(&mut draft);
         Decision { records: draft.into_records(), replies, soft }

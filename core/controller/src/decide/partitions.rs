@@ -11,8 +11,8 @@ use highwater_wire::create_partitions::{
 
 use super::draft::Draft;
 use super::placement::{check_new_assignment, place};
-use super::schemas_topic;
 use super::topics::{decide_each, push_partition, spend};
+use super::{audit_topic, schemas_topic};
 use crate::error::ApiError;
 
 /// Decides a CreatePartitions request. Each topic succeeds or fails independently.
@@ -51,6 +51,7 @@ fn add_partitions(
     let topic = image.topic(&wanted.name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let (id, count) = (topic.id, topic.partition_count());
     let added = added_count(topic, wanted.count)?;
+    audit_topic::check_partitions(&topic.name, count + added)?;
     schemas_topic::check_partitions(&topic.name, count + added)?;
     spend(budget, added)?;
     let factor = topic.partition(PartitionIndex(0)).map_or(1, |partition| partition.replicas_after().count());

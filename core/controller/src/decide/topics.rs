@@ -20,7 +20,7 @@ use highwater_wire::{ErrorCode, Uuid};
 use super::draft::Draft;
 use super::placement::{check_new_assignment, default_replication_factor, place};
 use super::transition::first_state;
-use super::{keys, schemas_topic};
+use super::{audit_topic, keys, schemas_topic};
 use crate::error::ApiError;
 
 /// Validates a topic name.
@@ -347,7 +347,10 @@ fn find_topic(image: &Image, wanted: &DeleteTopicState) -> Result<(TopicId, Stri
         (Some(name), _) => (image.topic(name), ErrorCode::UnknownTopicOrPartition),
         (None, id) => (image.topic_by_id(TopicId(id.0)), ErrorCode::UnknownTopicId),
     };
-    found.map(|topic| (topic.id, topic.name.to_string())).ok_or_else(|| missing.into())
+
+    let topic = found.ok_or(missing)?;
+    audit_topic::check_deletion(&topic.name)?;
+    Ok((topic.id, topic.name.to_string()))
 }
 
 fn delete_error(topic: &DeleteTopicState, error: &ApiError) -> DeletableTopicResult {

@@ -26,7 +26,7 @@ use super::quorum::{self, ListedNode};
 use super::reader::{Reader, known};
 use super::topic::TopicDefaults;
 use super::topic_keys::topic_key;
-use super::{AccessConfig, Configs, CoordinatorTopicConfig, TlsConfig, TransactionConfig};
+use super::{AccessConfig, AuditConfig, Configs, CoordinatorTopicConfig, TlsConfig, TransactionConfig};
 use crate::config::{CleanerConfig, ConsumerGroupConfig, FetcherConfig, GroupConfig, MemberTimes, MigrationPolicy};
 
 /// The format of the process's log output.
@@ -144,6 +144,8 @@ pub struct BrokerConfig {
     pub direct_io: Option<DirectIoConfig>,
     /// The HTTP listeners and the schema registry.
     pub http: HttpConfig,
+    /// The audit topic.
+    pub audit: AuditConfig,
     /// `metrics.listener`; `None` if it is disabled.
     pub metrics_listener: Option<SocketAddr>,
     /// `request.slow.ms`.
@@ -265,6 +267,7 @@ impl BrokerConfig {
             access: AccessConfig::read(&read, &settings, &listeners, &inter_broker_listener_name)?,
             encryption: EncryptionConfig::read(&read)?,
             http: HttpConfig::read(&read, &listeners, &inter_broker_listener_name)?,
+            audit: AuditConfig::read(&read),
             node_id: BrokerId(read.integer("node.id")),
             rack: read.maybe_text("broker.rack"),
             is_broker: read.list("process.roles").iter().any(|role| role == "broker"),

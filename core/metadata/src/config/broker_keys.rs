@@ -1,5 +1,6 @@
 //! The general broker keys, one module per subject, and the lookup of a key in all tables of a broker.
 
+mod audit;
 mod controller;
 mod fetch;
 mod http;
@@ -22,8 +23,16 @@ pub(super) use fetch::RACK_AWARE_SELECTOR;
 const TABLES: [&[Key]; 6] = [BROKER_KEYS, LOG_KEYS, COORDINATOR_KEYS, TLS_KEYS, ACCESS_KEYS, ENCRYPTION_KEYS];
 
 /// The general broker keys, by subject.
-const SUBJECTS: &[&[Key]] =
-    &[controller::KEYS, fetch::KEYS, http::KEYS, network::KEYS, node::KEYS, replication::KEYS, topics::KEYS];
+const SUBJECTS: &[&[Key]] = &[
+    audit::KEYS,
+    controller::KEYS,
+    fetch::KEYS,
+    http::KEYS,
+    network::KEYS,
+    node::KEYS,
+    replication::KEYS,
+    topics::KEYS,
+];
 
 /// The general broker keys, sorted by name: lookups use binary search, and DescribeConfigs lists them in this order.
 pub const BROKER_KEYS: &[Key] = &sorted_by_name::<{ key_count(SUBJECTS) }>(SUBJECTS);

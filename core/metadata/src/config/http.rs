@@ -26,6 +26,9 @@ pub const SCHEMAS_TOPIC_CONFIGS: [(&str, &str); 5] = [
     ("unclean.leader.election.enable", "false"),
 ];
 
+/// The client id with which a node acts for the users of its console.
+pub const CONSOLE_CLIENT_ID: &str = "console";
+
 /// The port of the HTTP listener if `http.listeners` is unset.
 pub const HTTP_PORT: u16 = 8081;
 

@@ -15,6 +15,7 @@
 
 mod access;
 mod access_keys;
+mod audit;
 mod broker;
 mod broker_keys;
 mod coordinator_keys;
@@ -38,6 +39,7 @@ mod topic_keys;
 
 pub use access::{AccessConfig, BearerConfig, LoginConfig, TokenConfig};
 pub use access_keys::{ACCESS_KEYS, AUTHORIZER};
+pub use audit::{AUDIT_PARTITIONS, AuditConfig};
 pub use broker::{BrokerConfig, LogFormat, LogLevel, check_broker_value, key_of};
 pub use broker_keys::{BROKER_KEYS, broker_key};
 pub use coordinator_keys::COORDINATOR_KEYS;
@@ -50,7 +52,10 @@ pub use highwater_base::config::{
     Synonym, TLS_KEYS, TlsConfig, Update, Value,
 };
 use highwater_base::config::{error, key, reader};
-pub use http::{ConsoleConfig, HTTP_PORT, HttpConfig, HttpListener, OidcConfig, SCHEMAS_TOPIC, SCHEMAS_TOPIC_CONFIGS};
+pub use http::{
+    CONSOLE_CLIENT_ID, ConsoleConfig, HTTP_PORT, HttpConfig, HttpListener, OidcConfig, SCHEMAS_TOPIC,
+    SCHEMAS_TOPIC_CONFIGS,
+};
 pub use ignored_keys::IGNORED_KEYS;
 pub use layers::{Layers, Setting, Source};
 pub use listener::Listener;

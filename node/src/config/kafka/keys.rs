@@ -76,7 +76,7 @@ pub const KAFKA_KEYS: &[KafkaKeys] = &[
     only(
         &["confluent.*.schema.validation", "confluent.security.event.logger.enable"],
         &["false"],
-        "Highwater validates schemas by topic keys, not by broker keys, and writes no audit log to a topic.",
+        "Highwater validates schemas by topic keys, not by broker keys, and has an audit log of its own.",
     ),
     only(
         &["create.topics"],
