@@ -29,6 +29,8 @@ pub(crate) type Encoded = hyper::Response<Either<Full<Bytes>, Chunks>>;
 pub(crate) struct Exchange {
     pub(crate) head: Parts,
     origin: Origin,
+    /// `None` until it is authenticated.
+    caller: Option<Caller>,
     reply: oneshot::Sender<Encoded>,
 }
 
@@ -36,7 +38,7 @@ impl<S: Service> Connection<S> {
     pub(crate) async fn exchange(self: Rc<Self>, request: hyper::Request<Incoming>, reply: oneshot::Sender<Encoded>) {
         let _working = self.slot.enter(Phase::Working);
         let (head, mut body) = request.into_parts();
-        let mut exchange = Exchange { head, origin: Origin::Own, reply };
+        let mut exchange = Exchange { head, origin: Origin::Own, caller: None, reply };
         let service = &self.server.service;
 
         let request = match self.admit(&mut exchange, &body).await {
@@ -44,6 +46,7 @@ impl<S: Service> Connection<S> {
             Err(response) => return self.send(exchange, response, Some(body)),
         };
 
+        exchange.caller = Some(request.caller.clone());
         let holder = service.holder(&request.caller);
         if let Err(failure) = self.server.users.admit(&self.slot, &holder, self.server.config.body_timeout).await {
             return self.send(exchange, self.fail(&failure), Some(body));
@@ -56,6 +59,9 @@ impl<S: Service> Connection<S> {
             Ok((body, _share)) => {
                 let response = self.respond(&mut exchange, Request { body, ..request }).await;
                 self.send(exchange, response, None);
+            }
+            Err(busy) if busy.status == 503 => {
+                self.send(exchange, self.fail(&busy).with_header("retry-after", "1"), Some(body))
             }
             Err(failure) => self.send(exchange, self.fail(&failure), Some(body)),
         }
@@ -124,6 +130,9 @@ impl<S: Service> Connection<S> {
 
     /// Sends a complete response. `unread` is the request's body, unless it has been read to its end.
     pub(crate) fn send(&self, exchange: Exchange, mut response: Response, unread: Option<Incoming>) {
+        if let Some(caller) = exchange.caller.as_ref().filter(|_| is_throttled(&response)) {
+            self.server.service.note_throttled(caller, exchange.head.method.as_str(), exchange.head.uri.path());
+        }
         if self.maybe_discard(unread) && exchange.head.version != Version::HTTP_2 {
             response.headers.append("connection", "close");
         }
@@ -139,7 +148,7 @@ impl<S: Service> Connection<S> {
 
     /// Passes a response to hyper. With `rest`, its body is only the first chunk.
     pub(crate) fn begin(&self, exchange: Exchange, response: Response, rest: Option<Chunks>) {
-        let Exchange { head, origin, reply } = exchange;
+        let Exchange { head, origin, reply, .. } = exchange;
         let encoded = self.encode(&head, origin.share(response), rest).unwrap_or_else(|error| {
             let response = self.fail(&Failure::new(500, format!("the response cannot be sent: {error}")));
             self.encode(&head, response, None).expect("a service's error responses are valid HTTP")
@@ -191,4 +200,9 @@ fn decode(head: &Parts, caller: Caller, keeps_credentials: bool) -> Request {
     let path = head.uri.path().to_owned();
     let query = head.uri.query().unwrap_or_default().to_owned();
     Request { method, is_head, path, query, headers, body: Bytes::new(), caller }
+}
+
+/// A 503 without `Retry-After` is an outage, which is not the caller's doing.
+fn is_throttled(response: &Response) -> bool {
+    response.status == 429 || response.status == 503 && response.headers.get("retry-after").is_some()
 }

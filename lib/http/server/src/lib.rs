@@ -85,6 +85,10 @@ pub trait Service: 'static {
         Holder::ordinary(caller.principal.clone())
     }
 
+    /// Learns that a caller has exceeded a quota or its share of a pool: the server or the service responds with 429,
+    /// or with 503 and `Retry-After`.
+    fn note_throttled(&self, _caller: &Caller, _method: &str, _path: &str) {}
+
     /// Whether a request for this path keeps its `Authorization` header, for a server that it is passed on to.
     fn forwards_credentials(&self, _path: &str) -> bool {
         false
