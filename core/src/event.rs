@@ -3,6 +3,7 @@
 
 mod wait;
 
+mod audit;
 mod integrity;
 
 use std::net::IpAddr;
@@ -12,8 +13,8 @@ use std::time::Duration;
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, ResourceType};
 use highwater_security::sasl::Mechanism;
-use highwater_wire::ApiKey;
 
+pub use self::audit::{Change, Requester};
 pub use self::integrity::IntegrityEvent;
 pub use self::wait::Wait;
 use crate::controller::quorum::QuorumEvent;
@@ -381,14 +382,24 @@ pub enum AccessEvent {
     },
     /// The cluster has ACLs or users, and this node does not enforce them.
     Unenforced,
+    /// A request has changed something, or has tried to.
+    Changed {
+        /// The caller.
+        requester: Requester,
+        /// One for each resource and outcome.
+        changes: Vec<Change>,
+    },
+    /// More parts of a request were denied than are reported one by one.
+    RefusedMore {
+        /// The caller.
+        requester: Requester,
+        /// How many more.
+        count: u32,
+    },
     /// A request, or a part of it, was denied.
     Refused {
         /// The caller.
-        principal: Principal,
-        /// The client's address.
-        peer: IpAddr,
-        /// The request's API.
-        api: ApiKey,
+        requester: Requester,
         /// The denied operation.
         operation: Operation,
         /// The type of the resource.

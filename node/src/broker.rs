@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use highwater_audit::Journal;
+use highwater_audit_shared::SharedJournal;
 use highwater_client::Clock;
 use highwater_core::Input;
 use highwater_core::config::BrokerConfig;
@@ -98,9 +100,10 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
         broker.images.subscribe(),
         validation_requests,
         &issuers,
+        &broker.audit,
     )?;
     #[cfg(not(madsim))]
-    crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving, issuers, rejections)?;
+    crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving, issuers, rejections, broker.audit.clone())?;
     let started = broker.start(&mut setup, &storage, inboxes, open_controller, open_shard);
     tokio::select! {
         biased;
@@ -110,7 +113,10 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
             return Ok(Exit::Ok);
         }
     }
-    Ok(broker.serve(setup, &mut signals).await)
+
+    let exit = broker.serve(setup, &mut signals).await;
+    broker.audit.lock().close();
+    Ok(exit)
 }
 
 struct Broker {
@@ -119,6 +125,7 @@ struct Broker {
     reporter: UnboundedSender<Report>,
     images: watch::Sender<Option<Arc<Image>>>,
     validations: mpsc::Sender<(ShardId, ValidationRequest)>,
+    audit: SharedJournal,
     progress: Progress,
     acceptor: Rc<Acceptor>,
     accepting: Vec<AbortHandle>,
@@ -173,7 +180,11 @@ impl Broker {
             log: setup.log.clone(),
         };
         tokio::task::spawn_local(disk_watch.run());
+
+        // Under madsim there are no services, and so nothing writes to the topic.
+        let has_audit_topic = cfg!(not(madsim)) && setup.config.has_audit_topic();
         let broker = Self {
+            audit: SharedJournal::new(Journal::new(setup.log.clone(), has_audit_topic)),
             acceptor,
             inboxes: senders,
             reports,
@@ -237,6 +248,7 @@ impl Broker {
                 unsynced_bytes_max: setup.config.queued_max_unsynced_bytes,
                 disk_waits: Arc::clone(&self.disk_waits),
                 backlog_percent: setup.config.fetch_backlog_disk_percent,
+                audit: self.audit.clone(),
             },
             log: setup.log.new(slog::o!("shard" => id.0)),
         };
@@ -328,9 +340,17 @@ impl Broker {
     }
 
     async fn stop(&mut self, data_shards: u16) -> Result<(), Failure> {
+        // The audit topic may need this broker as a replica.
+        let is_flushed = self.audit.flush().await;
         self.inboxes[0].send(Message::Input(Input::Leave));
         self.reach(|progress| progress.has_left).await?;
         self.accepting.iter().for_each(AbortHandle::abort);
+
+        // Clients were served during the handover.
+        if is_flushed {
+            self.audit.flush().await;
+        }
+
         self.inboxes[1..].iter().for_each(|inbox| inbox.send(Message::Input(Input::Stop)));
         self.await_stopped(data_shards).await?;
         self.inboxes[0].send(Message::Input(Input::Stop));

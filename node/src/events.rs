@@ -1,4 +1,4 @@
-//! Core's events as log lines: the only place that turns them into prose.
+//! Core's events as log lines. Those that are audited go through `audit` instead.
 
 mod waits;
 
@@ -193,12 +193,6 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
         AccessEvent::Authenticated { principal, peer, mechanism } => {
             debug!(log, "authenticated"; "principal" => quoted(principal), "peer" => %peer, "mechanism" => %mechanism);
         }
-        AccessEvent::AuthenticationFailed { listener, peer, reason } => {
-            let Some(left_out) = left_out() else { return };
-            let reason = reason.to_string().replace(char::is_control, " ");
-            warn!(log, "authentication failed"; "listener" => listener, "peer" => %peer, "reason" => reason,
-                "left_out" => left_out);
-        }
         AccessEvent::Reported { principal, peer, records } => {
             debug!(log, "audit records received"; "principal" => quoted(principal), "peer" => %peer,
                 "records" => records.len());
@@ -211,12 +205,11 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
                  start it with --secure, or set authorizer.class.name"
             );
         }
-        AccessEvent::Refused { principal, peer, api, operation, resource_type, resource } => {
-            let Some(left_out) = left_out() else { return };
-            info!(log, "access denied"; "principal" => quoted(principal), "peer" => %peer, "api" => %api,
-                "operation" => %operation, "resource" => format!("{resource_type} {resource:?}"),
-                "left_out" => left_out);
-        }
+        // The audit journal logs these.
+        AccessEvent::Changed { .. }
+        | AccessEvent::Refused { .. }
+        | AccessEvent::RefusedMore { .. }
+        | AccessEvent::AuthenticationFailed { .. } => {}
     }
 }
 

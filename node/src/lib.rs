@@ -15,6 +15,7 @@ pub mod acceptor;
 pub mod administrator;
 #[cfg(not(madsim))]
 pub mod args;
+mod audit;
 pub mod broker;
 #[cfg(not(madsim))]
 mod commands;

@@ -3,6 +3,7 @@
 //!
 //! Source: KIP-430 (authorized operations). A test calls every API and version as a user without ACLs.
 
+use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_wire::ErrorCode;
 
@@ -48,20 +49,7 @@ impl Context<'_> {
         if self.may(operation, resource) {
             return Ok(());
         }
-        let mut denials = self.caller.denials.borrow_mut();
-        if denials.len() < REPORTED_DENIALS_MAX {
-            let denial = AccessEvent::Refused {
-                principal: self.caller.principal().clone(),
-                peer: self.caller.peer,
-                api: self.caller.api,
-                operation,
-                resource_type: resource.kind,
-                resource: AccessEvent::shortened(resource.name),
-            };
-            if !denials.contains(&denial) {
-                denials.push(denial);
-            }
-        }
+        self.note_denial(operation, resource);
         Err(match resource.kind {
             ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
             ResourceType::Group => ErrorCode::GroupAuthorizationFailed,
@@ -79,6 +67,37 @@ impl Context<'_> {
             _ => Resource::CLUSTER,
         };
         self.require(operation, resource)
+    }
+
+    /// Has a denial reported when the handler returns.
+    pub(super) fn note_denial(&self, operation: Operation, resource: Resource<'_>) {
+        let mut denials = self.caller.denials.borrow_mut();
+        if denials.len() == REPORTED_DENIALS_MAX {
+            return self.caller.more_denials.update(|count| count.saturating_add(1));
+        }
+
+        let denial = AccessEvent::Refused {
+            requester: self.caller.requester(),
+            operation,
+            resource_type: resource.kind,
+            resource: AccessEvent::shortened(resource.name),
+        };
+        if !denials.contains(&denial) {
+            denials.push(denial);
+        }
+    }
+
+    /// Keeps all clients, super users too, from creating or writing the audit topic. The same holds for names that
+    /// differ from it only in `.` and `_`, which would block its creation.
+    ///
+    /// # Errors
+    /// `TOPIC_AUTHORIZATION_FAILED`.
+    pub(super) fn protect_audit_topic(&self, operation: Operation, name: &str) -> Result<(), ErrorCode> {
+        if self.caller.is_node() || name.replace('.', "_") != AUDIT_TOPIC {
+            return Ok(());
+        }
+        self.note_denial(operation, Resource::topic(name));
+        Err(ErrorCode::TopicAuthorizationFailed)
     }
 
     /// All that the caller may do to a resource, as bits by the codes of the operations.

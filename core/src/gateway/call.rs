@@ -20,7 +20,7 @@ use super::validation::Validation;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerRequest;
 use crate::disk::FileSlice;
-use crate::event::AccessEvent;
+use crate::event::{AccessEvent, Requester};
 use crate::group::{Client, GroupCall, GroupClientRequest};
 use crate::ids::{ConnectionId, PartitionId, ShardId, Ticket};
 use crate::measure::Parts;
@@ -55,10 +55,14 @@ pub(super) struct Caller {
     pub(super) peer: IpAddr,
     /// Who is at the other end.
     pub(super) identity: Identity,
+    /// Whether a node acts for it, after ActAs.
+    pub(super) has_agent: bool,
     /// Whether an earlier request of the connection is still in progress.
     pub(super) is_behind: bool,
     /// Denials that are not reported yet. A cell, because authorization runs in read-only code.
     pub(super) denials: RefCell<Vec<AccessEvent>>,
+    /// The denials for which that list had no space.
+    pub(super) more_denials: Cell<u32>,
     /// The throttle time for the partitions that it has created or deleted, or whose commits lag behind its writes.
     pub(super) pause: Cell<Duration>,
     /// When the gateway got its request.
@@ -83,8 +87,10 @@ impl Caller {
             client_id: None,
             peer: Ipv4Addr::LOCALHOST.into(),
             identity: Identity::of(Principal::Node),
+            has_agent: false,
             is_behind: false,
             denials: RefCell::default(),
+            more_denials: Cell::default(),
             pause: Cell::default(),
             began: now,
             read: Duration::ZERO,
@@ -100,6 +106,17 @@ impl Caller {
     /// Whether it is a node of the cluster, which may ask for what only nodes ask for.
     pub(super) fn is_node(&self) -> bool {
         *self.principal() == Principal::Node
+    }
+
+    /// The client id of the node that acts for it, if one does.
+    pub(super) fn agent(&self) -> Option<&str> {
+        self.client_id.as_deref().filter(|_| self.has_agent)
+    }
+
+    /// The caller, as the audit log names it.
+    pub(super) fn requester(&self) -> Requester {
+        let agent = self.agent().map(str::to_owned);
+        Requester { principal: self.principal().clone(), peer: self.peer, api: self.api, agent }
     }
 
     /// The client, as groups know it.
@@ -125,6 +142,11 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
+    /// The response, if the connection stays open after it.
+    pub(super) fn response(&self) -> Option<&AnyResponse> {
+        if let Self::Answer(answer) = self { Some(&answer.response) } else { None }
+    }
+
     /// What the client is sent, and why its connection is closed then.
     pub(super) fn into_reply(self, caller: &Caller) -> (Option<Reply>, Option<CloseReason>) {
         let encode = |answer: Answer| Some(answer.into_reply(caller.version, caller.correlation_id));

@@ -10,6 +10,7 @@ use std::net::IpAddr;
 
 use highwater_security::sasl::Identity;
 
+use super::audit::History;
 use crate::ids::ConnectionId;
 use crate::limits;
 use crate::outbox::{CloseReason, Flow, Outbox, Reply};
@@ -33,6 +34,9 @@ pub(super) struct Connection {
     pub(super) peer: IpAddr,
     /// The client's identity; `None` if SASL determines it.
     pub(super) identity: Option<Identity>,
+    /// Whether a node acts for that identity, after ActAs.
+    pub(super) has_agent: bool,
+    pub(super) history: History,
     first: u64,
     queue: VecDeque<Pending>,
     /// The number of unanswered multiplexed requests, and their bytes.
@@ -69,6 +73,8 @@ impl Connection {
             listener,
             peer,
             identity: None,
+            has_agent: false,
+            history: History::default(),
             first: 0,
             queue: VecDeque::new(),
             multiplexed: (0, 0),

@@ -164,6 +164,7 @@ fn withhold<T>(
 
 /// Whether the caller may create a topic, by a permission on the cluster or on this topic.
 pub(super) fn require_creation(context: &Context<'_>, name: &str) -> Result<(), ErrorCode> {
+    context.protect_audit_topic(Operation::Create, name)?;
     if context.may(Operation::Create, Resource::CLUSTER) {
         Ok(())
     } else {

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_log_dirs::{
@@ -63,6 +64,11 @@ impl LogDirsCall {
         for (partition, size) in self.sizes {
             // A topic may have been deleted while the shards were asked.
             let Some(topic) = context.image.topic_by_id(partition.topic) else { continue };
+            // Tools whose users have wildcard ACLs expect to find every stored topic in the metadata.
+            if *topic.name == *AUDIT_TOPIC && !context.may(Operation::Describe, Resource::topic(AUDIT_TOPIC)) {
+                continue;
+            }
+
             let key = (topic.name.to_string(), partition.index.0);
             if self.wanted.as_ref().is_none_or(|wanted| wanted.contains(&key)) {
                 let row = DescribeLogDirsPartition {

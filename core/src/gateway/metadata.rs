@@ -7,6 +7,7 @@ use highwater_wire::create_topics::{CreatableTopic, CreateTopicsRequest};
 use highwater_wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic};
 use highwater_wire::{ErrorCode, Uuid};
 
+use super::audit::report_automatic;
 use super::call::{Context, Outcome};
 use super::describe;
 use super::find_coordinator::coordinator_topic;
@@ -20,6 +21,8 @@ pub(super) struct MetadataCall {
     request: MetadataRequest,
     /// Why topics could not be created.
     refused: BTreeMap<String, ErrorCode>,
+    /// The topics that the controller has been asked for, until it responds.
+    creating: Vec<String>,
     wait: Option<Wait>,
 }
 
@@ -56,19 +59,21 @@ impl MetadataCall {
         missing.retain(|name| !refused.contains_key(name));
         let mut wait = context.suspected.last(context.now.mono, context.image, &request).map(Wait::Leader);
         if !missing.is_empty() {
-            let topics = missing.into_iter().map(|name| new_topic(context, name));
+            let topics = missing.iter().map(|name| new_topic(context, name.clone()));
             let create = CreateTopicsRequest { topics: topics.collect(), ..Default::default() };
             context.ask_controller(ControllerRequest::CreateTopics(create));
             wait = Some(Wait::Creation(context.now.mono + limits::TOPIC_CREATION_WAIT_MAX));
         }
-        Ok(Self { request, refused, wait })
+        Ok(Self { request, refused, creating: missing, wait })
     }
 
     /// Handles the controller's response for the missing topics.
-    pub(super) fn handle_controller(&mut self, response: ControllerResponse) {
+    pub(super) fn handle_controller(&mut self, context: &mut Context<'_>, response: ControllerResponse) {
         let ControllerResponse::CreateTopics(response) = response else {
             unreachable!("topics were to be created: {response:?}")
         };
+        report_automatic(context, &std::mem::take(&mut self.creating), Some(&response));
+
         let refused = response.topics.into_iter().filter_map(|topic| {
             // Another client may have been first: the topic is there, which is all that was wanted.
             let code = ErrorCode::try_from(topic.error_code).ok()?;
@@ -87,7 +92,18 @@ impl MetadataCall {
     /// Answers with what is known: the client asks again.
     pub(super) fn handle_deadline(&mut self, context: &mut Context<'_>) {
         context.tickets.forget(context.call);
+        self.cancel(context);
         self.wait = None;
+    }
+
+    /// Reports the topics whose creation is no longer waited for.
+    pub(super) fn cancel(&self, context: &mut Context<'_>) {
+        report_automatic(context, &self.creating, None);
+    }
+
+    /// Whether it waits for topics to be created.
+    pub(super) fn is_creating(&self) -> bool {
+        !self.creating.is_empty()
     }
 
     /// When it is answered whatever the controller does; `None` if nothing is waited for.

@@ -2,7 +2,7 @@
 //! sends the responses in request order.
 //!
 //! Invariants, asserted by [`Gateway::check`]:
-//! * Every call belongs to a live connection, or to the shard itself.
+//! * Every call belongs to a live connection, or to the shard itself, or is a change whose client has gone.
 //! * A call that waits for time to pass has exactly one deadline.
 //!
 //! Sources: Kafka's protocol guide, KIP-511 (ApiVersions), KIP-227 (fetch sessions).
@@ -12,6 +12,7 @@ mod activity;
 mod admission;
 mod alarms;
 mod api_versions;
+mod audit;
 mod authentication;
 mod authorization;
 mod backpressure;
@@ -48,6 +49,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use api_versions::{advertised, served};
+use audit::Audit;
 use authentication::Authenticator;
 pub use authentication::{AuthenticationFailure, ListenerAccounts, identify};
 use backpressure::Backpressure;
@@ -105,6 +107,8 @@ pub struct Gateway {
     activity: Vec<Arc<ActivitySample>>,
     /// Bytes of all unanswered requests.
     bytes_in_progress: usize,
+    /// Bytes of the calls whose sender is gone.
+    orphan_bytes: usize,
     backpressure: Backpressure,
     /// Responses to the shard itself that it has not taken yet.
     own_answers: Vec<(Ticket, AnyResponse)>,
@@ -116,6 +120,7 @@ struct Call {
     sender: Sender,
     caller: Caller,
     work: Work,
+    audit: Option<Audit>,
     /// The work's deadline as it stands in the gateway's order of deadlines.
     deadline: Option<Instant>,
 }
@@ -125,6 +130,8 @@ struct Call {
 enum Sender {
     Connection(ConnectionId, Slot),
     Shard(Ticket),
+    /// The client has disconnected, and only the audit log waits for the outcome.
+    Gone,
 }
 
 impl Gateway {
@@ -155,6 +162,7 @@ impl Gateway {
             requests: RequestTimes::default(),
             activity: Vec::new(),
             bytes_in_progress: 0,
+            orphan_bytes: 0,
             own_answers: Vec::new(),
             stopping: false,
         }
@@ -292,6 +300,7 @@ impl Gateway {
     /// Completes the requests in progress, accepts no new ones, and closes every connection.
     pub fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
         self.stopping = true;
+        self.cancel_orphans(now, out);
         self.admit_queued(now, out);
         for (_, call) in self.deadlines.clone() {
             self.advance(now, call, out, |work, context| work.handle_deadline(context));
@@ -332,9 +341,13 @@ impl Gateway {
     fn begin(&mut self, now: Now, sender: Sender, caller: Caller, request: AnyRequest, out: &mut Outbox) {
         let id = self.next_call;
         self.next_call = CallId(id.0 + 1);
+        let audit = self.begin_audit(&caller, &request);
         match Work::begin(&mut self.context(now, id, &caller, out), request) {
-            Ok(work) => self.settle(now, id, Box::new(Call { sender, caller, work, deadline: None }), out),
-            Err(outcome) => self.finish(now, sender, &caller, outcome, out),
+            Ok(work) => self.settle(now, id, Box::new(Call { sender, caller, work, audit, deadline: None }), out),
+            Err(outcome) => {
+                self.end_audit(audit, &caller, &outcome, out);
+                self.finish(now, sender, &caller, outcome, out);
+            }
         }
     }
 
@@ -357,14 +370,10 @@ impl Gateway {
             .extract_if(.., |_, call| matches!(call.sender, Sender::Connection(from, _) if ids.contains(&from)))
             .collect::<Vec<_>>();
         for (call_id, call) in calls {
-            if let Some(deadline) = call.deadline {
-                self.deadlines.remove(&(deadline, call_id));
-            }
             self.backpressure.release(&call.caller);
             // Its records are written whether or not the client waits for the response.
             self.throttle.charge_request(now.mono, self.image.access(), &call.caller, 0);
-            let mut context = self.context(now, call_id, &call.caller, out);
-            call.work.cancel(&mut context);
+            self.orphan_or_cancel(now, call_id, call, out);
         }
     }
 
@@ -394,15 +403,17 @@ impl Gateway {
             self.calls.insert(id, call);
             return;
         }
-        let Call { sender, caller, work, deadline } = *call;
+        let Call { sender, caller, work, audit, deadline } = *call;
         assert!(deadline.is_none(), "a complete call waits for nothing");
         let outcome = work.end(&mut self.context(now, id, &caller, out));
+        self.end_audit(audit, &caller, &outcome, out);
         self.finish(now, sender, &caller, outcome, out);
     }
 
     fn finish(&mut self, now: Now, sender: Sender, caller: &Caller, mut outcome: Outcome, out: &mut Outbox) {
         let (id, slot) = match sender {
             Sender::Connection(id, slot) => (id, slot),
+            Sender::Gone => return self.release_orphan(caller),
             Sender::Shard(ticket) => {
                 let Outcome::Answer(answer) = outcome else { unreachable!("a shard asks only what has an answer") };
                 return self.own_answers.push((ticket, answer.response));
@@ -417,6 +428,7 @@ impl Gateway {
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");
         if let Outcome::ActAs(identity, peer) = &outcome {
             (connection.identity, connection.peer) = (Some(identity.clone()), *peer);
+            connection.has_agent = true;
         }
         let before = connection.bytes_in_progress();
         let (reply, closing) = outcome.into_reply(caller);
@@ -450,5 +462,12 @@ impl Gateway {
 }
 
 fn report_denials(caller: &Caller, out: &mut Outbox) {
+    if caller.denials.borrow().is_empty() {
+        return;
+    }
+
     out.events.extend(caller.denials.take().into_iter().map(Event::Access));
+    if let count @ 1.. = caller.more_denials.take() {
+        out.events.push(Event::Access(AccessEvent::RefusedMore { requester: caller.requester(), count }));
+    }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::produce::{
     ACKS_ALL_AT_BASE_OFFSET, BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData,
@@ -296,8 +297,8 @@ fn batch_for(
     data: PartitionProduceData,
 ) -> Result<(PartitionId, Bytes), ProduceRejection> {
     let partition = topic.partition_to(Operation::Write, context, data.index)?;
-    if context.image.topic_by_id(partition.topic).is_some_and(Topic::is_internal) {
-        return Err(ErrorCode::InvalidTopicException.into());
+    if let Some(internal) = context.image.topic_by_id(partition.topic).filter(|topic| topic.is_internal()) {
+        require_audit_writer(context, internal)?;
     }
     match data.records {
         Records::Inline(batch) if context.version < ZSTD_VERSION && is_zstd(&batch) => {
@@ -310,6 +311,14 @@ fn batch_for(
         }
         Records::Gap { .. } => unreachable!("decoding makes no gaps"),
     }
+}
+
+/// Of the internal topics, only the audit topic takes produce requests, and only those of nodes.
+fn require_audit_writer(context: &Context<'_>, internal: &Topic) -> Result<(), ErrorCode> {
+    if *internal.name != *AUDIT_TOPIC {
+        return Err(ErrorCode::InvalidTopicException);
+    }
+    context.protect_audit_topic(Operation::Write, AUDIT_TOPIC)
 }
 
 /// Takes the base offset out of a batch, since the log expects 0 from a producer.

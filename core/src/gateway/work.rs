@@ -166,7 +166,7 @@ impl Work {
         unadopted: Option<Offset>,
     ) {
         match self {
-            Self::Metadata(call) => call.handle_controller(response),
+            Self::Metadata(call) => call.handle_controller(context, response),
             Self::Controller(call) => call.handle_controller(response),
             Self::Envelope(call) => call.handle_controller(response, unadopted),
             Self::Transactions(call) => call.handle_controller(context, response),
@@ -283,9 +283,17 @@ impl Work {
         }
     }
 
+    /// Whether it is ordinary traffic that may turn out to be a change for the audit log.
+    pub(super) fn may_report_change(&self) -> bool {
+        matches!(self, Self::Metadata(call) if call.is_creating())
+            || matches!(self, Self::Transactions(call) if call.may_fence())
+    }
+
     /// Cancels the work on other shards for an abandoned request.
     pub(super) fn cancel(&self, context: &mut Context<'_>) {
         if let Self::Fetch(call) = self {
+            call.cancel(context);
+        } else if let Self::Metadata(call) = self {
             call.cancel(context);
         } else if let Self::Login(call) = self {
             call.cancel(context);

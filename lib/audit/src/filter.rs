@@ -6,6 +6,9 @@ use highwater_security::Principal;
 
 use crate::{Interface, Outcome, Record};
 
+/// By how much the clock of a record's program may be ahead of that of the topic's leader.
+const CLOCK_SKEW_MS_MAX: i64 = 300_000;
+
 /// The conditions that a record must meet. One that is absent or empty matches every record.
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
@@ -38,6 +41,11 @@ impl Filter {
             && self.resource.as_deref().is_none_or(is_resource)
             && (self.outcomes.is_empty() || self.outcomes.contains(&record.outcome))
             && (self.interfaces.is_empty() || self.interfaces.contains(&record.interface))
+    }
+
+    /// The timestamp in the topic from which matches can occur.
+    pub fn appended_since_ms(&self) -> Option<i64> {
+        self.since_ms.map(|since_ms| since_ms.saturating_sub(CLOCK_SKEW_MS_MAX).max(0))
     }
 
     /// The partitions of the audit topic that can hold a match.

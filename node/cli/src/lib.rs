@@ -10,6 +10,7 @@
 
 mod acl;
 mod admin;
+mod audit;
 pub mod balance;
 mod broker;
 mod broker_config;
@@ -90,6 +91,8 @@ pub enum Command {
     /// Manage ACLs, and find out why a request is denied.
     #[command(subcommand)]
     Acl(acl::Command),
+    /// Show who has changed what, and who was denied.
+    Audit(audit::Args),
     /// Create, list, renew and expire delegation tokens.
     #[command(subcommand)]
     Token(token::Command),
@@ -124,6 +127,7 @@ pub fn run(command: Command) -> Exit {
         Command::Transaction(command) => wait_for(transaction::run(command)),
         Command::User(command) => wait_for(user::run(command)),
         Command::Acl(command) => wait_for(acl::run(command)),
+        Command::Audit(args) => wait_for(audit::run(args)),
         Command::Token(command) => wait_for(token::run(command)),
         Command::Quota(command) => wait_for(quota::run(command)),
         Command::Cluster(command) => wait_for(cluster::run(command)),

@@ -66,6 +66,9 @@ pub enum HandshakeError {
     /// The peer disconnected.
     #[error("the peer disconnected during the handshake: it may not trust this listener's certificate")]
     Left,
+    /// The peer's certificate is missing or not trusted.
+    #[error("{0}")]
+    Certificate(String),
     /// One side rejected the other.
     #[error("{0}")]
     Refused(String),
@@ -131,5 +134,11 @@ fn subject(stream: &TlsStream) -> Result<Option<String>, HandshakeError> {
 }
 
 fn failed(error: io::Error) -> HandshakeError {
-    tls::error_in(&error).map_or(HandshakeError::Left, |error| HandshakeError::Refused(tls::explain(error)))
+    match tls::error_in(&error) {
+        Some(error @ (rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented)) => {
+            HandshakeError::Certificate(tls::explain(error))
+        }
+        Some(error) => HandshakeError::Refused(tls::explain(error)),
+        None => HandshakeError::Left,
+    }
 }

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use highwater_audit_shared::SharedJournal;
 use highwater_core::config::BrokerConfig;
 use highwater_core::measure::Measures;
 use highwater_http::Response;
@@ -69,6 +70,7 @@ pub fn serve(
     is_serving: &Arc<AtomicBool>,
     issuers: Issuers,
     rest_rejections: Arc<Rejections>,
+    audit: SharedJournal,
 ) -> io::Result<()> {
     if setup.config.http.console.is_some() {
         let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
@@ -90,6 +92,7 @@ pub fn serve(
             is_serving,
             issuers,
             rest_rejections,
+            audit,
             ends,
             lags: RefCell::default(),
             in_sync: InSync::default(),
@@ -107,6 +110,7 @@ struct Observed {
     is_serving: Arc<AtomicBool>,
     issuers: Issuers,
     rest_rejections: Arc<Rejections>,
+    audit: SharedJournal,
     ends: HighWatermarks,
     lags: RefCell<Lags>,
     in_sync: InSync,
@@ -166,6 +170,7 @@ impl Observed {
             measures: &measures,
             lags: &lags,
             rest_rejections: &self.rest_rejections,
+            audit: &self.audit,
             with_partitions,
         }))
     }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use highwater_audit_shared::SharedJournal;
 use highwater_core::disk::space::{SpaceLevel, SpaceReport};
 use highwater_core::ids::{PartitionId, TopicId};
 use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, Traffic};
@@ -47,6 +48,7 @@ pub(super) struct Scrape<'a> {
     pub(super) measures: &'a Measures,
     pub(super) lags: &'a [Lag],
     pub(super) rest_rejections: &'a Rejections,
+    pub(super) audit: &'a SharedJournal,
     pub(super) with_partitions: bool,
 }
 
@@ -339,6 +341,15 @@ pub const METRICS: &[Metric] = &[
         "10m",
         "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on topic {{ $labels.topic }}. Check that \
          its consumers run and keep up.",
+    ),
+    gauge("highwater_audit_records_pending", &[], "Audit records that wait for the audit topic.", |scrape, out| {
+        out.put(&[], scrape.audit.lock().pending());
+    }),
+    counter(
+        "highwater_audit_records_dropped_total",
+        &[],
+        "Audit records that were logged, but will not reach the audit topic.",
+        |scrape, out| out.put(&[], scrape.audit.lock().dropped()),
     ),
     counter(
         "highwater_rest_rejections_total",

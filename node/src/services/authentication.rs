@@ -11,6 +11,8 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use highwater_audit::{Interface, Record};
+use highwater_audit_shared::SharedJournal;
 use highwater_client::Clock;
 use highwater_client::tls::{RevocationCheck, Revocations, Summary};
 use highwater_core::config::BrokerConfig;
@@ -25,10 +27,7 @@ use highwater_shares::{Holder, Shares};
 use ring::hmac;
 use rustls::Side;
 use rustls::pki_types::CertificateDer;
-use slog::{Logger, warn};
-use tokio::time::Instant;
 
-use crate::repeats::Repeats;
 use crate::shard::Images;
 
 /// How long credentials are remembered, in milliseconds. It bounds the use of a signing key that was withdrawn.
@@ -49,9 +48,8 @@ pub(super) struct Authenticator {
     remembered: RefCell<HashMap<Vec<u8>, Remembered>>,
     waiting: Shares,
     checking: Shares,
-    failures: Repeats,
     clock: Clock,
-    log: Logger,
+    audit: SharedJournal,
 }
 
 /// Credentials that have passed a check.
@@ -82,7 +80,7 @@ impl Authenticator {
         revocations: Option<Arc<dyn Revocations>>,
         key: [u8; 32],
         clock: Clock,
-        log: Logger,
+        audit: SharedJournal,
     ) -> Self {
         Self {
             config,
@@ -93,24 +91,30 @@ impl Authenticator {
             remembered: RefCell::default(),
             waiting: Shares::new(CHECKS_MAX),
             checking: Shares::new(1),
-            failures: Repeats::default(),
             clock,
-            log,
+            audit,
         }
     }
 
     pub(super) async fn authenticate(&self, credentials: Credentials, peer: IpAddr) -> Result<Principal, Rejection> {
         let image = self.image().await.ok_or_else(|| Rejection::Unavailable("The broker is starting".to_owned()))?;
-        let subject = self.subject(&credentials.certificates)?;
+        let audit = |rejection: &Rejection| {
+            if let Rejection::Unauthenticated(reason) = rejection {
+                self.audit_failure(&credentials, peer, reason.clone());
+            }
+        };
+
+        let subject = self.subject(&credentials.certificates).inspect_err(audit)?;
         let listener = self.config.http.security_listener;
         if !self.config.listeners[listener].protocol.has_sasl() {
             let identity = identify(&self.config, listener, subject.as_deref());
             return identity
                 .map(|identity| identity.principal)
-                .map_err(|error| Rejection::Unauthenticated(error.to_string()));
+                .map_err(|error| Rejection::Unauthenticated(error.to_string()))
+                .inspect_err(audit);
         }
 
-        let (mechanism, message) = self.sasl_message(&credentials.authorization)?;
+        let (mechanism, message) = self.sasl_message(&credentials.authorization).inspect_err(audit)?;
         let known_as = hmac::sign(&self.key, format!("{mechanism} {message}").as_bytes()).as_ref().to_vec();
         if let Some(principal) = self.recall(&known_as, &image) {
             return Ok(principal);
@@ -134,7 +138,7 @@ impl Authenticator {
 
         // The delay after a failure must not hold up the checks of other callers.
         drop(checking);
-        self.log_failure(peer, &error);
+        self.audit_failure(&credentials, peer, error.to_string());
         tokio::time::sleep(self.config.access.failure_delay).await;
         Err(Rejection::Unauthenticated("Unauthorized: the credentials are not valid".to_owned()))
     }
@@ -144,11 +148,14 @@ impl Authenticator {
         Holder::new(principal, peer, self.images.borrow().as_ref().and_then(|image| image.authorizer()))
     }
 
-    fn log_failure(&self, peer: IpAddr, error: &CheckError) {
-        let reason = error.to_string().replace(char::is_control, " ");
-        if let Some(left_out) = self.failures.count(Instant::now(), format!("{peer} {reason}")) {
-            warn!(self.log, "HTTP authentication failed"; "peer" => %peer, "reason" => reason, "left_out" => left_out);
-        }
+    fn audit_failure(&self, credentials: &Credentials, peer: IpAddr, reason: String) {
+        let user = match &credentials.authorization {
+            // Many clients send their credentials only after a 401.
+            Authorization::None if credentials.certificates.is_empty() => return,
+            Authorization::Basic { user, .. } => Some(user.as_str()),
+            Authorization::None | Authorization::Invalid | Authorization::Bearer(_) => None,
+        };
+        self.audit.record(Record::unauthenticated(Interface::Http, user, peer, reason));
     }
 
     /// The current metadata, or `None` if the broker has none in time.

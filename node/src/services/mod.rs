@@ -3,6 +3,7 @@
 //! Schemas are foreign input for several large libraries. A panic on these threads therefore fails the requests in
 //! progress and restarts the registry, and does not end the broker.
 
+mod audit_topic;
 mod authentication;
 mod connections;
 mod listeners;
@@ -18,6 +19,8 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use highwater_audit::{Interface, Outcome, Record};
+use highwater_audit_shared::SharedJournal;
 use highwater_console::Console;
 use highwater_http::{Caller, Method, Request, Response, Stream};
 use highwater_http_server::{BrowserPolicy, Config, Credentials, Holder, Rejection, Service};
@@ -57,6 +60,7 @@ pub fn serve(
     images: Images,
     validations: ValidationRequests,
     issuers: &Issuers,
+    audit: &SharedJournal,
 ) -> io::Result<Arc<Rejections>> {
     let sockets = std::mem::take(&mut setup.http);
     let directory = Directory::new(images.clone());
@@ -82,20 +86,29 @@ pub fn serve(
     let policy =
         BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };
     let server_config = Config { browsers: Some(policy), ..Config::default() };
-    let registry = RegistryHandle::start(brokers.clone(), validations, !sockets.is_empty(), clock)?;
+    let registry = RegistryHandle::start(brokers.clone(), validations, !sockets.is_empty(), clock, audit.clone())?;
     let rejections = Arc::new(Rejections::default());
     let host = ProxyHost { brokers, registry: registry.clone(), clock, rejections: Arc::clone(&rejections) };
+
+    let audit = audit.clone();
+    tokio::task::spawn_local(audit.clone().keep_summing());
+    if config.has_audit_topic() {
+        audit_topic::start(host.clone(), audit.clone())?;
+    }
 
     // The proxy, the console and the authenticator are not `Send`, so they are created on their thread.
     host::start_thread(THREAD, move || async move {
         let host = Rc::new(host);
-        let platform = Rc::new(PlatformApi::new(host.clone(), directory, files, https, log.clone()));
-        let sign_in = SignIn::new(&config, clock, log.clone()).map(Rc::new);
+        let platform = Rc::new(PlatformApi::new(host.clone(), directory, files, https, audit.clone(), log.clone()));
+        let sign_in = SignIn::new(&config, clock, audit.clone(), log.clone()).map(Rc::new);
         let proxy = config.http.has_rest_proxy.then(|| Proxy::new(host));
-        let console = proxy.clone().zip(console).map(|(proxy, settings)| Console::new(proxy, settings));
+        let console = proxy.clone().zip(console).map(|(proxy, settings)| {
+            let audit = audit.clone();
+            Console::new(proxy, settings, Box::new(move |record| audit.record(record)))
+        });
 
         let revocations = tls.as_ref().map(|tls| Arc::clone(&tls.revocations));
-        let authenticator = Authenticator::new(config, images, signing_keys, revocations, salt, clock, log.clone());
+        let authenticator = Authenticator::new(config, images, signing_keys, revocations, salt, clock, audit.clone());
         let authenticator = Rc::new(authenticator);
 
         let mut listeners = JoinSet::new();
@@ -109,6 +122,7 @@ pub fn serve(
                 console: console.clone(),
                 platform: Rc::clone(&platform),
                 sign_in: sign_in.clone(),
+                audit: audit.clone(),
                 refusals: Repeats::default(),
                 log: log.clone(),
             };
@@ -138,6 +152,7 @@ struct Services {
     console: Option<Rc<Console>>,
     platform: Rc<PlatformApi>,
     sign_in: Option<Rc<SignIn>>,
+    audit: SharedJournal,
     refusals: Repeats,
     log: Logger,
 }
@@ -175,6 +190,20 @@ impl Service for Services {
 
     fn holder(&self, caller: &Caller) -> Holder {
         self.authenticator.holder(&caller.principal, caller.address)
+    }
+
+    fn note_throttled(&self, caller: &Caller, method: &str, path: &str) {
+        let interface = if path.starts_with("/console/") {
+            Interface::Console
+        } else if Proxy::serves(path) {
+            Interface::Rest
+        } else if path.starts_with(highwater_platform::messages::PREFIX) {
+            Interface::Http
+        } else {
+            Interface::Registry
+        };
+        let record = Record::new(interface, &caller.principal, caller.address, method, Outcome::Throttled);
+        self.audit.record(record.on("Path", path));
     }
 
     fn is_public(&self, request: &Request) -> bool {

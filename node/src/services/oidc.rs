@@ -13,6 +13,8 @@ mod tokens;
 
 use std::sync::Arc;
 
+use highwater_audit::{Interface, Record};
+use highwater_audit_shared::SharedJournal;
 use highwater_client::Clock;
 use highwater_core::config::BrokerConfig;
 use highwater_http::{Method, Request, Response};
@@ -38,6 +40,7 @@ pub(super) struct SignIn {
     waiting: Semaphore,
     failures: Repeats,
     clock: Clock,
+    audit: SharedJournal,
     log: Logger,
 }
 
@@ -53,13 +56,14 @@ enum Step {
 
 impl SignIn {
     /// `None` unless the console has a client id.
-    pub fn new(config: &BrokerConfig, clock: Clock, log: Logger) -> Option<Self> {
+    pub fn new(config: &BrokerConfig, clock: Clock, audit: SharedJournal, log: Logger) -> Option<Self> {
         let client = config.http.console.as_ref()?.oidc.clone()?;
         Some(Self {
             provider: Arc::new(Provider::new(client, config.http_bearer()?.clone())),
             calling: Semaphore::new(CALLS_MAX),
             waiting: Semaphore::new(WAITING_MAX),
             failures: Repeats::default(),
+            audit,
             clock,
             log,
         })
@@ -78,6 +82,9 @@ impl SignIn {
                 if let Some(left_out) = self.failures.count(Instant::now(), format!("{peer} {}", failure.status)) {
                     let reason = failure.message.replace(char::is_control, " ");
                     warn!(self.log, "single sign-on failed"; "peer" => %peer, "reason" => reason, "left_out" => left_out);
+                }
+                if failure.status == 400 {
+                    self.audit.record(Record::unauthenticated(Interface::Console, None, peer, failure.message.clone()));
                 }
                 failure.into_response()
             }

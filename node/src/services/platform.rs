@@ -17,6 +17,8 @@ mod permissions;
 use std::net::IpAddr;
 use std::rc::Rc;
 
+use highwater_audit::{Interface, Outcome, Record};
+use highwater_audit_shared::SharedJournal;
 use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::limits::INVITATION_MS_MAX;
@@ -28,6 +30,7 @@ use highwater_platform::messages::{
 };
 use highwater_platform::{Token, https_url, is_loopback};
 use highwater_rest::{Failure, Host};
+use highwater_security::Principal;
 use highwater_security::sasl::{Hash, Mechanism, Nonces};
 use slog::{Logger, info, warn};
 use tokio::sync::Semaphore;
@@ -52,13 +55,21 @@ pub(super) struct PlatformApi {
     address: Option<Address>,
     turns: Semaphore,
     refusals: Repeats,
+    audit: SharedJournal,
     log: Logger,
 }
 
 impl PlatformApi {
-    pub fn new(host: Rc<dyn Host>, directory: Directory, files: Files, address: Option<Address>, log: Logger) -> Self {
+    pub fn new(
+        host: Rc<dyn Host>,
+        directory: Directory,
+        files: Files,
+        address: Option<Address>,
+        audit: SharedJournal,
+        log: Logger,
+    ) -> Self {
         let turns = Semaphore::new(MEMBER_REQUESTS_MAX);
-        Self { host, directory, files, address, turns, refusals: Repeats::default(), log }
+        Self { host, directory, files, address, turns, refusals: Repeats::default(), audit, log }
     }
 
     pub fn serves(request: &Request) -> bool {
@@ -227,7 +238,13 @@ impl PlatformApi {
 
     fn member(&self, caller: &Caller) -> Result<Member, Failure> {
         let member = caller.principal.name().and_then(|user| self.directory.member(user));
-        member.ok_or_else(|| Failure::new(403, "the caller is not a service that has joined the cluster"))
+        member.ok_or_else(|| {
+            let reason = "the caller is not a service that has joined the cluster";
+            let denial =
+                Record::new(Interface::Http, &caller.principal, caller.address, "ActAsService", Outcome::Denied);
+            self.audit.record(denial.with_detail(reason));
+            Failure::new(403, reason)
+        })
     }
 
     /// Only the log has the reason.
@@ -235,6 +252,7 @@ impl PlatformApi {
         if let Some(left_out) = self.refusals.count(tokio::time::Instant::now(), format!("{peer} {reason}")) {
             warn!(self.log, "service refused"; "peer" => %peer, "reason" => reason, "left_out" => left_out);
         }
+        self.audit.record(Record::unauthenticated(Interface::Http, Some(&invitation.user), peer, reason.to_owned()));
 
         let remedy = format!("create a new one with `highwater cluster invite --{}`", invitation.role.kind.name());
         Failure::new(403, format_args!("the --join token is used, expired or unknown; {remedy}"))
@@ -242,6 +260,9 @@ impl PlatformApi {
 
     fn log_joined(&self, image: &Image, member: &Member, peer: IpAddr) {
         info!(self.log, "service joined"; "user" => &member.user, "hosts" => member.hosts.join(","), "peer" => %peer);
+        let join =
+            Record::new(Interface::Http, &Principal::user(&member.user), peer, "JoinService", Outcome::Succeeded);
+        self.audit.record(join.on("User", &member.user).with_detail(format!("hosts={}", member.hosts.join(","))));
 
         let is_shared = |broker: &Address| member.hosts.contains(&broker.host) && !is_loopback(&broker.host);
         if client_addresses(image).iter().any(is_shared) {

@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_audit_shared::SharedJournal;
 use highwater_client::Clock;
 use highwater_core::Input as ShardInput;
 use highwater_core::ids::{ShardId, Ticket};
@@ -59,6 +60,7 @@ struct Surroundings {
     caller_gone: Arc<Notify>,
     brokers: Brokers,
     clock: Clock,
+    audit: SharedJournal,
 }
 
 struct Queues {
@@ -88,6 +90,7 @@ impl RegistryHandle {
         validations: ValidationRequests,
         has_listener: bool,
         clock: Clock,
+        audit: SharedJournal,
     ) -> io::Result<Self> {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
         let handle = Self { requests: sender, caller_gone: Arc::default() };
@@ -99,7 +102,7 @@ impl RegistryHandle {
             }
 
             let queues = Rc::new(Mutex::new(Queues { requests, validations }));
-            let surroundings = Surroundings { queues, caller_gone, brokers, clock };
+            let surroundings = Surroundings { queues, caller_gone, brokers, clock, audit };
             while tokio::task::spawn_local(Driver::new(surroundings.clone()).run()).await.is_err() {
                 error!(surroundings.brokers.log, "the schema registry has failed, and starts again");
                 tokio::time::sleep(RESTART_DELAY).await;
@@ -257,6 +260,7 @@ impl Driver {
     fn log(&self, event: Event) {
         let log = &self.surroundings.brokers.log;
         match event {
+            Event::Audit(record) => self.surroundings.audit.record(*record),
             Event::Loaded { end } => info!(log, "schemas loaded"; "end_offset" => end.0),
             Event::Reloading { reason } => warn!(log, "reading the topic _schemas again: {}", reason),
             Event::BadRecord { offset, reason } => {

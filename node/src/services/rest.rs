@@ -13,6 +13,7 @@ use highwater_rest::{Host, Rejections, Runtime, Task, Transport};
 use super::connections::{self, Brokers, Connections};
 use super::registry::RegistryHandle;
 
+#[derive(Clone)]
 pub(super) struct ProxyHost {
     pub(super) brokers: Brokers,
     pub(super) registry: RegistryHandle,

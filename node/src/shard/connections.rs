@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use highwater_audit::{Interface, Record};
+use highwater_audit_shared::SharedJournal;
 use highwater_client::Clock;
 use highwater_core::gateway::{FrameError, FrameReader};
 use highwater_core::ids::ConnectionId;
@@ -49,6 +51,8 @@ pub struct ConnectionConfig {
     pub disk_waits: Arc<DiskWaits>,
     /// How much of the disk's time old records may take while syncs wait (`fetch.backlog.disk.percent`).
     pub backlog_percent: u32,
+    /// The node's audit log.
+    pub audit: SharedJournal,
 }
 
 /// How often idle and slow connections are looked for.
@@ -181,6 +185,10 @@ impl Connections {
                 }
             }
             Err(error @ HandshakeError::Silent) => debug!(arrival.log, "connection ended"; "reason" => %error),
+            Err(HandshakeError::Certificate(reason)) => {
+                self.report(&arrival, failed, &reason);
+                self.config.audit.record(Record::unauthenticated(Interface::Kafka, None, arrival.peer, reason));
+            }
             Err(error) => self.report(&arrival, failed, &error),
         }
     }

@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::time::Duration;
 
+use highwater_audit::{Interface, Record};
 use highwater_client_machine::Target;
 use highwater_http::{Arguments, Method, Request, Response, Stream};
 use highwater_rest::{Failure, Host, Lease, Proxy};
@@ -83,7 +84,16 @@ impl Call {
     }
 
     pub fn check_writable(&self) -> Result<(), Failure> {
-        if self.console.settings.is_read_only { Err(Failure::new(403, "The console is read-only.")) } else { Ok(()) }
+        if self.console.settings.is_read_only { Err(self.deny("The console is read-only.")) } else { Ok(()) }
+    }
+
+    /// Audits a denial that is the console's own, so that no broker or service learns of the request.
+    pub fn deny(&self, reason: &str) -> Failure {
+        let Request { caller, path, method, .. } = &self.request;
+        let outcome = highwater_audit::Outcome::Denied;
+        let record = Record::new(Interface::Console, &caller.principal, caller.address, method.to_string(), outcome);
+        (self.console.audit)(record.on("Path", path).with_detail(reason));
+        Failure::new(403, reason)
     }
 
     /// A client that acts as the caller.

@@ -184,7 +184,7 @@ impl<'a> Service<'a> {
             call.host().image().authorizer().is_some_and(|authorizer| !authorizer.is_super_user(principal));
         if is_subject_to_acls && !self.needs_credentials(call, upstream).await.map_err(unreachable)? {
             let reason = "does not authenticate its callers, so the console opens it only to super users";
-            return Err(Failure::new(403, format_args!("{name} {reason}.")));
+            return Err(call.deny(&format!("{name} {reason}.")));
         }
 
         if let Some(credentials) = call.request.headers.get("authorization") {

@@ -11,6 +11,7 @@
 mod access;
 mod activity;
 mod assets;
+mod audit;
 mod brokers;
 mod call;
 mod cluster;
@@ -27,8 +28,9 @@ mod transactions;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use highwater_audit::Record;
 use highwater_http::{Api, Method, Request, Response, Stream};
-use highwater_metadata::config::BrokerConfig;
+use highwater_metadata::config::{BrokerConfig, CONSOLE_CLIENT_ID};
 use highwater_rest::{Failure, Proxy};
 use highwater_shares::Shares;
 
@@ -45,6 +47,7 @@ const STREAMS_MAX: usize = 32;
 pub struct Console {
     proxy: Rc<Proxy>,
     settings: Settings,
+    audit: Box<dyn Fn(Record)>,
     api: Api<Operation>,
     /// The searches and queries in progress.
     streams: Shares,
@@ -63,9 +66,10 @@ pub struct Settings {
 }
 
 impl Console {
-    /// A console that reaches the brokers and the registry through a proxy.
-    pub fn new(proxy: Rc<Proxy>, settings: Settings) -> Rc<Self> {
-        Rc::new(Self { proxy, settings, api: routes::API, streams: Shares::new(STREAMS_MAX) })
+    /// A console that reaches the brokers and the registry through a proxy. `audit` takes its own denials.
+    pub fn new(proxy: Rc<Proxy>, settings: Settings, audit: Box<dyn Fn(Record)>) -> Rc<Self> {
+        let proxy = proxy.with_client_id(CONSOLE_CLIENT_ID);
+        Rc::new(Self { proxy, settings, audit, api: routes::API, streams: Shares::new(STREAMS_MAX) })
     }
 
     /// Whether a request is the console's. `GET /` is only if a browser asks, since registry clients expect `{}`.

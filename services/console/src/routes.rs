@@ -6,7 +6,9 @@ use highwater_rest::{Failure, Task};
 
 use self::Effect::{Changes, Reads, Varies};
 use crate::call::{Call, JSON, Outcome};
-use crate::{access, activity, brokers, cluster, emptying, forward, groups, offsets, search, topics, transactions};
+use crate::{
+    access, activity, audit, brokers, cluster, emptying, forward, groups, offsets, search, topics, transactions,
+};
 
 /// A handler that returns a complete response.
 pub(crate) type Whole = for<'a> fn(&'a Call) -> Task<'a, Outcome>;
@@ -77,6 +79,7 @@ pub(crate) const API: Api<Operation> = Api {
         route!(Get "quotas", Reads, access::quotas),
         route!(Post "quota", Changes, access::set_quota),
         route!(Post "explain", Reads, access::explain),
+        route!(Post "audit", Reads, audit::page),
         route!(Post "rest", Varies, forward::rest),
         route!(Post "registry", Varies, forward::registry),
         route!(Post "connect", Varies, forward::connect),

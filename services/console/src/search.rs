@@ -30,6 +30,7 @@ use highwater_base::time::Instant;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
 use highwater_http::Stream;
+use highwater_metadata::config::CONSOLE_CLIENT_ID;
 use highwater_rest::Failure;
 use highwater_rest::reading::{Backlog, Decoder, FetchEvent, Fetcher, client_config};
 use highwater_wire::records::Record;
@@ -262,7 +263,7 @@ impl Search<'_> {
     fn fetcher(&self, windows: &BTreeMap<i32, Window>) -> Fetcher {
         let host = self.call.host();
         let mut config = client_config(&**host);
-        config.client_id = "console".to_owned();
+        config.client_id = CONSOLE_CLIENT_ID.to_owned();
         config.consumer.isolation = self.query.isolation();
         // Retention may delete offsets before they are scanned.
         config.consumer.out_of_range = OutOfRange::Earliest;

@@ -5,6 +5,7 @@ import { dialog } from "./dialog.js";
 import { h, s } from "./dom.js";
 import { forgetSession, signOut } from "./oidc.js";
 import { accessPage } from "./pages/access.js";
+import { auditPage } from "./pages/audit.js";
 import { brokerPage } from "./pages/broker.js";
 import { clusterPage } from "./pages/cluster.js";
 import { connectorFormPage } from "./pages/connector-form.js";
@@ -45,6 +46,7 @@ const SECTIONS = new Map([
   ["connectors", ["Connectors", "M7 2v4M13 2v4M4 6h12v3a6 5 0 0 1-12 0zM10 14v4", connectorsPage, connectorPage]],
   ["sql", ["SQL", "M3 5l5 5-5 5M10 15h7", sqlPage]],
   ["access", ["Access", "M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3", accessPage, accessPage]],
+  ["audit", ["Audit log", "M5 2h10v16H5zM8 6h4M8 10h4M8 14h2", auditPage]],
 ]);
 const THEME = "highwater.theme";
 

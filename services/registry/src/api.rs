@@ -6,6 +6,7 @@
 //! Deliberately absent: exporters, key management for field-level encryption, and running rules, which clients do.
 
 mod access;
+mod audit;
 mod body;
 mod changes;
 mod compatibility;
@@ -30,6 +31,7 @@ use highwater_security::acl::Authorizer;
 use serde::Serialize;
 use serde_json::json;
 
+pub(crate) use self::audit::Attempt;
 use self::body::Body;
 use self::changes::Changes;
 use self::failure::Failure;

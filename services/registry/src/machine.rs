@@ -30,7 +30,7 @@ mod replica;
 mod steps;
 mod validations;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ use self::quotas::Quotas;
 use self::replica::{Append, Replica};
 use self::steps::Step;
 use self::validations::Validations;
-use crate::api::{self, Cache, Call, Context, Decision};
+use crate::api::{self, Attempt, Cache, Call, Context, Decision};
 use crate::state::{Compatibility, State};
 use crate::validation::Validator;
 
@@ -111,6 +111,8 @@ pub struct Outbox {
 /// What an operator should know.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
+    /// A change, a failed change or a denial.
+    Audit(Box<highwater_audit::Record>),
     /// The topic has been read to its end for the first time.
     Loaded {
         /// The offset up to which it was read.
@@ -146,6 +148,8 @@ pub struct Registry {
     shares: Shares,
     /// Oldest first, so their numbers ascend.
     calls: VecDeque<Pending>,
+    /// What the audit log needs to know of each call.
+    attempts: BTreeMap<RequestId, Attempt>,
     validations: Validations,
     next_call: u64,
     /// The state is new enough for the calls with a number below this.
@@ -172,6 +176,7 @@ impl Registry {
             quotas: Quotas::default(),
             shares: Shares::new(CALLS_MAX),
             calls: VecDeque::new(),
+            attempts: BTreeMap::new(),
             validations: Validations::default(),
             next_call: 0,
             confirmed_calls: 0,
@@ -184,6 +189,35 @@ impl Registry {
 
     /// Handles one input and adds its effects to `out`. The first should be [`Input::Timeout`].
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let cancelled = if let Input::Cancel(id) = input { Some((id, None)) } else { None };
+        let earlier_responses = out.responses.len();
+        self.dispatch(now, input, out);
+
+        let answered = out.responses[earlier_responses..].iter().map(|(id, response)| (*id, Some(response)));
+        for (id, response) in cancelled.into_iter().chain(answered) {
+            let record = self.attempts.remove(&id).and_then(|attempt| attempt.end(response));
+            out.events.extend(record.map(Box::new).map(Event::Audit));
+        }
+    }
+
+    /// When [`Input::Timeout`] is due next; `None` if only another input can bring work.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let refresh = Some(self.refresh_at).filter(|_| self.link.is_idle() && self.topic().is_some());
+        let call = self.calls.iter().map(Pending::deadline).min();
+        [self.link.poll_timeout(), refresh, call, self.validations.deadline()].into_iter().flatten().min()
+    }
+
+    /// Asserts the invariants.
+    pub fn check(&self) {
+        self.link.check();
+        self.replica.state().check();
+        assert!(self.calls.iter().is_sorted_by_key(|pending| pending.number), "calls wait in their order");
+        assert_eq!(self.attempts.len(), self.calls.len(), "an attempt ends with its call");
+        let is_at_end = |append: &Append| append.base_offset == self.replica.end();
+        assert!(self.append.as_ref().is_none_or(is_at_end), "reading past an append tells its outcome");
+    }
+
+    fn dispatch(&mut self, now: Now, input: Input, out: &mut Outbox) {
         match input {
             Input::Request(id, request) => {
                 if let Some(response) = self.accept(now, id, *request) {
@@ -200,22 +234,6 @@ impl Registry {
         self.advance(now, out);
     }
 
-    /// When [`Input::Timeout`] is due next; `None` if only another input can bring work.
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        let refresh = Some(self.refresh_at).filter(|_| self.link.is_idle() && self.topic().is_some());
-        let call = self.calls.iter().map(Pending::deadline).min();
-        [self.link.poll_timeout(), refresh, call, self.validations.deadline()].into_iter().flatten().min()
-    }
-
-    /// Asserts the invariants.
-    pub fn check(&self) {
-        self.link.check();
-        self.replica.state().check();
-        assert!(self.calls.iter().is_sorted_by_key(|pending| pending.number), "calls wait in their order");
-        let is_at_end = |append: &Append| append.base_offset == self.replica.end();
-        assert!(self.append.as_ref().is_none_or(is_at_end), "reading past an append tells its outcome");
-    }
-
     /// Returns the response if the request need not wait.
     fn accept(&mut self, now: Now, id: RequestId, request: Request) -> Option<Response> {
         if let Some(rejection) = self.quotas.charge(now.mono, self.image.access(), &request) {
@@ -226,6 +244,7 @@ impl Registry {
             Ok(call) => call,
             Err(response) => return Some(response),
         };
+        self.attempts.insert(id, Attempt::of(&call));
 
         // Some responses do not depend on the latest records, and so need no leader.
         let empty = State::default();
@@ -241,7 +260,9 @@ impl Registry {
         }
         let Some(share) = self.shares.try_take(&holder, 1) else {
             let message = format!("This user's share of {CALLS_MAX} requests is waiting already; try again later");
-            return Some(api::error(503, 503, &message));
+            // The server audits what is throttled.
+            self.attempts.remove(&id);
+            return Some(api::error(503, 503, &message).with_header("retry-after", "1"));
         };
 
         self.calls.push_back(Pending {
@@ -460,6 +481,7 @@ impl Registry {
             return Step::ListGroups(broker);
         }
 
+        self.attempts.get_mut(&id).expect("every call has an attempt").has_records = true;
         self.append = Some(self.replica.prepare(id, decision.records, decision.response, now.wall));
         self.append_step()
     }

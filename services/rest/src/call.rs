@@ -59,7 +59,7 @@ impl Call {
 
     /// A client that acts as the caller.
     pub(crate) fn session(&self) -> Result<Lease, Failure> {
-        Ok(self.proxy.pool.lease(&self.request.caller, &self.proxy.holder)?)
+        self.proxy.lease(&self.request.caller)
     }
 
     pub(crate) fn ok(&self, body: &impl Serialize) -> Outcome {

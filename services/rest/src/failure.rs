@@ -21,6 +21,8 @@ pub struct Failure {
     pub error_code: u32,
     /// For the caller.
     pub message: String,
+    /// Whether a pool is exhausted, so that the caller should try again soon.
+    pub is_busy: bool,
 }
 
 impl Failure {
@@ -31,7 +33,13 @@ impl Failure {
             status: status.try_into().expect("a code begins with its status"),
             error_code,
             message: message.to_string(),
+            is_busy: false,
         }
+    }
+
+    /// The failure for a caller who has exhausted its share of the memory or the workers.
+    pub(crate) fn busy(message: impl fmt::Display) -> Self {
+        Self { is_busy: true, ..Self::new(503, message) }
     }
 
     /// The failure for a broker's error, with the broker's message if it has sent one.
@@ -96,7 +104,9 @@ impl Failure {
 
     /// The HTTP response, with the code and the message as JSON.
     pub fn into_response(self) -> Response {
-        Response::json(self.status, JSON, &json!({"error_code": self.error_code, "message": self.message}))
+        let response =
+            Response::json(self.status, JSON, &json!({"error_code": self.error_code, "message": self.message}));
+        if self.is_busy { response.with_header("retry-after", "1") } else { response }
     }
 }
 

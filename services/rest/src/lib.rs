@@ -54,8 +54,10 @@ pub struct Proxy {
     host: Rc<dyn Host>,
     /// Whose shares of the pools are used.
     holder: Holder,
+    /// Tells the brokers which service acts for a caller.
+    client_id: &'static str,
     api: Rc<Api<Operation>>,
-    pool: Rc<Pool<Caller>>,
+    pool: Rc<Pool<session::Owner>>,
     instances: Rc<consume::Instances>,
     schemas: Rc<records::Schemas>,
     memory: Memory,
@@ -71,6 +73,7 @@ impl Proxy {
             workers: Workers::new(Rc::clone(&host)),
             host,
             holder: Holder::anonymous(),
+            client_id: session::CLIENT_ID,
             api: Rc::new(routes::api()),
             pool,
             instances: Rc::default(),
@@ -81,6 +84,11 @@ impl Proxy {
     /// The same proxy, with a caller's shares of its pools.
     pub fn for_caller(&self, caller: &Caller) -> Rc<Self> {
         self.for_holder(Holder::new(&caller.principal, caller.address, self.host.image().authorizer()))
+    }
+
+    /// The same proxy, whose sessions have another service's client id.
+    pub fn with_client_id(&self, client_id: &'static str) -> Rc<Self> {
+        self.view(self.holder.clone(), client_id)
     }
 
     /// Whose shares are used.
@@ -141,7 +149,7 @@ impl Proxy {
     /// Too many requests are in progress, or a broker of the cluster cannot act for a caller yet.
     pub fn session(&self, caller: &Caller) -> Result<Lease, Failure> {
         self.check_upgraded()?;
-        Ok(self.pool.lease(caller, &self.holder)?)
+        self.lease(caller)
     }
 
     /// Waits for the memory of a response with records.
@@ -172,8 +180,17 @@ impl Proxy {
         if image.is_unfenced(own) { Target::Broker(own) } else { Target::Any }
     }
 
+    fn lease(&self, caller: &Caller) -> Result<Lease, Failure> {
+        Ok(self.pool.lease(&(caller.clone(), self.client_id), &self.holder)?)
+    }
+
     fn for_holder(&self, holder: Holder) -> Rc<Self> {
+        self.view(holder, self.client_id)
+    }
+
+    fn view(&self, holder: Holder, client_id: &'static str) -> Rc<Self> {
         Rc::new(Self {
+            client_id,
             host: Rc::clone(&self.host),
             api: Rc::clone(&self.api),
             pool: Rc::clone(&self.pool),

@@ -143,7 +143,7 @@ impl Budget {
     /// The error for a lack of memory. It is not counted, since a request that has records already still succeeds.
     pub(crate) fn exhausted(&self) -> Failure {
         let contents = self.contents;
-        Failure::new(503, format_args!("Other requests use all of the memory for {contents}. Try again later."))
+        Failure::busy(format_args!("Other requests use all of the memory for {contents}. Try again later."))
     }
 
     fn is_exhausted(&self) -> bool {

@@ -11,6 +11,8 @@ use highwater_wire::ActAsRequest;
 
 use crate::host::Host;
 
+/// The client id with which the proxy acts for its own callers.
+pub(crate) const CLIENT_ID: &str = "rest-proxy";
 /// How long one request to a broker may take, with the wait for a connection.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a record is retried.
@@ -19,12 +21,15 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const FETCH_BYTES_MAX: i32 = 1 << 20;
 
 /// A pooled client that acts as one caller. It is reused only for the same principal from the same address.
-pub type Lease = highwater_client_session::Lease<Caller>;
+pub type Lease = highwater_client_session::Lease<Owner>;
+
+/// The caller of a pooled client, and its client id.
+pub type Owner = (Caller, &'static str);
 
 /// The proxy's defaults for a client, with this broker's address and credentials.
 pub fn client_config(host: &dyn Host) -> ClientConfig {
     let mut config = ClientConfig::new(vec![host.own_address()]);
-    config.client_id = "rest-proxy".to_owned();
+    config.client_id = CLIENT_ID.to_owned();
     config.login.clone_from(&host.image().broker_config().access.node_login);
     config.seed = host.random();
     config.create_topics = false;
@@ -38,8 +43,11 @@ pub fn client_config(host: &dyn Host) -> ClientConfig {
     config
 }
 
-pub(crate) fn pool(host: Rc<dyn Host>) -> Rc<Pool<Caller>> {
-    Pool::new(host.clone(), move |caller| open(&host, caller, &client_config(&*host)))
+pub(crate) fn pool(host: Rc<dyn Host>) -> Rc<Pool<Owner>> {
+    Pool::new(host.clone(), move |(caller, client_id): &Owner| {
+        let config = ClientConfig { client_id: (*client_id).to_owned(), ..client_config(&*host) };
+        open(&host, caller, &config)
+    })
 }
 
 /// A session outside the pool. It connects with its first command.

@@ -85,7 +85,7 @@ impl Workers {
         };
         let Some(permit) = memory::acquire(host, pool, &self.holder, 1).await else {
             host.rejections().count(Resource::Workers);
-            return Err(Failure::new(503, "The broker is busy with the records of other requests. Try again later."));
+            return Err(Failure::busy("The broker is busy with the records of other requests. Try again later."));
         };
         Ok(Turn { host, permit: Some(permit) })
     }

@@ -71,6 +71,8 @@ pub type TxnResponse = Result<TxnReply, ErrorCode>;
 pub enum TxnReply {
     /// To `Init` and `End`: the producer's id and epoch from now on.
     Producer(Producer),
+    /// To a new producer's `Init`: it has aborted its predecessor's open transaction, and must be sent again.
+    Aborting,
     /// To `Add` and `Verify`: the partitions that the transaction lacks.
     Lacks(PartitionNames),
     /// To `Look`.

@@ -61,6 +61,7 @@ impl Script {
     fn call(&mut self, call: TxnCall) -> Result<Producer, ErrorCode> {
         match self.handle(&TxnRequest::Call(Origin::client(ShardId(1), Ticket(0)), "x".into(), call)).unwrap()? {
             TxnReply::Producer(producer) => Ok(producer),
+            TxnReply::Aborting => Err(ErrorCode::ConcurrentTransactions),
             _ => Ok(Producer::NONE),
         }
     }

@@ -128,6 +128,7 @@ fn look_up(context: &Context<'_>, id: &str, (name, indexes): (String, Vec<i32>))
 fn require_writing(context: &Context<'_>, id: &str, topic: &str) -> Result<(), ErrorCode> {
     context.require(Operation::Write, Resource::transactional_id(id))?;
     if is_internal(topic) {
+        context.note_denial(Operation::Write, Resource::topic(topic));
         Err(ErrorCode::TopicAuthorizationFailed)
     } else {
         context.require(Operation::Write, Resource::topic(topic))

@@ -106,8 +106,13 @@ impl TransactionsCall {
         !self.awaits_producer_id && self.answers.is_complete()
     }
 
+    /// Whether a coordinator has been asked to start a producer, which aborts its predecessor's transaction.
+    pub(super) fn may_fence(&self) -> bool {
+        matches!(self.asked, Asked::Init(_)) && !self.awaits_producer_id
+    }
+
     /// The response to a complete request.
-    pub(super) fn end(self, context: &Context<'_>) -> AnyResponse {
+    pub(super) fn end(self, context: &mut Context<'_>) -> AnyResponse {
         let knows_fenced =
             context.version >= if matches!(self.asked, Asked::Init(_)) { INIT_FENCED_VERSION } else { FENCED_VERSION };
         let known = |code| {
@@ -116,12 +121,16 @@ impl TransactionsCall {
         let answers: Vec<_> = self.answers.finish().into_iter().map(|answer| answer.map_err(known)).collect();
         let (error, producer) = match answers.first() {
             Some(Ok(TxnReply::Producer(producer))) => (ErrorCode::None, *producer),
+            Some(Ok(TxnReply::Aborting)) => (ErrorCode::ConcurrentTransactions, Producer::NONE),
             Some(Err(code)) => (*code, Producer::NONE),
             Some(Ok(_)) | None => (ErrorCode::None, Producer::NONE),
         };
         let (error_code, producer_id, producer_epoch) = (error.code(), producer.id.0, producer.epoch.0);
         match self.asked {
-            Asked::Init(_) => {
+            Asked::Init(request) => {
+                if let (Some(id), [Ok(TxnReply::Aborting)]) = (&request.transactional_id, &answers[..]) {
+                    super::audit::report_fencing(context, id);
+                }
                 InitProducerIdResponse { error_code, producer_id, producer_epoch, ..Default::default() }.into()
             }
             Asked::End(_) => EndTxnResponse { error_code, producer_id, producer_epoch, ..Default::default() }.into(),

@@ -43,6 +43,7 @@ impl MarkersCall {
         for marker in &markers {
             let end = end_of(context, marker);
             for topic in &marker.topics {
+                let allowed = allowed.and_then(|()| context.protect_audit_topic(Operation::Write, &topic.name));
                 targets.extend(topic.partition_indexes.iter().enumerate().map(|(at, index)| {
                     let id = allowed.and_then(|()| find(context, (&topic.name, *index)))?;
                     Ok((id, (id, topic.leader_epochs.get(at).copied().map(LeaderEpoch), end?)))

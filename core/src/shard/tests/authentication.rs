@@ -109,6 +109,7 @@ fn a_rejected_token_is_reported_late_and_logged_once_even_if_the_client_leaves()
         ("sasl.oauthbearer.expected.audience", "brokers"),
     ]);
     world.handle(Input::SigningKeys { listener: "SASL_PLAINTEXT".to_owned(), keys: Arc::new(NoKey) });
+    world.events.clear();
     for acknowledges in [true, false] {
         assert!(world.log_in(&login(Mechanism::OAuthBearer, "", "token")).is_none());
         world.advance(Duration::from_millis(100));

@@ -18,7 +18,7 @@ use highwater_wire::{
 };
 
 use super::*;
-use crate::event::AccessEvent;
+use crate::event::{AccessEvent, Requester};
 
 const TOPIC: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 const GROUP: ErrorCode = ErrorCode::GroupAuthorizationFailed;
@@ -121,6 +121,7 @@ fn a_user_without_acls_is_denied_every_api_in_every_version_and_changes_nothing(
     let mut world = world_with_a_group();
     ask!(world, FindCoordinator, FindCoordinatorRequest { key_type: 1, key: "x".into(), ..Default::default() }, 3);
     world.be("alice");
+    world.events.clear();
     let (topic, before) = (world.controller.image().topic("t").unwrap().id, Arc::clone(world.controller.image()));
     for (api, version) in
         ApiKey::ALL.iter().flat_map(|api| crate::gateway::served(*api).into_iter().flatten().map(|it| (*api, it)))
@@ -139,6 +140,11 @@ fn a_user_without_acls_is_denied_every_api_in_every_version_and_changes_nothing(
             seen.extend(
                 codes(&answer.to_tree(), 0).into_iter().map(|code| ErrorCode::try_from(code as i16).unwrap().code()),
             );
+        }
+        for event in world.access_events() {
+            let AccessEvent::Changed { changes, .. } = event else { continue };
+            let are_rejections = changes.iter().all(|change| MALFORMED.contains(&change.error));
+            assert!(are_rejections, "{api} version {version} is audited as {changes:?}");
         }
         seen.retain(|code| !MALFORMED.map(ErrorCode::code).contains(code));
         let is_as_expected = seen.iter().all(|code| expected.iter().any(|refusal| refusal.code() == *code));
@@ -176,13 +182,17 @@ fn commit(world: &mut World) -> Vec<i16> {
 fn an_acl_allows_only_its_operation_on_its_topic_and_a_denial_is_an_event() {
     let mut world = World::secured(&[]);
     world.allow(&[(Write, Resource::topic("t"))]);
+    world.events.clear();
     world.append(0, &["a"]);
     world.send(fetch(&[(0, 0), (1, 0)], 500), 12);
     assert_eq!(world.fetched().responses[0].partitions[0].error_code, TOPIC.code());
     let refused = AccessEvent::Refused {
-        principal: Principal::user("alice"),
-        peer: Ipv4Addr::LOCALHOST.into(),
-        api: ApiKey::Fetch,
+        requester: Requester {
+            principal: Principal::user("alice"),
+            peer: Ipv4Addr::LOCALHOST.into(),
+            api: ApiKey::Fetch,
+            agent: None,
+        },
         operation: Read,
         resource_type: ResourceType::Topic,
         resource: "t".to_owned(),

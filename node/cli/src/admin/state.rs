@@ -6,6 +6,7 @@ use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{CallError, Target, TopicPartition, admin};
+use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
@@ -175,7 +176,11 @@ impl Admin {
             let resources = topics.iter().map(|name| Resource::Topic(name));
             let request = admin::configs::describe(resources, Some(keys));
             for result in self.call(Target::Any, request, |_| 0).await?.results {
-                if error_of(result.error_code) != Some(ErrorCode::UnknownTopicOrPartition) {
+                // An operator who may read the audit log sees its topic, but has no wildcard that covers it.
+                let error = error_of(result.error_code);
+                let is_reserved =
+                    result.resource_name == AUDIT_TOPIC && error == Some(ErrorCode::TopicAuthorizationFailed);
+                if error != Some(ErrorCode::UnknownTopicOrPartition) && !is_reserved {
                     let what = format!("describe the configuration of topic {}", result.resource_name);
                     check(&what, result.error_code, &result.error_message)?;
                     configs.insert(result.resource_name, result.configs);

@@ -26,7 +26,7 @@ impl Writer {
     /// A client with the permissions of `caller`, or else of the node.
     pub fn new(host: &Rc<dyn Host>, caller: Option<&Caller>) -> Self {
         let mut config = highwater_rest::client_config(&**host);
-        config.client_id = "platform".to_owned();
+        config.client_id = crate::audit::PLATFORM_CLIENT_ID.to_owned();
 
         let session = match caller {
             Some(caller) => highwater_rest::open_session(host, caller, &config),

@@ -167,7 +167,7 @@ impl Cluster {
 
     /// Removes a member from its group, in one attempt.
     pub(super) async fn leave(&self, member: GroupOffsets) -> Result<(), Failure> {
-        let mut session = self.proxy.pool.lease(&self.caller, &self.proxy.holder)?;
+        let mut session = self.proxy.lease(&self.caller)?;
         let target = coordinator(&mut session, &member.group).await?;
         let request = groups::leave(&member.group, &member.member_id);
         Failure::check(session.call(target, request).await?.error_code, None)
@@ -176,7 +176,7 @@ impl Cluster {
     async fn retry<T>(&self, attempt: impl AsyncFn(&mut Session) -> Result<T, Failure>) -> Result<T, Failure> {
         let host = &self.proxy.host;
         let deadline = host.now().mono + RETRY_TIMEOUT;
-        let mut session = self.proxy.pool.lease(&self.caller, &self.proxy.holder)?;
+        let mut session = self.proxy.lease(&self.caller)?;
         loop {
             match attempt(&mut session).await {
                 Err(failure) if failure.status == 503 && host.now().mono < deadline => {}

@@ -173,8 +173,9 @@ async fn encode(
     index: usize,
 ) -> Result<Option<Bytes>, Failure> {
     let Some(data) = data else { return Ok(None) };
-    encoder.encode(&call.proxy, &data).await.map_err(|Failure { status, error_code, message }| {
+    encoder.encode(&call.proxy, &data).await.map_err(|Failure { status, error_code, message, is_busy }| {
         let code = if status == 422 { 42203 } else { error_code };
-        Failure::new(code, format_args!("Cannot encode the {part} of the record at index {index}: {message}"))
+        let message = format!("Cannot encode the {part} of the record at index {index}: {message}");
+        Failure { is_busy, ..Failure::new(code, message) }
     })
 }

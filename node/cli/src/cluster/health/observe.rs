@@ -6,6 +6,7 @@ use highwater_client::SessionError;
 use highwater_client_machine::admin::cluster::describe_quorum;
 use highwater_client_machine::{CallError, Target, TopicPartition};
 use highwater_metadata::config::SCHEMAS_TOPIC;
+use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_quorum::{PartitionData, ReplicaState};
 
@@ -98,7 +99,7 @@ impl Observation {
     pub fn hidden_topics(&self) -> usize {
         let stored = self.storage.values().flatten().flat_map(|storage| storage.replicas.keys());
         let hidden = stored.map(|partition| &partition.topic).filter(|topic| !self.min_isr.contains_key(*topic));
-        hidden.collect::<BTreeSet<_>>().len()
+        hidden.filter(|topic| *topic != AUDIT_TOPIC).collect::<BTreeSet<_>>().len()
     }
 }
 

@@ -1,0 +1,55 @@
+//! The changes of groups and their offsets.
+
+use highwater_wire::{
+    DeleteGroupsRequest, DeleteGroupsResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest,
+    OffsetDeleteResponse,
+};
+
+use super::changes::{Changes, Codes};
+use crate::event::AccessEvent;
+
+pub(super) const GROUP: &str = "Group";
+
+pub(super) fn delete(request: &DeleteGroupsRequest, response: &DeleteGroupsResponse, changes: &mut Changes<'_>) {
+    let codes = Codes::new(response.results.iter().map(|row| (&row.group_id, row.error_code)));
+    for group in &request.groups_names {
+        changes.add(GROUP, group, codes.of(group), "");
+    }
+}
+
+pub(super) fn delete_offsets(
+    request: &OffsetDeleteRequest,
+    response: &OffsetDeleteResponse,
+    changes: &mut Changes<'_>,
+) {
+    let codes = Codes::new(
+        response
+            .topics
+            .iter()
+            .flat_map(|topic| topic.partitions.iter().map(|row| ((&topic.name, row.partition_index), row.error_code))),
+    );
+
+    for topic in &request.topics {
+        let name = AccessEvent::shortened(&topic.name);
+        for index in topic.partitions.iter().map(|partition| partition.partition_index) {
+            let code = codes.of_or((&topic.name, index), response.error_code);
+            changes.add(GROUP, &request.group_id, code, format_args!("{name}-{index}"));
+        }
+    }
+}
+
+pub(super) fn reset_offsets(request: &OffsetCommitRequest, response: &OffsetCommitResponse, changes: &mut Changes<'_>) {
+    let names: Vec<_> = response.topics.iter().map(|topic| changes.topic_name(&topic.name, topic.topic_id)).collect();
+    let codes = Codes::new(names.iter().zip(&response.topics).flat_map(|(name, topic)| {
+        topic.partitions.iter().map(move |row| ((name, row.partition_index), row.error_code))
+    }));
+
+    for topic in &request.topics {
+        let name = changes.topic_name(&topic.name, topic.topic_id);
+        for partition in &topic.partitions {
+            let index = partition.partition_index;
+            let offset = partition.committed_offset;
+            changes.add(GROUP, &request.group_id, codes.of((&name, index)), format_args!("{name}-{index}={offset}"));
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The core's events as audit records.
+
+use std::net::IpAddr;
+
+use highwater_audit::{Interface, Outcome, Record};
+use highwater_audit_shared::SharedJournal;
+use highwater_core::config::CONSOLE_CLIENT_ID;
+use highwater_core::event::{AccessEvent, Change, Requester};
+use highwater_core::gateway::AuthenticationFailure;
+use highwater_security::Principal;
+use highwater_security::acl::reserved::AUDIT_TOPIC;
+use highwater_security::sasl::Failure;
+use highwater_wire::{ApiKey, ErrorCode};
+
+/// The client id with which a node acts for those who invite and revoke services.
+pub const PLATFORM_CLIENT_ID: &str = "platform";
+
+/// Records an event, if it belongs in the audit log.
+pub fn record(journal: &SharedJournal, event: &AccessEvent) {
+    match event {
+        AccessEvent::Changed { requester, changes } => {
+            for change in changes {
+                journal.record(of_change(requester, change));
+            }
+        }
+        AccessEvent::Refused { requester, operation, resource_type, resource } => {
+            let denial = of_request(requester, Outcome::Denied).lacking(operation);
+            journal.record(denial.on(resource_type.to_string(), resource));
+        }
+        AccessEvent::RefusedMore { requester, count } => {
+            let mut denials =
+                of_request(requester, Outcome::Denied).on("*", "*").with_detail("more parts of a request");
+            denials.count = (*count).into();
+            journal.record(denials);
+        }
+        AccessEvent::AuthenticationFailed { listener, peer, reason } => {
+            let failure = Record::unauthenticated(Interface::Kafka, claimed_user(reason), *peer, reason.to_string());
+            journal.record(failure.on("Listener", listener));
+        }
+        AccessEvent::Reported { principal, peer, records } => accept_report(journal, principal, *peer, records),
+        AccessEvent::Authenticated { .. } | AccessEvent::Unenforced => {}
+    }
+}
+
+/// The service has logged its records itself. It cannot pass them off as a broker's.
+fn accept_report(journal: &SharedJournal, service: &Principal, peer: IpAddr, records: &[String]) {
+    for json in records {
+        match Record::from_json(json.as_bytes()) {
+            Ok(mut record) if matches!(record.interface, Interface::Connect | Interface::Sql) => {
+                record.reported_by = Some(format!("{service} at {peer}"));
+                journal.queue(record);
+            }
+            Ok(_) | Err(_) => {
+                let failure = Record::new(Interface::Kafka, service, peer, ApiKey::ReportAudit.name(), Outcome::Failed);
+                journal.record(failure.on("Topic", AUDIT_TOPIC).with_detail("not a record of Connect or SQL"));
+            }
+        }
+    }
+}
+
+fn of_request(requester: &Requester, outcome: Outcome) -> Record {
+    let interface = match requester.agent.as_deref() {
+        None => Interface::Kafka,
+        Some(CONSOLE_CLIENT_ID) => Interface::Console,
+        Some(PLATFORM_CLIENT_ID) => Interface::Http,
+        Some(_) => Interface::Rest,
+    };
+    Record::new(interface, &requester.principal, requester.peer, requester.api.name(), outcome)
+}
+
+fn of_change(requester: &Requester, change: &Change) -> Record {
+    let detail = match (change.error, change.detail.as_str()) {
+        (ErrorCode::None, detail) => detail.to_owned(),
+        (error, "") => error.to_string(),
+        (error, detail) => format!("{error}: {detail}"),
+    };
+    of_request(requester, outcome_of(change)).on(change.resource_type, &change.resource).with_detail(detail)
+}
+
+fn outcome_of(change: &Change) -> Outcome {
+    match change.error {
+        ErrorCode::None => Outcome::Succeeded,
+        ErrorCode::ThrottlingQuotaExceeded => Outcome::Throttled,
+        ErrorCode::DelegationTokenOwnerMismatch | ErrorCode::DelegationTokenRequestNotAllowed => Outcome::Denied,
+        ErrorCode::PolicyViolation | ErrorCode::InvalidTopicException if change.resource == AUDIT_TOPIC => {
+            Outcome::Denied
+        }
+        // Leadership may have moved after the change was written.
+        ErrorCode::RequestTimedOut
+        | ErrorCode::NotController
+        | ErrorCode::NotCoordinator
+        | ErrorCode::CoordinatorNotAvailable
+        | ErrorCode::NotLeaderOrFollower
+        | ErrorCode::NotEnoughReplicasAfterAppend
+        | ErrorCode::UnknownServerError => Outcome::Unknown,
+        _ => Outcome::Failed,
+    }
+}
+
+fn claimed_user(reason: &AuthenticationFailure) -> Option<&str> {
+    let AuthenticationFailure::Unproven(_, failure) = reason else { return None };
+    match failure {
+        Failure::WrongPassword(user) | Failure::UnknownUser(user) | Failure::Impersonation(user) => Some(user),
+        Failure::Malformed | Failure::UnknownToken(_) | Failure::Bearer(_) => None,
+    }
+}
