@@ -1,0 +1,49 @@
+"""The audit topic while its cluster grows, fails and shrinks."""
+
+import json
+import tempfile
+import unittest
+
+from brokers import TOPIC, Broker, until
+
+
+def replicas(broker):
+    """The replicas of the topic's partitions, if all are the same and in sync."""
+    partitions = json.loads(broker.cli(f"topic describe {TOPIC} --json"))["partitions"]
+    sets = {tuple(sorted(partition[key])) for partition in partitions for key in ("replicas", "isr")}
+    return sets.pop() if len(sets) == 1 else None
+
+
+class Cluster(unittest.TestCase):
+    def start(self, *arguments):
+        broker = Broker(*arguments)
+        self.addCleanup(broker.kill)
+        broker.start()
+        return broker
+
+    def test_the_log_outlives_the_first_node_and_blocks_no_drain(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        first = self.start(folder)
+        first.add_user("root")
+        first.cli("topic create t1")
+        first.cli("topic delete t1")
+        first.records()
+
+        second = self.start(folder, 2, first)
+        third = self.start(folder, 3, first)
+        until("three replicas", lambda: replicas(first) == (1, 2, 3))
+        first.cli("cluster health --can-stop 1 --wait 60")
+        second.cli("topic create t2 --replication-factor 2")
+        second.records()
+
+        first.kill()
+        third.cli("topic create t3 --replication-factor 2")
+        records = third.records("--resource t* --outcome succeeded")
+        self.assertEqual(
+            [(record["resource"], record["node"]) for record in records], [("t1", 1), ("t1", 1), ("t2", 2), ("t3", 3)]
+        )
+
+        first.start()
+        until("three replicas", lambda: replicas(second) == (1, 2, 3))
+        self.assertIn("no replicas left", second.cli("broker drain 3"))
+        self.assertEqual(replicas(second), (1, 2))
