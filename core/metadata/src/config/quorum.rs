@@ -6,6 +6,8 @@
 //!
 //! Sources: KIP-595 (`controller.quorum.voters`), KIP-853 (`controller.quorum.bootstrap.servers`).
 
+use std::time::Duration;
+
 use highwater_base::Address;
 use highwater_base::ids::BrokerId;
 
@@ -17,6 +19,7 @@ use super::{BrokerConfig, Configs, SecurityProtocol};
 
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";
+const FOUNDING_DELAY: &str = "controller.quorum.founding.delay.ms";
 const NAMES: &str = "controller.listener.names";
 const PROTOCOLS: &str = "listener.security.protocol.map";
 
@@ -82,6 +85,16 @@ impl BrokerConfig {
             (listener.advertised_host, listener.advertised_port) = (address.host.clone(), address.port);
         }
         (self.controller_quorum_nodes, self.controller_quorum_bootstrap_servers) = (nodes, servers);
+
+        // The delay lets the other voters reach a node that has lost its disk, and this list says that there are none.
+        if self.is_only_voter() && !self.settings.contains_key(FOUNDING_DELAY) {
+            self.controller_quorum_founding_delay = Duration::ZERO;
+        }
+    }
+
+    fn is_only_voter(&self) -> bool {
+        matches!(self.controller_quorum_nodes[..], [ListedNode { id: Some(_), is_own: true, .. }])
+            && self.controller_quorum_bootstrap_servers.is_empty()
     }
 
     /// Whether an address is that of the listener between nodes, judged without name resolution.
@@ -244,6 +257,21 @@ mod tests {
         let Listener { host, port, advertised_host, advertised_port, .. } = config.internal_listener().unwrap();
         let others: Vec<_> = config.controller_quorum_bootstrap_servers.iter().map(Address::to_string).collect();
         format!("{host}:{port} as {advertised_host}:{advertised_port} asks [{}]", others.join(" "))
+    }
+
+    #[test]
+    fn only_a_node_that_is_its_own_only_voter_has_no_founding_delay() {
+        for (settings, expected_ms) in [
+            (format!("{VOTERS}=1@a:9093"), 0),
+            (format!("{VOTERS}=1@a:9093 {FOUNDING_DELAY}=2000"), 2000),
+            (format!("{VOTERS}=1@a:9093 {SERVERS}=b:9093"), 2000),
+            (format!("{VOTERS}=2@b:9093"), 2000),
+            (format!("{SERVERS}=a:9093"), 2000),
+            (THREE.to_owned(), 2000),
+        ] {
+            let config = parse(&format!("node.id=1 listeners=INTERNAL://a:9093 {settings}")).unwrap();
+            assert_eq!(config.controller_quorum_founding_delay.as_millis(), expected_ms, "{settings}");
+        }
     }
 
     #[test]
