@@ -84,7 +84,10 @@ fn is_allowed(authority: &str, policy: &BrowserPolicy, is_loopback: bool) -> boo
     let host = authority.host().trim_matches(['[', ']']);
     host.eq_ignore_ascii_case("localhost")
         || host.parse().is_ok_and(|address: IpAddr| !is_loopback || address.to_canonical().is_loopback())
-        || policy.hosts.iter().any(|listed| listed.eq_ignore_ascii_case(host))
+        || policy
+            .hosts
+            .iter()
+            .any(|listed| listed.eq_ignore_ascii_case(host) || listed == "*" && !host.contains(['.', ':']))
 }
 
 fn header(head: &Parts, name: HeaderName) -> Option<String> {
@@ -103,6 +106,7 @@ mod tests {
             Origin::check(&head, &policy, false).is_ok()
         };
         assert!(passes("rebound.test", &[]) && !passes("rebound.test:8081", &["broker"]));
+        assert!(passes("any_name:8081", &["*"]) && !passes("rebound.test", &["*"]));
         assert!(["broker:8081", "localhost:8081", "192.0.2.1:8081"].iter().all(|host| passes(host, &["broker"])));
     }
 }

@@ -62,7 +62,7 @@ impl Default for Config {
 #[derive(Clone, Debug, Default)]
 pub struct BrowserPolicy {
     /// Host names, without a port, that are accepted besides loopback's own. If there is none, a listener beyond
-    /// loopback accepts any.
+    /// loopback accepts any. `*` stands for every name without a dot, such as a container's, which no public site has.
     pub hosts: Vec<String>,
     /// Origins such as `https://console.example.com` that may send cross-origin requests. `*` allows any origin, but
     /// does not let it use the credentials that the browser has stored.

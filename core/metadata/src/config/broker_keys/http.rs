@@ -13,7 +13,7 @@ pub(super) const KEYS: &[Key] = &[
         Some(""),
         Check::Any,
         "The host names besides localhost that an HTTP listener on loopback accepts in the Host header, such as that \
-         of a reverse proxy. Highwater's own key.",
+         of a reverse proxy. The entry * stands for every name without a dot. Highwater's own key.",
     )
     .read_only(),
     Key::new(
