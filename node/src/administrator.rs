@@ -37,6 +37,11 @@ pub fn prepare(
     https: Option<Address>,
     log: &Logger,
 ) -> io::Result<()> {
+    // A stored user would hide the one of that name in a JAAS entry.
+    if config.access.logins.values().any(|login| login.users.contains_key(USER)) {
+        return Ok(());
+    }
+
     let listener = password_listener(config).filter(|_| listed::may_bootstrap(config));
     let Some((listener, mechanism)) = listener else { return Ok(()) };
     let path = directory.join(FILE);

@@ -43,6 +43,8 @@ pub struct LoginConfig {
     pub mechanisms: Vec<Mechanism>,
     /// `connections.max.reauth.ms` of the mechanisms that have a limit.
     pub session_max: BTreeMap<Mechanism, Duration>,
+    /// The passwords in the `user_NAME` options of `sasl.jaas.config`, by user.
+    pub users: BTreeMap<String, Secret>,
     /// `ssl.principal.mapping.rules`.
     pub mapping_rules: MappingRules,
     /// Present if OAUTHBEARER is enabled.
@@ -86,7 +88,7 @@ impl AccessConfig {
             if listener.protocol.has_sasl() && listener.name.eq_ignore_ascii_case(internal) {
                 let own = node_login.insert(read_inter_broker_credentials(settings, listener)?);
                 let (mechanisms, session_max) = (vec![own.mechanism], BTreeMap::new());
-                login = LoginConfig { mechanisms, session_max, bearer: None, ..login };
+                login = LoginConfig { mechanisms, session_max, bearer: None, users: BTreeMap::new(), ..login };
             }
             logins.insert(listener.name.clone(), login);
         }
@@ -135,6 +137,7 @@ impl LoginConfig {
         Ok(Self {
             bearer: has_bearer.then(|| BearerConfig::read(&read_for(Mechanism::OAuthBearer))).transpose()?,
             session_max: mechanisms.iter().filter_map(session_max).collect(),
+            users: read_users(settings, listener, &mechanisms),
             mechanisms,
             mapping_rules: rules.expect("the rules passed their check"),
         })
@@ -163,6 +166,21 @@ impl BearerConfig {
         let keys_tls = TlsConfig::of_jaas_options(&options.unwrap_or_default())?;
         Ok(Self { rules: rules.into(), keys_url, keys_tls, keys_refresh })
     }
+}
+
+/// The users in the JAAS entries of a listener's password mechanisms.
+fn read_users(settings: &Configs, listener: &Listener, mechanisms: &[Mechanism]) -> BTreeMap<String, Secret> {
+    let mut users = BTreeMap::new();
+    for mechanism in mechanisms.iter().filter(|mechanism| **mechanism != Mechanism::OAuthBearer) {
+        let entry =
+            listener_keys::mechanism_reader(settings, &listener.name, *mechanism).maybe_text("sasl.jaas.config");
+        for (option, password) in entry.and_then(|entry| jaas_options(&entry).ok()).unwrap_or_default() {
+            if let Some(user) = option.strip_prefix("user_") {
+                users.insert(user.to_owned(), password);
+            }
+        }
+    }
+    users
 }
 
 fn read_inter_broker_credentials(settings: &Configs, listener: &Listener) -> Result<Login, Refusal> {

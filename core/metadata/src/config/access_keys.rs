@@ -62,8 +62,8 @@ pub const ACCESS_KEYS: &[Key] = &[
         "sasl.jaas.config",
         (Kind::Password, None, Check::With(jaas)),
         "The JAAS entry with the username and password for authentication between nodes, if the inter-broker listener \
-         uses SASL. Unlike in Kafka, it cannot define users (user_NAME options): create them with `highwater user \
-         create`.",
+         uses SASL. Each user_NAME option defines a user of the client listeners, unless the cluster stores a user of \
+         that name.",
     ),
     key(
         "sasl.mechanism.inter.broker.protocol",
@@ -161,8 +161,8 @@ fn authorizer(text: &str) -> Result<(), String> {
 }
 
 fn jaas(text: &str) -> Result<(), String> {
-    match jaas_options(text)?.keys().any(|option| option.starts_with("user_")) {
-        true => Err("must not define users, which are stored in the metadata: use `highwater user create`".into()),
+    match jaas_options(text)?.iter().any(|(option, value)| option.starts_with("user_") && value.expose().is_empty()) {
+        true => Err("must not define a user with an empty password".into()),
         false => Ok(()),
     }
 }

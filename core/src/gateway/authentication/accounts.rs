@@ -1,4 +1,5 @@
-//! A listener's accounts: the users and tokens in the metadata or, between nodes, the configured credentials.
+//! A listener's accounts: the users and tokens in the metadata and the users of its JAAS entries or, between nodes, the
+//! configured credentials.
 
 use std::sync::Arc;
 
@@ -34,6 +35,15 @@ impl ListenerAccounts<'_> {
             false => Principal::user(name),
         }
     }
+
+    /// A user of the listener's JAAS entries. Any stored credential hides it, so that a new password replaces it.
+    fn configured_user(&self, name: &str) -> Option<Account> {
+        let password = self.config.access.logins[&self.config.listeners[self.listener].name].users.get(name)?;
+        if Hash::ALL.into_iter().any(|hash| self.image.access().credential(name, hash).is_some()) {
+            return None;
+        }
+        Some(Account { identity: Identity::of(Principal::user(name)), proof: Proof::Password(password.clone()) })
+    }
 }
 
 impl Accounts for ListenerAccounts<'_> {
@@ -45,7 +55,7 @@ impl Accounts for ListenerAccounts<'_> {
                 proof: Proof::Password(login.secret.clone()),
             });
         }
-        let credential = self.image.access().credential(name, hash)?;
+        let Some(credential) = self.image.access().credential(name, hash) else { return self.configured_user(name) };
         Some(Account { identity: Identity::of(self.principal(name)), proof: Proof::Credential(credential.clone()) })
     }
 
