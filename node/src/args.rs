@@ -60,6 +60,9 @@ enum Command {
     Connect(hand_over::Args),
     /// Query topics with SQL, or run a SQL server, with the program `highwater-sql`.
     Sql(hand_over::Args),
+    /// The entry point and the health check of the container image.
+    #[command(subcommand, hide = true)]
+    Container(highwater_container::Command),
     /// Completions and man pages.
     #[command(flatten)]
     Usage(highwater_usage::Command),
@@ -84,6 +87,9 @@ pub struct ServeArgs {
     /// listener between nodes, with a warning.
     #[arg(long, env = "HIGHWATER_KAFKA_ENV", value_parser = BoolishValueParser::new())]
     pub kafka_env: bool,
+    /// Serve the registry and the REST proxy to their containers, and log Kafka's words for a completed start.
+    #[arg(long, hide = true)]
+    pub drop_in: bool,
     /// Check the configuration and print its settings, without starting a broker.
     #[arg(long)]
     pub check: bool,
@@ -128,6 +134,7 @@ pub fn run() -> ExitCode {
         Some(Command::Metrics(command)) => cli::report(metrics::run(&command)),
         Some(Command::Connect(_)) => cli::report(hand_over::run("highwater-connect")),
         Some(Command::Sql(_)) => cli::report(hand_over::run("highwater-sql")),
+        Some(Command::Container(command)) => command.run(|name| name == "help" || Command::has_subcommand(name)),
         Some(Command::Usage(command)) => cli::report(command.run::<Args>().map_err(Into::into)),
     };
     exit.into()

@@ -294,6 +294,15 @@ impl Broker {
         self.is_serving.store(true, Ordering::Relaxed);
         info!(setup.log, "serving on {}; data in {}", addresses.join(", "), setup.root.display();
             "listening" => addresses.join(","), "data" => setup.root.display().to_string());
+        if setup.config.is_drop_in {
+            // Testcontainers and scripts wait for one of these phrases.
+            info!(
+                setup.log,
+                "in Kafka's words: [KafkaServer id={}] started (kafka.server.KafkaServer); Transitioning \
+                from RECOVERY to RUNNING; Kafka Server started",
+                setup.config.node_id
+            );
+        }
         let ended = tokio::select! {
             biased;
             (shard, halt) = self.halted() => Err(Failure::Halted(shard, halt)),

@@ -106,6 +106,7 @@ fn prepare(
     // A flag that an image sets must not take a node that has a key back to plaintext.
     config.allows_unauthenticated_nodes |= allows_plaintext_nodes && !Files::of(directory.path()).has_node();
     config.only_joins &= !config.allows_unauthenticated_nodes;
+    config.is_drop_in = args.drop_in;
     let bound = listeners::bind(&mut config.listeners)?;
     exposure::check(&config, &directory, &bound, log)?;
     let metrics = metrics::bind(&config, log)?;

@@ -12,6 +12,7 @@ mod secure;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use highwater_container::variables::{is_service_link, unquoted};
 use highwater_core::config::{BrokerConfig, ConfigErrors};
 use highwater_text::text_file::TextError;
 
@@ -196,11 +197,6 @@ fn load(args: &ServeArgs, environment: impl Iterator<Item = (OsString, OsString)
     Ok(Loaded::from_sources(args, environment)?.config)
 }
 
-/// Strips the quotes that remain where a format has no quoting: properties files and a container's `--env-file`.
-fn unquoted(value: &str) -> &str {
-    value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value)
-}
-
 fn flag_pairs(args: &ServeArgs, protocol: &str) -> Result<Vec<Pair>, LoadError> {
     let mut pairs = Vec::new();
     for set in &args.set {
@@ -238,15 +234,6 @@ fn environment_pairs(variables: impl Iterator<Item = (OsString, OsString)>) -> R
     }
     pairs.sort_by(|a, b| a.key.cmp(&b.key));
     Ok(pairs)
-}
-
-/// For a service called `highwater`, Kubernetes sets variables with our prefix in every container of the namespace.
-fn is_service_link(name: &str, value: &str) -> bool {
-    name.contains("_SERVICE_HOST") || name.contains("_SERVICE_PORT") || {
-        let is_port = name.ends_with("_PORT") || name.contains("_PORT_");
-        let is_link = value.starts_with("tcp://") || name.contains("_TCP") || name.contains("_UDP");
-        is_port && is_link
-    }
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 
+use highwater_container::Front;
 use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, HttpListener};
 use highwater_platform::{https_url, is_loopback};
@@ -31,6 +32,8 @@ pub struct HttpSocket {
     pub(super) listener: TcpListener,
     pub(super) has_tls: bool,
     pub(super) url: String,
+    /// Set if it serves only the containers that relay this API.
+    pub(super) front: Option<Front>,
     address: SocketAddr,
 }
 
@@ -81,6 +84,7 @@ pub fn bind(
             Err(error) => return Err(HttpBindError(error)),
         }
     }
+    sockets.extend(bind_for_fronts(config, log));
     Ok(sockets)
 }
 
@@ -111,10 +115,44 @@ fn secured_defaults(config: &BrokerConfig) -> Vec<HttpListener> {
     if matches!(public.host.as_str(), "" | "0.0.0.0" | "::") { vec![public] } else { vec![public, loopback] }
 }
 
+/// Binds the ports for the containers that stand in for a registry and a REST proxy.
+///
+/// They have the authentication of a Kafka listener on the same address, so they admit nobody whom that does not.
+fn bind_for_fronts(config: &BrokerConfig, log: &Logger) -> Vec<HttpSocket> {
+    let shared = &config.listeners[config.http.security_listener];
+    let is_wanted = config.http.listeners.iter().any(|listener| config.http.is_default || !is_loopback(&listener.host));
+    if !config.is_drop_in || !is_wanted || shared.protocol.is_encrypted() {
+        return Vec::new();
+    }
+
+    let logins = &config.access.logins;
+    let alike = config.listeners.iter().enumerate().filter(|(index, listener)| {
+        !config.is_internal(*index)
+            && listener.protocol == shared.protocol
+            && logins[&listener.name] == logins[&shared.name]
+    });
+    let host = alike.map(|(_, listener)| &listener.host).find(|host| !is_loopback(host)).unwrap_or(&shared.host);
+
+    let mut sockets = Vec::new();
+    for front in [Front::Registry, Front::Rest] {
+        match bind_one(&HttpListener { has_tls: false, host: host.clone(), port: front.broker_port() }) {
+            Ok(bound) => sockets.extend(bound.into_iter().map(|socket| HttpSocket { front: Some(front), ..socket })),
+            Err(error) => warn!(log, "registry and REST proxy containers cannot use this broker: {}", describe(&error)),
+        }
+    }
+    sockets
+}
+
 fn bind_one(&HttpListener { has_tls, ref host, port }: &HttpListener) -> Result<Vec<HttpSocket>, BindError> {
     let sockets = listeners::bind_host(host, port)?;
     let scheme = if has_tls { "https" } else { "http" };
-    let socket = |(listener, address)| HttpSocket { listener, has_tls, url: format!("{scheme}://{address}"), address };
+    let socket = |(listener, address)| HttpSocket {
+        listener,
+        has_tls,
+        url: format!("{scheme}://{address}"),
+        front: None,
+        address,
+    };
     Ok(sockets.into_iter().map(socket).collect())
 }
 

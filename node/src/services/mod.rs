@@ -22,6 +22,7 @@ use std::sync::Arc;
 use highwater_audit::{Interface, Outcome, Record};
 use highwater_audit_shared::SharedJournal;
 use highwater_console::Console;
+use highwater_container::{CONTAINER_HOSTS, Front};
 use highwater_http::{Caller, Method, Request, Response, Stream};
 use highwater_http_server::{BrowserPolicy, Config, Credentials, Holder, Rejection, Service};
 use highwater_registry::api;
@@ -68,6 +69,10 @@ pub fn serve(
     let https = advertised(&setup.config, &sockets);
     let console = upstream::settings(&setup.config, &directory, &files).map_err(io::Error::other)?;
     for socket in &sockets {
+        if let Some(front) = socket.front {
+            info!(setup.log, "listening for relaying containers on {}", socket.url; "api" => ?front);
+            continue;
+        }
         info!(setup.log, "schema registry on {}", socket.url; "http" => &socket.url);
         if console.is_some() {
             info!(setup.log, "console on {}/console/", socket.url_for_browsers(https.as_ref()));
@@ -118,15 +123,20 @@ pub fn serve(
                 tls,
                 authenticator: Rc::clone(&authenticator),
                 registry: registry.clone(),
-                proxy: proxy.clone(),
-                console: console.clone(),
-                platform: Rc::clone(&platform),
-                sign_in: sign_in.clone(),
+                proxy: proxy.clone().filter(|_| socket.front != Some(Front::Registry)),
+                console: console.clone().filter(|_| socket.front.is_none()),
+                platform: socket.front.is_none().then(|| Rc::clone(&platform)),
+                sign_in: sign_in.clone().filter(|_| socket.front.is_none()),
                 audit: audit.clone(),
                 refusals: Repeats::default(),
                 log: log.clone(),
             };
-            listeners.spawn_local(highwater_http_server::serve(socket.listener, server_config.clone(), service));
+
+            let mut server_config = server_config.clone();
+            if let Some(policy) = server_config.browsers.as_mut().filter(|_| socket.front.is_some()) {
+                policy.hosts.extend(CONTAINER_HOSTS.map(str::to_owned));
+            }
+            listeners.spawn_local(highwater_http_server::serve(socket.listener, server_config, service));
         }
 
         log_failures(listeners, &log).await;
@@ -150,7 +160,7 @@ struct Services {
     registry: RegistryHandle,
     proxy: Option<Rc<Proxy>>,
     console: Option<Rc<Console>>,
-    platform: Rc<PlatformApi>,
+    platform: Option<Rc<PlatformApi>>,
     sign_in: Option<Rc<SignIn>>,
     audit: SharedJournal,
     refusals: Repeats,
@@ -211,7 +221,7 @@ impl Service for Services {
     }
 
     fn is_public_post(&self, request: &Request) -> bool {
-        PlatformApi::is_public(request) || self.sign_in_for(request).is_some()
+        self.platform.is_some() && PlatformApi::is_public(request) || self.sign_in_for(request).is_some()
     }
 
     fn forwards_credentials(&self, path: &str) -> bool {
@@ -219,8 +229,8 @@ impl Service for Services {
     }
 
     async fn respond(&self, request: Request) -> Response {
-        if PlatformApi::serves(&request) {
-            return self.platform.respond(&request).await;
+        if let Some(platform) = self.platform.as_ref().filter(|_| PlatformApi::serves(&request)) {
+            return platform.respond(&request).await;
         }
         if let Some(sign_in) = self.sign_in_for(&request) {
             return sign_in.respond(&request).await;

@@ -82,6 +82,8 @@ pub struct BrokerConfig {
     /// Whether the node must not bootstrap a cluster, even if it turns out to be listed first. The driver sets it for
     /// a node whose listener between nodes is unauthenticated and exposed.
     pub only_joins: bool,
+    /// Whether the node runs in place of a container of Kafka. Only the driver sets and reads it.
+    pub is_drop_in: bool,
     /// The name of the inter-broker listener: `controller.listener.names`, or else `inter.broker.listener.name`.
     pub inter_broker_listener_name: String,
     /// `unsafe.allow.unauthenticated.nodes`.
@@ -276,6 +278,7 @@ impl BrokerConfig {
             listeners,
             controller_quorum_nodes,
             only_joins: false,
+            is_drop_in: false,
             controller_quorum_bootstrap_servers,
             inter_broker_listener_name,
             allows_unauthenticated_nodes: read.boolean("unsafe.allow.unauthenticated.nodes"),

@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 
+use highwater_container::jaas;
+use highwater_container::variables::{is_for_jvm, key_of_name};
 use highwater_core::config::{BrokerConfig, SecurityProtocol, check_broker_value, key_of};
 use highwater_text::text_file;
 
@@ -54,14 +56,18 @@ impl Variables {
         let mut variables: Vec<_> = self.0.iter().collect();
         variables.sort_by_key(|(name, _)| name.starts_with(BITNAMI_PREFIX));
         let mut pairs = Vec::new();
+        let mut from_files = Vec::new();
         for (name, value) in variables {
             let source = format!("environment variable {name}");
             let value = unquoted(value.to_str().ok_or_else(|| LoadError::NotText(source.clone()))?);
             if is_for_launcher(name) {
-                ignored.push(name.clone());
-                warnings.extend(value.contains("java.security.auth.login.config").then(|| {
-                    format!("the JAAS file in {name} is not read: create its users with `highwater user create`")
-                }));
+                match jaas::sections(value) {
+                    Ok(sections) if sections.is_empty() => ignored.push(name.clone()),
+                    Ok(sections) => {
+                        from_files.extend(sections.into_iter().filter_map(|section| jaas_pair(section, name)))
+                    }
+                    Err(error) => warnings.push(format!("the JAAS file in {name} defines no users: {error}")),
+                }
                 continue;
             }
             let key = key_of_variable(name);
@@ -79,8 +85,17 @@ impl Variables {
                     .extend(check_broker_value(&key, "").err().map(|unknown| format!("{name} is ignored: {unknown}")));
             }
         }
-        Ok(pairs)
+        Ok([from_files, pairs].concat())
     }
+}
+
+/// The setting for the section `KafkaServer` or `LISTENER.KafkaServer` of a JAAS file.
+fn jaas_pair((section, entry): (String, String), variable: &str) -> Option<Pair> {
+    let key = match section.strip_suffix("KafkaServer")? {
+        "" => "sasl.jaas.config".to_owned(),
+        prefix => format!("listener.name.{}.sasl.jaas.config", prefix.strip_suffix('.')?),
+    };
+    Some(Pair { key, value: entry, source: format!("the JAAS file in {variable}") })
 }
 
 /// The listeners of an image, if none are set: those that are advertised, or else a plaintext one, on all interfaces.
@@ -122,15 +137,12 @@ pub(in crate::config) fn allows_plaintext_nodes(config: &BrokerConfig) -> Result
 /// Whether a variable configures the JVM or an image's scripts.
 fn is_for_launcher(name: &str) -> bool {
     let name = name.strip_prefix(PREFIX).unwrap_or(name);
-    name.ends_with("OPTS")
-        || ["JMX_", "LOG4J_", "TOOLS_"].iter().any(|prefix| name.starts_with(prefix))
-        || matches!(name, "DEBUG" | "ENABLE_KRAFT" | "HOME" | "VERSION")
+    is_for_jvm(name) || matches!(name, "DEBUG" | "ENABLE_KRAFT" | "HOME" | "VERSION")
 }
 
-/// One underscore stands for a dot, two for an underscore, and three for a dash.
 fn key_of_variable(name: &str) -> String {
     let name = name.strip_prefix(BITNAMI_PREFIX).or_else(|| name.strip_prefix(PREFIX)).unwrap_or(name);
-    let key = name.to_ascii_lowercase().replace('_', ".").replace("...", "-").replace("..", "_");
+    let key = key_of_name(name);
     if key == "kraft.cluster.id" { "cluster.id".to_owned() } else { key }
 }
 

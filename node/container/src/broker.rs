@@ -1,0 +1,142 @@
+//! What other images' scripts do before their broker starts. The broker reads the plain `KAFKA_*` keys by itself.
+
+use std::path::Path;
+
+use highwater_keys::list_items;
+use highwater_program::failure::Failure;
+
+use crate::net::Location;
+use crate::variables::Variables;
+use crate::{exec, jaas, topics, volume, zookeeper};
+
+/// Where Apache's and Bitnami's images look for a mounted configuration.
+const MOUNTED_FILES: [&str; 3] = [
+    "/mnt/shared/config/server.properties",
+    "/bitnami/kafka/config/server.properties",
+    "/opt/bitnami/kafka/config/server.properties",
+];
+
+pub(crate) fn run(mut variables: Variables) -> Result<(), Failure> {
+    let file = MOUNTED_FILES.into_iter().map(Path::new).find(|file| file.is_file());
+    translate(&mut variables)?;
+    volume::apply(&mut variables, file);
+
+    // Joining decides by the variables whether the broker is secured, which a file could contradict.
+    if file.is_none() {
+        zookeeper::maybe_join(&mut variables)?;
+    }
+    topics::maybe_start(&mut variables)?;
+
+    let mut command = variables.highwater();
+    command.args(["serve", "--drop-in"]);
+    if let Some(file) = file {
+        command.arg("--config").arg(file);
+    }
+    exec(&mut command)
+}
+
+/// The listeners that the broker will bind.
+pub(crate) fn listeners(variables: &Variables) -> Vec<Location> {
+    if let Some(listeners) = variables.broker("LISTENERS") {
+        return Location::list(listeners, 9092);
+    }
+
+    let port = variables.broker("PORT").and_then(|port| port.parse().ok()).unwrap_or(9092);
+    let advertised = Location::list(variables.broker("ADVERTISED_LISTENERS").unwrap_or("PLAINTEXT://"), port);
+    let host = variables.broker("HOST_NAME").unwrap_or_default();
+    advertised.into_iter().map(|listener| Location { host: host.to_owned(), ..listener }).collect()
+}
+
+/// The security protocol of a listener, in upper case.
+pub(crate) fn protocol(variables: &Variables, listener: &str) -> String {
+    let map = variables.broker("LISTENER_SECURITY_PROTOCOL_MAP").unwrap_or("INTERNAL:PLAINTEXT").to_ascii_uppercase();
+    let mapped = list_items(&map).find_map(|entry| entry.strip_prefix(listener)?.strip_prefix(':'));
+    mapped.unwrap_or(listener).trim().to_owned()
+}
+
+/// The name of the listener over which Kafka would replicate.
+pub(crate) fn inter_broker_listener(variables: &Variables) -> String {
+    let name = variables.broker("INTER_BROKER_LISTENER_NAME").or(variables.broker("SECURITY_INTER_BROKER_PROTOCOL"));
+    name.unwrap_or("PLAINTEXT").to_ascii_uppercase()
+}
+
+fn translate(variables: &mut Variables) -> Result<(), Failure> {
+    if let Some(name) = variables.starting_with(&["HOSTNAME_COMMAND", "PORT_COMMAND", "BROKER_ID_COMMAND"]) {
+        return Err(Failure::usage(format_args!("{name} is not run; write its result into the KAFKA_* variables")));
+    }
+
+    // Debezium's image takes these without a prefix.
+    if variables.get("ZOOKEEPER_CONNECT").is_some() {
+        for name in ["ZOOKEEPER_CONNECT", "BROKER_ID", "ADVERTISED_HOST_NAME", "ADVERTISED_PORT", "CREATE_TOPICS"] {
+            if let Some(value) = variables.get(name).map(str::to_owned) {
+                variables.default_broker(name, value);
+            }
+        }
+    }
+
+    // The key protects replication. A broker that joins this node has it too, and stops if it is not met.
+    let own_entry = format!("{}@", variables.broker("NODE_ID").unwrap_or("1"));
+    let voters = variables.broker("CONTROLLER_QUORUM_VOTERS").unwrap_or_default();
+    if voters.starts_with(&own_entry) && !voters.contains(',') {
+        variables.remove_broker("SECURITY_INTER_BROKER_PROTOCOL");
+    }
+
+    translate_bitnami_users(variables)
+}
+
+/// Bitnami's scripts write these users into a JAAS entry. Its default user, whose password is public, is left out.
+fn translate_bitnami_users(variables: &mut Variables) -> Result<(), Failure> {
+    if variables.broker("SASL_JAAS_CONFIG").is_some() {
+        return Ok(());
+    }
+    let mut options = String::new();
+
+    if let Some(passwords) = variables.remove_broker("CLIENT_PASSWORDS") {
+        let users = variables.remove_broker("CLIENT_USERS").unwrap_or_else(|| "user".to_owned());
+        if list_items(&users).count() != list_items(&passwords).count() {
+            return Err(Failure::usage("KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS differ in length"));
+        }
+        for (user, password) in list_items(&users).zip(list_items(&passwords)) {
+            options += &jaas::option(&format!("user_{user}"), password);
+        }
+    }
+
+    // Nodes use the controller listener, and of two options with one name the later applies.
+    for (kind, default_user) in [("INTER_BROKER", "user"), ("CONTROLLER", "controller_user")] {
+        let Some(password) = variables.remove_broker(&format!("{kind}_PASSWORD")) else { continue };
+        let user = variables.remove_broker(&format!("{kind}_USER"));
+        options += &jaas::option("username", user.as_deref().unwrap_or(default_user));
+        options += &jaas::option("password", &password);
+    }
+
+    if !options.is_empty() {
+        variables.set_broker("SASL_JAAS_CONFIG", format!("PlainLoginModule required{options};"));
+        variables.default_broker("SASL_ENABLED_MECHANISMS", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_variables_of_other_images_become_a_brokers() {
+        for (written, name, expected) in [
+            ("ZOOKEEPER_CONNECT=z BROKER_ID=2", "BROKER_ID", "2"),
+            ("BROKER_ID=2", "BROKER_ID", "unset"),
+            ("KAFKA_CLIENT_USERS=a,b KAFKA_CLIENT_PASSWORDS=x,y\"", "SASL_JAAS_CONFIG", r#""user_b"="y\"";"#),
+            ("KAFKA_CLIENT_USERS=a", "SASL_JAAS_CONFIG", "unset"),
+            ("KAFKA_CLIENT_USERS=a,b KAFKA_CLIENT_PASSWORDS=x", "", "differ in length"),
+            ("KAFKA_CONTROLLER_USER=c KAFKA_CONTROLLER_PASSWORD=x", "SASL_JAAS_CONFIG", r#""username"="c""#),
+            ("HOSTNAME_COMMAND=hostname", "", "is not run"),
+        ] {
+            let mut variables = Variables::parse(written);
+            let outcome = match translate(&mut variables) {
+                Ok(()) => variables.broker(name).unwrap_or("unset").to_owned(),
+                Err(failure) => failure.message,
+            };
+            assert!(outcome.contains(expected), "{written}: {outcome}");
+        }
+    }
+}
