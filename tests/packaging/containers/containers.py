@@ -1,158 +1,346 @@
-"""A container here is a process with the image's user, variables and entry point, in namespaces of its own."""
+"""The cases of the suite. Each gets an engine of its own."""
 
 import json
 import os
-import re
-import shutil
-import signal
 import subprocess
 import sys
-import tempfile
-import time
-from contextlib import contextmanager
-from dataclasses import dataclass
+import traceback
+from functools import partial
 from pathlib import Path
 
-import yaml
-from net_cluster import Network
+from compose import Project
+from engine import Engine, Spec, built_image, wait_for
+from image import ROOT
+from modules import KRAFT, MODULES, PUBLISHED
+from use import broker_count, call, idle_client, kcat, round_trip, status, use_registry, use_stack
 
-BIN, PACKAGING = map(Path, sys.argv[1:3])
-PATIENCE_S = 90
-# Mounts the programs, the hosts and the volume, as an engine would, and drops root.
-ENGINE = """
-mount --bind "$WORK/bin" /usr/local/bin && mount --bind "$WORK/hosts" /etc/hosts && mount -t tmpfs none /var/lib &&
-mkdir -p "$VOLUME" && mount --bind "$WORK/$NAME" "$VOLUME" && hostname "$NAME" && cd "$VOLUME" &&
-exec setpriv --reuid "${AS%:*}" --regid "${AS#*:}" --clear-groups env -i PATH=/usr/local/bin:/usr/bin:/bin "$@"
-"""
-
-
-def instructions(name):
-    """The arguments of an instruction in the Dockerfile's last stage."""
-    stage = (PACKAGING / "container/Dockerfile").read_text().rsplit("\nFROM ", 1)[1]
-    return re.findall(rf"^{name} (.*)$", stage, re.MULTILINE)
+STACKS = Path(__file__).parent / "stacks"
+DATA = "/var/lib/kafka/data"
+AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+CASES = {}
 
 
-@dataclass
-class Container:
-    names: list
-    env: dict
-    args: list
-    # Exits 0 inside the container once it is ready.
-    probe: list
-    # The owner and the mode of its volume.
-    volume: tuple = (1000, 0, 0o770)
+def case(function):
+    CASES[function.__name__] = function
+    return function
 
 
-class Pod:
-    def __init__(self, work, namespace, container):
-        self.work, self.namespace, self.container = work, namespace, container
-        self.name, self.process = container.names[0], None
-        (work / self.name).mkdir()
-        os.chown(work / self.name, *container.volume[:2])
-        os.chmod(work / self.name, container.volume[2])
-
-    def command(self, *words):
-        engine = {"WORK": self.work, "NAME": self.name, "VOLUME": instructions("VOLUME")[0],
-                  "AS": instructions("USER")[0]}
-        variables = dict(line.split("=", 1) for line in instructions("ENV")) | self.container.env
-        return ["ip", "netns", "exec", self.namespace, "unshare", "--uts",
-                "env", *(f"{k}={v}" for k, v in engine.items()),
-                "sh", "-c", ENGINE, "sh", *(f"{k}={v}" for k, v in variables.items()), *words]
-
-    def start(self):
-        words = json.loads(instructions("ENTRYPOINT")[0]) + (self.container.args or json.loads(instructions("CMD")[0]))
-        with (self.work / f"{self.name}.log").open("a") as log:
-            self.process = subprocess.Popen(self.command(*words), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def run(self, *words, text=""):
-        return subprocess.run(self.command(*words), input=text, capture_output=True, text=True, timeout=60, check=False)
-
-    def output(self, *words, text=""):
-        result = self.run(*words, text=text)
-        assert result.returncode == 0, result
-        return result.stdout
-
-    def wait_until_ready(self):
-        deadline = time.monotonic() + PATIENCE_S
-        while self.run(*self.container.probe).returncode:
-            assert self.process.poll() is None and time.monotonic() < deadline, f"{self.name} is not ready"
-            time.sleep(0.2)
-
-    def get(self, host, path):
-        """The body of a response from port 8081."""
-        request = f"GET {path} HTTP/1.0\\r\\nHost: {host}\\r\\n\\r\\n"
-        script = f"exec 3<> /dev/tcp/127.0.0.1/8081; printf '{request}' >&3; cat <&3"
-        return self.output("bash", "-c", script).split("\n\n")[1]
+def serving(engine, name, env=None, **options):
+    return engine.create(Spec([name], env or {}, **options)).start().wait_until_healthy()
 
 
-@contextmanager
-def running(containers):
-    network, pods = Network(range(1, len(containers) + 1)), []
-    with tempfile.TemporaryDirectory(prefix="highwater-containers-") as folder:
-        work = Path(folder)
-        (work / "bin").mkdir(mode=0o755)
-        for program in ["highwater", "highwater-connect", "highwater-sql", PACKAGING / "container/is-ready"]:
-            shutil.copy(BIN / program, work / "bin")
-        hosts = [f"{network.address('i', node)} {' '.join(it.names)}\n" for node, it in enumerate(containers, 1)]
-        (work / "hosts").write_text("127.0.0.1 localhost\n" + "".join(hosts))
-        try:
-            network.up()
-            pods = [Pod(work, network.namespace(node), it) for node, it in enumerate(containers, 1)]
-            for pod in pods:
-                pod.start()
-            for pod in pods:
-                pod.wait_until_ready()
-            yield pods
-        except BaseException:
-            for log in work.glob("*.log"):
-                print(f"--- {log.name}\n{log.read_text()[-2000:]}", file=sys.stderr)
-            raise
-        finally:
-            for pod in pods:
-                pod.process.kill()
-                pod.process.wait()
-            network.down()
+def assert_stops(engine, env, reason, **options):
+    container = engine.create(Spec(["stopping"], env, **options)).start()
+    assert container.wait() != 0
+    assert reason in container.log() and "serving on" not in container.log()
 
 
-def of_compose(name):
-    health = json.loads(instructions("HEALTHCHECK")[0].split(" CMD ")[1])
-    services = yaml.safe_load((PACKAGING / "container" / name).read_text())["services"]
-    return [Container([host], it.get("environment", {}), it.get("command"),
-                      it["healthcheck"]["test"][1:] if "healthcheck" in it else health)
-            for host, it in services.items()]
+def volume(engine, name, target):
+    return engine.volume(name, target), target, "rw"
 
 
-def survives_a_restart(pods, port):
+def login(user, password, mechanism="PLAIN"):
+    return ["-Xsecurity.protocol=SASL_PLAINTEXT", f"-Xsasl.mechanism={mechanism}", f"-Xsasl.username={user}",
+            f"-Xsasl.password={password}"]
+
+
+def assert_rejected(engine, bootstrap, credentials):
+    result = kcat(engine, bootstrap, *credentials, "-L", "-m2")
+    assert result.returncode != 0 and "SASL authentication error" in result.stderr, result
+
+
+def survives_a_restart(brokers, port):
     """Three replicas of every record, of which the second broker's are read after the first is gone."""
-    def client(pod, *words, text=""):
-        return pod.output("highwater", *words, "--bootstrap", f"{pod.container.names[-1]}:{port}", text=text)
+    def client(broker, *words, text=""):
+        return broker.output("highwater", *words, "--bootstrap", f"{broker.spec.names[-1]}:{port}", text=text)
 
     numbers = "".join(f"{n}\n" for n in range(1000))
-    assert len(json.loads(client(pods[0], "cluster", "describe", "--json"))["brokers"]) == 3
-    client(pods[0], "topic", "create", "numbers", "--partitions", "1", "--replication-factor", "3")
-    client(pods[0], "produce", "numbers", text=numbers)
-    pods[0].process.send_signal(signal.SIGTERM)
-    assert pods[0].process.wait() == 0
-    assert client(pods[1], "consume", "numbers", "--from", "earliest", "--exit-at-end") == numbers
-    pods[0].start()
-    pods[0].wait_until_ready()
+    assert len(json.loads(client(brokers[0], "cluster", "describe", "--json"))["brokers"]) == 3
+    client(brokers[0], "topic", "create", "numbers", "--partitions", "1", "--replication-factor", "3")
+    client(brokers[0], "produce", "numbers", text=numbers)
+
+    assert brokers[0].stop() == 0
+    assert client(brokers[1], "consume", "numbers", "--from", "earliest", "--exit-at-end") == numbers
+    brokers[0].start().wait_until_healthy()
 
 
-def main():
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
-    with running([Container(["plain"], {}, None, ["is-ready", "9404"])]) as (pod,):
-        assert "ready" in pod.output("highwater", "status")
-        assert Path(f"/proc/{pod.process.pid}").stat().st_uid == 1000
-    with running(of_compose("compose.yaml")) as (broker, _, sql):
-        broker.output("highwater", "produce", "notes", "--bootstrap", "localhost:9092", text='{"n": 7}\n')
-        assert sql.output("highwater", "sql", "-o", "csv", "-e", "SELECT n FROM notes").split() == ["N", "7"]
-        sql.output("highwater", "sql", "-e", "SHOW CONNECTORS")
-        assert json.loads(broker.get("localhost", "/console/api/session"))["has_sql"]
-        assert "is not allowed" in broker.get("rebound.test", "/console/api/session")
-    with running(of_compose("compose-cluster.yaml")) as pods:
-        survives_a_restart(pods, 19092)
-    print("containers: the image's entry point and both compose files work")
+def testcontainers(module, engine):
+    container = module.create(engine)
+    module.start(container)
+    assert broker_count(engine, f"localhost:{PUBLISHED}") == 1
+    round_trip(engine, f"localhost:{PUBLISHED}")
+    round_trip(engine, f"{container.address}:{module.ports[1]}")
+
+    assert container.is_healthy()
+    assert not any(error in container.log() for error in ["not found", "No such file", "Permission denied"])
+
+
+CASES |= {f"testcontainers: {name}": partial(testcontainers, module) for name, module in MODULES.items()}
+
+
+@case
+def arguments_go_to_highwater(engine):
+    plain = serving(engine, "plain")
+    assert "ready" in plain.output("highwater", "status")
+    assert Path(f"/proc/{plain.pid()}").stat().st_uid == 1000
+
+    flagged = serving(engine, "flagged", command=["--set", "metrics.listener=127.0.0.1:9500"])
+    assert [status(plain, f"http://flagged:{port}/subjects") for port in (8081, 18081, 18082)] == [0, 0, 0]
+    assert engine.create(Spec(["tool"], command=["topic", "create", "made", "-b", "flagged:9092"])).start().wait() == 0
+    tool = "/opt/bitnami/kafka/bin/kafka-topics.sh"
+    assert "made" in flagged.output(tool, "--list", "--bootstrap-server", "flagged:9092")
+
+
+@case
+def own_compose_file(engine):
+    broker, _, sql = Project(engine, ROOT / "packaging/container/compose.yaml").up().values()
+    broker.output("highwater", "produce", "notes", "--bootstrap", "localhost:9092", text='{"n": 7}\n')
+    assert sql.output("highwater", "sql", "-o", "csv", "-e", "SELECT n FROM notes").split() == ["N", "7"]
+    sql.output("highwater", "sql", "-e", "SHOW CONNECTORS")
+    round_trip(engine, "localhost:9092")
+
+    session = "http://localhost:8081/console/api/session"
+    assert call(broker, session)["has_sql"]
+    assert "is not allowed" in broker.output("curl", "-sHHost: rebound.test", session)
+
+
+@case
+def own_compose_cluster(engine):
+    survives_a_restart(list(Project(engine, ROOT / "packaging/container/compose-cluster.yaml").up().values()), 19092)
+
+
+@case
+def platform_stack(engine):
+    stack = Project(engine, STACKS / "platform.yaml").up()
+    assert len(use_stack(engine, stack)) == 6
+    assert [name for name, container in stack.items() if "serving on" in container.log()] == ["quorum", "events"]
+
+    shell = stack["shell"]
+    assert len(call(shell, "http://proxy:8082/topics/orders/partitions")) == 4
+    assert call(shell, "http://schemas:8085/config")["compatibilityLevel"] == "FULL"
+    avro = "CREATE STREAM o (n INT) WITH (kafka_topic='orders', value_format='AVRO'); INSERT INTO o VALUES (1);"
+    shell.output("ksql", "http://queries:8088", text=avro)
+    assert "orders-value" in call(shell, "http://schemas:8085/subjects")
+
+    # A published port exposes no more than that of the original image.
+    for url in ["schemas:8085/topics", "schemas:8085/console/", "proxy:8082/console/"]:
+        assert status(shell, url) == 404, url
+    for url in ["schemas:8085/subjects", "worker:8183/connectors", "queries:8088/info"]:
+        assert status(shell, url, "-HHost: rebound.test") == 403, url
+
+    assert [stack[name].stop() for name in ("worker", "queries", "proxy", "events")] == [0, 0, 0, 0]
+    assert not stack["schemas"].is_healthy()
+
+
+@case
+def zookeeper_stack(engine):
+    stack = Project(engine, STACKS / "zookeeper.yaml").up()
+    assert use_stack(engine, stack)[0] == "3 brokers at one:9092"
+    assert stack["init"].wait() == 0 and "Created topic old" in stack["init"].log()
+    wait_for(lambda: "visits" in stack["one"].output("highwater", "topic", "list"), "the listed topics")
+    assert "compact" in stack["one"].output("highwater", "topic", "describe", "prices")
+
+    assert stack["capture"].stop() == stack["keeper-1"].stop() == 0
+    stack["keeper-1"].start()
+    assert_stops(engine, stack["two"].spec.env, "has the same id")
+    survives_a_restart([stack["one"], stack["two"], stack["three"]], 9092)
+    use_registry(stack["two"], "http://schemas:8081")
+
+
+@case
+def zookeeper_brokers_keep_their_cluster_in_new_containers(engine):
+    def broker(number, keeper):
+        env = {"KAFKA_BROKER_ID": number, "KAFKA_ZOOKEEPER_CONNECT": keeper}
+        return engine.create(Spec([f"{keeper}-{number}"], env, mounts=[volume(engine, number, DATA)])).start()
+
+    assert "standing in" in serving(engine, "zookeeper").log()
+    old = [broker(number, "zookeeper").wait_until_healthy() for number in "123"]
+    record = round_trip(engine, "zookeeper-1:9092")
+    assert [container.stop() for container in old] == [0, 0, 0]
+
+    # `down` and `up` give other addresses, and an empty ZooKeeper.
+    serving(engine, "new", {"ALLOW_ANONYMOUS_LOGIN": "yes"})
+    for container in [broker(number, "new") for number in "321"]:
+        container.wait_until_healthy()
+    assert kcat(engine, "new-2:9092", "-Cet", "trial").stdout == record
+
+
+@case
+def zookeeper_may_be_apaches(engine):
+    java = ["java", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false", "-cp", os.environ["ZOOKEEPER"]]
+    engine.start_on_host(*java, "org.apache.zookeeper.server.ZooKeeperServerMain", "2181", engine.work / "zookeeper")
+
+    env = {"KAFKA_ZOOKEEPER_CONNECT": "host.docker.internal:2181/shop/kafka"}
+    brokers = [engine.create(Spec([name], env | {"KAFKA_ADVERTISED_HOST_NAME": name})).start() for name in "abc"]
+    survives_a_restart([broker.wait_until_healthy() for broker in brokers], 9092)
+
+    subprocess.run(engine.on_host(*java, "org.apache.zookeeper.ZooKeeperMain", "create", "/controller"),
+                   capture_output=True, check=True)
+    assert_stops(engine, {"KAFKA_ZOOKEEPER_CONNECT": "host.docker.internal"}, "brokers of Apache Kafka use")
+
+
+@case
+def zookeeper_broker_with_released_data_gets_a_second(engine):
+    env = {"KAFKA_ZOOKEEPER_CONNECT": "zookeeper", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1"}
+    first = serving(engine, "first", env, entrypoint=["highwater", "serve"])
+    record = round_trip(engine, "first:9092")
+
+    first.stop()
+    first.spec.entrypoint = None
+    assert "starts without it" in first.start().wait_until_healthy().log()
+
+    first.stop()
+    serving(engine, "zookeeper")
+    first.start().wait_until_healthy()
+    serving(engine, "second", env | {"KAFKA_BROKER_ID": "2"})
+    assert kcat(engine, "second:9092", "-Cet", "trial").stdout == record
+
+
+@case
+def data_stays_on_the_mounted_volume(engine):
+    bitnami = volume(engine, "bitnami", "/bitnami/kafka")
+    released = volume(engine, "released", DATA)
+    records = {}
+    for name, env, mount in [("a", {"KAFKA_CFG_NODE_ID": "1"}, bitnami), ("b", {"KAFKA_LOG_DIRS": "/tmp/x"}, released)]:
+        first = serving(engine, name, env, mounts=[mount])
+        records[mount] = round_trip(engine, f"{name}:9092")
+        first.stop()
+
+        second = serving(engine, f"new-{name}", env, mounts=[mount])
+        assert kcat(engine, f"new-{name}:9092", "-Cet", "trial").stdout == records[mount]
+        second.stop()
+
+    both = serving(engine, "both", {"KAFKA_CFG_NODE_ID": "1"}, mounts=[released, volume(engine, "empty", "/bitnami")])
+    assert kcat(engine, "both:9092", "-Cet", "trial").stdout == records[released]
+    assert f"warning: {DATA} has data" in both.log()
+
+
+@case
+def a_mounted_file_configures_the_broker(engine):
+    file = engine.work / "server.properties"
+    file.write_text("listeners=PLAINTEXT://:7000\nlog.dirs=/kafka/logs\n")
+    script = "kafka-storage format -t $(kafka-storage random-uuid) && kafka-server-start.sh /own --override node.id=7"
+
+    ways = [("a", "/mnt/shared/config/server.properties", None), ("b", "/own", ["sh", "-c", script])]
+    for name, target, command in ways:
+        mounts = [(file, target, "ro"), volume(engine, name, "/kafka")]
+        broker = serving(engine, name, {"KAFKA_NODE_ID": "1"}, command=command, mounts=mounts)
+        round_trip(engine, f"{name}:7000")
+        assert "data in /kafka/logs" in broker.log()
+    assert "[KafkaServer id=7]" in broker.log()
+
+
+@case
+def jaas_users_authenticate(engine):
+    file = engine.work / "jaas.conf"
+    file.write_text('\ufeffKafkaServer {\r\n M required user_admin="s3cret-a" user_bob="s3cret-b"\r\n'
+                    '// user_old=x\r\n;};\r\n'
+                    'KafkaClient { M required username=admin password="s3cret-a"; };')
+    mounts = [(file, "/etc/kafka/jaas.conf", "ro")]
+    options = {"KAFKA_OPTS": "-Xmx1G -Djava.security.auth.login.config=/etc/kafka/jaas.conf"}
+    env = options | {
+        "KAFKA_BROKER_ID": "1",
+        "KAFKA_ZOOKEEPER_CONNECT": "zookeeper:2181",
+        "KAFKA_ADVERTISED_LISTENERS": "INTERNAL://kafka:9092,OTHER://kafka:9093",
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "INTERNAL:SASL_PLAINTEXT,OTHER:SASL_PLAINTEXT",
+        "KAFKA_INTER_BROKER_LISTENER_NAME": "INTERNAL",
+        "KAFKA_SASL_ENABLED_MECHANISMS": "PLAIN",
+        "KAFKA_LISTENER_NAME_OTHER_PLAIN_SASL_JAAS_CONFIG": 'M required user_carol="s3cret-c";',
+        "KAFKA_AUTHORIZER_CLASS_NAME": AUTHORIZER,
+        "KAFKA_SUPER_USERS": "User:admin;User:carol",
+    }
+    serving(engine, "zookeeper")
+    broker = serving(engine, "kafka", env, mounts=mounts)
+
+    round_trip(engine, "kafka:9092", *login("admin", "s3cret-a"))
+    round_trip(engine, "kafka:9093", *login("carol", "s3cret-c"))
+    assert "authorization failed" in kcat(engine, "kafka:9092", *login("bob", "s3cret-b"), "-Cet", "trial").stderr
+    for user, password in [("admin", "wrong"), ("old", "x"), ("carol", "s3cret-c")]:
+        assert_rejected(engine, "kafka:9092", login(user, password))
+
+    assert broker.run("nc", "-z", "kafka", "21001").returncode == 1
+    assert_stops(engine, env, "has the same id", mounts=mounts)
+    assert_stops(engine, env | {"KAFKA_BROKER_ID": "2"}, "replicate without authentication", mounts=mounts)
+
+    # A service's own credentials admit no caller.
+    client_keys = {"BOOTSTRAP_SERVERS": "kafka:9092", "SECURITY_PROTOCOL": "SASL_PLAINTEXT", "SASL_MECHANISM": "PLAIN"}
+    for prefix, url in [("SCHEMA_REGISTRY_KAFKASTORE", "schemas:8081/subjects"), ("KAFKA_REST", "proxy:8082/topics"),
+                        ("CONNECT", "worker:8083/connectors"), ("KSQL", "queries:8088/info")]:
+        variables = options | {f"{prefix}_{name}": value for name, value in client_keys.items()}
+        service = serving(engine, url.split(":")[0], variables, mounts=mounts)
+        assert [status(broker, url), status(broker, url, "-uadmin:s3cret-a")] == [401, 200], url
+        assert "s3cret" not in broker.log() + service.log() + service.output("cat", "/proc/1/cmdline")
+
+
+@case
+def a_stored_password_replaces_that_of_bitnamis_variables(engine):
+    broker = serving(engine, "kafka", KRAFT | {
+        "KAFKA_CFG_LISTENERS": "CLIENT://:9092,CONTROLLER://:9094",
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
+        "KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL": "PLAIN",
+        "KAFKA_CONTROLLER_PASSWORD": "for-nodes",
+        "KAFKA_CLIENT_USERS": "ann,bob",
+        "KAFKA_CLIENT_PASSWORDS": 'fir"st,second',
+    })
+    round_trip(engine, "kafka:9092", *login("ann", 'fir"st', "SCRAM-SHA-512"))
+    assert_rejected(engine, "kafka:9094", login("bob", "second"))
+
+    broker.output("highwater", "user", "create", "bob", "--password-file=-", "--config", "admin.properties", text="third")
+    round_trip(engine, "kafka:9092", *login("bob", "third"))
+    assert_rejected(engine, "kafka:9092", login("bob", "second"))
+
+
+@case
+def what_cannot_work_stops_with_its_reason(engine):
+    for env, reason in [
+        ({"CONTROL_CENTER_BOOTSTRAP_SERVERS": "kafka:9092"}, "does not replace"),
+        ({"SCHEMA_REGISTRY_HOST_NAME": "schemas"}, "name no brokers"),
+        ({"CONNECT_GROUP_ID": "workers"}, "CONNECT_BOOTSTRAP_SERVERS"),
+        ({"KSQL_BOOTSTRAP_SERVERS": "kafka:9092", "KSQL_AUTHENTICATION_METHOD": "BASIC"}, "could let anybody in"),
+        ({"KAFKA_BROKER_ID": "2", "KAFKA_ZOOKEEPER_CONNECT": "missing:2181"}, "a cluster of its own"),
+    ]:
+        assert_stops(engine, env, reason)
+    assert_stops(engine, {}, "cannot run kafka-mirror-maker", command=["kafka-mirror-maker"])
+
+
+@case
+def health_follows_the_role(engine):
+    assert idle_client(engine).is_healthy()
+    lonely = {"KAFKA_CONTROLLER_QUORUM_VOTERS": "1@waiting:9094,2@missing:9094", "KAFKA_LISTENERS": "CONTROLLER://:9094"}
+    waiting = [KRAFT | lonely, *({f"{name}_BOOTSTRAP_SERVERS": "missing:9092"} for name in ("CONNECT", "KSQL"))]
+    for env in waiting:
+        container = engine.create(Spec(["waiting"], env)).start()
+        wait_for(container.log, "a line in the log")
+        assert not container.is_healthy(), env
+
+
+def compose_file(path, engine):
+    project = Project(engine, path)
+    print(f"{path}: starts {list(project.services)}, leaves out {project.left_out}")
+    print(*use_stack(engine, project.up()), sep="\n")
+
+    for name, container in project.containers.items():
+        assert container.is_running() or container.wait() == 0, f"{name} has failed"
+        print(name, "runs" if container.is_running() else "has completed")
+
+
+def main(binaries, *words):
+    files = {word: partial(compose_file, Path(word)) for word in words if word.endswith((".yaml", ".yml"))}
+    chosen = files or {name: run for name, run in CASES.items() if not words or any(word in name for word in words)}
+    assert chosen, f"no case has one of {words} in its name"
+
+    failed = []
+    with built_image(binaries) as image:
+        for name, run in chosen.items():
+            try:
+                with Engine(image) as engine:
+                    run(engine)
+            except Exception:
+                traceback.print_exc()
+                failed.append(name)
+            print("FAILED" if name in failed else "ok", name, flush=True)
+    sys.exit(f"containers: {len(failed)} of {len(chosen)} cases failed" if failed else 0)
 
 
 if __name__ == "__main__":
-    main()
+    main(*sys.argv[1:])
