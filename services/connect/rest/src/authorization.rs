@@ -8,6 +8,7 @@
 use highwater_connect_api::{AclOperation, Need, Properties, ResourceType};
 use highwater_connect_worker::{Ownership, Rejection};
 use highwater_security::Principal;
+use highwater_security::acl::reserved::AUDIT_TOPIC;
 
 use crate::Permission;
 use crate::call::Call;
@@ -135,9 +136,16 @@ impl Call<'_> {
     /// Checks a caller whose permissions do not apply while the connector runs, for all that it could ever use.
     async fn authorize_in_advance(&self, config: &Properties, needs: &[Need]) -> Result<(), Failure> {
         self.require(&needed_for(self.worker.plugins(), config)).await?;
-        for need in needs.iter().filter(|need| need.kind == ResourceType::Group) {
-            for group in &need.names {
-                if !self.allows(&Permission::ReadGroup(group.clone())).await? {
+
+        // A provider may supply a group, or the one topic that "all topics" leaves out.
+        for need in needs {
+            for name in &need.names {
+                let permission = match need.kind {
+                    ResourceType::Group => Permission::ReadGroup(name.clone()),
+                    _ if name == AUDIT_TOPIC => Permission::ReadTopic(name.clone()),
+                    _ => continue,
+                };
+                if !self.allows(&permission).await? {
                     return Err(Failure::lacks(need));
                 }
             }

@@ -59,7 +59,10 @@ impl<'a> BrokerPermissions<'a> {
 
         let listed =
             Session::with_connector(&config, connector).call(Target::Any, request).await.map_err(Error::unavailable)?;
-        Ok(listed.topics.into_iter().filter_map(|topic| topic.name).chain([random_name()?]).collect())
+        let names = listed.topics.into_iter().filter_map(|topic| topic.name);
+
+        // No wildcard covers the audit topic. No pattern selects it either, and the brokers take no records for it.
+        Ok(names.filter(|name| name != acl::reserved::AUDIT_TOPIC).chain([random_name()?]).collect())
     }
 }
 
