@@ -310,7 +310,7 @@ mod tests {
         for (line, is_shared) in [
             ("sasl.password=${env:CARGO_PKG_NAME}", false),
             ("value.converter.schema.registry.url=https://me:${env:CARGO_PKG_NAME}@registry", false),
-            ("bootstrap.servers=${env:CARGO_PKG_NAME}", &Scope::Operator),
+            ("bootstrap.servers=${env:CARGO_PKG_NAME}", true),
         ] {
             let providers = providers(&format!("config.providers.env.param.allowlist.pattern=.*\n{line}")).unwrap();
             for reference in ["${env:CARGO_PKG_NAME}", "${env:any:CARGO_PKG_NAME}"] {
