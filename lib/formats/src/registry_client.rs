@@ -77,6 +77,34 @@ impl<T: Transport> RegistryClient<T> {
         self.send(&Call::schema(schema))
     }
 
+    /// The subjects that have the schema which a record of `subject` names, also in soft-deleted versions.
+    pub fn subjects_with(&self, schema: SchemaRef, subject: &str) -> Result<Vec<String>, RegistryError> {
+        #[derive(serde::Deserialize)]
+        struct IdInContext {
+            context: String,
+            id: i32,
+        }
+
+        if let SchemaRef::Id(id) = schema {
+            let target = format!("/schemas/ids/{id}/subjects?subject={}&deleted=true", encode(subject));
+            return self.call(Method::Get, &target, None);
+        }
+
+        let ids: Vec<IdInContext> = self.call(Method::Get, &format!("/schemas/guids/{schema}/ids"), None)?;
+        let mut subjects = Vec::new();
+        for IdInContext { context, id } in ids {
+            subjects.extend(self.subjects_with(SchemaRef::Id(id), &format!(":{context}:"))?);
+        }
+        Ok(subjects)
+    }
+
+    /// The subject that `subject` is an alias of, if it is one.
+    pub fn alias(&self, subject: &str) -> Result<Option<String>, RegistryError> {
+        let target = format!("{}?defaultToGlobal=true", config_path(Some(subject)));
+        let config: Value = self.call(Method::Get, &target, None)?;
+        Ok(config["alias"].as_str().filter(|alias| !alias.is_empty()).map(str::to_owned))
+    }
+
     /// Registers a schema unless the subject has it already, and returns its id.
     pub fn register(&self, subject: &str, schema: &Definition, normalize: bool) -> Result<i32, RegistryError> {
         self.send(&Call::register(subject, schema, normalize)).map(|registered| registered.id)
