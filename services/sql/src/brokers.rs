@@ -4,9 +4,11 @@
 //! `Platform` is the trait through which the SQL engine does I/O. A *lookup* reads a key from the table of a persistent
 //! query.
 
+mod authority;
 mod context;
 mod feed;
 mod identity;
+mod processing_log;
 mod records;
 mod session;
 mod topics;
@@ -17,24 +19,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client_machine::{Position, Target, admin};
-use highwater_http_access::{DELETE, READ, WRITE, may_use};
+use highwater_http_access::{DELETE, READ, Reporter, WRITE, may_use};
+use highwater_shares::Shares;
 use highwater_sql_engine::{
-    Access, Catalog, Change, Error, Feed, LogEntry, NewTopic, Platform, QueryStatus, Result, ServerPlatform, Services,
-    TopicInfo,
+    Access, Action, Authority, Catalog, Change, Error, Feed, LogEntry, NewTopic, Permission, Platform, QueryStatus,
+    Reservation, Result, ServerPlatform, Services, TopicInfo,
 };
-use highwater_sql_syntax::fail;
 use highwater_streams_engine::{Query, RawRecord, Rows};
 
 pub(crate) use self::context::Context;
 pub(crate) use self::identity::Identity;
 use self::session::SessionCache;
+use crate::audit;
 use crate::cluster::{Cluster, lock};
+
+/// The bit of `Describe` in a topic's authorized operations (KIP-430).
+const DESCRIBE: i32 = 1 << 8;
 
 /// What one caller's statements reach: the brokers, the catalog, the registry and Connect.
 pub(crate) struct Brokers {
     context: Arc<Context>,
     cluster: Arc<dyn Cluster>,
     pub identity: Identity,
+    /// Set for the callers of a server.
+    pub audit: Option<Reporter>,
+    /// The memory of all statements, if callers authenticate.
+    pub memory: Option<Shares>,
     services: Services,
     session: SessionCache,
     /// The same with the server's credentials.
@@ -48,6 +58,8 @@ impl Brokers {
             context: Arc::clone(context),
             cluster,
             identity,
+            audit: None,
+            memory: None,
             services,
             session: SessionCache::default(),
             server: OnceCell::new(),
@@ -58,15 +70,33 @@ impl Brokers {
         Ok(self.call(Target::Any, admin::cluster::metadata())?.cluster_id)
     }
 
-    /// Fails unless the caller may read a topic. A lookup changes nothing and must be fast, so the permission is reused
-    /// for as long as the authentication.
-    pub fn authorize_lookup(&self, topic: &str) -> Result<()> {
+    /// Fails unless the caller has lately had a permission. A lookup changes nothing and must be fast, so a permission
+    /// is reused for as long as the authentication.
+    pub fn authorize_lately(&self, topic: &str, access: Access) -> Result<()> {
         let Some(permitted) = &self.identity.lookup_permissions else { return Ok(()) };
-        if !lock(permitted).contains_key(topic) {
-            self.authorize(topic, Access::Read)?;
-            lock(permitted).insert(topic.to_owned(), true);
+        let key = format!("{access:?} {topic}");
+        if !lock(permitted).contains_key(&key) {
+            self.authorize(topic, access)?;
+            lock(permitted).insert(key, true);
         }
         Ok(())
+    }
+
+    fn as_server(&self) -> &Self {
+        let create = || Box::new(Self::new(&self.context, Arc::clone(&self.cluster), self.context.own.clone()));
+        self.server.get_or_init(create)
+    }
+
+    /// Whether a topic's metadata lists an operation as authorized, which any broker can say.
+    fn may_use(&self, topic: &str, access: Access) -> Result<bool> {
+        let operation = match access {
+            Access::Read => READ,
+            Access::Write => WRITE,
+            Access::Delete => DELETE,
+            Access::Describe => DESCRIBE,
+        };
+        let topics = vec![topic.to_owned()];
+        self.with_session(async |session| may_use(session, topics, operation).await.map_err(Error::new))
     }
 }
 
@@ -91,24 +121,42 @@ impl Platform for Brokers {
         self.cluster.status(query)
     }
 
+    fn is_suspended(&self, query: &str) -> bool {
+        self.cluster.is_suspended(query)
+    }
+
     fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows> {
         self.cluster.look_up(self, query, lookup)
     }
 
     fn log(&self, entries: Vec<LogEntry>) {
         if !entries.is_empty() {
-            self.cluster.log(entries);
+            let caller = self.authority().map(Authority::caller);
+            self.cluster.log(entries.into_iter().map(|entry| entry.owned_by(caller.as_ref())).collect());
         }
     }
 
     fn server(&self) -> Option<&dyn ServerPlatform> {
         self.cluster.service_id()?;
-        let create = || Box::new(Self::new(&self.context, Arc::clone(&self.cluster), self.context.own.clone()));
-        Some(&**self.server.get_or_init(create))
+        Some(self.as_server())
+    }
+
+    fn authority(&self) -> Option<&dyn Authority> {
+        if self.identity.is_identified { Some(self) } else { None }
+    }
+
+    fn audit(&self, action: &Action, error: Option<&Error>) {
+        if let Some(reporter) = &self.audit {
+            reporter.record(audit::of_action(&self.identity, action, error));
+        }
+    }
+
+    fn reserve_memory(&self) -> Reservation {
+        Reservation(self.memory.as_ref().and_then(|pool| pool.try_take(&self.identity.user, 0)))
     }
 
     fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>> {
-        topics::describe(self, only)
+        topics::describe(only.map_or(self, |topic| self.describer_of(topic)), only)
     }
 
     fn validate_topic(&self, topic: &NewTopic) -> Result<()> {
@@ -129,16 +177,9 @@ impl Platform for Brokers {
             return Ok(());
         }
 
-        let operation = match access {
-            Access::Read => READ,
-            Access::Write => WRITE,
-            Access::Delete => DELETE,
-        };
-        let topics = vec![topic.to_owned()];
-        if !self.with_session(async |session| may_use(session, topics, operation).await.map_err(Error::new))? {
-            fail!("the statement needs the permission {access:?} on the topic {topic}");
-        }
-        Ok(())
+        let is_permitted =
+            if self.identity.is_identified { self.is_granted(access, topic)? } else { self.may_use(topic, access)? };
+        if is_permitted { Ok(()) } else { Err(Permission::Topic(access, topic.to_owned()).denial()) }
     }
 
     fn produce(&self, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()> {
@@ -146,10 +187,13 @@ impl Platform for Brokers {
     }
 
     fn offsets(&self, topic: &str, partitions: &[i32], at: Position) -> Result<Vec<i64>> {
-        partitions.iter().map(|partition| records::offset(self, topic, *partition, at)).collect()
+        partitions.iter().map(|partition| records::offset(self.describer_of(topic), topic, *partition, at)).collect()
     }
 
     fn consume(&self, starts: &[(&str, i32, i64)]) -> Result<Box<dyn Feed + '_>> {
+        if let Some(feed) = self.consume_own_rows(starts)? {
+            return Ok(feed);
+        }
         Ok(Box::new(feed::Fetcher::new(self.connect()?, &self.context.runtime, starts)))
     }
 

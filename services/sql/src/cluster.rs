@@ -4,6 +4,7 @@
 //! *headless* one, which builds it from a file. Each thread drives a `Node`, which runs its share of every query.
 
 mod command_topic;
+mod guard;
 mod lookup;
 mod worker;
 
@@ -20,6 +21,8 @@ use highwater_streams_engine::{Error as StreamsError, ErrorKind, Query, Rows};
 use slog::{Logger, warn};
 
 use self::command_topic::CommandTopic;
+pub(crate) use self::guard::Inquirer;
+use self::guard::Round;
 pub(crate) use self::lookup::LOOKUP_PATH;
 use self::worker::Monitor;
 pub(crate) use self::worker::{Launch, Worker};
@@ -50,6 +53,10 @@ pub(crate) trait Cluster: Send + Sync {
         QueryStatus::default()
     }
 
+    fn is_suspended(&self, _query: &str) -> bool {
+        false
+    }
+
     fn look_up(&self, _caller: &Brokers, query: &str, _lookup: &Query) -> Result<Rows> {
         fail!("the query {query} does not run")
     }
@@ -71,6 +78,8 @@ pub(crate) struct Workers {
     threads: Vec<tokio::sync::mpsc::Sender<Request<Worker>>>,
     /// The catalog; `None` until it is up to date.
     pub catalog: tokio::sync::watch::Receiver<Option<Arc<Catalog>>>,
+    /// The latest verdicts about the owners of queries.
+    rounds: tokio::sync::watch::Receiver<Round>,
     /// The status that each thread has last published, so that `/ready` need not wait for a blocked thread.
     monitors: Vec<Monitor>,
     /// `None` on a headless server.
@@ -100,6 +109,11 @@ impl Workers {
     /// Whether the last check has found that the command topic does not keep the catalog.
     pub fn is_degraded(&self) -> bool {
         self.command_topic.as_ref().is_some_and(|topic| topic.has_fault())
+    }
+
+    /// Whether queries run although the permissions of their creators cannot be checked.
+    pub fn are_owners_unchecked(&self) -> bool {
+        self.rounds.borrow().obstacle.is_some()
     }
 
     /// A query's status on one thread, or the last that it has published if it is blocked.
@@ -193,7 +207,9 @@ impl Cluster for Workers {
                 Ok(true)
             }
             Decision::Outdated => Ok(false),
-            Decision::Unknown(why) => fail!("{why}"),
+            Decision::Unknown(why) => {
+                Err(Error { kind: highwater_sql_syntax::ErrorKind::Undecided, ..Error::new(why) })
+            }
         }
     }
 
@@ -203,6 +219,10 @@ impl Cluster for Workers {
             status.add(self.status_on(thread, query));
         }
         status
+    }
+
+    fn is_suspended(&self, query: &str) -> bool {
+        self.rounds.borrow().denial(query).is_some()
     }
 
     fn look_up(&self, caller: &Brokers, query: &str, lookup: &Query) -> Result<Rows> {

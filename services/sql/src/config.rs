@@ -24,6 +24,7 @@ const BOOTSTRAP: &str = "bootstrap.servers";
 const BOOTSTRAP_VARIABLE: &str = "HIGHWATER_BOOTSTRAP";
 const CONFIG_VARIABLE: &str = "HIGHWATER_CLIENT_CONFIG";
 const CONNECT_VARIABLE: &str = "HIGHWATER_CONNECT";
+const USER_MEMORY: &str = "highwater.user.memory.bytes";
 pub(crate) const REGISTRY_AS_CALLER: &str = "highwater.registry.as.caller";
 pub(crate) const DEFAULT_CONNECT: &str = "http://127.0.0.1:8083";
 const REGISTRY_PREFIX: &str = "ksql.schema.registry.";
@@ -70,7 +71,7 @@ pub(crate) const KEYS: &[Key] = &[
     Key::text(
         "ksql.streams.state.memory.bytes",
         "268435456",
-        "The memory of all persistent queries, which share it evenly.",
+        "The memory of all persistent queries. Their owners share it evenly.",
     ),
     Key::text("ksql.streams.num.stream.threads", "1", "The threads that all persistent queries share."),
     Key::text(
@@ -85,9 +86,14 @@ pub(crate) const KEYS: &[Key] = &[
         "The memory of one plain SELECT or push query. With more it fails.",
     ),
     Key::text(
+        USER_MEMORY,
+        "auto",
+        "The memory of all plain SELECTs and push queries of one user. `auto` is four times that of one.",
+    ),
+    Key::text(
         "highwater.statements.max",
         "100",
-        "The statements and push queries that run at a time, and the PostgreSQL connections. At most 255.",
+        "The running statements, push queries and PostgreSQL connections of one user. At most 255.",
     ),
     Key::text(
         "security.protocol",
@@ -216,6 +222,14 @@ impl Config {
             (Some(user), None) => user.is_empty() || given("bearer.auth.token").is_none(),
             (None, _) => true,
         })
+    }
+
+    /// The memory of all statements of one user, given that of one.
+    pub fn user_memory_bytes(&self, query_bytes: usize) -> Result<usize, Failure> {
+        if self.text(USER_MEMORY).eq_ignore_ascii_case("auto") {
+            return Ok(query_bytes.saturating_mul(4));
+        }
+        self.parsed(USER_MEMORY)
     }
 
     pub fn list(&self, key: &str) -> Vec<&str> {

@@ -5,11 +5,13 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod audit;
 mod brokers;
 mod cluster;
 mod config;
 #[cfg(test)]
 mod manual;
+mod permissions;
 mod postgres;
 mod rest;
 mod server;

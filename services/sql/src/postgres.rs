@@ -9,6 +9,7 @@
 mod builtin;
 mod connection;
 mod rows;
+mod starting;
 mod values;
 mod wire;
 
@@ -27,16 +28,14 @@ use pgwire::messages::{
     PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend, SslNegotiationMetaMessage as Negotiation,
 };
 use slog::info;
-use tokio::sync::Semaphore;
 
 use self::connection::Connection;
+use self::starting::{Slot, Starting};
 use self::wire::{Wire, sqlstate};
 use crate::brokers::Identity;
 use crate::cluster::lock;
-use crate::server::{Admission, Server};
+use crate::server::{Admission, Pool, Server};
 
-/// The most connections that may be open without having authenticated.
-const STARTING_MAX: usize = 64;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// The major version is in the upper 16 bits.
 const PROTOCOL_3_0: i32 = 3 << 16;
@@ -84,7 +83,7 @@ pub(crate) async fn serve(listener: Listener, server: Arc<Server>, admission: Rc
     };
 
     let (checks, mut requests) = tokio::sync::mpsc::unbounded_channel();
-    let starting = Arc::new(Semaphore::new(STARTING_MAX));
+    let mut starting = Starting::default();
     let shared =
         Shared { server, checks: admission.listeners.callers.as_ref().map(|_| checks), cancellations: Arc::default() };
     loop {
@@ -98,14 +97,14 @@ pub(crate) async fn serve(listener: Listener, server: Arc<Server>, admission: Rc
                     tokio::time::sleep(ACCEPT_RETRY).await;
                     continue;
                 };
-                let permit = Arc::clone(&starting).try_acquire_owned();
+                let slot = starting.admit(&stream);
                 let shared = shared.clone();
                 let tls = admission.listeners.certificate.as_ref().map(|certificate| certificate.current());
 
-                // Without a permit or a thread, the stream is dropped, which closes the connection.
-                if let Ok(permit) = permit {
+                // Without a slot or a thread, the stream is dropped, which closes the connection.
+                if let Ok(slot) = slot {
                     let thread = std::thread::Builder::new().name("postgres".to_owned()).stack_size(STACK_BYTES);
-                    _ = thread.spawn(move || shared.run(stream, tls, permit));
+                    _ = thread.spawn(move || shared.run(stream, tls, slot));
                 }
             }
         }
@@ -114,7 +113,7 @@ pub(crate) async fn serve(listener: Listener, server: Arc<Server>, admission: Rc
 
 async fn check(admission: &Admission, authorization: Authorization, peer: IpAddr) -> Verdict {
     let principal = admission.authenticate(authorization, peer).await.map_err(LoginError::Rejected)?;
-    admission.identity(&principal).ok_or(LoginError::Expired)
+    admission.identity(&principal, peer).ok_or(LoginError::Expired)
 }
 
 /// Tells a client that it has authenticated, with the server's settings and the key that cancels its statements.
@@ -127,13 +126,8 @@ fn send_greeting(wire: &mut Wire, (process_id, secret): BackendKey) -> std::io::
 }
 
 impl Shared {
-    /// Serves a connection until it ends. `starting` is its permit among those that have not authenticated yet.
-    fn run(
-        self,
-        socket: TcpStream,
-        tls: Option<Arc<rustls::ServerConfig>>,
-        starting: impl Sized,
-    ) -> std::io::Result<()> {
+    /// Serves a connection until it ends. `starting` is its slot among those that have not authenticated yet.
+    fn run(self, socket: TcpStream, tls: Option<Arc<rustls::ServerConfig>>, starting: Slot) -> std::io::Result<()> {
         let peer = socket.peer_addr()?.ip().to_canonical();
         let mut wire = Wire::new(socket)?;
         let Some(user) = self.start(&mut wire, tls)? else { return Ok(()) };
@@ -154,7 +148,7 @@ impl Shared {
             Err(error) => return wire.end(sqlstate::INVALID_PASSWORD, &error.to_string()),
         };
 
-        let Ok(_permit) = server.permits.try_acquire() else {
+        let Some(_share) = server.admit(&identity, Pool::Statements) else {
             return wire.end(sqlstate::TOO_MANY_CONNECTIONS, "too many connections and statements");
         };
         if !server.is_ready() {
@@ -217,7 +211,7 @@ impl Login {
     /// Blocks until the main thread has checked the credentials. If callers need none, they act as the service itself.
     fn check(&self) -> Verdict {
         let Some(checks) = &self.shared.checks else {
-            return Ok(self.shared.server.context.own.clone());
+            return Ok(self.shared.server.context.own.lent_to(self.peer));
         };
 
         let (reply, verdict) = mpsc::channel();

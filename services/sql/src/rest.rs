@@ -21,7 +21,7 @@ use highwater_http::{Request, Response, Stream};
 use highwater_http_access::Listener;
 use highwater_http_server::{Config, Credentials, Holder, Rejection, Service};
 use highwater_security::Principal;
-use highwater_sql_engine::{Error, Session};
+use highwater_sql_engine::{Action, Catalog, Error, Platform as _, Session};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -32,7 +32,8 @@ use tokio::task::JoinHandle;
 pub(crate) use self::metrics::METRICS;
 pub(crate) use self::queries::PROGRESS_HEADER;
 use self::routes::Route;
-use crate::brokers::Brokers;
+use crate::audit;
+use crate::brokers::{Brokers, Identity};
 use crate::server::{Admission, Server};
 
 const JSON: &str = "application/json";
@@ -102,13 +103,21 @@ impl Rest {
             Route::CloseQuery => self.close_query(request),
             Route::Info => self.run(request, status::info).await,
             Route::Health => Ok(status::health(&self.server)),
-            Route::Status => Ok(status::command(&self.server, &request.path)),
-            Route::ClusterStatus => self.run(request, |server, _| status::cluster(server)).await,
+            Route::Status => {
+                let path = request.path.clone();
+                self.describe(request, move |_, catalog| status::command(catalog, &path)).await
+            }
+            Route::ClusterStatus => self.describe(request, status::cluster).await,
             Route::Ready => Ok(status::ready(&self.server, self.admission.is_open())),
-            Route::Metrics => self.run(request, |server, _| metrics::scrape(server)).await,
+            Route::Metrics => self.describe(request, metrics::scrape).await,
             Route::Lookup => self.lookup(request).await,
             Route::Query | Route::QueryStream | Route::Inserts => unreachable!("it is streamed"),
         }
+    }
+
+    fn identity(&self, request: &Request) -> Result<Identity, Response> {
+        let identity = self.admission.identity(&request.caller.principal, request.caller.address);
+        identity.ok_or_else(|| error(503, "The authentication has expired; try again"))
     }
 
     /// Runs work on a thread of its own, with the caller's credentials.
@@ -117,16 +126,14 @@ impl Rest {
         request: &Request,
         work: impl FnOnce(&Server, &Brokers) -> T + Send + 'static,
     ) -> Result<JoinHandle<T>, Response> {
-        let Some(identity) = self.admission.identity(&request.caller.principal) else {
-            return Err(error(503, "The authentication has expired; try again"));
-        };
-        let Ok(permit) = Arc::clone(&self.server.permits).try_acquire_owned() else {
+        let identity = self.identity(request)?;
+        let Some(share) = self.server.admit(&identity, Route::of(request)?.pool()) else {
             return Err(error(429, "Too many statements are running"));
         };
 
         let server = Arc::clone(&self.server);
         Ok(tokio::task::spawn_blocking(move || {
-            let _permit = permit;
+            let _share = share;
             work(&server, &server.platform(identity))
         }))
     }
@@ -138,6 +145,19 @@ impl Rest {
         work: impl FnOnce(&Server, &Brokers) -> Response + Send + 'static,
     ) -> Result<Response, Response> {
         self.spawn(request, work)?.await.map_err(|_| error(500, "The statement has met a bug; see the server's log"))
+    }
+
+    /// Responds from the part of the catalog that the caller may see.
+    async fn describe(
+        &self,
+        request: &Request,
+        respond: impl FnOnce(&Server, &Catalog) -> Response + Send + 'static,
+    ) -> Result<Response, Response> {
+        let work = |server: &Server, caller: &Brokers| match caller.catalog().visible(caller) {
+            Ok(catalog) => respond(server, &catalog),
+            Err(why) => error(503, &why.message),
+        };
+        self.run(request, work).await
     }
 
     /// Waits until this server's catalog has the command with the number `sequence`.
@@ -166,11 +186,17 @@ impl Rest {
         let body: Value = parse(&request.body)?;
         let queries = self.queries.borrow();
 
+        let id = body["queryId"].as_str().unwrap_or_default();
+        let unknown = || error(400, "There is no such query");
+        let query = queries.get(id).ok_or_else(unknown)?;
+
         // Another caller's query looks like one that does not exist.
-        let query = body["queryId"].as_str().and_then(|id| queries.get(id));
-        let Some(query) = query.filter(|query| query.owner == request.caller.principal) else {
-            return Err(error(400, "There is no such query"));
-        };
+        if query.owner != request.caller.principal {
+            let action = Action::access("Close", "query", id);
+            let denial = Error::denied("the query belongs to another caller");
+            self.server.audit.record(audit::of_action(&self.identity(request)?, &action, Some(&denial)));
+            return Err(unknown());
+        }
 
         query.is_closed.store(true, Ordering::Relaxed);
         Ok(Response::empty(200))

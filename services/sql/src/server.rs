@@ -6,25 +6,29 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-use highwater_http_access::{Interface, Listener, Listeners, UNAUTHENTICATED};
+use highwater_http_access::{Interface, Listener, Listeners, Reporter, UNAUTHENTICATED};
 use highwater_http_server::{Authorization, BrowserPolicy, Rejection};
 use highwater_platform::Kind;
 use highwater_program::failure::{Failure, invalid};
 use highwater_program::signals::Signals;
 use highwater_security::Principal;
 use highwater_service_join::{JoinOptions, Membership};
+use highwater_shares::{Share, Shares};
 use highwater_sql_engine::{Catalog, Discard, Session, Settings, Venue};
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, split};
 use highwater_streams::internal::STACK_BYTES;
 use highwater_terminal::sanitize::{one_line, printable};
 use slog::{Logger, info, warn};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 use crate::brokers::{Brokers, Context, Identity};
 use crate::cluster::{Cluster as _, Launch, Local, Workers};
 use crate::config::{self, Config, Sources};
-use crate::{postgres, rest};
+use crate::{audit, postgres, rest};
+
+/// The requests of one user for the server's status and metrics that run at a time.
+const PROBES_MAX: usize = 32;
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -48,9 +52,21 @@ pub(crate) struct Server {
     pub service_id: String,
     /// The URL at which other servers reach it.
     pub url: String,
-    /// A permit for each statement or connection that has a thread.
-    pub permits: Arc<Semaphore>,
+    pub audit: Reporter,
+    statements: Shares,
+    probes: Shares,
+    /// The memory of statements, if callers authenticate.
+    memory: Option<Shares>,
     pub log: Logger,
+}
+
+/// What a thread counts against.
+#[derive(Clone, Copy)]
+pub(crate) enum Pool {
+    /// Statements, streams of rows, and connections of PostgreSQL's protocol.
+    Statements,
+    /// Requests for the server's status, which must get through while statements do not.
+    Probes,
 }
 
 /// Authenticates the callers of all listeners. It stays on the main thread.
@@ -108,13 +124,31 @@ async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log
     let settings = config.settings(if fixed.is_some() { Venue::Headless } else { Venue::Interactive })?;
 
     let stop = watch::Sender::new(false);
-    let launch = Launch { config, context: &context, url: url.clone(), fixed, stop: stop.subscribe(), log };
+    let launch = Launch {
+        config,
+        context: &context,
+        listeners: &listeners,
+        url: url.clone(),
+        fixed,
+        stop: stop.subscribe(),
+        log,
+    };
     let (workers, mut threads, _locked) = launch.start()?;
 
-    let permits = Arc::new(Semaphore::new(config.parsed::<u8>("highwater.statements.max")?.into()));
-    let admission = Rc::new(Admission { listeners, own: context.own.clone() });
-    let service_id = config.service_id().to_owned();
-    let server = Arc::new(Server { context, workers, settings, service_id, url, permits, log: log.clone() });
+    let memory = Shares::new(config.user_memory_bytes(settings.memory_bytes)?);
+    let server = Arc::new(Server {
+        context,
+        workers,
+        settings,
+        service_id: config.service_id().to_owned(),
+        url,
+        audit: listeners.audit.clone(),
+        statements: Shares::new(config.parsed::<u8>("highwater.statements.max")?.into()),
+        probes: Shares::new(PROBES_MAX),
+        memory: listeners.callers.is_some().then_some(memory),
+        log: log.clone(),
+    });
+    let admission = Rc::new(Admission { listeners, own: server.context.own.clone() });
     info!(
         log, "Highwater SQL {} starts", env!("CARGO_PKG_VERSION");
         "service_id" => &server.service_id,
@@ -136,8 +170,9 @@ async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log
 
     info!(log, "shutting down");
     stop.send_replace(true);
+    let stopped = async { tokio::join!(threads.join_all(), server.audit.flush()) };
     tokio::select! {
-        _ = threads.join_all() => outcome,
+        _ = stopped => outcome,
         () = signals.next() => Err(Failure::failed("a second signal has cut the shutdown short")),
     }
 }
@@ -253,7 +288,24 @@ fn declare(script: &str, mut session: Session, brokers: &Brokers) -> highwater_s
 impl Server {
     /// The access to the brokers for statements that run as `identity`.
     pub fn platform(&self, identity: Identity) -> Brokers {
-        Brokers::new(&self.context, self.workers.clone(), identity)
+        let mut brokers = Brokers::new(&self.context, self.workers.clone(), identity);
+        brokers.audit = Some(self.audit.clone());
+        brokers.memory.clone_from(&self.memory);
+        brokers
+    }
+
+    /// Takes a thread from a caller's share. If that is used up, the audit log says so.
+    pub fn admit(&self, caller: &Identity, pool: Pool) -> Option<Share> {
+        let (shares, name) = match pool {
+            Pool::Statements => (&self.statements, "statements"),
+            Pool::Probes => (&self.probes, "probes"),
+        };
+
+        let share = shares.try_take(&caller.user, 1);
+        if share.is_none() {
+            self.audit.record(audit::of_throttling(caller, name));
+        }
+        share
     }
 
     /// Whether the server has read its catalog. It takes no statement before.
@@ -280,10 +332,10 @@ impl Admission {
     }
 
     /// The identity for a caller's statements, or `None` if the authentication has expired.
-    pub fn identity(&self, principal: &Principal) -> Option<Identity> {
+    pub fn identity(&self, principal: &Principal, peer: std::net::IpAddr) -> Option<Identity> {
         match &self.listeners.callers {
-            Some(callers) => callers.find(principal).map(|caller| Identity::of(callers, &caller)),
-            None => Some(self.own.clone()),
+            Some(callers) => callers.find(principal).map(|caller| Identity::of(callers, &caller, peer)),
+            None => Some(self.own.lent_to(peer)),
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The system's clock, random numbers and the schema registry, for the engine.
 
+mod restricted;
+
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -11,6 +13,7 @@ use highwater_keys::with_prefix;
 use highwater_program::failure::{Failure, invalid};
 use highwater_sql_engine::{Environment, Registry, Services};
 
+pub(crate) use self::restricted::Restricted;
 use crate::config::{Config, REGISTRY_AS_CALLER};
 
 /// The registry's codes for a subject, a version and a schema that do not exist.
@@ -18,6 +21,7 @@ const NOT_FOUND: std::ops::RangeInclusive<u32> = 40401..=40403;
 
 pub(crate) struct System;
 
+#[derive(Clone)]
 struct Remote(highwater_registry_serdes::Registry);
 
 pub(crate) fn of(registry: highwater_registry_serdes::Registry) -> Services {
@@ -90,12 +94,15 @@ impl Registry for Remote {
             )));
         }
 
-        let definition = Definition { schema_type: schema.kind(), text: schema.canonical(), references: Vec::new() };
-        let id = self.0.client().register(subject, &definition, false);
+        let id = self.0.client().register(subject, &definition_of(schema), false);
         id.map_err(|error| {
             SerdeError::transient(format_args!("cannot register the schema of {subject}: {}", explain(&error)))
         })
     }
+}
+
+fn definition_of(schema: &ParsedSchema) -> Definition {
+    Definition { schema_type: schema.kind(), text: schema.canonical(), references: Vec::new() }
 }
 
 /// An error of the registry, with advice if it has not accepted the credentials.

@@ -58,7 +58,8 @@ def callers_need_their_own_permissions(server, bob):
     copy, insert = "CREATE STREAM copies AS SELECT * FROM events;", "INSERT INTO events VALUES ('e', 1);"
     reads = ["SELECT * FROM events;", "PRINT events FROM BEGINNING LIMIT 1;"]
     never = ["INSERT INTO spare SELECT * FROM events;", "TERMINATE ALL;", "PAUSE ALL;", "DROP TABLE totals;",
-             "DROP STREAM spare;", "ALTER STREAM spare ADD COLUMN x INT;", "SELECT * FROM ksql_processing_log;"]
+             "DROP STREAM spare;", "ALTER STREAM spare ADD COLUMN x INT;",
+             "CREATE STREAM copies AS SELECT * FROM ksql_processing_log;"]
     for statement in (*reads, LOOKUP, "SELECT * FROM events EMIT CHANGES;", copy, insert, *never):
         assert not succeeds(statement), statement
     grant("read", "events")

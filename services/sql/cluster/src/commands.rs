@@ -22,7 +22,7 @@ use highwater_client_machine::{
     self as client, Acks, Client, ClientConfig, Completion, NewRecord, OutOfRange, Position, Target, TopicPartition,
     admin,
 };
-use highwater_sql_engine::{Catalog, Change, LogEntry};
+use highwater_sql_engine::{Catalog, Change, LogEntry, Owner};
 use highwater_streams_engine::{Input, Level, Outbox, RawRecord};
 use highwater_wire::ErrorCode;
 use highwater_wire::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
@@ -246,7 +246,7 @@ impl CommandLog {
 
             pending.send_at = now + RESEND_INTERVAL;
             if let Some(partition) = partition {
-                commands.push(produce(&partition.topic, pending.value.clone()));
+                commands.push(produce(&partition.topic, pending.value.clone(), None));
             }
             if is_statement && Bug::DecidedEarly.is(self.bug) {
                 decided.push((*id, Decision::Applied));
@@ -261,7 +261,7 @@ impl CommandLog {
     fn send_entries(&mut self, now: Now, commands: &mut Vec<client::Command>) {
         if self.can_send() {
             for entry in self.entries.take() {
-                commands.push(produce(&self.log_topic, entry.to_json(now.wall.0)));
+                commands.push(produce(&self.log_topic, entry.to_json(now.wall.0), entry.owner.as_ref()));
             }
         }
     }
@@ -380,14 +380,14 @@ impl CommandLog {
     }
 }
 
-fn produce(topic: &str, value: Vec<u8>) -> client::Command {
+fn produce(topic: &str, value: Vec<u8>, owner: Option<&Owner>) -> client::Command {
     let record = NewRecord {
         topic: topic.to_owned(),
         partition: Some(PartitionIndex(0)),
         timestamp: None,
         key: None,
         value: Some(value.into()),
-        headers: Vec::new(),
+        headers: Vec::from_iter(owner.map(LogEntry::header)),
     };
     client::Command::Produce { id: CommandId(0), record }
 }

@@ -10,11 +10,13 @@
 //! Invariants:
 //! * All servers have the same catalog at the same sequence.
 //! * No query runs before the catalog is as new as this thread's start.
+//! * A query that belongs to a user runs only while a recent [`Verdict`] allows it.
 //! * A query that fails is started again after a pause, and fails no other.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod chains;
+mod clearance;
 mod commands;
 mod memory;
 mod planted;
@@ -35,6 +37,8 @@ use highwater_streams_engine::{
 };
 
 pub use self::chains::progress_topic;
+use self::clearance::Clearance;
+pub use self::clearance::{Verdict, Verdicts};
 use self::commands::CommandLog;
 pub use self::commands::Decision;
 pub use self::planted::Bug;
@@ -85,6 +89,7 @@ pub struct Node {
     config: Config,
     log: CommandLog,
     pool: Pool,
+    clearance: Clearance,
     /// By the ids of their queries.
     runners: BTreeMap<String, Runner>,
     /// The sequence of the catalog that `runners` follow.
@@ -129,6 +134,7 @@ impl Node {
             log: CommandLog::new(&config),
             config,
             pool,
+            clearance: Clearance::default(),
             runners: BTreeMap::new(),
             followed: None,
             last_owner: COMMAND_LOG,
@@ -153,6 +159,13 @@ impl Node {
     /// The decisions since the last call. The catalog already has their effect.
     pub fn take_decisions(&mut self) -> Vec<(u64, Decision)> {
         std::mem::take(&mut self.log.decisions)
+    }
+
+    /// Replaces the verdicts, with the next input. `age` is the time since the brokers were asked for them.
+    pub fn renew_verdicts(&mut self, now: Instant, verdicts: Arc<Verdicts>, age: Duration) {
+        if self.clearance.renew(now, verdicts, age) {
+            self.followed = None;
+        }
     }
 
     /// Adds to the processing log, at most once.
@@ -236,15 +249,19 @@ impl Node {
 
     /// Tells each runner which version of its query it is to run. A runner goes when its query has gone and its member
     /// has ended.
-    fn follow(&mut self, catalog: &Catalog) {
+    fn follow(&mut self, catalog: &Catalog, out: &mut Outbox) {
         let service_id = &self.config.service_id;
         for (id, chain) in catalog.chains() {
             let runner = self.runners.entry(id.to_owned()).or_default();
+            runner.user.clone_from(&catalog.queries[id].owner);
             runner.link(chains::links(service_id, &chain), chains::neighbours(service_id, &chain));
         }
 
         for (id, runner) in &mut self.runners {
             let wanted = catalog.queries.get(id).filter(|query| !query.is_paused && !self.is_stopping);
+            runner.set_suspended(id, wanted.and_then(|query| self.clearance.objection(query)), out);
+
+            let wanted = wanted.filter(|query| self.clearance.permits(query));
             if wanted.is_some() || self.is_stopping || !Bug::TerminatedRunsOn.is(self.config.bug) {
                 runner.want(wanted);
             }
@@ -259,11 +276,21 @@ impl Node {
         }
     }
 
+    /// Divides the budget evenly among users, and each user's part among its queries.
     fn divide_memory(&mut self) {
-        let tasks = self.members().map(Member::local_tasks).sum();
-        let share = memory::share(self.config.memory_bytes, self.runners.len(), tasks);
+        let mut by_user = BTreeMap::<_, Vec<_>>::new();
         for runner in self.runners.values_mut() {
-            runner.set_memory_bytes(share);
+            by_user.entry(runner.user.clone()).or_default().push(runner);
+        }
+
+        let budget_bytes = self.config.memory_bytes / by_user.len().max(1);
+        for runners in by_user.into_values() {
+            let tasks =
+                runners.iter().filter_map(|runner| runner.member()).map(|(_, member)| member.local_tasks()).sum();
+            let share = memory::share(budget_bytes, runners.len(), tasks);
+            for runner in runners {
+                runner.set_memory_bytes(share);
+            }
         }
     }
 
@@ -300,9 +327,13 @@ impl Machine for Node {
             self.pass(now, owner, Input::Connection(id, input), out);
         }
         out.effects.append(&mut self.pool.effects);
+
+        if self.catalog().is_some() && self.clearance.advance(now.mono) {
+            self.followed = None;
+        }
         if let Some(catalog) = self.log.catalog().filter(|catalog| self.followed != Some(catalog.sequence)).cloned() {
             self.followed = Some(catalog.sequence);
-            self.follow(&catalog);
+            self.follow(&catalog, out);
         }
     }
 

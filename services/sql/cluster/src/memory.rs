@@ -1,11 +1,11 @@
-//! Divides a thread's memory budget among its queries.
+//! Divides a user's part of a thread's memory budget among its queries.
 
 /// The least memory of a query on a thread.
 const SHARE_BYTES_MIN: usize = 1 << 20;
 /// An estimate of what a task takes without any record: its open file, its inputs, and a queue for each writer.
 const TASK_BYTES: usize = 64 << 10;
 
-/// The memory that each query may fill with records and state. `tasks` are those of all queries on the thread.
+/// The memory that each query may fill with records and state. `tasks` are those of all these queries.
 pub(crate) fn share(budget_bytes: usize, queries: usize, tasks: usize) -> usize {
     let after_tasks = budget_bytes.saturating_sub(tasks * TASK_BYTES);
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::ClientConfig;
-use highwater_sql_engine::{IDLE_PROPERTY, LogEntry, Observer, PersistentQuery, QueryState, QueryStatus};
+use highwater_sql_engine::{IDLE_PROPERTY, LogEntry, Observer, Owner, PersistentQuery, QueryState, QueryStatus};
 use highwater_streams_engine::{
     Driver, Error, Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Settings, Stall, Topology,
 };
@@ -32,6 +32,10 @@ pub(crate) struct Runner {
     pub error: Option<Error>,
     /// When its last slice of measurable length has ended.
     pub served_at: Instant,
+    /// The user to whom the query belongs.
+    pub user: Option<Owner>,
+    /// Why that user's permissions keep the query from running.
+    suspended: Option<String>,
     wanted: Option<Arc<PersistentQuery>>,
     links: Links,
     neighbours: Neighbours,
@@ -76,6 +80,19 @@ impl Runner {
         if let Some(member) = self.member_mut() {
             member.set_memory_bytes(bytes);
         }
+    }
+
+    /// Sets why the query is suspended, and logs a change.
+    pub fn set_suspended(&mut self, id: &str, why: Option<&str>, out: &mut Outbox) {
+        if self.suspended.as_deref() == why {
+            return;
+        }
+
+        self.suspended = why.map(str::to_owned);
+        out.lines.push(match why {
+            Some(why) => (Level::Warn, format!("{id}: the query is suspended: {why}")),
+            None => (Level::Info, format!("{id}: the query is no longer suspended")),
+        });
     }
 
     /// Sets the version of the query to run, or none. A member of another version is stopped at its next input.
@@ -132,7 +149,7 @@ impl Runner {
             entries.push(LogEntry::failure(id, &why));
             self.note_failure(now.mono, why, out);
         }
-        entries
+        self.with_user(entries)
     }
 
     pub fn member(&self) -> Option<(&Topology, &Member)> {
@@ -146,7 +163,7 @@ impl Runner {
     pub fn take_entries(&self, now: Instant) -> Vec<LogEntry> {
         let Some(running) = self.running() else { return Vec::new() };
         running.observer.note_drops(now, || running.member.stats());
-        running.observer.take_entries()
+        self.with_user(running.observer.take_entries())
     }
 
     pub fn status(&self) -> QueryStatus {
@@ -160,7 +177,7 @@ impl Runner {
 
         // A cause in this server comes first.
         let stalled = stats.stalled.iter().min_by_key(|stall| stall.is_external).map(Stall::to_string);
-        QueryStatus { state, counts, tasks: stats.running, lag: stats.lag, stalled }
+        QueryStatus { state, counts, tasks: stats.running, lag: stats.lag, stalled, suspended: self.suspended.clone() }
     }
 
     /// Schedules the next start, after a pause that doubles while the query keeps failing.
@@ -172,6 +189,10 @@ impl Runner {
 
         self.due = self.due.map(|at| at + pause);
         self.failure = Some(Failure { why, restart_at: now + pause, pause, is_over: false });
+    }
+
+    fn with_user(&self, entries: Vec<LogEntry>) -> Vec<LogEntry> {
+        entries.into_iter().map(|entry| entry.owned_by(self.user.as_ref())).collect()
     }
 
     fn running(&self) -> Option<&Running> {
@@ -195,8 +216,13 @@ impl Running {
             ..settings
         };
 
+        let mut services = config.services.clone();
+        if let Some(registry) = query.owner.as_ref().and_then(|owner| services.registry.restricted_to(owner)) {
+            services.registry = registry;
+        }
+
         let idle = keys.get(IDLE_PROPERTY).and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
-        let assembled = query.plan().and_then(|plan| plan.topology(&query.id, &config.services, idle));
+        let assembled = query.plan().and_then(|plan| plan.topology(&query.id, &services, idle));
         let (topology, observer) = assembled.map_err(|error| error.message)?;
         let topology = topology.with_links(&runner.links);
 

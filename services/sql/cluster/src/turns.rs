@@ -3,9 +3,11 @@
 //! A *slice* is the time for which queries process records before the network is served again. A query is *slow* if one
 //! of its steps has lately blocked the thread. While it *rests*, it only serves its connections.
 //!
-//! One timeout has the time of one slice for all of them, and the query that has waited longest goes first. After a
-//! query has blocked the thread, all slow queries rest, so that every transaction on the thread can commit.
+//! One timeout has the time of one slice for all of them. The user who has waited longest goes first, with its query
+//! that has waited longest. After a query has blocked the thread, all slow queries rest, so that every transaction on
+//! the thread can commit.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_base::time::{Instant, Now};
@@ -21,12 +23,8 @@ const COMMIT_WAIT_MAX: Duration = Duration::from_secs(10);
 impl Node {
     /// Passes a timeout to each query that is due. Those that find the time used up only serve their connections.
     pub(crate) fn run_queries(&mut self, now: Now, out: &mut Outbox) {
-        let due = self.runners.iter().filter(|(_, runner)| runner.due.is_some_and(|at| at <= now.mono));
-        let mut turns: Vec<_> = due.map(|(id, runner)| (runner.served_at, id.clone())).collect();
-        turns.sort_unstable();
-
         let start = self.driver.elapsed();
-        for (_, id) in turns {
+        for id in self.turns(now.mono) {
             let used = self.driver.elapsed().saturating_sub(start);
             let owner = self.prepare_turn(&id, now.mono, used);
             self.pass(now, owner, Input::Timeout, out);
@@ -36,6 +34,20 @@ impl Node {
                 self.note_served(&id, now.mono + used + spent, spent);
             }
         }
+    }
+
+    /// The ids of the queries that are due, in their order. More queries do not give a user more time.
+    fn turns(&self, now: Instant) -> Vec<String> {
+        let mut users_served_at = BTreeMap::new();
+        for runner in self.runners.values() {
+            let latest = users_served_at.entry(&runner.user).or_insert(runner.served_at);
+            *latest = runner.served_at.max(*latest);
+        }
+
+        let mut due: Vec<_> =
+            self.runners.iter().filter(|(_, runner)| runner.due.is_some_and(|at| at <= now)).collect();
+        due.sort_by_key(|(_, runner)| (users_served_at[&runner.user], runner.served_at));
+        due.into_iter().map(|(id, _)| id.clone()).collect()
     }
 
     /// Starts a query's member, or makes it wait for its turn. Returns the member's owner.

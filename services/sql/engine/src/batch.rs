@@ -64,7 +64,7 @@ pub(crate) fn run(
         context: platform.services().context(),
         observer: Observer::new("transient", plan.root.id + 1),
         output: RefCell::new(output),
-        memory: Memory::new(settings.memory_bytes),
+        memory: Memory::new(settings.memory_bytes, platform.reserve_memory()),
         ticks: Cell::new(0),
         progress: Cell::new((0, 0)),
     };

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::observer::LOG_COLUMNS;
 use crate::source::Column;
-use crate::{Plan, Source};
+use crate::{Owner, Plan, Source};
 
 /// The version of the plans that this program writes, and the only one that it reads.
 pub(crate) const PLAN_VERSION: u32 = 1;
@@ -29,6 +29,10 @@ pub struct Catalog {
     pub queries: BTreeMap<String, Arc<PersistentQuery>>,
     /// By name.
     pub types: BTreeMap<String, Type>,
+    /// By the names of the types that have one.
+    pub(crate) type_owners: BTreeMap<String, Owner>,
+    /// The names of the sources that a query's statement has created, also after that query has ended.
+    pub(crate) results: BTreeSet<String>,
     /// The names of the sources that a query has ever written.
     pub sinks: BTreeSet<String>,
     /// The topics of `sinks`, for as long as any source has them. Each has a progress topic, in which its writers
@@ -53,6 +57,9 @@ pub struct PersistentQuery {
     pub is_paused: bool,
     /// The keys of Streams that its session had set.
     pub properties: BTreeMap<String, String>,
+    /// Who has created it, if the brokers have said so. Version 0.1.0 ignores the field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Owner>,
     pub(crate) plan_version: u32,
     /// It is read only when the query starts, so a plan that cannot be read fails no other query.
     pub(crate) plan: serde_json::Value,
@@ -74,6 +81,8 @@ pub enum Change {
     Pause(String, bool),
     /// Creates it.
     PutType(String, Type),
+    /// Sets the owner of a type. Version 0.1.0 skips it.
+    OwnType(String, Owner),
     /// By name.
     DropType(String),
 }
@@ -99,20 +108,17 @@ impl Catalog {
         self.sequence += 1;
         for change in changes {
             match change {
-                Change::PutSource(source) => _ = self.sources.insert(source.name.clone(), Arc::new(source)),
+                Change::PutSource(source) => self.put_source(source),
                 Change::DropSource(name) => {
                     self.sinks.remove(&name);
+                    self.results.remove(&name);
                     if let Some(dropped) = self.sources.remove(&name)
                         && self.sources.values().all(|source| source.topic != dropped.topic)
                     {
                         self.written_topics.remove(&dropped.topic);
                     }
                 }
-                Change::PutQuery(query) => {
-                    self.sinks.insert(query.sink.clone());
-                    self.written_topics.extend(self.sources.get(&query.sink).map(|sink| sink.topic.clone()));
-                    self.queries.insert(query.id.clone(), Arc::new(query));
-                }
+                Change::PutQuery(query) => self.put_query(query),
                 Change::DropQuery(id) => _ = self.queries.remove(&id),
                 Change::Pause(id, is_paused) => {
                     if let Some(query) = self.queries.get_mut(&id) {
@@ -120,12 +126,34 @@ impl Catalog {
                     }
                 }
                 Change::PutType(name, ty) => _ = self.types.insert(name, ty),
-                Change::DropType(name) => _ = self.types.remove(&name),
+                Change::OwnType(name, owner) => _ = self.type_owners.insert(name, owner),
+                Change::DropType(name) => {
+                    self.types.remove(&name);
+                    self.type_owners.remove(&name);
+                }
             }
         }
         if cfg!(debug_assertions) {
             self.check();
         }
+    }
+
+    /// A replacement keeps the owner, also if a server of version 0.1.0 has written it.
+    fn put_source(&mut self, mut source: Source) {
+        source.owner = source.owner.or_else(|| self.sources.get(&source.name)?.owner.clone());
+        self.sources.insert(source.name.clone(), Arc::new(source));
+    }
+
+    /// Keeps the owner, as [`put_source`](Self::put_source) does.
+    fn put_query(&mut self, mut query: PersistentQuery) {
+        query.owner = query.owner.or_else(|| self.queries.get(&query.id)?.owner.clone());
+
+        if query.owns_sink {
+            self.results.insert(query.sink.clone());
+        }
+        self.sinks.insert(query.sink.clone());
+        self.written_topics.extend(self.sources.get(&query.sink).map(|sink| sink.topic.clone()));
+        self.queries.insert(query.id.clone(), Arc::new(query));
     }
 
     fn check(&self) {
@@ -142,7 +170,7 @@ impl Catalog {
     }
 
     /// The query whose statement has created a source.
-    pub(crate) fn owner(&self, source: &str) -> Option<&Arc<PersistentQuery>> {
+    pub(crate) fn creating_query(&self, source: &str) -> Option<&Arc<PersistentQuery>> {
         self.queries.values().find(|query| query.owns_sink && query.sink == source)
     }
 

@@ -68,7 +68,7 @@ impl Catalog {
         source.timestamp.is_some() && !self.sinks.contains(&source.name)
     }
 
-    fn sink_topic(&self, query: &PersistentQuery) -> Option<&str> {
+    pub(crate) fn sink_topic(&self, query: &PersistentQuery) -> Option<&str> {
         self.sources.get(&query.sink).map(|sink| sink.topic.as_str())
     }
 
@@ -122,6 +122,7 @@ mod tests {
                 owns_sink: false,
                 is_paused: false,
                 properties: BTreeMap::new(),
+                owner: None,
                 plan_version: 0,
                 plan: serde_json::Value::Null,
             })]);

@@ -76,6 +76,11 @@ impl Entity {
         self.0["warnings"].as_array().into_iter().flatten().filter_map(|warning| warning["message"].as_str())
     }
 
+    /// Whether it is only a remark, as for a statement that has found nothing to do.
+    pub(crate) fn is_notice(&self) -> bool {
+        self.0["@type"] == "warning_entity"
+    }
+
     /// Whether it says nothing, as for `SET` and `INSERT`. ksqlDB's response has no element then.
     pub fn is_silent(&self) -> bool {
         self.0["message"] == ""
@@ -87,7 +92,10 @@ impl Entity {
         match &*at("/@type") {
             "currentStatus" => at("/commandStatus/message"),
             "queryDescription" => {
-                at("/queryDescription/executionPlan") + &at("/queryDescription/queryErrors/0/errorMessage")
+                let owner = self.0["queryDescription"]["owner"].as_str().map(|owner| format!("Owner: {owner}\n"));
+                at("/queryDescription/executionPlan")
+                    + &owner.unwrap_or_default()
+                    + &at("/queryDescription/queryErrors/0/errorMessage")
             }
             "sourceDescription" => {
                 let [kind, name, topic, key, value] = ["type", "name", "topic", "keyFormat", "valueFormat"]
@@ -107,6 +115,11 @@ impl Entity {
     /// The names of its columns and its rows, if it is a list.
     pub fn table(&self) -> Option<(Vec<&'static str>, Vec<Vec<String>>)> {
         let (_, place, columns) = TABLES.iter().find(|(kind, ..)| self.0["@type"] == *kind)?;
+        let mut columns = columns.to_vec();
+        if self.0["hasOwners"] == true {
+            columns.push(("OWNER", "/owner"));
+        }
+
         let row = |row: &Value| columns.iter().map(|(_, pointer)| cell(row.pointer(pointer))).collect();
         let rows = match self.0.pointer(place)? {
             Value::Object(entries) => {

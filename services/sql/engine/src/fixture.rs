@@ -53,7 +53,7 @@ impl Fixture {
     }
 
     pub fn query_of(&self, sink: &str) -> PersistentQuery {
-        PersistentQuery::clone(self.sandbox.catalog().owner(sink).unwrap())
+        PersistentQuery::clone(self.sandbox.catalog().creating_query(sink).unwrap())
     }
 
     pub fn status_of(&self, sink: &str) -> QueryStatus {

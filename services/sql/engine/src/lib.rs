@@ -8,6 +8,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod access;
 mod batch;
 mod catalog;
 mod chains;
@@ -25,6 +26,7 @@ mod planner;
 mod platform;
 mod push;
 mod records;
+mod reservation;
 mod sandbox;
 mod session;
 mod source;
@@ -35,6 +37,7 @@ mod topology;
 pub use highwater_sql_expr::{Environment, Value};
 pub use highwater_sql_syntax::{Error, Piece, Result, Type};
 
+pub use self::access::{Authority, Owner, Permission};
 pub use self::catalog::{Catalog, Change, PersistentQuery};
 pub use self::chains::Chain;
 pub use self::codec::Registry;
@@ -44,8 +47,11 @@ pub use self::plan::Plan;
 pub use self::platform::{
     Access, Feed, NewTopic, Output, Platform, Polled, QueryState, QueryStatus, ServerPlatform, Services, TopicInfo,
 };
+pub use self::reservation::Reservation;
 pub use self::sandbox::Sandbox;
-pub use self::session::{Discard, IDLE_PROPERTY, Inserter, Outcome, PROPERTIES, Parameter, Session, Settings, Venue};
+pub use self::session::{
+    Action, Discard, IDLE_PROPERTY, Inserter, Outcome, PROPERTIES, Parameter, Session, Settings, Venue,
+};
 pub use self::source::Source;
 
 /// The names and types of a result's columns.

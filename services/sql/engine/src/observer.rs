@@ -108,7 +108,7 @@ impl Observer {
 
         incidents.summarized = counts;
         for message in messages {
-            incidents.entries.push(LogEntry { query: self.query.clone(), stage: Stage::Processing, message });
+            incidents.entries.push(LogEntry::new(&self.query, Stage::Processing, message));
         }
 
         let unlisted = std::mem::take(&mut incidents.unlisted);
@@ -147,7 +147,7 @@ impl Observer {
         incidents.unreadable += u64::from(matches!(stage, Stage::Reading(..)));
         if incidents.entries.len() < ENTRIES_MAX {
             let message = format!("{:.MESSAGE_CHARS_MAX$}", error.to_string());
-            incidents.entries.push(LogEntry { query: self.query.clone(), stage, message });
+            incidents.entries.push(LogEntry::new(&self.query, stage, message));
         } else {
             incidents.unlisted += 1;
         }

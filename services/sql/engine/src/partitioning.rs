@@ -70,7 +70,7 @@ impl Partitioning {
         }
 
         // If both partitioners fit, as in an empty topic, nothing is known about the producers.
-        let is_written_by_query = catalog.owner(&source.name).is_some();
+        let is_written_by_query = catalog.creating_query(&source.name).is_some();
         Ok(match (candidates & MURMUR2 != 0, candidates & CRC32 != 0) {
             (true, false) => Self::Java,
             (true, true) if is_written_by_query => Self::Java,

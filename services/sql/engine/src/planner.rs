@@ -284,7 +284,7 @@ impl<'a> Planner<'a> {
     fn named(&mut self, schema: Option<&Name>, name: &Name) -> Result<Relation> {
         if let Some(schema) = schema.filter(|schema| !schema.text.eq_ignore_ascii_case("public")) {
             self.require_batch("the information schema", schema.span)?;
-            let (columns, rows) = information_schema::view(self.catalog, schema, name)?;
+            let (columns, rows) = information_schema::view(&self.catalog.visible(self.platform)?, schema, name)?;
             return Ok(Relation::new(Step::leaf(Operation::Values(rows), columns.len()), columns));
         }
 
@@ -296,8 +296,11 @@ impl<'a> Planner<'a> {
             return planned;
         }
 
-        let source = match self.catalog.source(name) {
-            Err(unknown) if self.mode != Mode::Persistent => {
+        let source = match self.catalog.visible_source(self.platform, name) {
+            // Another user's source does not hide a topic of the same name.
+            Err(unknown)
+                if self.mode != Mode::Persistent && (unknown.is_denial() || self.catalog.source(name).is_err()) =>
+            {
                 Arc::new(inference::of_topic(self.platform, name)?.ok_or(unknown)?)
             }
             found => Arc::clone(found?),

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use highwater_client_machine::Position;
 use highwater_sql_expr::{Context, Environment, Value};
-use highwater_sql_syntax::{Result, Type};
+use highwater_sql_syntax::{Error, Result, Type};
 use highwater_streams_engine::{Query, RawRecord, Rows};
 
-use crate::{Catalog, Change, Counts, LogEntry, Registry};
+use crate::{Action, Authority, Catalog, Change, Counts, LogEntry, Registry, Reservation};
 
 /// Brokers and servers, as one caller may use them.
 #[expect(clippy::missing_errors_doc, reason = "each fails if its peer is unavailable or rejects the caller")]
@@ -26,6 +26,10 @@ pub trait Platform {
     fn submit(&self, sequence: u64, changes: Vec<Change>) -> Result<bool>;
     /// The status of a persistent query on this server.
     fn status(&self, query: &str) -> QueryStatus;
+    /// Whether a persistent query is held back because its owner lacks a permission.
+    fn is_suspended(&self, _query: &str) -> bool {
+        false
+    }
     /// Reads a store of a persistent query, on whichever server has the key.
     fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows>;
     /// Adds to the processing log.
@@ -33,6 +37,17 @@ pub trait Platform {
     /// The platform with the server's own permissions, if persistent queries report their progress.
     fn server(&self) -> Option<&dyn ServerPlatform> {
         None
+    }
+
+    /// The brokers' authorizer, if they have identified the caller. Without it, nothing gets an owner.
+    fn authority(&self) -> Option<&dyn Authority> {
+        None
+    }
+    /// Adds an action of the caller to the audit log, with the error that has ended it.
+    fn audit(&self, _action: &Action, _error: Option<&Error>) {}
+    /// An empty part of the caller's share of memory.
+    fn reserve_memory(&self) -> Reservation {
+        Reservation::default()
     }
 
     /// All topics, or the one of this name if it exists.
@@ -116,6 +131,8 @@ pub enum Access {
     Write,
     /// To delete the topic.
     Delete,
+    /// To know of the topic and its schemas. Each of the others implies it.
+    Describe,
 }
 
 /// The records of some partitions, which are named by their index in [`Platform::consume`].
@@ -167,6 +184,8 @@ pub struct QueryStatus {
     pub lag: u64,
     /// Why one of these tasks makes no progress.
     pub stalled: Option<String>,
+    /// Why its owner's permissions keep it from running.
+    pub suspended: Option<String>,
 }
 
 /// Whether a persistent query runs.
@@ -191,6 +210,7 @@ impl QueryStatus {
         self.tasks.extend(other.tasks);
         self.lag += other.lag;
         self.stalled = self.stalled.take().or(other.stalled);
+        self.suspended = self.suspended.take().or(other.suspended);
     }
 }
 

@@ -121,6 +121,7 @@ impl<'a> PushQuery<'a> {
     }
 
     fn run(&mut self, extent: Extent, memory_bytes: usize, output: &mut dyn Output) -> Result<()> {
+        let mut reservation = self.platform.reserve_memory();
         self.release_all()?;
         while self.rows_left > 0 {
             self.review_progress(extent, memory_bytes, output)?;
@@ -135,6 +136,7 @@ impl<'a> PushQuery<'a> {
                 let limit = memory_bytes >> 20;
                 fail!("the push query's state exceeds {limit} MiB; a persistent query keeps its state on disk");
             }
+            reservation.resize(stats.state_bytes + self.progress.as_ref().map_or(0, Progress::bytes))?;
 
             let now = Instant(0) + Duration::from_millis(self.now_ms().unsigned_abs());
             self.observer.note_drops(now, || stats);

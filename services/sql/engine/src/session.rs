@@ -3,6 +3,7 @@
 //! Invariant: a statement checks all permissions before its first effect, so one that is denied changes nothing.
 
 mod assert;
+mod audit;
 mod connectors;
 mod declare;
 mod define;
@@ -11,6 +12,7 @@ mod denial_tests;
 mod describe;
 mod explain;
 mod insert;
+mod owners;
 mod persistent;
 mod print;
 mod replace;
@@ -23,6 +25,7 @@ use highwater_sql_expr::Value;
 use highwater_sql_syntax::ast::{Explained, Query, Statement};
 use highwater_sql_syntax::{Error, Piece, Result, Type, fail, parse, substitute};
 
+pub use self::audit::Action;
 pub use self::insert::Inserter;
 use crate::batch;
 use crate::partitioning::REPARTITION_PROPERTY;
@@ -187,6 +190,11 @@ impl Session {
                 .run(&statement, output),
         };
 
+        match &outcome {
+            Ok(Outcome::Entity(entity)) if entity.is_notice() => {}
+            outcome => audit::record(platform, &statement, outcome.as_ref().err()),
+        }
+
         match outcome {
             Ok(Outcome::Entity(entity)) => Ok(Outcome::Entity(entity.of_statement(&text))),
             other => other.map_err(|error| error.rendered(&text, piece.line)),
@@ -215,6 +223,7 @@ impl Session {
             Statement::Print { .. } => Ok(print::columns()),
             _ => return Ok(None),
         };
+        audit::record(platform, &statement, columns.as_ref().err());
         columns.map(Some).map_err(|error| error.rendered(&text, piece.line))
     }
 
@@ -232,7 +241,7 @@ impl<'a> Execution<'a> {
             }
             Statement::Show(listing) => self.show(*listing),
             Statement::Describe(name) => self.describe(name),
-            Statement::DescribeAll(kind) => Ok(self.describe_all(*kind)),
+            Statement::DescribeAll(kind) => self.describe_all(*kind),
             Statement::DescribeFunction(name) => describe::function(name),
             Statement::Explain { target: Explained::Running(id), analyzes } => self.explain_running(id, *analyzes),
             Statement::Explain { target: Explained::Statement(inner), analyzes } => {

@@ -11,7 +11,7 @@ use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::with::With;
-use crate::Columns;
+use crate::{Columns, Owner};
 
 /// The most columns of a source or a result.
 pub(crate) const COLUMNS_MAX: usize = 1000;
@@ -39,6 +39,9 @@ pub struct Source {
     pub kind: SourceKind,
     /// Its topic.
     pub topic: String,
+    /// Who has created it, if the brokers have said so. Version 0.1.0 ignores the field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Owner>,
     /// The topic's partition count when the source was created.
     pub(crate) partitions: i32,
     pub(crate) columns: Vec<Column>,
@@ -134,6 +137,7 @@ impl Source {
             window: None,
             is_read_only: false,
             statement: String::new(),
+            owner: None,
         }
     }
 

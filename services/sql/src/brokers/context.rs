@@ -21,7 +21,7 @@ pub(crate) struct Context {
     /// With the service's own credentials, for persistent queries.
     pub services: Services,
     /// The registry, if it gets the credentials of callers.
-    callers_registry: Option<highwater_registry_serdes::Registry>,
+    pub callers_registry: Option<highwater_registry_serdes::Registry>,
     /// The service's own credentials.
     pub own: Identity,
     pub tls: Option<TlsConfig>,

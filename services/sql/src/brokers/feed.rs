@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client::Session;
-use highwater_client_machine::{Command, Completion, Operation, Position, TopicPartition};
+use highwater_client_machine::{Command, Completion, ConsumeError, Operation, Position, TopicPartition};
 use highwater_sql_engine::{Error, Feed, Polled, Result};
 use highwater_sql_syntax::fail;
 use highwater_streams_engine::RawRecord;
+use highwater_wire::ErrorCode;
 use tokio::runtime::Handle;
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
@@ -55,6 +56,10 @@ impl Feed for Fetcher<'_> {
                 Ok(self.polled(&partition, records, next))
             }
             Completion::ReachedEnd { partition, offset } => Ok(self.polled(&partition, Vec::new(), offset.0)),
+            Completion::ConsumeFailed {
+                partition,
+                error: error @ ConsumeError::Refused(ErrorCode::TopicAuthorizationFailed),
+            } => Err(Error::denied(format_args!("cannot read {partition}: {error}"))),
             Completion::ConsumeFailed { partition, error } => fail!("cannot read {partition}: {error}"),
             _ => Ok(Polled::Idle),
         }

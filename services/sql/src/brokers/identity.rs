@@ -1,12 +1,14 @@
 //! The credentials with which a statement reaches the brokers and other services.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
 
 use highwater_client::Connector;
 use highwater_client_machine::ClientConfig;
 use highwater_http_access::Callers;
 use highwater_http_client::{Credentials, Endpoint};
+use highwater_shares::Holder;
 use highwater_sql_engine::{Error, Result};
 use highwater_sql_syntax::fail;
 
@@ -15,10 +17,16 @@ use super::Context;
 /// Whose credentials a statement runs with.
 #[derive(Clone)]
 pub(crate) struct Identity {
+    /// Whose shares it uses, and whom the audit log names.
+    pub user: Holder,
+    /// Where the caller is.
+    pub address: IpAddr,
+    /// Whether the brokers have said who `user` is.
+    pub(super) is_identified: bool,
     client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), highwater_client::Error> + Send + Sync>,
     /// The `Authorization` header with a user's Kafka credentials, for other services.
     pub(super) authorization: Option<Credentials>,
-    /// For a server's caller: the topics that lookups have lately been permitted to read.
+    /// For a server's caller: the permissions that lookups have lately been granted.
     pub(super) lookup_permissions: Option<Permissions>,
 }
 
@@ -26,8 +34,11 @@ type Permissions = Arc<Mutex<BTreeMap<String, bool>>>;
 
 impl Identity {
     /// A caller whom the server has authenticated.
-    pub fn of(callers: &Callers, caller: &highwater_http_access::Caller) -> Self {
+    pub fn of(callers: &Callers, caller: &highwater_http_access::Caller, address: IpAddr) -> Self {
         Self {
+            user: caller.user.clone(),
+            address,
+            is_identified: caller.has_check_access,
             client: Arc::new(callers.client(&caller.login)),
             authorization: Some(Credentials::of(&caller.login)),
             lookup_permissions: Some(Arc::clone(&caller.verdicts)),
@@ -42,7 +53,19 @@ impl Identity {
 
     /// The process itself, with the credentials in its client keys.
     pub(super) fn of_service(keys: highwater_client::Config) -> Self {
-        Self { client: Arc::new(move || keys.resolve()), authorization: None, lookup_permissions: None }
+        Self {
+            user: Holder::anonymous(),
+            address: Ipv4Addr::UNSPECIFIED.into(),
+            is_identified: false,
+            client: Arc::new(move || keys.resolve()),
+            authorization: None,
+            lookup_permissions: None,
+        }
+    }
+
+    /// The same credentials for a caller who needs none of its own.
+    pub fn lent_to(&self, address: IpAddr) -> Self {
+        Self { address, ..self.clone() }
     }
 
     /// Whether this is a server's caller, and not the process itself or the user of a shell.

@@ -83,6 +83,9 @@ pub(super) fn retry<T>(about: &str, mut attempt: impl FnMut() -> Result<Attempt<
             Attempt::Rejected(code, _) if code.retriable() && Instant::now() < deadline => {
                 std::thread::sleep(RETRY_PAUSE)
             }
+            Attempt::Rejected(code @ ErrorCode::TopicAuthorizationFailed, message) => {
+                return Err(Error::denied(format_args!("{about}: {}", message.unwrap_or_else(|| code.to_string()))));
+            }
             Attempt::Rejected(code, message) => fail!("{about}: {}", message.unwrap_or_else(|| code.to_string())),
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use highwater_http_client as http;
-use highwater_sql_engine::Result;
+use highwater_sql_engine::{Access, Action, Error, Platform as _, Result};
 use highwater_sql_syntax::fail;
 use highwater_streams_engine::{Endpoint, Error as StreamsError, ErrorKind, Query, Rows};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,13 @@ impl Workers {
     /// Reads a key that one of this server's threads has, if the caller may read its table.
     pub fn answer(&self, caller: &Brokers, request: Lookup) -> Result<Rows, StreamsError> {
         let Lookup { query, lookup, partition, owner } = request;
-        self.authorize(caller, &query).map_err(|error| StreamsError::new(ErrorKind::Config, error))?;
+        if let Err(mut error) = self.authorize(caller, &query) {
+            if error.is_denial() {
+                caller.audit(&Action::access("Read", "query", &query), Some(&error));
+                error = Error::denied("the lookup needs the permission Read on the topic of its table");
+            }
+            return Err(StreamsError::new(ErrorKind::Config, error));
+        }
 
         // A request for an earlier process at this address reaches no thread, and fails as unavailable.
         let thread = if owner.instance == self.instance { owner.thread } else { usize::MAX };
@@ -46,7 +52,7 @@ impl Workers {
         let Some(sink) = catalog.queries.get(query).and_then(|query| catalog.sources.get(&query.sink)) else {
             fail!("there is no query {query}")
         };
-        caller.authorize_lookup(&sink.topic)
+        caller.authorize_lately(&sink.topic, Access::Read)
     }
 
     /// Repeats a lookup while its partition is unavailable, until the timeout or until this server stops.

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::ClientConfig;
+use highwater_http_access::Listeners;
 use highwater_program::failure::{Failure, invalid};
 use highwater_sql_cluster::{self as cluster, Decision, Folders, Node};
-use highwater_sql_engine::{Catalog, Change, QueryStatus};
+use highwater_sql_engine::{Catalog, Change, QueryStatus, Services};
 use highwater_streams::internal::{
     Activity, Folder, REQUESTS_MAX, Request, STACK_BYTES, StateDir, Thread, Watchdog, runtime,
 };
@@ -24,9 +25,11 @@ use slog::{Logger, info, warn};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
+use super::guard::{Guard, Inquirer, Round};
 use super::{CommandTopic, Workers};
 use crate::brokers::Context;
 use crate::config::Config;
+use crate::services::Restricted;
 
 /// How often a thread publishes the status of its queries.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,6 +40,7 @@ pub(crate) struct Worker {
     waiting: BTreeMap<u64, mpsc::Sender<Decision>>,
     snapshot: watch::Sender<Snapshot>,
     snapshot_due: Instant,
+    rounds: watch::Receiver<Round>,
 }
 
 /// What other threads know of a thread without waiting for it.
@@ -48,7 +52,7 @@ pub(super) struct Monitor {
 #[derive(Default)]
 struct Snapshot {
     statuses: BTreeMap<String, QueryStatus>,
-    /// The first stall whose cause is in this server.
+    /// The first stall whose cause is in this server, among the queries without an owner.
     stall: Option<String>,
 }
 
@@ -56,12 +60,19 @@ struct Snapshot {
 pub(crate) struct Launch<'a> {
     pub config: &'a Config,
     pub context: &'a Arc<Context>,
+    pub listeners: &'a Listeners,
     /// Where other servers reach this one.
     pub url: String,
     /// The catalog of a headless server.
     pub fixed: Option<Catalog>,
     pub stop: watch::Receiver<bool>,
     pub log: &'a Logger,
+}
+
+/// What keeps the queries of each thread within their owners' permissions.
+struct Restrictions {
+    rounds: watch::Receiver<Round>,
+    services: Services,
 }
 
 /// The handles of a running thread.
@@ -86,6 +97,10 @@ impl Launch<'_> {
         let instance = self.context.services.environment.random();
         let state = StateDir::open(&settings, instance).map_err(Failure::failed)?;
 
+        let (inquirer, inquiries) = Inquirer::channel();
+        let rounds = watch::Sender::new(Round::default());
+        let restrictions = Restrictions { rounds: rounds.subscribe(), services: self.services(inquirer) };
+
         let (publisher, catalog) = watch::channel(None);
         let mut threads = Vec::new();
         let mut monitors = Vec::new();
@@ -93,14 +108,27 @@ impl Launch<'_> {
         for number in 0..settings.threads {
             let endpoint = Endpoint { instance, server: self.url.clone(), thread: number };
             let publisher = (number == 0).then(|| publisher.clone());
-            let Started { requests, monitor, end } = self.start_thread(&settings, &state, endpoint, publisher)?;
+            let Started { requests, monitor, end } =
+                self.start_thread(&settings, &state, &restrictions, endpoint, publisher)?;
 
             threads.push(requests);
             monitors.push(monitor);
             ends.spawn(async { _ = end.await });
         }
 
-        let Self { config, context, fixed, stop, log, .. } = self;
+        let Self { config, context, listeners, fixed, stop, log, .. } = self;
+        let guard = Guard {
+            identity: context.own.clone(),
+            has_callers: listeners.callers.is_some() && fixed.is_none(),
+            catalog: catalog.clone(),
+            rounds,
+            inquiries,
+            threads: threads.clone(),
+            audit: listeners.audit.clone(),
+            log: log.clone(),
+        };
+        guard.start().map_err(Failure::failed)?;
+
         let service_id = config.service_id().to_owned();
         let command_topic = match fixed {
             Some(_) => None,
@@ -114,12 +142,22 @@ impl Launch<'_> {
             instance,
             threads,
             catalog,
+            rounds: restrictions.rounds,
             monitors,
             command_topic,
             peers: Mutex::default(),
             log: log.clone(),
         });
         Ok((workers, ends, state))
+    }
+
+    /// The services of persistent queries. The brokers' ACLs say nothing about a registry with users of its own.
+    fn services(&self, inquirer: Inquirer) -> Services {
+        let mut services = self.context.services.clone();
+        if let Some(registry) = self.context.callers_registry.clone() {
+            services.registry = Arc::new(Restricted::new(registry, inquirer, self.listeners.audit.clone()));
+        }
+        services
     }
 
     /// The settings of Streams that apply to the whole server.
@@ -134,6 +172,7 @@ impl Launch<'_> {
         &self,
         settings: &Settings,
         state: &StateDir,
+        restrictions: &Restrictions,
         endpoint: Endpoint,
         publisher: Option<CatalogPublisher>,
     ) -> Result<Started, Failure> {
@@ -148,12 +187,14 @@ impl Launch<'_> {
         let thread = Thread { connector, requests: inbox, stop: self.stop.clone(), watchdog };
 
         let name = format!("queries-{}", endpoint.thread);
-        let create_node = self.node_factory(settings, state, endpoint, client);
+        let create_node = self.node_factory(settings, state, endpoint, client, restrictions.services.clone());
+        let rounds = restrictions.rounds.clone();
         let log = self.log.clone();
         let (running, end) = oneshot::channel();
         let work = move || {
             let _running = running;
-            let worker = Worker { node: create_node(), waiting: BTreeMap::new(), snapshot, snapshot_due: Instant(0) };
+            let worker =
+                Worker { node: create_node(), waiting: BTreeMap::new(), snapshot, snapshot_due: Instant(0), rounds };
             let run = thread.run(worker, |worker, lines| worker.observe(publisher.as_ref(), lines, &log));
             if let Err(error) = runtime().and_then(|runtime| runtime.block_on(run)) {
                 warn!(log, "a thread has failed: {}", error);
@@ -171,13 +212,13 @@ impl Launch<'_> {
         state: &StateDir,
         endpoint: Endpoint,
         client: ClientConfig,
+        services: Services,
     ) -> impl FnOnce() -> Node + Send + use<> {
         let service_id = self.config.service_id().to_owned();
         let streams = self.config.streams_keys();
         let memory_bytes = settings.memory_bytes;
         let process = state.process.clone();
         let fixed = self.fixed.clone();
-        let services = self.context.services.clone();
         let folders = Box::new(ThreadFolder(state.of_thread(endpoint.thread).0));
 
         move || {
@@ -221,7 +262,11 @@ impl Worker {
     fn take_snapshot(&self) -> Snapshot {
         let queries = self.node.catalog().into_iter().flat_map(|catalog| catalog.queries.keys());
         let statuses = queries.map(|id| (id.clone(), self.node.status(id))).collect();
-        let stall = self.node.stats().find_map(|(id, stats)| {
+
+        // A user can stall its own query, and must not take the server away from the others by that.
+        let has_owner =
+            |id: &str| self.node.catalog().and_then(|catalog| catalog.queries.get(id)?.owner.as_ref()).is_some();
+        let stall = self.node.stats().filter(|(id, _)| !has_owner(id)).find_map(|(id, stats)| {
             let stall = stats.stalled.iter().find(|stall| !stall.is_external)?;
             Some(format!("the query {id} is stalled: {stall}"))
         });
@@ -256,6 +301,10 @@ impl Worker {
 
 impl Machine for Worker {
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        if self.rounds.has_changed().unwrap_or(false) {
+            let Round { asked_at, verdicts, .. } = self.rounds.borrow_and_update().clone();
+            self.node.renew_verdicts(now.mono, verdicts, asked_at.elapsed());
+        }
         self.node.handle(now, input, out);
 
         if self.snapshot_due <= now.mono {

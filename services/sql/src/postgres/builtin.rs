@@ -6,7 +6,7 @@
 //! `information_schema` is not handled here: it has real views.
 
 use fancy_regex::Regex;
-use highwater_sql_engine::{Catalog, Columns, Source, Type, Value};
+use highwater_sql_engine::{Catalog, Columns, Platform, Result, Source, Type, Value};
 
 use super::values;
 
@@ -51,21 +51,24 @@ pub(super) enum Builtin {
 }
 
 /// The response to a statement, or `None` if this module does not handle it.
-pub(super) fn recognize(statement: &str, catalog: &Catalog) -> Option<Builtin> {
+pub(super) fn recognize(statement: &str, platform: &dyn Platform) -> Result<Option<Builtin>> {
     let statement = statement.trim_end_matches(';').split_whitespace().collect::<Vec<_>>().join(" ");
     let text = statement.to_ascii_lowercase().replace("pg_catalog.", "");
     if let Some(row) = constant_query(&text) {
-        return Some(row);
+        return Ok(Some(row));
     }
 
     let starts_with =
         |words: &str| text.strip_prefix(words).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '));
     // Our own SET has its key in quotes.
     if starts_with("set") && !text.starts_with("set '") {
-        return Some(Builtin::Tag("SET"));
+        return Ok(Some(Builtin::Tag("SET")));
     }
     let tag = TAGS.into_iter().find(|(words, _)| starts_with(words)).map(|(_, tag)| Builtin::Tag(tag));
-    tag.or_else(|| catalog_query(&statement, catalog))
+    if tag.is_some() || !statement.contains("pg_catalog.") {
+        return Ok(tag);
+    }
+    Ok(catalog_query(&statement, &platform.catalog().visible(platform)?))
 }
 
 /// The name in `DEALLOCATE [PREPARE] name`. As in PostgreSQL, it is folded to lower case unless it is quoted.

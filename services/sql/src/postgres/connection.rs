@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use highwater_sql_engine::{
-    Columns, Entity, Error, Outcome, Output as _, Parameter, Piece, Platform as _, Result, Session, Type, Value,
+    Columns, Entity, Error, Outcome, Output as _, Parameter, Piece, Platform as _, Reservation, Result, Session, Type,
+    Value,
 };
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, parameter_count, split};
@@ -42,6 +43,8 @@ pub(super) struct Connection {
     /// Texts with the types of their parameters.
     statements: BTreeMap<Option<String>, (Arc<str>, Vec<u32>)>,
     portals: BTreeMap<Option<String>, Portal>,
+    /// The memory of `statements` and `portals`.
+    reservation: Reservation,
     /// After `BEGIN`, whether a statement has changed anything.
     transaction: Option<bool>,
 }
@@ -62,6 +65,7 @@ impl Connection {
     pub fn new(wire: Wire, login: Login, brokers: Brokers, is_cancelled: Arc<AtomicBool>) -> Self {
         let session = Session::new(login.shared.server.settings.clone());
         Self {
+            reservation: brokers.reserve_memory(),
             wire,
             login,
             brokers,
@@ -116,6 +120,9 @@ impl Connection {
         if self.transaction.is_none() {
             self.portals.clear();
         }
+        // This returns the memory of what was closed. Growth is checked where it happens.
+        _ = self.reservation.resize(self.named_bytes());
+
         let status = if self.transaction.is_some() { TransactionStatus::Transaction } else { TransactionStatus::Idle };
         self.wire.send(Backend::ReadyForQuery(ReadyForQuery::new(status)))
     }
@@ -177,15 +184,18 @@ impl Connection {
     }
 
     /// Fails unless the connection can keep another statement or portal of `added_bytes`.
-    fn check_limits(&self, added_bytes: usize) -> Result<()> {
-        let statement_bytes = self.statements.values().map(|(text, types)| text.len() + 4 * types.len());
-        let portal_bytes = self.portals.values().map(|portal| portal.bytes + portal.result_bytes);
-        if self.statements.len() + self.portals.len() >= NAMED_MAX
-            || statement_bytes.chain(portal_bytes).sum::<usize>() + added_bytes > NAMED_BYTES_MAX + SUSPENDED_BYTES_MAX
-        {
+    fn check_limits(&mut self, added_bytes: usize) -> Result<()> {
+        let bytes = self.named_bytes() + added_bytes;
+        if self.statements.len() + self.portals.len() >= NAMED_MAX || bytes > NAMED_BYTES_MAX + SUSPENDED_BYTES_MAX {
             fail!("the connection has too many prepared statements and portals");
         }
-        Ok(())
+        self.reservation.resize(bytes)
+    }
+
+    fn named_bytes(&self) -> usize {
+        let statement_bytes = self.statements.values().map(|(text, types)| text.len() + 4 * types.len());
+        let portal_bytes = self.portals.values().map(|portal| portal.bytes + portal.result_bytes);
+        statement_bytes.chain(portal_bytes).sum()
     }
 
     /// A parameter whose type is not given is text.
@@ -213,7 +223,8 @@ impl Connection {
     }
 
     fn columns(&mut self, piece: Piece<'_>, parameters: &[Parameter]) -> Result<Option<Columns>> {
-        match builtin::recognize(piece.text, &self.brokers.catalog()) {
+        self.brokers.identity = self.login.check().map_err(Error::new)?;
+        match builtin::recognize(piece.text, &self.brokers)? {
             Some(Builtin::Rows(columns, _)) => Ok(Some(columns)),
             Some(Builtin::Tag(_)) => Ok(None),
             None => match self.session.parse(piece)?.1 {
@@ -289,7 +300,7 @@ impl Connection {
             checked_at: Instant::now(),
         };
 
-        let (columns, rows) = match builtin::recognize(piece.text, &self.brokers.catalog()) {
+        let (columns, rows) = match builtin::recognize(piece.text, &self.brokers)? {
             Some(Builtin::Tag(tag)) => return self.control(tag, piece.text),
             Some(Builtin::Rows(columns, rows)) => (columns, rows),
             None => match self.session.execute(&self.brokers, piece, &portal.parameters, &mut output)? {

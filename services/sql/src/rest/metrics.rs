@@ -2,7 +2,7 @@
 
 use highwater_http::Response;
 use highwater_metrics::{Family, Kind};
-use highwater_sql_engine::{QueryState, QueryStatus};
+use highwater_sql_engine::{Catalog, QueryState, QueryStatus};
 
 use super::status::statuses;
 use crate::server::Server;
@@ -17,7 +17,7 @@ pub(crate) enum Samples {
     ByDropReason,
 }
 
-pub(crate) const METRICS: [Metric; 7] = [
+pub(crate) const METRICS: [Metric; 8] = [
     (
         "failed",
         "1 if the query has failed on this server, and has not recovered.",
@@ -27,6 +27,11 @@ pub(crate) const METRICS: [Metric; 7] = [
         "stalled",
         "1 if a task on this server makes no progress.",
         Samples::One(|status| status.stalled.is_some().into()),
+    ),
+    (
+        "suspended",
+        "1 if the query is paused because its owner lacks a permission, or cannot be checked.",
+        Samples::One(|status| status.suspended.is_some().into()),
     ),
     ("tasks", "The tasks that this server runs.", Samples::One(|status| status.tasks.len() as u64)),
     ("lag_records", "The offsets that these have yet to process.", Samples::One(|status| status.lag)),
@@ -43,8 +48,8 @@ pub(crate) const METRICS: [Metric; 7] = [
     ),
 ];
 
-pub(super) fn scrape(server: &Server) -> Response {
-    let statuses = statuses(server);
+pub(super) fn scrape(server: &Server, catalog: &Catalog) -> Response {
+    let statuses = statuses(server, catalog);
     let mut text = String::new();
     for (name, help, samples) in METRICS {
         let name = format!("highwater_sql_query_{name}");
@@ -65,6 +70,14 @@ pub(super) fn scrape(server: &Server) -> Response {
     let help = "1 if the command topic does not keep the catalog.";
     let mut degraded = Family::begin(&mut text, "highwater_sql_degraded", Kind::Gauge, help);
     degraded.sample(&[], u8::from(server.workers.is_degraded()));
+
+    let help = "1 if the server cannot ask the brokers for the permissions of owners.";
+    let mut unchecked = Family::begin(&mut text, "highwater_sql_owners_unchecked", Kind::Gauge, help);
+    unchecked.sample(&[], u8::from(server.workers.are_owners_unchecked()));
+
+    let help = "The audit records that have not reached the brokers.";
+    let mut dropped = Family::begin(&mut text, "highwater_sql_audit_records_dropped_total", Kind::Counter, help);
+    dropped.sample(&[], server.audit.dropped());
 
     Response::new(200, "text/plain; version=0.0.4", text)
 }

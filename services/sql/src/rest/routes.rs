@@ -4,6 +4,7 @@ use highwater_http::{Method, Request, Response};
 
 use super::error;
 use crate::cluster::LOOKUP_PATH;
+use crate::server::Pool;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Route {
@@ -44,6 +45,17 @@ impl Route {
             Some((method, _, route)) if *method == request.method => Ok(*route),
             Some((method, ..)) => Err(error(405, "HTTP 405 Method Not Allowed").with_header("allow", method.name())),
             None => Err(error(404, "HTTP 404 Not Found")),
+        }
+    }
+
+    pub(super) fn pool(self) -> Pool {
+        match self {
+            Self::Statements | Self::Query | Self::QueryStream | Self::Inserts | Self::CloseQuery | Self::Lookup => {
+                Pool::Statements
+            }
+            Self::Info | Self::Health | Self::Status | Self::ClusterStatus | Self::Ready | Self::Metrics => {
+                Pool::Probes
+            }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The routes that describe the server.
 
 use highwater_http::{Response, percent};
-use highwater_sql_engine::QueryStatus;
+use highwater_sql_engine::{Catalog, QueryStatus};
 use serde_json::{Map, json};
 
 use super::{JSON, error};
@@ -47,14 +47,13 @@ pub(super) fn health(server: &Server) -> Response {
 
 /// A statement has its effect when it returns, so the status of ``stream/`NAME`/create`` is whether the catalog has
 /// that effect.
-pub(super) fn command(server: &Server, path: &str) -> Response {
+pub(super) fn command(catalog: &Catalog, path: &str) -> Response {
     let not_found = || error(404, "Command not found");
     let id = percent::decode(path.trim_start_matches("/status/")).unwrap_or_default();
     let Some((kind, rest)) = id.split_once('/') else { return not_found() };
     let Some((name, action)) = rest.rsplit_once('/') else { return not_found() };
     let name = name.trim_matches('`');
 
-    let catalog = server.workers.catalog();
     let exists = match kind {
         "stream" | "table" => catalog.sources.contains_key(name),
         "type" => catalog.types.contains_key(name),
@@ -72,9 +71,9 @@ pub(super) fn command(server: &Server, path: &str) -> Response {
 }
 
 /// `/clusterStatus` lists only this server, since a server knows only its own lag.
-pub(super) fn cluster(server: &Server) -> Response {
+pub(super) fn cluster(server: &Server, catalog: &Catalog) -> Response {
     let mut queries = Map::new();
-    for (id, status) in statuses(server) {
+    for (id, status) in statuses(server, catalog) {
         queries.insert(id, json!({"activeTasks": status.tasks, "lag": status.lag}));
     }
 
@@ -92,7 +91,7 @@ fn is_healthy(server: &Server) -> bool {
     server.is_ready() && !server.workers.is_degraded()
 }
 
-/// The status of each persistent query on this server, with its id.
-pub(super) fn statuses(server: &Server) -> Vec<(String, QueryStatus)> {
-    server.workers.catalog().queries.keys().map(|id| (id.clone(), server.workers.status(id))).collect()
+/// The status of each persistent query of a catalog on this server, with its id.
+pub(super) fn statuses(server: &Server, catalog: &Catalog) -> Vec<(String, QueryStatus)> {
+    catalog.queries.keys().map(|id| (id.clone(), server.workers.status(id))).collect()
 }

@@ -25,6 +25,12 @@ pub enum Statement {
         name: Name,
         columns: Vec<Column>,
     },
+    /// `ALTER ... OWNER TO`.
+    Transfer {
+        kind: Owned,
+        name: Name,
+        user: String,
+    },
     Drop {
         kind: SourceKind,
         name: Name,
@@ -114,6 +120,14 @@ pub enum Control {
     Terminate,
     Pause,
     Resume,
+}
+
+/// What can have an owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owned {
+    Query,
+    Source(SourceKind),
+    Type,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -300,6 +314,16 @@ pub enum ExprKind {
     Subquery(Box<Query>),
     Exists(Box<Query>),
     InQuery(Box<Expr>, Box<Query>),
+}
+
+impl Owned {
+    pub fn noun(self) -> &'static str {
+        match self {
+            Self::Query => "query",
+            Self::Source(kind) => kind.noun(),
+            Self::Type => "type",
+        }
+    }
 }
 
 impl SourceKind {

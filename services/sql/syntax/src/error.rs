@@ -33,6 +33,10 @@ pub struct Error {
 pub enum ErrorKind {
     /// The statement or the expression has failed.
     Failed,
+    /// A permission is missing. The message has only names, so it can go into the audit log.
+    Denied,
+    /// The statement may still take effect.
+    Undecided,
     /// Nobody reads the result any more.
     OutputClosed,
 }
@@ -49,6 +53,16 @@ impl Error {
     /// An error without a place.
     pub fn new(message: impl fmt::Display) -> Self {
         Self { message: message.to_string(), span: None, kind: ErrorKind::Failed }
+    }
+
+    /// An error of the kind [`ErrorKind::Denied`].
+    pub fn denied(message: impl fmt::Display) -> Self {
+        Self { kind: ErrorKind::Denied, ..Self::new(message) }
+    }
+
+    /// Whether a permission is missing.
+    pub fn is_denial(&self) -> bool {
+        self.kind == ErrorKind::Denied
     }
 
     /// Gives it a place, unless it has one.

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use highwater_sql_engine::LogEntry;
+use highwater_shares::{Holder, Share, Shares};
+use highwater_sql_engine::{LogEntry, Owner};
 
 const ENTRIES_MAX: usize = 1000;
 
-/// A bounded queue. What does not fit is counted by query, and becomes one entry for each.
-#[derive(Default)]
+/// A bounded queue with a share for each owner. What does not fit is counted by query, and becomes one entry for each.
 pub(super) struct LogQueue {
-    entries: Vec<LogEntry>,
-    omitted: BTreeMap<String, u64>,
+    shares: Shares,
+    entries: Vec<(LogEntry, Share)>,
+    omitted: BTreeMap<(String, Option<Owner>), u64>,
 }
 
 impl LogQueue {
@@ -20,18 +21,29 @@ impl LogQueue {
 
     pub fn extend(&mut self, entries: Vec<LogEntry>) {
         for entry in entries {
-            if self.entries.len() < ENTRIES_MAX {
-                self.entries.push(entry);
-            } else {
-                *self.omitted.entry(entry.query).or_default() += 1;
+            let holder = match &entry.owner {
+                Some(owner) => Holder { principal: owner.principal(), is_administrator: false },
+                None => Holder::anonymous(),
+            };
+            match self.shares.try_take(&holder, 1) {
+                Some(share) => self.entries.push((entry, share)),
+                None => *self.omitted.entry((entry.query, entry.owner)).or_default() += 1,
             }
         }
     }
 
     pub fn take(&mut self) -> Vec<LogEntry> {
-        let Self { mut entries, omitted } = std::mem::take(self);
-        entries.extend(omitted.iter().map(|(query, count)| LogEntry::omitted(query, *count)));
+        let mut entries: Vec<_> = self.entries.drain(..).map(|(entry, _)| entry).collect();
+        for ((query, owner), count) in std::mem::take(&mut self.omitted) {
+            entries.push(LogEntry::omitted(&query, count).owned_by(owner.as_ref()));
+        }
         entries
+    }
+}
+
+impl Default for LogQueue {
+    fn default() -> Self {
+        Self { shares: Shares::new(ENTRIES_MAX), entries: Vec::new(), omitted: BTreeMap::new() }
     }
 }
 
@@ -46,5 +58,15 @@ mod tests {
 
         assert_eq!(queue.take()[ENTRIES_MAX].message, "5 further errors are not listed");
         assert!(queue.take().is_empty());
+    }
+
+    #[test]
+    fn a_full_queue_still_takes_the_entries_of_another_owner() {
+        let alice = Owner { name: "alice".to_owned(), is_first_administrator: false };
+        let mut queue = LogQueue::default();
+        queue.extend(vec![LogEntry::failure("Q", "bad"); 2 * ENTRIES_MAX]);
+        queue.extend(vec![LogEntry::failure("R", "hers").owned_by(Some(&alice))]);
+
+        assert_eq!(queue.take()[ENTRIES_MAX].message, "hers");
     }
 }

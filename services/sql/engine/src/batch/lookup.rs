@@ -70,7 +70,13 @@ impl Execution<'_> {
         let key_width = source.columns_in(&Role::Key).len();
         let Some(keys) = keys(key_width, conditions) else { return Ok(None) };
 
-        let Some(query) = self.catalog.owner(&source.name).filter(|query| !query.is_paused) else { return Ok(None) };
+        let Some(query) = self.catalog.creating_query(&source.name).filter(|query| !query.is_paused) else {
+            return Ok(None);
+        };
+        if self.platform.is_suspended(&query.id) {
+            return Ok(None);
+        }
+
         let Ok(plan) = query.plan() else { return Ok(None) };
         let Some(sink) = &plan.sink else { return Ok(None) };
         let has_store = sink.is_materialized || plan.last_aggregation().is_some();

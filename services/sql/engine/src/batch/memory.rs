@@ -1,12 +1,15 @@
 //! The memory limit of one plain SELECT.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use highwater_sql_syntax::{Result, fail};
+
+use crate::Reservation;
 
 pub(super) struct Memory {
     bytes: Cell<usize>,
     bytes_max: usize,
+    reservation: RefCell<Reservation>,
 }
 
 /// The memory of one step, which is given back when this is dropped.
@@ -16,8 +19,8 @@ pub(super) struct Held<'a> {
 }
 
 impl Memory {
-    pub fn new(bytes_max: usize) -> Self {
-        Self { bytes: Cell::new(0), bytes_max }
+    pub fn new(bytes_max: usize, reservation: Reservation) -> Self {
+        Self { bytes: Cell::new(0), bytes_max, reservation: RefCell::new(reservation) }
     }
 
     pub fn hold(&self) -> Held<'_> {
@@ -39,7 +42,7 @@ impl Held<'_> {
             let advice = "narrow it with WHERE or LIMIT, or raise highwater.query.memory.bytes";
             fail!("the query needs more than {} MiB: {advice}", self.memory.bytes_max >> 20);
         }
-        Ok(())
+        self.memory.reservation.borrow_mut().resize(self.memory.bytes.get())
     }
 
     pub fn release(&mut self, bytes: usize) {
@@ -60,7 +63,7 @@ mod tests {
 
     #[test]
     fn steps_share_the_limit_and_give_their_memory_back() {
-        let memory = Memory::new(100);
+        let memory = Memory::new(100, Reservation::default());
         let mut first = memory.hold();
         first.add(60).unwrap();
 

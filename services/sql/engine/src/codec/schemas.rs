@@ -14,6 +14,7 @@ use highwater_sql_syntax::Type;
 
 use super::values::{self, Conversion, ReaderSchema};
 use super::{Result, model};
+use crate::Owner;
 use crate::source::{Encoding, Format};
 
 /// The most writers' schemas that one codec keeps.
@@ -33,6 +34,10 @@ pub trait Registry: Send + Sync {
     fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32>;
     /// Deletes a subject, if it exists. Its schemas keep their ids.
     fn delete(&self, subject: &str) -> Result<()>;
+    /// The registry for the persistent queries of an owner, if they may use less of it than the server.
+    fn restricted_to(&self, _owner: &Owner) -> Option<Arc<dyn Registry>> {
+        None
+    }
 }
 
 /// The schemas of one codec. Each is fetched or registered at its first use.

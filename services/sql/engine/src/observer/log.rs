@@ -1,7 +1,9 @@
 //! The records of the processing log, in the shape of ksqlDB's.
 
+use bytes::Bytes;
 use serde_json::json;
 
+use crate::Owner;
 use crate::source::Part;
 
 pub(crate) const LOG_COLUMNS: [(&str, &str); 4] = [
@@ -26,6 +28,8 @@ pub(crate) const LOG_COLUMNS: [(&str, &str); 4] = [
 pub struct LogEntry {
     /// The id of its query.
     pub query: String,
+    /// The owner of its persistent query, or the caller of another query.
+    pub owner: Option<Owner>,
     pub(super) stage: Stage,
     /// What has happened.
     pub message: String,
@@ -43,15 +47,31 @@ pub(crate) enum Stage {
 }
 
 impl LogEntry {
+    pub(super) fn new(query: &str, stage: Stage, message: String) -> Self {
+        Self { query: query.to_owned(), owner: None, stage, message }
+    }
+
     /// For a query that has failed as a whole.
     pub fn failure(query: &str, message: &str) -> Self {
-        Self { query: query.to_owned(), stage: Stage::Running, message: message.to_owned() }
+        Self::new(query, Stage::Running, message.to_owned())
     }
 
     /// For errors that were too many to get an entry each.
     pub fn omitted(query: &str, count: u64) -> Self {
         let message = format!("{count} further errors are not listed");
-        Self { query: query.to_owned(), stage: Stage::Processing, message }
+        Self::new(query, Stage::Processing, message)
+    }
+
+    /// The same entry for an owner.
+    #[must_use]
+    pub fn owned_by(self, owner: Option<&Owner>) -> Self {
+        Self { owner: owner.cloned(), ..self }
+    }
+
+    /// The header that marks the records of an owner.
+    pub fn header(owner: &Owner) -> (String, Option<Bytes>) {
+        let key = if owner.is_first_administrator { "owner.administrator" } else { "owner" };
+        (key.to_owned(), Some(owner.to_string().into()))
     }
 
     /// The value of its record.

@@ -2,7 +2,7 @@
 
 use highwater_http::percent;
 use highwater_sql_syntax::ast::{Connector, Name, Properties};
-use highwater_sql_syntax::{Result, fail};
+use highwater_sql_syntax::{Error, Result};
 use serde_json::{Map, Value, json};
 
 use super::Execution;
@@ -71,7 +71,9 @@ impl Execution<'_> {
             (200..300, body) => Ok(Some(body)),
             (status, _) if Some(status) == tolerated => Ok(None),
             (status, body) => {
-                fail!("Connect has responded with status {status}: {}", body["message"].as_str().unwrap_or_default())
+                let reason = body["message"].as_str().unwrap_or_default();
+                let message = format!("Connect has responded with status {status}: {reason}");
+                Err(if status == 403 { Error::denied(message) } else { Error::new(message) })
             }
         }
     }

@@ -20,7 +20,9 @@ impl Execution<'_> {
             if !create.replaces || old.kind != create.kind || old.is_read_only {
                 fail!(create.name.span => "the {} {} exists", old.kind.noun(), old.name);
             }
-            self.platform.authorize(&old.topic, Access::Read)?;
+            self.authorize_edit(old)?;
+        } else {
+            self.check_name_share()?;
         }
 
         match &create.query {
@@ -32,15 +34,16 @@ impl Execution<'_> {
     pub(super) fn alter(&self, kind: SourceKind, name: &Name, columns: &[ast::Column]) -> Result<Definition> {
         let mut source = self.source_of_kind(kind, name)?.clone();
         let adds_key = columns.iter().any(|column| column.role == Role::Key);
-        if source.is_read_only || self.catalog.owner(&source.name).is_some() || adds_key {
+        if source.is_read_only || self.catalog.creating_query(&source.name).is_some() || adds_key {
             let advice = "for a query, use CREATE OR REPLACE";
             fail!(name.span => "ALTER adds value columns to a declared stream or table; {advice}");
         }
 
+        self.authorize_edit(&source)?;
+
         source.columns.extend(self.resolve_columns(columns)?);
         source.value.schema_id = None;
         self.check_source(&source)?;
-        self.platform.authorize(&source.topic, Access::Read)?;
 
         let message = format!("{} altered", source.name);
         Ok(Definition::new((kind.noun(), &name.text, "alter"), message, vec![Change::PutSource(source)]))
@@ -50,7 +53,8 @@ impl Execution<'_> {
     pub(super) fn new_source(&self, create: &Create, with: &With<'_>) -> Source {
         let name = &create.name.text;
         let named = Source::new(name, with.text("KAFKA_TOPIC").unwrap_or(name), 1);
-        Source { kind: create.kind, is_read_only: create.is_read_only, statement: self.text.to_owned(), ..named }
+        let owner = self.catalog.sources.get(name).map_or_else(|| self.caller(), |old| old.owner.clone());
+        Source { owner, kind: create.kind, is_read_only: create.is_read_only, statement: self.text.to_owned(), ..named }
     }
 
     /// Returns the writer that has checked its formats.
@@ -105,7 +109,7 @@ impl Execution<'_> {
 
     fn declare(&self, create: &Create, with: &With<'_>) -> Result<Definition> {
         let Create { kind, name, .. } = create;
-        if let Some(query) = self.catalog.owner(&name.text) {
+        if let Some(query) = self.catalog.creating_query(&name.text) {
             fail!(name.span => "the query {} writes {}: terminate it first", query.id, name.text);
         }
 

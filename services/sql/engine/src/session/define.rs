@@ -5,10 +5,11 @@
 //! created before the catalog changes, and may be created repeatedly.
 
 use highwater_sql_syntax::ast::{Control, Name, SourceKind, Statement};
-use highwater_sql_syntax::{Quoted, Result, Type, fail};
+use highwater_sql_syntax::{Error, Quoted, Result, Type, fail};
 use serde_json::json;
 
-use super::Execution;
+use super::{Execution, audit};
+use crate::access::Rule;
 use crate::explain::list;
 use crate::records::Writer;
 use crate::source::Part;
@@ -69,6 +70,7 @@ impl Execution<'_> {
             if !self.platform.submit(catalog.sequence, definition.changes.clone())? {
                 continue;
             }
+            audit::record_queries(self.platform, &catalog, &definition.changes);
 
             if let Some(source) = &definition.deleted {
                 self.platform.delete_topic(&source.topic)?;
@@ -80,7 +82,7 @@ impl Execution<'_> {
     }
 
     pub(super) fn source_of_kind(&self, kind: SourceKind, name: &Name) -> Result<&Source> {
-        let source = self.catalog.source(name)?;
+        let source = self.catalog.visible_source(self.platform, name)?;
         if source.kind != kind {
             fail!(name.span => "{} is a {}, and not a {}", source.name, source.kind.noun(), kind.noun());
         }
@@ -104,6 +106,7 @@ impl Execution<'_> {
             Statement::Create(create) => self.create(create),
             Statement::InsertSelect { target, properties, query } => self.insert_select(target, properties, query),
             Statement::Alter { kind, name, columns } => self.alter(*kind, name, columns),
+            Statement::Transfer { kind, name, user } => self.transfer(*kind, name, user),
             Statement::Drop { kind, name, if_exists: true, .. } if self.catalog.source(name).is_err() => {
                 Ok(Definition::nothing(format!("There is no {} {}", kind.noun(), name.text)))
             }
@@ -120,8 +123,10 @@ impl Execution<'_> {
             Some(_) if if_not_exists => Ok(Definition::nothing("The type exists")),
             Some(_) => fail!(name.span => "the type exists"),
             None => {
-                let change = Change::PutType(name.text.clone(), self.catalog.resolve(ty)?);
-                Ok(Definition::new(("type", &name.text, "create"), "Type created", vec![change]))
+                self.check_name_share()?;
+                let mut changes = vec![Change::PutType(name.text.clone(), self.catalog.resolve(ty)?)];
+                changes.extend(self.caller().map(|owner| Change::OwnType(name.text.clone(), owner)));
+                Ok(Definition::new(("type", &name.text, "create"), "Type created", changes))
             }
         }
     }
@@ -131,6 +136,8 @@ impl Execution<'_> {
             None if if_exists => Ok(Definition::nothing("There is no such type")),
             None => fail!(name.span => "there is no such type"),
             Some(_) => {
+                Rule::manage(self.catalog.type_owners.get(&name.text), &name.text)
+                    .require(self.platform, &name.text)?;
                 let change = Change::DropType(name.text.clone());
                 Ok(Definition::new(("type", &name.text, "drop"), "Type dropped", vec![change]))
             }
@@ -141,26 +148,37 @@ impl Execution<'_> {
     fn drop(&self, kind: SourceKind, name: &Name, deletes_topic: bool) -> Result<Definition> {
         let source = self.source_of_kind(kind, name)?;
         let name = &source.name;
+        self.authorize_drop(source)?;
+        self.require_unused(name)?;
 
-        let is_user = |query: &PersistentQuery| query.sources.contains(name) || query.sink == *name && !query.owns_sink;
-        let users = list(self.catalog.queries.values().filter(|query| is_user(query)).map(|query| &query.id));
-        if !users.is_empty() {
-            fail!("{name} is in use: first terminate {users}");
-        }
         if deletes_topic && source.is_read_only {
             fail!("{name} is read-only, so its topic cannot be deleted");
         }
-        let owner = self.catalog.owner(name);
-        self.platform.authorize(&source.topic, if owner.is_some() { Access::Write } else { Access::Read })?;
         if deletes_topic {
             self.platform.authorize(&source.topic, Access::Delete)?;
         }
 
-        let mut changes = Vec::from_iter(owner.map(|owner| Change::DropQuery(owner.id.clone())));
+        let query = self.catalog.creating_query(name);
+        let mut changes = Vec::from_iter(query.map(|query| Change::DropQuery(query.id.clone())));
         changes.push(Change::DropSource(name.clone()));
         let message = format!("Source {} (topic: {}) was dropped.", Quoted(name), source.topic);
         let definition = Definition::new((kind.noun(), name, "drop"), message, changes);
         Ok(Definition { deleted: deletes_topic.then(|| source.clone()), ..definition })
+    }
+
+    /// Fails if a query reads a source, or inserts into it.
+    fn require_unused(&self, name: &String) -> Result<()> {
+        let uses = |query: &PersistentQuery| query.sources.contains(name) || query.sink == *name && !query.owns_sink;
+        if !self.catalog.queries.values().any(|query| uses(query)) {
+            return Ok(());
+        }
+
+        let visible = self.catalog.visible(self.platform)?;
+        let ids = list(visible.queries.values().filter(|query| uses(query)).map(|query| &query.id));
+        if ids.is_empty() {
+            fail!("{name} is in use by a query of another user: ask an administrator to terminate it");
+        }
+        fail!("{name} is in use: first terminate {ids}")
     }
 
     /// The schemas of a deleted topic would bind the next topic of its name. Returns a warning for each that is left.
@@ -176,22 +194,18 @@ impl Execution<'_> {
         warnings
     }
 
-    /// Without an id, it applies to all queries.
+    /// Without an id, it applies to all queries that the caller may stop.
     fn control(&self, control: Control, id: Option<&Name>) -> Result<Definition> {
         let queries = match id {
-            Some(id) => vec![self.catalog.query(id)?],
-            None => self.catalog.queries.values().collect(),
+            Some(id) => vec![&**self.catalog.visible_query(self.platform, id)?],
+            None if self.catalog.queries.is_empty() => return Ok(Definition::nothing("There is no query")),
+            None => self.controlled_queries()?,
         };
         if queries.is_empty() {
-            return Ok(Definition::nothing("There is no query"));
+            return Err(Error::denied("all queries belong to other users: the statement needs a permission on one"));
         }
-        for sink in queries.iter().filter_map(|query| self.catalog.sources.get(&query.sink)) {
-            self.platform.authorize(&sink.topic, Access::Write)?;
-        }
-        if control == Control::Resume {
-            for query in queries.iter().filter(|query| query.is_paused) {
-                self.authorize_sources(&query.plan()?)?;
-            }
+        for query in &queries {
+            self.authorize_control(control, query)?;
         }
 
         let (action, message, change): (_, _, fn(String) -> Change) = match control {
@@ -200,6 +214,10 @@ impl Execution<'_> {
             Control::Resume => ("resume", "Query resumed.", |id| Change::Pause(id, false)),
         };
         let changes = queries.iter().map(|query| change(query.id.clone())).collect();
-        Ok(Definition::new((action, id.map_or("ALL", |id| &id.text), "execute"), message, changes))
+        let mut definition = Definition::new((action, id.map_or("ALL", |id| &id.text), "execute"), message, changes);
+        if id.is_none() && queries.len() < self.catalog.queries.len() {
+            definition.warnings.push("The queries of other users are unchanged".to_owned());
+        }
+        Ok(definition)
     }
 }

@@ -1,5 +1,7 @@
 //! Every kind of statement runs with exactly the permissions that it needs, and then without each of them.
 
+mod owners;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
@@ -14,8 +16,8 @@ use serde_json::Value;
 
 use crate::fixture::Fixture;
 use crate::{
-    Access, Catalog, Change, Discard, Feed, LogEntry, NewTopic, Platform, QueryStatus, Registry, Sandbox, Services,
-    Session, Settings, TopicInfo,
+    Access, Authority, Catalog, Change, Discard, Feed, LogEntry, NewTopic, Owner, Platform, QueryStatus, Registry,
+    Sandbox, Services, Session, Settings, TopicInfo,
 };
 
 /// `S` has the schema 1, and `HIDDEN` the schema 2.
@@ -68,6 +70,7 @@ cases! {
         "INSERT INTO spare SELECT * FROM s": "Read S, Write SPARE, Register SPARE-value",
     }
     Statement::Alter { .. } => { "ALTER STREAM spare ADD COLUMN m INT": "Read SPARE", }
+    Statement::Transfer { .. } => { "ALTER TYPE money OWNER TO 'bob'": "owners", }
     Statement::Drop { .. } => {
         "DROP STREAM hidden": "Read HIDDEN",
         "DROP STREAM hidden DELETE TOPIC": "Read HIDDEN, Delete HIDDEN",
@@ -109,6 +112,8 @@ struct Guarded {
     sandbox: Sandbox,
     guard: Arc<Guard>,
     services: Services,
+    /// Set if the brokers identify it.
+    caller: Option<Owner>,
 }
 
 struct Guard {
@@ -127,14 +132,14 @@ fn a_stream_of_inserts_is_denied_before_its_first_row() {
 
 fn check(text: &str, needs: &'static str) {
     let needs: BTreeSet<_> = needs.split_terminator(", ").collect();
-    let is_for_servers = !needs.contains("a shell");
+    let is_available = !needs.contains("a shell") && !needs.contains("owners");
     let outcome = Guarded::new(needs.clone()).execute(text);
-    assert_eq!(outcome.is_ok(), is_for_servers, "{text}: {outcome:?}");
+    assert_eq!(outcome.is_ok(), is_available, "{text}: {outcome:?}");
 
     for missing in &needs {
         let platform = Guarded::new(&needs - &BTreeSet::from([*missing]));
         let error = platform.execute(text).expect_err(&format!("{text} needs {missing}"));
-        assert!(error.message.contains(missing) || !is_for_servers, "{text} without {missing}: {error}");
+        assert!(error.message.contains(missing) || !is_available, "{text} without {missing}: {error}");
 
         let effects = platform.guard.effects.lock().unwrap();
         assert!(effects.is_empty(), "{text} without {missing} has the effects {effects:?}");
@@ -148,7 +153,12 @@ impl Guarded {
 
         let Services { environment, registry } = fixture.sandbox.services().clone();
         let guard = Arc::new(Guard { permissions, effects: Mutex::default(), registry });
-        Self { sandbox: fixture.sandbox, services: Services { environment, registry: guard.clone() }, guard }
+        Self {
+            sandbox: fixture.sandbox,
+            services: Services { environment, registry: guard.clone() },
+            guard,
+            caller: None,
+        }
     }
 
     fn execute(&self, text: &str) -> Result<()> {
@@ -230,6 +240,10 @@ impl Platform for Guarded {
         for entry in entries {
             self.guard.record(entry.message);
         }
+    }
+
+    fn authority(&self) -> Option<&dyn Authority> {
+        if self.caller.is_some() { Some(self) } else { None }
     }
 
     fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>> {

@@ -22,10 +22,10 @@ impl Execution<'_> {
         Ok(match listing {
             Listing::Sources(kind) => {
                 let name = if kind == SourceKind::Table { "tables" } else { "streams" };
-                list(name, name, self.sources_of(kind).map(source_summary))
+                self.on_visible(|visible| list(name, name, visible.sources_of(kind).map(source_summary)))?
             }
             Listing::Topics { all } => self.show_topics(all)?,
-            Listing::Queries => self.show_queries(),
+            Listing::Queries => self.on_visible(|visible| visible.show_queries())?,
             Listing::Functions => {
                 let rows = functions().map(|function| json!({"name": function.name, "type": function.kind}));
                 list("function_names", "functions", rows)
@@ -43,18 +43,23 @@ impl Execution<'_> {
     }
 
     pub(super) fn describe(&self, name: &Name) -> Result<Entity> {
-        let description = self.description(self.catalog.source(name)?);
+        self.catalog.visible_source(self.platform, name)?;
+        let description =
+            self.on_visible(|visible| visible.catalog.source(name).map(|source| visible.description(source)))??;
         Ok(Entity::new("sourceDescription", json!({"sourceDescription": description})))
     }
 
-    pub(super) fn describe_all(&self, kind: SourceKind) -> Entity {
-        list("source_descriptions", "sourceDescriptions", self.sources_of(kind).map(|source| self.description(source)))
+    pub(super) fn describe_all(&self, kind: SourceKind) -> Result<Entity> {
+        self.on_visible(|visible| {
+            let descriptions = visible.sources_of(kind).map(|source| visible.description(source));
+            list("source_descriptions", "sourceDescriptions", descriptions)
+        })
     }
 
     /// The fields from `droppedRecords` on are not in ksqlDB's shape.
     pub(super) fn query_summary(&self, query: &PersistentQuery, status: &QueryStatus) -> Value {
         let state = match status.state {
-            _ if query.is_paused => "PAUSED",
+            _ if query.is_paused || status.suspended.is_some() => "PAUSED",
             QueryState::Running | QueryState::Stopped => "RUNNING",
             QueryState::Failed(_) => "ERROR",
         };
@@ -71,7 +76,15 @@ impl Execution<'_> {
             "droppedRecords": status.counts.dropped_by_reason(),
             "stalled": status.stalled,
             "problems": query_problems(status),
+            "owner": query.owner.as_ref().map(ToString::to_string),
+            "suspended": status.suspended,
         })
+    }
+
+    /// Runs `describe` on the part of the catalog that the caller may see.
+    fn on_visible<T>(&self, describe: impl FnOnce(&Execution<'_>) -> T) -> Result<T> {
+        let catalog = self.catalog.visible(self.platform)?;
+        Ok(describe(&Execution { catalog: &catalog, ..*self }))
     }
 
     fn show_topics(&self, shows_internal: bool) -> Result<Entity> {
@@ -94,7 +107,9 @@ impl Execution<'_> {
                 warnings.push(format!("{id}: {warning}"));
             }
         }
-        list("queries", "queries", rows).with_warnings(warnings)
+
+        let has_owners = self.platform.authority().is_some();
+        Entity::new("queries", json!({"queries": rows, "hasOwners": has_owners})).with_warnings(warnings)
     }
 
     fn show_properties(&self) -> Entity {
@@ -132,6 +147,7 @@ impl Execution<'_> {
             "windowType": window,
             "timestamp": source.timestamp.as_ref().map_or("", |(column, _)| column),
             "statement": source.statement,
+            "owner": source.owner.as_ref().map(ToString::to_string),
             "fields": source.columns.iter().map(column_field).collect::<Vec<_>>(),
             "readQueries": self.query_summaries(|query| query.sources.contains(&source.name)),
             "writeQueries": self.query_summaries(|query| query.sink == source.name),
@@ -139,10 +155,11 @@ impl Execution<'_> {
     }
 }
 
-/// What is wrong with a query although it runs.
+/// What is wrong with a query that has not failed.
 pub(super) fn query_warnings(status: &QueryStatus) -> Vec<String> {
     let stalled = status.stalled.iter().map(|why| format!("stalled: {why}"));
-    stalled.chain(status.counts.misplaced_warnings()).collect()
+    let suspended = status.suspended.iter().map(|why| format!("suspended: {why}"));
+    suspended.chain(stalled).chain(status.counts.misplaced_warnings()).collect()
 }
 
 /// A query's failure and its warnings.

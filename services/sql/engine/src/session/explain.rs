@@ -21,7 +21,7 @@ impl<'a> Execution<'a> {
                 self.explain_streaming(self.persistent_planner(Mode::Push, None), query, analysis)?
             }
             Statement::Create(create) if let Some(query) = &create.query => {
-                let old = self.catalog.owner(&create.name.text).and_then(|old| old.plan().ok());
+                let old = self.catalog.creating_query(&create.name.text).and_then(|old| old.plan().ok());
                 self.explain_streaming(self.persistent_planner(Mode::Push, old.as_ref()), query, analysis)?
             }
             _ => fail!("EXPLAIN takes a query, or the id of one that runs"),
@@ -33,7 +33,7 @@ impl<'a> Execution<'a> {
     }
 
     pub(super) fn explain_running(&self, id: &Name, analyzes: bool) -> Result<Entity> {
-        let query = self.catalog.query(id)?;
+        let query = self.catalog.visible_query(self.platform, id)?;
         let status = self.platform.status(&query.id);
 
         let counts = analyzes.then_some(&status.counts);

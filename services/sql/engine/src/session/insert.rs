@@ -6,7 +6,7 @@ use highwater_sql_syntax::ast::{self, Name, Role, SourceKind};
 use highwater_sql_syntax::{Error, Result, Span, Type, did_you_mean, fail};
 use highwater_streams_engine::RawRecord;
 
-use super::{Execution, HEADLESS, Venue};
+use super::{Action, Execution, HEADLESS, Venue};
 use crate::planner::{Binder, Mode};
 use crate::records::Writer;
 use crate::source::{ROWTIME, position_of_name};
@@ -36,7 +36,16 @@ impl Session {
 
         let quoted = target.strip_prefix('`').and_then(|rest| rest.strip_suffix('`'));
         let text = quoted.map_or_else(|| target.to_uppercase(), str::to_owned);
-        Inserter::new(platform, writable(&platform.catalog(), &Name { text, span: Span::default() })?)
+        let name = Name { text, span: Span::default() };
+        let catalog = platform.catalog();
+
+        let inserter = writable(platform, &catalog, &name).and_then(|source| Inserter::new(platform, source));
+        if let Err(error) = &inserter
+            && error.is_denial()
+        {
+            platform.audit(&Action::access("Write", "source", &name.text), Some(error));
+        }
+        inserter
     }
 }
 
@@ -104,7 +113,7 @@ impl<'a> Inserter<'a> {
 
 impl<'a> Execution<'a> {
     pub(super) fn writable(&self, target: &Name) -> Result<&'a Source> {
-        writable(self.catalog, target)
+        writable(self.platform, self.catalog, target)
     }
 
     pub(super) fn insert_values(&self, target: &Name, names: &[Name], rows: &'a [Vec<ast::Expr>]) -> Result<Entity> {
@@ -139,8 +148,8 @@ impl<'a> Execution<'a> {
     }
 }
 
-fn writable<'a>(catalog: &'a Catalog, target: &Name) -> Result<&'a Source> {
-    match catalog.source(target)? {
+fn writable<'a>(platform: &dyn Platform, catalog: &'a Catalog, target: &Name) -> Result<&'a Source> {
+    match catalog.visible_source(platform, target)? {
         source if source.is_read_only => fail!(target.span => "{} is read-only", source.name),
         source if source.window.is_some() => {
             fail!(target.span => "{} has windows, which only its query can write", source.name)

@@ -17,15 +17,13 @@ use crate::planner::{Evidence, Mode, Planner, StreamingPlan};
 use crate::source::{Column, Encoding, Part, WINDOW_BOUNDS, With};
 use crate::{Access, Change, PersistentQuery, Plan, Source, topics};
 
-/// The most persistent queries of a cluster.
-const QUERIES_MAX: usize = 1000;
 /// The characters of a query's id before its number. It is part of the names of topics.
 const NAME_CHARS_MAX: usize = 44;
 
 impl<'a> Execution<'a> {
     pub(super) fn create_as(&self, create: &Create, with: &With<'_>, query: &'a Query) -> Result<Definition> {
         let name = &create.name;
-        let old_query = self.catalog.owner(&name.text);
+        let old_query = self.catalog.creating_query(&name.text);
         let old_plan = old_query.map(|old| old.plan()).transpose()?;
         let planned = self.persistent_plan(query, old_plan.as_ref())?;
         if planned.kind != create.kind {
@@ -56,6 +54,9 @@ impl<'a> Execution<'a> {
         let query = self.persistent(id, &plan, true)?;
         let warning =
             if new_topic.is_none() { self.reuse_warning(&sink.source, &plan, old_plan.as_ref())? } else { None };
+
+        // The sink has the query's text.
+        sink.source.owner = sink.source.owner.or_else(|| query.owner.clone());
 
         let message = format!("Created query with ID {}", query.id);
         let changes = vec![Change::PutSource(sink.source), Change::PutQuery(query)];
@@ -123,8 +124,8 @@ impl<'a> Execution<'a> {
         if self.session.settings.venue == Venue::Shell {
             fail!("a persistent query needs a server: start one with `highwater sql serve`");
         }
-        if old.is_none() && self.catalog.queries.len() >= QUERIES_MAX {
-            fail!("a cluster has at most {QUERIES_MAX} persistent queries");
+        if old.is_none() {
+            self.check_query_share()?;
         }
 
         let planned = self.persistent_planner(Mode::Persistent, old).streaming(query)?;
@@ -207,8 +208,10 @@ impl<'a> Execution<'a> {
 
         let properties =
             PROPERTIES.into_iter().filter_map(|key| Some((key.to_owned(), self.session.property(key)?.clone())));
+        let owner = self.catalog.queries.get(&id).and_then(|old| old.owner.clone()).or_else(|| self.caller());
         Ok(PersistentQuery {
             id,
+            owner,
             statement: self.text.to_owned(),
             sources: sources.iter().map(|source| source.name.clone()).collect(),
             sink: sink.name.clone(),
@@ -265,6 +268,7 @@ mod tests {
     use super::*;
     use crate::Platform as _;
     use crate::fixture::Fixture;
+    use crate::session::owners::QUERIES_MAX;
 
     #[test]
     fn a_query_can_be_replaced_at_the_limit() {

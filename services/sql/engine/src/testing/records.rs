@@ -82,7 +82,7 @@ fn records(file: &str, field: &str) -> Result<Vec<Record>> {
 fn source_of(sandbox: &Sandbox, topic: &str) -> Result<Source> {
     let catalog = sandbox.catalog();
     let sources = catalog.sources.values().filter(|source| source.topic == topic);
-    match sources.min_by_key(|source| catalog.owner(&source.name).is_none()) {
+    match sources.min_by_key(|source| catalog.creating_query(&source.name).is_none()) {
         Some(source) => Ok(Source::clone(source)),
         None => fail!("no stream or table has the topic {topic}"),
     }

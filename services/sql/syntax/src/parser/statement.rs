@@ -3,7 +3,7 @@
 use super::Parser;
 use crate::Result;
 use crate::ast::{
-    Assert, Asserted, Column, Connector, Control, Create, Explained, Listing, Role, SourceKind, Statement,
+    Assert, Asserted, Column, Connector, Control, Create, Explained, Listing, Name, Owned, Role, SourceKind, Statement,
 };
 use crate::tokens::Token;
 
@@ -101,14 +101,28 @@ impl<'a> Parser<'a> {
     }
 
     fn alter(&mut self) -> Result<Statement> {
+        if let Some(kind) = self.choose(&[("QUERY", Owned::Query), ("TYPE", Owned::Type)]) {
+            let name = self.name()?;
+            return self.transfer(kind, name);
+        }
+
         let kind = self.kind()?;
         let name = self.name()?;
+        if self.peek(0).is("OWNER") {
+            return self.transfer(Owned::Source(kind), name);
+        }
+
         let added = |parser: &mut Self| {
             parser.expect("ADD")?;
             parser.take("COLUMN");
             parser.column()
         };
         Ok(Statement::Alter { kind, name, columns: self.list(added)? })
+    }
+
+    fn transfer(&mut self, kind: Owned, name: Name) -> Result<Statement> {
+        self.expect("OWNER TO")?;
+        Ok(Statement::Transfer { kind, name, user: self.string()? })
     }
 
     fn drop(&mut self) -> Result<Statement> {

@@ -1,0 +1,133 @@
+//! Bob's statements about what belongs to Alice, or to nobody.
+
+use std::collections::BTreeSet;
+
+use highwater_sql_syntax::{Result, Type};
+
+use super::Guarded;
+use crate::session::owners::{NAMES_MAX, QUERIES_MAX};
+use crate::{Authority, Change, Owner, Permission, PersistentQuery, Platform as _, Source};
+
+const QUERY: &str = "CSAS_COPY_4";
+const REPLACE: &str = "CREATE OR REPLACE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s";
+
+#[test]
+fn a_statement_about_the_work_of_another_needs_each_of_its_permissions() {
+    for (text, needs) in [
+        ("DESCRIBE s", "Describe S"),
+        ("DESCRIBE s", "View S"),
+        ("EXPLAIN CSAS_COPY_4", "Describe S, Describe COPY"),
+        ("TERMINATE CSAS_COPY_4", "Write COPY"),
+        ("TERMINATE CSAS_COPY_4", "View COPY, Manage COPY"),
+        ("TERMINATE ALL", "Administer"),
+        ("RESUME CSAS_COPY_4", "Read S, Write COPY, alice Read S, alice Write COPY"),
+        (REPLACE, "Describe S, Read S, Read COPY, Write COPY, alice Read S, alice Write COPY"),
+        ("ALTER STREAM spare ADD m INT", "Describe SPARE, Read SPARE, Manage SPARE, alice Read SPARE"),
+        ("DROP STREAM spare", "Describe SPARE, Read SPARE, Write SPARE"),
+        ("DROP TABLE t DELETE TOPIC", "Administer, Delete T"),
+        ("DROP TYPE money", "Manage MONEY"),
+        ("ALTER STREAM copy OWNER TO 'carol'", "Administer, carol Read S, carol Write COPY"),
+    ] {
+        let needs: BTreeSet<_> = needs.split(", ").collect();
+        assert_eq!(given_to_alice(bob(needs.clone())).execute(text), Ok(()), "{text}");
+
+        for missing in &needs {
+            let platform = given_to_alice(bob(&needs - &BTreeSet::from([*missing])));
+            assert!(platform.execute(text).is_err(), "{text} needs {missing}");
+            assert!(platform.guard.effects.lock().unwrap().is_empty(), "{text} without {missing} has an effect");
+        }
+    }
+}
+
+#[test]
+fn what_has_no_owner_needs_only_its_topics() {
+    let platform = bob(["Read S", "Read SPARE", "Read COPY", "Write COPY"].into());
+    for text in ["DESCRIBE hidden", "DROP STREAM spare", "DROP TYPE money", REPLACE] {
+        assert_eq!(platform.execute(text), Ok(()), "{text}");
+    }
+    assert_eq!(platform.catalog().queries[QUERY].owner, Some(user("bob")));
+}
+
+#[test]
+fn a_replacement_by_an_older_server_keeps_the_owner() {
+    let platform = given_to_alice(bob(BTreeSet::new()));
+    let query = PersistentQuery { owner: None, ..PersistentQuery::clone(&platform.catalog().queries[QUERY]) };
+    platform.sandbox.submit(0, vec![Change::PutQuery(query)]).unwrap();
+
+    assert_eq!(platform.catalog().queries[QUERY].owner, Some(user("alice")));
+}
+
+#[test]
+fn only_the_user_who_has_filled_the_catalog_is_stopped() {
+    for filler in ["alice", "bob"] {
+        let platform = bob(["Read S", "Write COPY"].into());
+        let query = PersistentQuery::clone(&platform.catalog().queries[QUERY]);
+
+        let mut changes = Vec::new();
+        for number in 0..QUERIES_MAX {
+            let id = format!("Q{number}");
+            changes.push(Change::PutQuery(PersistentQuery { id, owner: Some(user(filler)), ..query.clone() }));
+        }
+        for number in 0..NAMES_MAX {
+            changes.push(Change::PutType(format!("T{number}"), Type::Int));
+            changes.push(Change::OwnType(format!("T{number}"), user(filler)));
+        }
+        platform.sandbox.submit(0, changes).unwrap();
+
+        for text in ["INSERT INTO copy SELECT * FROM s", "CREATE TYPE another AS INT"] {
+            let is_share_used_up = platform.execute(text).map_err(|error| error.message.contains("its share"));
+            assert_eq!(is_share_used_up, if filler == "bob" { Err(true) } else { Ok(()) }, "{text}");
+        }
+    }
+}
+
+fn user(name: &str) -> Owner {
+    Owner { name: name.to_owned(), is_first_administrator: false }
+}
+
+fn bob(permissions: BTreeSet<&'static str>) -> Guarded {
+    Guarded { caller: Some(user("bob")), ..Guarded::new(permissions) }
+}
+
+fn given_to_alice(platform: Guarded) -> Guarded {
+    let mut changes = vec![Change::OwnType("MONEY".to_owned(), user("alice"))];
+    for source in platform.catalog().sources.values() {
+        changes.push(Change::PutSource(Source { owner: Some(user("alice")), ..Source::clone(source) }));
+    }
+    for query in platform.catalog().queries.values() {
+        changes.push(Change::PutQuery(PersistentQuery { owner: Some(user("alice")), ..PersistentQuery::clone(query) }));
+    }
+
+    platform.sandbox.submit(0, changes).unwrap();
+    platform
+}
+
+fn name_of(permission: &Permission) -> String {
+    match permission {
+        Permission::Topic(access, topic) => format!("{access:?} {topic}"),
+        Permission::View(name) => format!("View {name}"),
+        Permission::Manage(name) => format!("Manage {name}"),
+        Permission::Administer => "Administer".to_owned(),
+    }
+}
+
+/// No permission implies another here.
+impl Authority for Guarded {
+    fn caller(&self) -> Owner {
+        self.caller.clone().unwrap()
+    }
+
+    fn granted(&self, mut wanted: BTreeSet<Permission>) -> Result<BTreeSet<Permission>> {
+        wanted.retain(|permission| self.guard.permissions.contains(name_of(permission).as_str()));
+        Ok(wanted)
+    }
+
+    fn granted_to(&self, user: &Owner, mut wanted: BTreeSet<Permission>) -> Result<BTreeSet<Permission>> {
+        wanted.retain(|permission| self.guard.require(&user.name, &name_of(permission)).is_ok());
+        Ok(wanted)
+    }
+
+    fn may_describe(&self, topic: &str) -> Result<bool> {
+        Ok(self.guard.require("Describe", topic).is_ok())
+    }
+}
