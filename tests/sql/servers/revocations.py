@@ -1,0 +1,164 @@
+"""On two servers, a query runs only while its owner has its permissions, and loses nothing in between."""
+
+import json
+import signal
+from contextlib import suppress
+
+import requests
+from servers import wait_for
+from sql_server import SqlServer, declare
+from teams import PASSWORD, SecuredBroker, User, wait_for_audit
+
+READ = "Read --topic WAGES"
+QUERY = "CTAS_SHOP_TOTALS_2"
+TOTALS = "CREATE OR REPLACE TABLE shop_totals AS SELECT id, COUNT(*) AS n FROM wages GROUP BY id"
+LOOKUP = "SELECT n FROM shop_totals WHERE id IN ('a', 'b', 'c', 'd');"
+INSERT = "INSERT INTO wages VALUES ('a', 1), ('b', 1), ('c', 1), ('d', 1);"
+PROMISED_SECONDS = 10
+
+
+def metric(server: SqlServer, name: str, query: str = QUERY) -> int:
+    return int(server.get("/metrics").text.split(f'highwater_sql_query_{name}{{query="{query}"}}')[1].split()[0])
+
+
+def wait_for_suspension(servers: list[SqlServer]) -> None:
+    def is_suspended(server: SqlServer) -> bool:
+        return metric(server, "suspended") == 1 and metric(server, "tasks") == 0
+
+    wait_for("suspension", lambda: all(map(is_suspended, servers)), PROMISED_SECONDS)
+
+
+def a_revocation_suspends_until_the_permission_returns(broker: SecuredBroker, servers: list[SqlServer]) -> None:
+    server, other = servers
+    alice = User(server, "alice")
+    # This one has processed no record when it is suspended.
+    alice.run("SET 'auto.offset.reset'='latest'; CREATE STREAM shop_new AS SELECT * FROM wages")
+    wait_for("the query on both servers", lambda: "SHOP_NEW" in User(other, "alice").queries())
+    wait_for("its tasks", lambda: all(metric(each, "tasks", "CSAS_SHOP_NEW_3") == 2 for each in servers))
+    pushed = alice.send("SELECT * FROM wages EMIT CHANGES", stream=True)
+
+    broker.revoke("alice", READ)
+    wait_for_suspension(servers)
+    assert "error_code" in pushed.text
+    shown = alice.queries()["SHOP_TOTALS"]
+    assert shown["state"] == "PAUSED" and "Read on the topic WAGES" in shown["suspended"], shown
+    wait_for_audit(server, "User:alice", "RunQuery", QUERY, "denied")
+    User(server, "root").is_denied(TOTALS, "the owner User:alice lacks")
+
+    server.run(INSERT)
+    other.kill()
+    other.start()
+    wait_for_suspension(servers)
+    assert other.rows(LOOKUP) == [[1]] * 4
+
+    broker.grant("alice", READ)
+    server.wait_for_rows(LOOKUP, [[2]] * 4)
+    server.wait_for_rows("SELECT COUNT(*) FROM shop_new;", [[4]])
+    server.run(TOTALS + "; DROP STREAM shop_new;")
+    assert alice.queries()["SHOP_TOTALS"]["owner"] == "User:alice"
+
+
+def verdicts_expire_while_the_brokers_are_silent(broker: SecuredBroker, server: SqlServer) -> None:
+    known = len(server.log())
+    broker.process.send_signal(signal.SIGSTOP)
+    wait_for("suspension", lambda: "suspended: the brokers have not" in server.log()[known:], PROMISED_SECONDS)
+    broker.process.send_signal(signal.SIGCONT)
+
+    server.run(INSERT)
+    server.wait_for_rows(LOOKUP, [[3]] * 4)
+
+
+def a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker: SecuredBroker, server: SqlServer) -> None:
+    field = {"name": "S", "type": {"type": "enum", "name": "Plan", "symbols": ["TAKEOVER"]}}
+    body = {"schema": json.dumps({"type": "record", "name": "R", "fields": [field]})}
+    url = broker.registry + "/subjects/SHOP_PLANS-value/versions"
+    schema_id = requests.post(url, json=body, auth=("alice", PASSWORD), timeout=60).json()["id"]
+
+    User(server, "bob").run("CREATE STREAM bank_in (s STRING) WITH (VALUE_FORMAT='AVRO', PARTITIONS=1);"
+                            "CREATE STREAM bank_out AS SELECT * FROM bank_in")
+    broker.cli("produce BANK_IN", f"\0\0\0\0{chr(schema_id)}\0\n")
+    wait_for_audit(server, "User:bob", "UseSchema", "denied")
+    assert server.rows("SELECT * FROM bank_out;") == []
+    wait_for("the reason", lambda: "User:bob lacks" in str(User(server, "bob").queries()["BANK_OUT"]["problems"]))
+    assert server.get("/ready").ok
+
+    broker.grant("bob", "Describe --topic SHOP_PLANS")
+    server.wait_for_rows("SELECT * FROM bank_out;", [["TAKEOVER"]])
+
+
+def an_alias_does_not_lend_the_servers_permissions(broker: SecuredBroker, server: SqlServer) -> None:
+    bob = User(server, "bob")
+    bob.run("PAUSE ALL")
+    url = broker.registry + "/config/BANK_OUT-value"
+    assert requests.put(url, json={"alias": "SHOP_NEXT-value"}, auth=bob.auth, timeout=60).ok
+
+    bob.run("RESUME ALL; INSERT INTO bank_in VALUES ('x')")
+    wait_for_audit(server, "User:bob", "UseSchema", "SHOP_NEXT-value", "denied")
+    assert "SHOP_NEXT" not in requests.get(broker.registry + "/subjects", auth=("root", PASSWORD), timeout=60).text
+    bob.run("TERMINATE ALL")
+
+
+def an_administrator_hands_over_the_query_of_a_user_who_leaves(broker: SecuredBroker, server: SqlServer) -> None:
+    alice = User(server, "alice")
+    alice.run(LOOKUP[:-1])
+    broker.revoke("alice", "All --topic SHOP --prefix")
+    wait_for_suspension([server])
+    server.run(INSERT)
+
+    transfer = f"ALTER QUERY {QUERY} OWNER TO 'bob'"
+    User(server, "ops").is_denied(transfer, "the owner User:bob lacks")
+    broker.grant("bob", READ)
+    broker.grant("bob", "Write --topic SHOP_TOTALS")
+    User(server, "ops").run(transfer)
+
+    server.wait_for_rows(LOOKUP, [[4]] * 4)
+    wait_for("the end of Alice's lookups", lambda: not alice.send(LOOKUP[:-1]).ok, PROMISED_SECONDS)
+
+
+def a_server_that_may_not_ask_warns_and_keeps_running(broker: SecuredBroker, server: SqlServer) -> None:
+    broker.revoke("sql", "Describe --cluster")
+    wait_for("warning", lambda: "acl create --principal sql --operation Describe --cluster" in server.log())
+    assert "highwater_sql_owners_unchecked 1" in server.get("/metrics").text
+
+    broker.revoke("bob", READ)
+    server.stop()
+    server.start()
+    server.run(INSERT)
+    server.wait_for_rows(LOOKUP, [[5]] * 4)
+
+    broker.grant("sql", "Describe --cluster")
+    wait_for_suspension([server])
+
+
+def the_push_queries_of_a_deleted_user_end(broker: SecuredBroker, server: SqlServer) -> None:
+    pushed = [User(server, "bob").send(f"SELECT * FROM {source} EMIT CHANGES", stream=True)
+              for source in ("bank_in", "ksql_processing_log")]
+    broker.cli("user delete bob")
+    for response in pushed:
+        # The server may cut the response off. One that goes on fails with a timeout.
+        with suppress(requests.exceptions.ChunkedEncodingError):
+            assert "error_code" in response.text
+
+
+def main() -> None:
+    with SecuredBroker() as broker, broker.sql_server() as server:
+        broker.grant("alice", READ)
+        server.run(declare("WAGES", "id STRING KEY, n INT", 4) + INSERT)
+        User(server, "alice").run(TOTALS)
+
+        with broker.sql_server() as other:
+            other.wait_for_rows(LOOKUP, [[1]] * 4)
+            a_revocation_suspends_until_the_permission_returns(broker, [server, other])
+            other.stop()
+
+        verdicts_expire_while_the_brokers_are_silent(broker, server)
+        a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker, server)
+        an_alias_does_not_lend_the_servers_permissions(broker, server)
+        an_administrator_hands_over_the_query_of_a_user_who_leaves(broker, server)
+        a_server_that_may_not_ask_warns_and_keeps_running(broker, server)
+        the_push_queries_of_a_deleted_user_end(broker, server)
+    print("queries followed their owners' permissions, and counted each record once")
+
+
+if __name__ == "__main__":
+    main()
