@@ -19,7 +19,7 @@ pub(crate) type Permissions = BTreeSet<Permission>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CheckError {
     #[error(
-        "the brokers cannot tell the permissions of a user. Use brokers of Highwater 0.1.1 or newer, or terminate a \
+        "the brokers cannot tell the permissions of a user. Use brokers of Highwater 0.1.2 or newer, or terminate a \
          user's queries when you revoke its permissions"
     )]
     Unsupported,

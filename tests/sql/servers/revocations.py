@@ -2,6 +2,7 @@
 
 import json
 import signal
+import socket
 from contextlib import suppress
 
 import requests
@@ -66,6 +67,16 @@ def verdicts_expire_while_the_brokers_are_silent(broker: SecuredBroker, server: 
 
     server.run(INSERT)
     server.wait_for_rows(LOOKUP, [[3]] * 4)
+
+
+def one_silent_broker_suspends_nothing(broker: SecuredBroker) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        settings = {"bootstrap.servers": f"127.0.0.1:{silent.getsockname()[1]},{broker.bootstrap}",
+                    "rest.authentication.bootstrap.servers": broker.bootstrap}
+        with broker.sql_server(settings) as server:
+            wait_for("tasks", lambda: metric(server, "tasks") > 0)
+            assert "the query is suspended" not in server.log()
+            server.stop()
 
 
 def a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker: SecuredBroker, server: SqlServer) -> None:
@@ -151,6 +162,7 @@ def main() -> None:
             a_revocation_suspends_until_the_permission_returns(broker, [server, other])
             other.stop()
 
+        one_silent_broker_suspends_nothing(broker)
         verdicts_expire_while_the_brokers_are_silent(broker, server)
         a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker, server)
         an_alias_does_not_lend_the_servers_permissions(broker, server)

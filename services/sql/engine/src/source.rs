@@ -39,7 +39,7 @@ pub struct Source {
     pub kind: SourceKind,
     /// Its topic.
     pub topic: String,
-    /// Who has created it, if the brokers have said so. Version 0.1.0 ignores the field.
+    /// Who has created it, if the brokers have said so. Versions before 0.1.2 ignore the field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
     /// The topic's partition count when the source was created.

@@ -3,12 +3,25 @@
 use highwater_sql_engine::{Access, Authority, Error, Owner, Permission, Result};
 
 use super::Brokers;
-use crate::permissions::{self, Permissions};
+use crate::permissions::{self, CheckError, Permissions};
 
 impl Brokers {
     /// Whether the caller has a permission on a topic now.
     pub(super) fn is_granted(&self, access: Access, topic: &str) -> Result<bool> {
         Ok(!self.granted([Permission::Topic(access, topic.to_owned())].into())?.is_empty())
+    }
+
+    /// In a rolling upgrade, a statement may reach an older broker than the one that has identified its caller.
+    fn granted_on_topics(&self, wanted: Permissions) -> Result<Permissions> {
+        let mut granted = Permissions::new();
+        for permission in wanted {
+            if let Permission::Topic(access, topic) = &permission
+                && self.may_use(topic, *access)?
+            {
+                granted.insert(permission);
+            }
+        }
+        Ok(granted)
     }
 }
 
@@ -21,7 +34,10 @@ impl Authority for Brokers {
         if wanted.is_empty() {
             return Ok(wanted);
         }
-        self.with_session(async |session| permissions::granted(session, None, &wanted).await.map_err(Error::new))
+        match self.with_session(async |session| Ok(permissions::granted(session, None, &wanted).await))? {
+            Err(CheckError::Unsupported) => self.granted_on_topics(wanted),
+            outcome => outcome.map_err(Error::new),
+        }
     }
 
     fn granted_to(&self, user: &Owner, wanted: Permissions) -> Result<Permissions> {

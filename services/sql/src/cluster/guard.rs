@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use highwater_audit::Outcome;
 use highwater_client::Session;
+use highwater_client_machine::{Target, admin};
 use highwater_http_access::Reporter;
 use highwater_sql_cluster::{Verdict, Verdicts};
 use highwater_sql_engine::{Catalog, Error, Owner, PersistentQuery, Result};
@@ -23,8 +24,11 @@ use crate::brokers::Identity;
 use crate::permissions::{self, CheckError, Permissions};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Short enough for a second attempt before the verdicts expire.
+/// How long one broker may be silent. Others must get their turn before the verdicts expire.
+const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// A session outlives errors, since it knows which brokers to avoid. After this many in a row it is replaced.
+const FAILURES_MAX: u64 = 10;
 /// Each thread of queries waits for one inquiry at most.
 const INQUIRIES_MAX: usize = 256;
 
@@ -69,7 +73,7 @@ impl Guard {
 
     async fn run(mut self) {
         let mut session = None;
-        let mut has_failed = false;
+        let mut failures: u64 = 0;
         let mut ticks = tokio::time::interval(CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
 
@@ -82,7 +86,7 @@ impl Guard {
                     }
                 }
                 Some(Inquiry { owner, wanted, reply }) = self.inquiries.recv() => {
-                    if let Some(session) = &mut session {
+                    if let Some(session) = session.as_mut().filter(|_| failures == 0) {
                         _ = reply.send(permissions::granted_to(session, &owner, wanted).await);
                     }
                     continue;
@@ -90,15 +94,19 @@ impl Guard {
             }
 
             let outcome = self.renew(&mut session).await;
-            if !has_failed && let Err(error) = &outcome {
+            if failures == 0
+                && let Err(error) = &outcome
+            {
                 warn!(self.log, "{}; queries with owners are suspended if that lasts", one_line(&error.to_string()));
             }
-            has_failed = outcome.is_err();
+            failures = if outcome.is_ok() { 0 } else { failures + 1 };
+            if failures > 0 && failures.is_multiple_of(FAILURES_MAX) {
+                session = None;
+            }
         }
     }
 
-    /// After an error the session is dropped, since it may have requests under way.
-    async fn renew(&self, idle: &mut Option<Session>) -> Result<(), CheckError> {
+    async fn renew(&self, kept: &mut Option<Session>) -> Result<(), CheckError> {
         let catalog = self.catalog.borrow().clone().unwrap_or_default();
         let mut round = Round::default();
         if !self.has_callers && owned_queries(&catalog).next().is_none() {
@@ -106,8 +114,11 @@ impl Guard {
             return Ok(());
         }
 
-        let mut session = idle.take().map_or_else(|| self.connect(), Ok)?;
-        round.verdicts = Arc::new(match judge(&mut session, &catalog).await {
+        let session = match kept {
+            Some(session) => session,
+            None => kept.insert(self.connect().await?),
+        };
+        round.verdicts = Arc::new(match judge(session, &catalog).await {
             Ok(verdicts) => verdicts,
             Err(error @ CheckError::Unavailable(_)) => return Err(error),
             Err(obstacle @ (CheckError::Unsupported | CheckError::NotPermitted(_))) => {
@@ -116,15 +127,20 @@ impl Guard {
             }
         });
 
-        *idle = Some(session);
         self.publish(round);
         Ok(())
     }
 
-    fn connect(&self) -> Result<Session, CheckError> {
+    async fn connect(&self) -> Result<Session, CheckError> {
         let (mut config, connector) = self.identity.client().map_err(|error| CheckError::Unavailable(error.message))?;
         config.call_timeout = CALL_TIMEOUT;
-        Ok(Session::with_connector(&config, connector))
+        config.connect_timeout = BROKER_TIMEOUT;
+        config.request_timeout = BROKER_TIMEOUT;
+
+        // In looking for the controller, the session learns of the brokers that are no bootstrap servers.
+        let mut session = Session::with_connector(&config, connector);
+        _ = session.call(Target::Controller, admin::cluster::metadata()).await;
+        Ok(session)
     }
 
     /// Allows every query but those whose owners are known to lack a permission.

@@ -131,7 +131,7 @@ impl Execution<'_> {
 
     fn new_owner(&self, user: &str) -> Result<Owner> {
         let Some(caller) = self.caller() else {
-            fail!("owners need a server whose callers authenticate, and brokers of Highwater 0.1.1 or newer")
+            fail!("owners need a server whose callers authenticate, and brokers of Highwater 0.1.2 or newer")
         };
         if !self.has_any([Permission::Administer])? {
             return Err(Permission::Administer.denial());
