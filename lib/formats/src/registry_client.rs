@@ -28,6 +28,8 @@ use crate::framing::SchemaRef;
 
 /// The media type of requests and responses.
 pub const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+/// The topic whose ACLs apply to the subjects that belong to no other.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
 
 /// Carries requests to a registry. It knows the address and the credentials, and limits time and response size.
 pub trait Transport {
@@ -173,6 +175,16 @@ impl<T: Transport> RegistryClient<T> {
     fn send<R: DeserializeOwned>(&self, call: &Call<R>) -> Result<R, RegistryError> {
         call.read(&self.0.send(call.method, &call.target, call.body.as_deref()).map_err(RegistryError::Transport)?)
     }
+}
+
+/// The topic whose ACLs apply to a subject, in any context.
+pub fn topic_of(subject: &str) -> &str {
+    let name = match subject.strip_prefix(":.") {
+        Some(qualified) => qualified.split_once(':').map_or("", |(_, name)| name),
+        None => subject,
+    };
+    let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"));
+    topic.filter(|topic| !topic.is_empty()).unwrap_or(SCHEMAS_TOPIC)
 }
 
 fn config_path(subject: Option<&str>) -> String {

@@ -9,15 +9,13 @@ use highwater_audit::Outcome;
 use highwater_client::SerdeError;
 use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
+use highwater_formats::registry_client::topic_of;
 use highwater_http_access::Reporter;
 use highwater_sql_engine::{Access, Owner, Permission, Registry};
 
 use super::{Remote, definition_of, unless_missing};
 use crate::audit;
 use crate::cluster::Inquirer;
-
-/// The topic whose ACLs apply to the subjects that belong to no other.
-const SCHEMAS_TOPIC: &str = "_schemas";
 
 #[derive(Clone)]
 pub(crate) struct Restricted {
@@ -89,11 +87,4 @@ impl Registry for Restricted {
     fn restricted_to(&self, owner: &Owner) -> Option<Arc<dyn Registry>> {
         Some(Arc::new(Self { owner: Some(owner.clone()), ..self.clone() }))
     }
-}
-
-/// The topic whose ACLs the registry applies to a subject, which may start with `:.CONTEXT:`.
-fn topic_of(subject: &str) -> &str {
-    let name = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')).map_or(subject, |(_, name)| name);
-    let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"));
-    topic.filter(|topic| !topic.is_empty()).unwrap_or(SCHEMAS_TOPIC)
 }

@@ -8,14 +8,13 @@ use std::collections::BTreeSet;
 use highwater_connect_api::{AclOperation, Error, Need, Result};
 use highwater_connect_net::http::{self, StatusCode};
 use highwater_formats::framing::SchemaRef;
-use highwater_formats::registry_client::{Call, Location};
+use highwater_formats::registry_client::{Call, Location, SCHEMAS_TOPIC, topic_of};
 use highwater_http::Method;
 use highwater_http::percent::encode;
 use serde_json::Value;
 
 use super::Registry;
 
-const SCHEMAS_TOPIC: &str = "_schemas";
 /// The most contexts in which the subjects of a GUID are looked up.
 const CONTEXTS_MAX: usize = 16;
 
@@ -82,14 +81,4 @@ impl Registry {
             _ => Err(Error::config(cause).with_remedy("Check the worker's credentials for the registry.")),
         }
     }
-}
-
-/// The topic whose ACLs apply to a subject, in any context.
-fn topic_of(subject: &str) -> &str {
-    let name = match subject.strip_prefix(":.") {
-        Some(qualified) => qualified.split_once(':').map_or("", |(_, name)| name),
-        None => subject,
-    };
-    let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"));
-    topic.filter(|topic| !topic.is_empty()).unwrap_or(SCHEMAS_TOPIC)
 }
