@@ -227,6 +227,15 @@ class Tools(unittest.TestCase):
         self.assertIn("SASL", errors)
         self.assertNotIn("hunter2", errors)
 
+    def test_credentials_may_be_in_the_jaas_file_of_kafka_opts(self):
+        self.output("kafka-configs $B --alter --user ann --add-config SCRAM-SHA-256=[password=tea]")
+        (self.dir / "client").write_text("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n")
+        (self.dir / "jaas").write_text('KafkaClient { Module required username="ann" password="tea"; };')
+
+        line = f"kafka-cluster cluster-id -b {self.broker.sasl_address} -c client"
+        self.assertIn("no credentials", self.failure(line))
+        self.assertIn("Cluster ID", self.output(line, KAFKA_OPTS="-Djava.security.auth.login.config=jaas"))
+
     def test_the_console_tools_fetch_a_token_from_its_issuer(self):
         port = self.serve_json({"/token": {"access_token": signed_token(self.dir)}})
         (self.dir / "client").write_text(

@@ -80,7 +80,7 @@ impl Cluster {
         outcome.map_err(|_| failed(format!("Timed out after {} ms: {obstacle}", wait_max.as_millis())))?
     }
 
-    /// Waits without a limit until a topic exists. With `may_create`, the broker creates it if its configuration allows.
+    /// Waits without a limit until a topic exists. With `may_create`, a broker may create it.
     pub async fn wait_for_topic(&mut self, name: &str, may_create: bool) -> Result<()> {
         let mut request = admin::topics::describe([name]);
         request.allow_auto_topic_creation = may_create;

@@ -3,7 +3,7 @@
 //! Standard output and exit codes are those of Kafka 4.3, except as `docs/kafka-tools.md` says. Standard error and the
 //! help are Highwater's own.
 //!
-//! Deliberately absent: settings from the environment, which in a container configures the broker.
+//! Deliberately absent: settings from the `KAFKA_*` variables that configure a container's broker.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use highwater_client::Config;
 use highwater_client::keys::Security;
 use highwater_client_options::login;
+use highwater_container::jaas;
 use highwater_text::{properties, text_file};
 
 use crate::error::{Result, failed, note, usage};
@@ -78,16 +79,32 @@ impl Settings {
     }
 
     /// The configuration of a client. A bearer token is fetched now.
-    pub fn into_config(self) -> Result<Config> {
+    pub fn into_config(mut self) -> Result<Config> {
         if self.get("interceptor.classes").is_some_and(|classes| !classes.is_empty()) {
             note("warning: ignoring interceptor.classes, since Java classes cannot be loaded");
         }
 
+        self.maybe_read_jaas_file()?;
         let sasl = Security::of(&self.0).map_err(usage)?.sasl;
         let login = sasl.as_ref().map(login::of).transpose().map_err(failed)?;
         let config = Config::from_iter(self.0).with_login(login);
         config.resolve().map_err(usage)?;
         Ok(config)
+    }
+
+    /// A SASL client without credentials takes those in the JAAS file that `KAFKA_OPTS` names, as Java's does.
+    fn maybe_read_jaas_file(&mut self) -> Result<()> {
+        let has_sasl = self.get("security.protocol").is_some_and(|name| name.to_uppercase().starts_with("SASL"));
+        if !has_sasl || self.get("sasl.jaas.config").or(self.get("sasl.username")).is_some() {
+            return Ok(());
+        }
+
+        let sections = jaas::sections(&std::env::var("KAFKA_OPTS").unwrap_or_default());
+        let sections = sections.map_err(|error| usage(format!("cannot use the JAAS file of KAFKA_OPTS: {error}")))?;
+        if let Some(entry) = sections.get("KafkaClient") {
+            self.set("sasl.jaas.config", entry);
+        }
+        Ok(())
     }
 }
 
