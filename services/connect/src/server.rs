@@ -161,13 +161,6 @@ impl Routes {
         }
 
         let Some(_share) = self.requests.try_take(&holder, request.body.len().max(REQUEST_BYTES_MIN)) else {
-            self.audit.record(Record::throttled(
-                Interface::Connect,
-                principal,
-                address,
-                request.method.name(),
-                "requests",
-            ));
             return error(429, "This user has too many requests in progress").with_header("retry-after", "1");
         };
 
@@ -226,6 +219,12 @@ impl Service for Routes {
     fn holder(&self, caller: &highwater_http::Caller) -> Holder {
         let callers = self.callers.as_ref();
         callers.and_then(|callers| callers.holder(&caller.principal)).unwrap_or_else(Holder::anonymous)
+    }
+
+    fn note_throttled(&self, caller: &highwater_http::Caller, method: &str, path: &str) {
+        let principal = self.holder(caller).principal;
+        let record = Record::new(Interface::Connect, &principal, caller.address, method, Outcome::Throttled);
+        self.audit.record(record.on("Path", path));
     }
 
     fn is_public(&self, request: &Request) -> bool {

@@ -149,6 +149,7 @@ impl Shared {
         };
 
         let Some(_share) = server.admit(&identity, Pool::Statements) else {
+            server.audit.record(crate::audit::of_throttling(&identity, "statements"));
             return wire.end(sqlstate::TOO_MANY_CONNECTIONS, "too many connections and statements");
         };
         if !server.is_ready() {

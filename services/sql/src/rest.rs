@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use highwater_audit::{Interface, Outcome, Record};
 use highwater_http::{Request, Response, Stream};
 use highwater_http_access::Listener;
 use highwater_http_server::{Config, Credentials, Holder, Rejection, Service};
@@ -233,6 +234,12 @@ impl Service for Rest {
     fn holder(&self, caller: &highwater_http::Caller) -> Holder {
         let callers = self.admission.listeners.callers.as_ref();
         callers.and_then(|callers| callers.holder(&caller.principal)).unwrap_or_else(Holder::anonymous)
+    }
+
+    fn note_throttled(&self, caller: &highwater_http::Caller, method: &str, path: &str) {
+        let principal = self.holder(caller).principal;
+        let record = Record::new(Interface::Sql, &principal, caller.address, method, Outcome::Throttled);
+        self.server.audit.record(record.on("Path", path));
     }
 
     fn is_public(&self, request: &Request) -> bool {

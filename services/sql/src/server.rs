@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use crate::brokers::{Brokers, Context, Identity};
 use crate::cluster::{Cluster as _, Launch, Local, Workers};
 use crate::config::{self, Config, Sources};
-use crate::{audit, postgres, rest};
+use crate::{postgres, rest};
 
 /// The requests of one user for the server's status and metrics that run at a time.
 const PROBES_MAX: usize = 32;
@@ -294,18 +294,13 @@ impl Server {
         brokers
     }
 
-    /// Takes a thread from a caller's share. If that is used up, the audit log says so.
+    /// Takes a thread from a caller's share, unless that is used up.
     pub fn admit(&self, caller: &Identity, pool: Pool) -> Option<Share> {
-        let (shares, name) = match pool {
-            Pool::Statements => (&self.statements, "statements"),
-            Pool::Probes => (&self.probes, "probes"),
+        let shares = match pool {
+            Pool::Statements => &self.statements,
+            Pool::Probes => &self.probes,
         };
-
-        let share = shares.try_take(&caller.user, 1);
-        if share.is_none() {
-            self.audit.record(audit::of_throttling(caller, name));
-        }
-        share
+        shares.try_take(&caller.user, 1)
     }
 
     /// Whether the server has read its catalog. It takes no statement before.
