@@ -3,11 +3,13 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { request } from "node:https";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const require = createRequire(import.meta.url);
@@ -34,8 +36,24 @@ export async function until(what, test) {
   }
 }
 
+/** Adds a CA to the browser's store, as a user does. The browser's home directory is `work`. */
+function trustInBrowser(authority) {
+  const store = join(work, ".pki/nssdb");
+  const certutil = (...args) => execFileSync("certutil", ["-d", `sql:${store}`, ...args]);
+  if (mkdirSync(store, { recursive: true })) certutil("-N", "--empty-password");
+  certutil("-A", "-t", "C,,", "-n", authority, "-i", authority);
+}
+
+/** Like `fetch`, which cannot be given a CA. */
+async function fetchTrusting(authority, url, { body, ...options }) {
+  const [reply] = await once(request(url, { ...options, ca: readFileSync(authority) }).end(body), "response");
+  const bytes = await buffer(reply);
+  return new Response(bytes.length ? bytes : null, { status: reply.statusCode, headers: reply.headers });
+}
+
 /** Starts `highwater dev`, and returns its addresses with clients that act as its administrator. */
 export async function dev(...flags) {
+  if (process.env.CONSOLE_TLS) flags = flags.map((flag) => (flag === "--passwords" ? "--secure" : flag));
   const dir = mkdtempSync(join(work, "dev-"));
   const child = spawn(process.env.HIGHWATER, ["dev", "--any-ports", "--json", "--dir", dir, ...flags], {
     stdio: ["ignore", "pipe", "inherit"],
@@ -48,10 +66,14 @@ export async function dev(...flags) {
     exited.then(() => assert.fail("dev has ended")),
   ]);
   const platform = JSON.parse(line);
+  const authority = flags.includes("--secure") && join(dir, "broker/tls/ca.pem");
+  if (authority) trustInBrowser(authority);
+
   const send = (url, method = "GET", body = undefined, user = "admin") => {
     const headers = { "Content-Type": "application/json" };
     if (platform.passwords[user]) headers.Authorization = `Basic ${btoa(`${user}:${platform.passwords[user]}`)}`;
-    return fetch(url, { method, headers, body: JSON.stringify(body) });
+    const options = { method, headers, body: JSON.stringify(body) };
+    return authority ? fetchTrusting(authority, url, options) : fetch(url, options);
   };
   const cli = (args, input) => highwater([...args, "--config", join(dir, "client.properties")], input);
   const background = (args) => {
@@ -98,7 +120,8 @@ export class User {
         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
       ];
       if (process.getuid?.() === 0) args.push("--no-sandbox");
-      browser = await require("puppeteer-core").launch({ executablePath: process.env.CHROMIUM, args });
+      const env = { ...process.env, HOME: work };
+      browser = await require("puppeteer-core").launch({ executablePath: process.env.CHROMIUM, args, env });
       atEnd(() => browser.close());
     }
     const context = await browser.createBrowserContext({ downloadBehavior: { policy: "allow", downloadPath: work } });
@@ -119,6 +142,7 @@ export class User {
       (it) =>
         it.url().startsWith("http") &&
         new URL(it.url()).host !== new URL(base).host &&
+        !(it.isNavigationRequest() && new URL(it.url()).origin === platform.issuer) &&
         errors.push(`a request to ${it.url()}`),
     );
     await page.goto(new URL("/", base).href);
