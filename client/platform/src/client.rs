@@ -1,9 +1,9 @@
 //! The blocking client of the API.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use highwater_base::config::TlsConfig;
-use highwater_http::Method;
+use highwater_http::{Method, Response};
 use highwater_http_client::{Endpoint, FetchError, NoResponse};
 use highwater_security::sasl::Login;
 use serde_json::Value;
@@ -11,11 +11,14 @@ use serde_json::Value;
 use crate::messages::{Call, Describe, Kind, PREFIX};
 
 /// How long a request to one broker may take.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The HTTP listeners of a cluster's brokers, with one user's credentials.
 #[derive(Clone)]
-pub struct Platform(Endpoint);
+pub struct Platform {
+    endpoint: Endpoint,
+    broker_count: usize,
+}
 
 /// Why a call has failed.
 #[derive(Debug, thiserror::Error)]
@@ -45,18 +48,18 @@ impl Platform {
     /// # Errors
     /// A URL or the TLS settings are invalid, or a URL would expose the credentials.
     pub fn new(urls: &str, login: Option<&Login>, tls: Option<&TlsConfig>) -> Result<Self, PlatformError> {
-        Ok(Self(Endpoint::for_login(urls, login, tls, TIMEOUT)?))
+        Ok(Self { endpoint: Endpoint::for_login(urls, login, tls, TIMEOUT)?, broker_count: urls.split(',').count() })
     }
 
-    /// Sends a request to a broker that takes the connection.
+    /// Sends a request to a broker that responds.
     ///
     /// # Errors
     /// There is none, or it rejects the request.
     pub fn call<C: Call>(&self, request: &C) -> Result<C::Response, PlatformError> {
         let body = serde_json::to_vec(request).expect("a request has texts and numbers");
-        let response = self.0.call(Method::Post, &format!("{PREFIX}{}", C::ROUTE), "application/json", Some(&body))?;
+        let response = self.post(&format!("{PREFIX}{}", C::ROUTE), &body)?;
 
-        let foreign = || PlatformError::Foreign(self.0.url().to_owned());
+        let foreign = || PlatformError::Foreign(self.endpoint.url().to_owned());
         if response.is_success() {
             return serde_json::from_slice(&response.body).map_err(|_| foreign());
         }
@@ -76,6 +79,21 @@ impl Platform {
             // The broker is of an earlier release, or its listener is not one that services can join.
             Err(PlatformError::Rejected { status: 404 | 501, .. }) => Ok(None),
             Err(error) => Err(error),
+        }
+    }
+
+    /// An endpoint moves on from a broker that hangs, but repeats no POST. Repeating a call of this API does no harm.
+    fn post(&self, path: &str, body: &[u8]) -> Result<Response, NoResponse> {
+        let mut untried = self.broker_count;
+        loop {
+            let began = Instant::now();
+            let outcome = self.endpoint.call(Method::Post, path, "application/json", Some(body));
+            untried -= 1;
+
+            // A quick failure is not that of a broker that hangs.
+            if outcome.is_ok() || untried == 0 || began.elapsed() < TIMEOUT / 2 {
+                return outcome;
+            }
         }
     }
 }

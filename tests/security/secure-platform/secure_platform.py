@@ -275,6 +275,19 @@ def an_expired_token_is_rejected_and_removed(platform):
     assert invitation["user"] not in platform.admin("user list")
 
 
+def the_audit_log_has_the_joins_and_the_services_records(platform):
+    records = [json.loads(line) for line in platform.admin("audit --json --outcome succeeded").splitlines()]
+    for machine, kind in ((platform.worker, "connect"), (platform.server, "sql")):
+        user, _ = identity(machine, kind)
+        assert any(record["operation"] == "JoinService" and record["resource"] == user for record in records)
+        assert any(user in (record["reported_by"] or "") for record in records), kind
+
+
+def a_user_finds_the_services_while_a_broker_hangs(platform):
+    platform.first.server.send_signal(signal.SIGSTOP)
+    assert platform.server.address in platform.admin("cluster services --config alice.properties")
+
+
 def services_restart_before_the_brokers_and_without_the_first(platform):
     for machine in platform.machines.values():
         machine.kill()
@@ -321,6 +334,8 @@ CHECKS = [
     a_revoked_service_stays_out,
     a_second_worker_joins_and_may_change_its_port,
     an_expired_token_is_rejected_and_removed,
+    the_audit_log_has_the_joins_and_the_services_records,
+    a_user_finds_the_services_while_a_broker_hangs,
     services_restart_before_the_brokers_and_without_the_first,
     a_running_service_renews_its_certificate,
     no_log_has_a_secret,
