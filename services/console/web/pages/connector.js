@@ -49,7 +49,7 @@ export function showsObstacle(view) {
           "Connect is not configured",
           "Set ",
           h("code", {}, "http.console.connect.url"),
-          " on the broker to a worker's REST API.",
+          " on the broker to a worker's REST API. On a secure cluster, let a worker join with a token instead.",
         )
       : !view.session.connector_operations.includes("Describe") &&
         empty(

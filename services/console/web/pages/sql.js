@@ -101,7 +101,11 @@ class Run {
 /** @param {View} view */
 export async function sqlPage(view) {
   if (!view.session.has_sql) {
-    const advice = () => ["Set ", h("code", {}, "http.console.sql.url"), " on the broker to a SQL server's REST API."];
+    const advice = () => [
+      "Set ",
+      h("code", {}, "http.console.sql.url"),
+      " on the broker to a SQL server's REST API. On a secure cluster, let a server join with a token instead.",
+    ];
     return view.show(() => [heading("SQL"), h("div", { class: "card" }, empty("SQL is not configured", advice()))]);
   }
   const [known, queries] = await Promise.all([view.poll(catalog), view.poll(() => listManagedQueries(view))]);
