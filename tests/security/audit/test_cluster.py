@@ -43,7 +43,14 @@ class Cluster(unittest.TestCase):
             [(record["resource"], record["node"]) for record in records], [("t1", 1), ("t1", 1), ("t2", 2), ("t3", 3)]
         )
 
+        # With one replica left, the topic takes no records.
+        second.kill()
+        self.assertEqual(third.http("GET", "/subjects", user="nobody")[0], 401)
+        self.assertGreater(third.metric("highwater_audit_records_pending"), 0)
+        second.start()
         first.start()
+        self.assertEqual(len(third.records("--principal nobody")), 1)
+
         until("three replicas", lambda: replicas(second) == (1, 2, 3))
         self.assertIn("no replicas left", second.cli("broker drain 3"))
         self.assertEqual(replicas(second), (1, 2))
