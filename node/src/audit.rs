@@ -7,6 +7,7 @@ use highwater_audit_shared::SharedJournal;
 use highwater_core::config::CONSOLE_CLIENT_ID;
 use highwater_core::event::{AccessEvent, Change, Requester};
 use highwater_core::gateway::AuthenticationFailure;
+use highwater_core::ids::ShardId;
 use highwater_security::Principal;
 use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_security::sasl::Failure;
@@ -16,26 +17,31 @@ use highwater_wire::{ApiKey, ErrorCode};
 pub const PLATFORM_CLIENT_ID: &str = "platform";
 
 /// Records an event, if it belongs in the audit log.
-pub fn record(journal: &SharedJournal, event: &AccessEvent) {
+pub fn record(journal: &SharedJournal, shard: ShardId, event: &AccessEvent) {
+    let record = |mut record: Record| {
+        record.shard = Some(shard.0);
+        journal.record(record);
+    };
+
     match event {
         AccessEvent::Changed { requester, changes } => {
             for change in changes {
-                journal.record(of_change(requester, change));
+                record(of_change(requester, change));
             }
         }
         AccessEvent::Refused { requester, operation, resource_type, resource } => {
             let denial = of_request(requester, Outcome::Denied).lacking(operation);
-            journal.record(denial.on(resource_type.to_string(), resource));
+            record(denial.on(resource_type.to_string(), resource));
         }
         AccessEvent::RefusedMore { requester, count } => {
             let mut denials =
                 of_request(requester, Outcome::Denied).on("*", "*").with_detail("more parts of a request");
             denials.count = (*count).into();
-            journal.record(denials);
+            record(denials);
         }
         AccessEvent::AuthenticationFailed { listener, peer, reason } => {
             let failure = Record::unauthenticated(Interface::Kafka, claimed_user(reason), *peer, reason.to_string());
-            journal.record(failure.on("Listener", listener));
+            record(failure.on("Listener", listener));
         }
         AccessEvent::Reported { principal, peer, records } => accept_report(journal, principal, *peer, records),
         AccessEvent::Authenticated { .. } | AccessEvent::Unenforced => {}

@@ -5,6 +5,7 @@ use slog::{Logger, info, o, warn};
 use crate::{Interface, Outcome, Record};
 
 pub(crate) fn write(log: &Logger, record: &Record) {
+    let log = record.shard.map_or_else(|| log.clone(), |shard| log.new(o!("shard" => shard)));
     let left_out = record.count.saturating_sub(1);
     let caller = o!("principal" => escaped(&record.principal), "peer" => record.address.to_string());
     let interface = record.interface.name();

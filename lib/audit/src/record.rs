@@ -43,6 +43,9 @@ pub struct Record {
     pub node: Option<i32>,
     /// The principal and address of the service that submitted it, as that broker authenticated them.
     pub reported_by: Option<String>,
+    /// The broker's shard that has served the request. Only the log has it.
+    #[serde(skip)]
+    pub shard: Option<u16>,
 }
 
 /// Where a request arrived.
@@ -106,6 +109,7 @@ impl Record {
             count: 1,
             node: None,
             reported_by: None,
+            shard: None,
         }
     }
 

@@ -321,7 +321,9 @@ impl<M: Machine> Shard<M> {
         events::log(&self.context.log, event, &self.repeats);
         let report = match event {
             Event::Ready => Report::Ready(self.context.id),
-            Event::Access(event) => return crate::audit::record(&self.context.connections.audit, event),
+            Event::Access(event) => {
+                return crate::audit::record(&self.context.connections.audit, self.context.id, event);
+            }
             Event::Left => Report::Left,
             Event::Roster(roster) => return self.context.connections.tls.follow(roster),
             _ => return,

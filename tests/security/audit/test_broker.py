@@ -1,6 +1,7 @@
 """The audit log of one broker."""
 
 import json
+import re
 import struct
 import subprocess
 import tempfile
@@ -54,7 +55,7 @@ class OneBroker(unittest.TestCase):
         records = self.broker.records("--principal root")
         self.assertEqual(fields(records, "operation", "resource", "detail"), [case[1:] for case in cases if case[1:]])
         self.assertEqual(set(fields(records, "outcome", "interface", "node")), {("succeeded", "kafka", 1)})
-        self.assertEqual(self.broker.log.read_text().count("change, principal: User:root"), len(records))
+        self.assertEqual(len(re.findall("INFO change, .*User:root", self.broker.log.read_text())), len(records))
 
     def test_changes_that_look_like_ordinary_traffic(self):
         self.broker.cli("group reset-offsets other --topic orders --to earliest", "admin")
