@@ -8,6 +8,8 @@ from teams import SharedWorker, sink, source, transform
 # What the manual promises.
 PAUSE_SECONDS = 10
 WORKERS_CONVERTER = {"value.converter": None}
+# It names no registry, so the worker lends it its own credentials.
+OWN_CONVERTER = {"value.converter": "io.confluent.connect.avro.AvroConverter"}
 
 
 def a_revocation_pauses_and_a_grant_resumes_without_loss(worker: SharedWorker) -> None:
@@ -67,7 +69,7 @@ def the_workers_registry_credentials_reach_only_the_owners_subjects(worker: Shar
     worker.append("owners/bob/aliased.txt", "line\n")
 
     worker.create("bob", "bank-alias", source("owners/bob/aliased.txt", "bank-alias") | WORKERS_CONVERTER)
-    worker.create("bob", "bank-framed", sink("bank-framed", "owners/bob/framed.txt") | WORKERS_CONVERTER)
+    worker.create("bob", "bank-framed", sink("bank-framed", "owners/bob/framed.txt") | OWN_CONVERTER)
     worker.wait_for_pause("bank-alias", "Write on the topic shop-new")
     worker.wait_for_pause("bank-framed", f"Describe on the topic of the schema {schema_id}")
     assert "shop-new-value" not in broker.call_registry("GET", "/subjects")

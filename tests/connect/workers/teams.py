@@ -77,6 +77,7 @@ class SharedWorker(Worker):
             "value.converter.schema.registry.url": broker.registry,
             "value.converter.basic.auth.credentials.source": "USER_INFO",
             "value.converter.basic.auth.user.info": f"worker:{broker.passwords['worker']}",
+            "highwater.http.url": broker.registry,
             "config.providers": "file,dir,env",
             "config.providers.file.param.allowed.paths": "secrets",
             "config.providers.dir.param.allowed.paths": "secrets",
