@@ -1,0 +1,86 @@
+"""Each attempt is made by a new member of a team, so that no other attempt can account for its audit record."""
+
+import contextlib
+
+from attempts import attempts, lists
+from pools import POOLS
+from servers import wait_for
+from setting import Platform, Team
+
+# More than any pool has.
+ITEMS_MAX = 2000
+
+
+def check_attempts(own, other):
+    before = other.state()
+    expected = []
+    wrong = []
+    for attempt in attempts(own, other):
+        user = own.member()
+        reply = attempt.run(user)
+        if reply.status not in (1, 400, 403, 404) or other.private in reply.text.lower():
+            wrong.append(f"{attempt.what}: {reply}")
+        expected.append((user, attempt, reply))
+    assert not wrong, "\n".join(wrong)
+    assert other.state() == before
+
+    def unrecorded():
+        denials = [record for record in own.platform.audit_log() if record["outcome"] == "denied"]
+        return [f"{user.name}: {attempt.what}: {reply}" for user, attempt, reply in expected
+                if not any(describes(record, user, attempt) for record in denials)]
+
+    wait_for(lambda: "audit records for:\n" + "\n".join(unrecorded()), lambda: not unrecorded())
+    other.check_flow()
+    print(f"ok: {len(expected)} attempts of {own.name} against {other.name} are denied and recorded")
+
+
+def describes(record, user, attempt):
+    source = (record["principal"], record["address"], record["interface"])
+    subject = f"{record['resource']} {record.get('detail')}".lower()
+    return source == (f"User:{user.name}", "127.0.0.1", attempt.interface) and attempt.resource in subject
+
+
+def check_lists(own, other):
+    for what, reply in lists(own.owner):
+        text = reply.text.lower()
+        assert own.name in text and other.name not in text, f"{what}: {reply}"
+    print(f"ok: the lists of {own.name} have nothing of {other.name}")
+
+
+def check_pool(take, own, other):
+    platform = own.platform
+    greedy = own.member()
+    with contextlib.ExitStack() as held:
+        taken = next(count for count in range(ITEMS_MAX) if not take(greedy, own, held))
+        assert taken > 0
+        assert take(other.owner, other, held), f"{take.__name__}: the other team is shut out"
+        assert take(platform.operator, other, held), f"{take.__name__}: an administrator is shut out"
+        assert [platform.probe(server) for server in (platform.broker, platform.connect, platform.sql)] == [200] * 3
+        other.check_flow()
+
+    def is_recorded():
+        return platform.administer(f"audit --json --principal {greedy.name} --outcome throttled")
+
+    wait_for(f"audit record of the rejected {take.__name__}", is_recorded)
+    print(f"ok: {other.name} is served while a user of {own.name} holds its {taken} of {take.__name__}")
+
+
+def main():
+    with Platform() as platform:
+        platform.start()
+        platform.administer("topic create shop-scratch bank-scratch")
+        shop = Team(platform, "shop")
+        bank = Team(platform, "bank")
+
+        for own, other in ((shop, bank), (bank, shop)):
+            check_lists(own, other)
+            check_attempts(own, other)
+        for take in POOLS:
+            check_pool(take, shop, bank)
+
+        logs = [server.log() for server in (platform.broker, platform.connect, platform.sql)]
+        for text in [platform.administer("audit --json"), *logs]:
+            assert "password-of-" not in text and "taken-over" not in text
+
+
+main()
