@@ -74,6 +74,7 @@ def registry(own, other):
         (f"POST /subjects/{own.name}-spy-value/versions", {"schema": '"int"', "references": [reference]}, topic),
         (f"POST /subjects/{subject}/versions", {"schema": '"int"'}, topic),
         (f"PUT /config/{subject}", {"compatibility": "NONE"}, topic),
+        (f"PUT /config/{own.name}-spy-value", {"alias": subject}, topic),
         (f"PUT /mode/{subject}", {"mode": "READONLY"}, topic),
         (f"DELETE /subjects/{subject}", None, topic),
         ("PUT /mode", {"mode": "READONLY"}, CLUSTER),

@@ -101,7 +101,7 @@ def an_alias_does_not_lend_the_servers_permissions(broker: SecuredBroker, server
     bob = User(server, "bob")
     bob.run("PAUSE ALL")
     url = broker.registry + "/config/BANK_OUT-value"
-    assert requests.put(url, json={"alias": "SHOP_NEXT-value"}, auth=bob.auth, timeout=60).ok
+    assert requests.put(url, json={"alias": "SHOP_NEXT-value"}, auth=("root", PASSWORD), timeout=60).ok
 
     bob.run("RESUME ALL; INSERT INTO bank_in VALUES ('x')")
     wait_for_audit(server, "User:bob", "UseSchema", "SHOP_NEXT-value", "denied")

@@ -3,6 +3,7 @@
 //! Each of the three is a *scope*, and has the type `Subject`. A scope inherits what it does not set from the enclosing
 //! ones. Changes do not alter the state that a handler reads, so a deletion responds with the previous value.
 
+use highwater_security::acl::Operation;
 use serde_json::json;
 
 use super::body::{Body, check_contract_size};
@@ -28,6 +29,12 @@ impl Handler<'_> {
         let scope = self.named_subject();
         self.check_name(&scope, false)?;
         self.check_writable(&scope)?;
+
+        // Connect and SQL follow an alias with their own credentials.
+        if let Some(alias) = update.alias.as_deref().filter(|alias| !alias.is_empty()) {
+            self.authorize(Operation::Describe, &scope.resolve(alias))?;
+        }
+
         let old = self.state.config(&scope);
         let new = update.clone().or(old.unwrap_or(&Config::default()));
         check_contract_size(&new)?;
