@@ -317,6 +317,24 @@ def a_running_service_renews_its_certificate(platform):
     until("two renewals", has_shown_three_keys)
 
 
+def a_service_follows_a_rotation_of_the_ca(platform):
+    home = platform.spare.home
+    platform.spare.output(
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=brokers"
+        " -addext keyUsage=keyCertSign -keyout ca.key -out ca.pem"
+    )
+    platform.worker.output(f"cat {home}/ca.pem >> connect-identity/ca.pem")
+    platform.worker.start()
+
+    for broker in (platform.second, platform.third):
+        broker.output(f"cp {home}/ca.key {home}/ca.pem highwater-data/tls")
+    platform.authority = home / "ca.pem"
+    platform.worker.start()
+
+    listing = {"method": "GET", "target": "/connectors"}
+    until("the console", lambda: "orders" in platform.console(platform.second, "connect", listing).lower())
+
+
 def no_log_has_a_secret(platform):
     for machine in platform.machines.values():
         assert not any(secret in machine.log() for secret in platform.secrets)
@@ -338,6 +356,7 @@ CHECKS = [
     a_user_finds_the_services_while_a_broker_hangs,
     services_restart_before_the_brokers_and_without_the_first,
     a_running_service_renews_its_certificate,
+    a_service_follows_a_rotation_of_the_ca,
     no_log_has_a_secret,
 ]
 
