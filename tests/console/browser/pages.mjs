@@ -363,9 +363,11 @@ await check(async () => {
       await admin.inspect("why");
       await admin.open("access/acls");
       await admin.submit("Delete", {}, "Delete", "Deleted the ACL.", "User:bob");
+      // With TLS, Connect and SQL have users and ACLs of their own.
+      const ofPeople = async () => (await admin.rows("ACLs")).filter(([user]) => !/^User:(connect|sql)-/.test(user));
       await until(
         "only the demo's ACLs",
-        async () => !(await admin.text()).includes("User:bob") && (await admin.rows("ACLs")).length === 4,
+        async () => !(await admin.text()).includes("User:bob") && (await ofPeople()).length === 4,
       );
       await admin.open("access/quotas");
       await admin.submit("Set quota", { User: "bob", Limit: "2000" }, "Set", "2 kB/s");
