@@ -75,10 +75,13 @@ impl Brokers {
     pub fn authorize_lately(&self, topic: &str, access: Access) -> Result<()> {
         let Some(permitted) = &self.identity.lookup_permissions else { return Ok(()) };
         let key = format!("{access:?} {topic}");
-        if !lock(permitted).contains_key(&key) {
-            self.authorize(topic, access)?;
-            lock(permitted).insert(key, true);
+        if lock(permitted).contains_key(&key) {
+            return Ok(());
         }
+
+        // The lock is not held while the brokers are asked.
+        self.authorize(topic, access)?;
+        lock(permitted).insert(key, true);
         Ok(())
     }
 
