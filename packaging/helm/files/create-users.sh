@@ -52,7 +52,8 @@ grant_sql() {
 }
 
 grant_metrics() {
-  allow Describe --connector '' --query '' --prefix
+  allow DescribeConfigs --cluster
+  allow Describe --query '' --prefix
 }
 
 # The Job's deadline ends the wait.
