@@ -6,10 +6,20 @@
 # Connect and SQL get the ACLs that `highwater cluster invite` gives them. Lists in variables are separated by spaces.
 set -euf
 use_topic=Read,Write,Create,DescribeConfigs
+failure=1
 not_found=4
 
+# The brokers start or restart while the Job runs. Its deadline ends the attempts.
+retry() {
+  until "$@"; do
+    status=$?
+    [ $status = $failure ] || return $status
+    sleep 2
+  done
+}
+
 # allow|deny OPERATIONS RESOURCE...
-allow() { highwater acl create --principal "$user" --operation "$@"; }
+allow() { retry highwater acl create --principal "$user" --operation "$@"; }
 deny() { allow "$@" --deny; }
 
 # grant_service PREFIXES: what both services need to work for their users.
@@ -26,7 +36,7 @@ grant_service() {
     allow "$use_topic" --topic="$prefix" --prefix
   done
   # An earlier revision may have had no prefixes.
-  highwater acl delete --principal "$user" --permission Allow --topic '*' || [ $? = $not_found ]
+  retry highwater acl delete --principal "$user" --permission Allow --topic '*' || [ $? = $not_found ]
 }
 
 grant_connect() {
@@ -56,14 +66,9 @@ grant_metrics() {
   allow Describe --query '' --prefix
 }
 
-# The Job's deadline ends the wait.
-until highwater user list --timeout 5 > /dev/null; do
-  sleep 2
-done
-
 for service; do
   user=$RELEASE-$service
   # The password comes last, so that a service never starts with some of its ACLs.
   "grant_$service"
-  highwater user create "$user" --replace --password-file "/etc/highwater/passwords/$service"
+  retry highwater user create "$user" --replace --password-file "/etc/highwater/passwords/$service"
 done
