@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use highwater_platform::Kind;
+use highwater_platform::{Kind, PlatformError, URL_KEY};
 use highwater_program::exit::Exit;
 use highwater_program::failure::Failure;
 use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Session, Venue};
@@ -148,12 +148,11 @@ impl Backend {
         }
 
         let context = Arc::new(Context::new(config, runtime)?);
-        if args.sources.bootstrap.is_none() {
-            match context.locate(Kind::Sql) {
-                Ok(Some(urls)) => return remote(&urls).map(Self::Remote),
-                Ok(None) => {}
-                Err(why) => report(&Error::new(format_args!("warning: cannot look for a SQL server: {why}"))),
-            }
+        // A failed lookup is fatal: on the empty local catalog, `TERMINATE ALL` would succeed and stop nothing.
+        if args.sources.bootstrap.is_none()
+            && let Some(urls) = context.locate(Kind::Sql).map_err(|why| lookup_failure(&why))?
+        {
+            return remote(&urls).map(Self::Remote);
         }
 
         let identity = Identity::of_shell(&context).map_err(Failure::usage)?;
@@ -167,6 +166,15 @@ impl Backend {
         }
         Ok(Self::Local(brokers.into()))
     }
+}
+
+fn lookup_failure(why: &PlatformError) -> Failure {
+    let remedy = if matches!(why, PlatformError::Rejected { status: 401, .. }) {
+        "check the credentials in the client file".to_owned()
+    } else {
+        format!("list a running broker in {URL_KEY}, name a server with --server, or run without one with --bootstrap")
+    };
+    Failure::failed(format_args!("cannot look for a SQL server: {why}; {remedy}"))
 }
 
 /// A thread that serves the sockets of statements, and notes SIGINT.
