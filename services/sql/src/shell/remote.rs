@@ -1,8 +1,9 @@
 //! The shell's client of a server's REST API. Properties and variables stay in the shell, and go with each request.
 
-use std::io::{BufRead as _, BufReader, Read};
+use std::io::{self, BufRead as _, BufReader, Read};
 use std::time::Duration;
 
+use highwater_base::config::TlsConfig;
 use highwater_client::keys::Security;
 use highwater_client_options::login;
 use highwater_http_client::{Credentials, Endpoint};
@@ -27,6 +28,7 @@ const LINE_BYTES_MAX: u64 = 256 << 20;
 
 pub(super) struct Remote {
     endpoint: Endpoint,
+    tls: Option<TlsConfig>,
     /// The sequence number of this shell's last catalog change. A server waits for it before it runs a request.
     sequence: u64,
 }
@@ -47,13 +49,14 @@ struct Control<'a> {
 
 impl Remote {
     pub fn new(url: &str, user: Option<&str>, config: &Config) -> Result<Self, Failure> {
-        let endpoint = Endpoint::new(url, config.tls()?.as_ref(), TIMEOUT)
+        let tls = config.tls()?;
+        let endpoint = Endpoint::new(url, tls.as_ref(), TIMEOUT)
             .map_err(|error| Failure::usage(format_args!("--server: {error}")))?;
         let credentials = match user {
             Some(user) => Some(credentials_of_user(user, &endpoint)?),
             None => credentials_of_config(config, &endpoint)?,
         };
-        Ok(Self { endpoint: endpoint.with_credentials(credentials), sequence: 0 })
+        Ok(Self { endpoint: endpoint.with_credentials(credentials), tls, sequence: 0 })
     }
 
     pub fn url(&self) -> &str {
@@ -69,9 +72,7 @@ impl Remote {
 
     /// Whether the server accepts the user, and uses the same Kafka cluster as `brokers`.
     pub fn shares_cluster_with(&self, brokers: &Brokers) -> bool {
-        let Ok(server) = Endpoint::new(self.url(), None, INFO_TIMEOUT) else { return false };
-        let server = server.with_credentials(self.endpoint.credentials().cloned());
-        let Ok((200, body)) = server.send("GET", "/info", &[], None) else { return false };
+        let Some((200, body)) = self.info() else { return false };
 
         let info: Value = serde_json::from_slice(&body).unwrap_or_default();
         matches!(brokers.cluster_id(), Ok(Some(id)) if info["KsqlServerInfo"]["kafkaClusterId"] == id)
@@ -89,7 +90,7 @@ impl Remote {
         let path = if is_query { "/query-stream" } else { "/ksql" };
         let (status, response) = self.post(path, session, piece)?;
         if is_query && status == 200 {
-            read_rows(response, output)?;
+            read_rows(response, output, |error| self.explain_disconnect(error))?;
             return Ok(Outcome::Rows(false));
         }
 
@@ -105,6 +106,20 @@ impl Remote {
         let entity = response.get_mut(0).map(Value::take).unwrap_or_default();
         self.sequence = entity["commandSequenceNumber"].as_u64().unwrap_or(self.sequence);
         Ok(Outcome::Entity(Entity(entity)))
+    }
+
+    /// The status and the body of `/info`, if the server responds.
+    fn info(&self) -> Option<(u16, Vec<u8>)> {
+        let server = Endpoint::new(self.url(), self.tls.as_ref(), INFO_TIMEOUT).ok()?;
+        server.with_credentials(self.endpoint.credentials().cloned()).send("GET", "/info", &[], None).ok()
+    }
+
+    /// A server closes a response without a message when its caller's credentials become invalid.
+    fn explain_disconnect(&self, error: io::Error) -> Error {
+        match self.info() {
+            Some((401, _)) => Error::new("the query has ended, because the server no longer accepts the credentials"),
+            _ => broken_off(error),
+        }
     }
 
     /// Sends a statement with the session's state, and returns the status and the body as it arrives.
@@ -145,7 +160,7 @@ fn credentials_of_config(config: &Config, server: &Endpoint) -> Result<Option<Cr
 }
 
 /// Passes the lines of a `/query-stream` response to `output`, until the response ends.
-fn read_rows(response: impl Read, output: &mut dyn Output) -> Result<()> {
+fn read_rows(response: impl Read, output: &mut dyn Output, explain: impl Fn(io::Error) -> Error) -> Result<()> {
     let mut response = BufReader::new(response);
     let mut line = String::new();
     let mut columns = Columns::new();
@@ -156,7 +171,7 @@ fn read_rows(response: impl Read, output: &mut dyn Output) -> Result<()> {
             output.progress(0, 0)?;
         }
         line.clear();
-        if response.by_ref().take(LINE_BYTES_MAX).read_line(&mut line).map_err(broken_off)? == 0 {
+        if response.by_ref().take(LINE_BYTES_MAX).read_line(&mut line).map_err(&explain)? == 0 {
             return Ok(());
         }
 
