@@ -34,6 +34,11 @@ ATTEMPTS = {
 }
 
 
+def audited_operations(broker: SecuredBroker, resource: str) -> list[str]:
+    lines = broker.cli(f"audit --json --interface sql --resource {resource}").splitlines()
+    return [json.loads(line)["operation"] for line in lines]
+
+
 def attempts_are_denied_and_recorded(server: SqlServer, alice: User, bob: User) -> None:
     before = alice.run("DESCRIBE STREAMS; SHOW TYPES")
     with bob.connect() as connection:
@@ -52,6 +57,21 @@ def attempts_are_denied_and_recorded(server: SqlServer, alice: User, bob: User) 
     bob.run("RESUME ALL")
     wait_for_audit(server, "User:bob", "PauseQuery", "CSAS_BANK_OUT", "succeeded")
     wait_for_audit(server, "User:alice", "CreateQuery", QUERY, "succeeded")
+
+
+def a_denied_query_is_recorded_under_its_source(broker: SecuredBroker, alice: User, bob: User) -> None:
+    statements = {
+        "SHOP_PLAIN": "SELECT * FROM shop_plain",
+        "SHOP_JOINED": "SELECT * FROM bank_in b JOIN shop_joined s ON b.n = s.n",
+        "SHOP_NESTED": "SELECT * FROM bank_in WHERE n IN (SELECT n FROM shop_nested)",
+        "SHOP_EXPLAINED": "EXPLAIN WITH w AS (SELECT * FROM shop_explained) SELECT * FROM w",
+        "SHOP_VISIBLE": "SELECT * FROM shop_visible",
+    }
+    broker.grant("bob", "Describe --topic SHOP_VISIBLE")
+    for name, statement in statements.items():
+        alice.run(declare(name, "n INT") + f"INSERT INTO {name} VALUES (1)")
+        bob.is_denied(statement, name)
+        wait_for(f"a record of {name}", lambda name=name: "ReadSource" in audited_operations(broker, name))
 
 
 def lists_have_only_what_the_caller_may_see(server: SqlServer, alice: User, bob: User) -> None:
@@ -159,6 +179,7 @@ def main() -> None:
         each_user_has_its_own_rows_of_the_log(server, alice, bob)
         permissions_on_the_sink_reach_no_further(broker, bob)
         managers_need_no_topics_to_stop_work(server, bob)
+        a_denied_query_is_recorded_under_its_source(broker, alice, bob)
         assert PASSWORD not in server.log() and "a-row-value" not in server.log()
     print(f"{len(ATTEMPTS)} attempts on another team's work were denied and recorded, and each user kept its share")
 

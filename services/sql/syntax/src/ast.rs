@@ -343,6 +343,53 @@ impl JoinKind {
     }
 }
 
+impl Query {
+    /// The streams, tables and topics that it reads, also in subqueries.
+    pub fn source_names(&self) -> Vec<&Name> {
+        let mut names = self.first.source_names();
+        names.extend(self.unions.iter().flat_map(|(select, _)| select.source_names()));
+        names.extend(self.order_by.iter().flat_map(|order| order.expr.source_names()));
+
+        // A `WITH` query hides a source of its name only from what follows it.
+        for (alias, query) in self.with.iter().rev() {
+            names.retain(|name| name.text != alias.text);
+            names.extend(query.source_names());
+        }
+        names
+    }
+}
+
+impl Select {
+    fn source_names(&self) -> Vec<&Name> {
+        let mut names = Vec::new();
+        for relation in self.from.iter().chain(self.joins.iter().map(|join| &join.right)) {
+            match &relation.origin {
+                Origin::Named { name, .. } => names.push(name),
+                Origin::Subquery(query) => names.extend(query.source_names()),
+            }
+        }
+
+        let items = self.items.iter().filter_map(|item| match item {
+            Item::Fields(expr) | Item::Expr(expr, _) => Some(expr),
+            Item::All(..) => None,
+        });
+        let conditions = self.joins.iter().filter_map(|join| join.on.as_ref()).chain(&self.filter).chain(&self.having);
+        let keys = self.group_by.iter().chain(&self.partition_by);
+        names.extend(items.chain(conditions).chain(keys).flat_map(Expr::source_names));
+        names
+    }
+}
+
+impl Expr {
+    fn source_names(&self) -> Vec<&Name> {
+        let mut names: Vec<_> = self.kind.children().into_iter().flat_map(Self::source_names).collect();
+        if let ExprKind::Subquery(query) | ExprKind::Exists(query) | ExprKind::InQuery(_, query) = &self.kind {
+            names.extend(query.source_names());
+        }
+        names
+    }
+}
+
 impl ExprKind {
     /// The expressions directly inside it, without those of subqueries.
     pub fn children(&self) -> Vec<&Expr> {

@@ -4,7 +4,7 @@
 //! the values of a row.
 
 use highwater_sql_syntax::Error;
-use highwater_sql_syntax::ast::{Connector, Control, Explained, Statement};
+use highwater_sql_syntax::ast::{Connector, Control, Explained, Name, Statement};
 
 use crate::{Catalog, Change, Platform};
 
@@ -29,8 +29,8 @@ impl Action {
         Self { verb, kind, name: name.to_owned(), new_owner: None, is_change: false }
     }
 
-    /// `None` for a statement that changes nothing, and whose denial another service records.
-    fn of(statement: &Statement) -> Option<Self> {
+    /// `None` for a query that has succeeded, and for a read-only statement whose denial another service records.
+    fn of(statement: &Statement, error: Option<&Error>) -> Option<Self> {
         Some(match statement {
             Statement::Create(create) => {
                 let verb = if create.replaces { "Replace" } else { "Create" };
@@ -49,7 +49,8 @@ impl Action {
             Statement::Connector(Connector::Drop { name, .. }) => Self::change("Drop", "connector", &name.text),
             Statement::InsertValues { target, .. } => Self::access("Write", "source", &target.text),
             Statement::Query(_) | Statement::Explain { target: Explained::Statement(_), .. } => {
-                Self::access("Read", "source", "")
+                let source = denied_source(statement, error?);
+                Self::access("Read", "source", source.map_or("", |name| &name.text))
             }
             Statement::Explain { target: Explained::Running(id), .. } => Self::access("Explain", "query", &id.text),
             Statement::Describe(name) => Self::access("Describe", "source", &name.text),
@@ -85,7 +86,8 @@ pub(super) fn record(platform: &dyn Platform, statement: &Statement, error: Opti
     if matches!(statement, Statement::Control(..)) && error.is_none() {
         return;
     }
-    if let Some(action) = Action::of(statement).filter(|action| action.is_change || error.is_some_and(Error::is_denial))
+    if let Some(action) =
+        Action::of(statement, error).filter(|action| action.is_change || error.is_some_and(Error::is_denial))
     {
         platform.audit(&action, error);
     }
@@ -109,5 +111,20 @@ pub(super) fn record_queries(platform: &dyn Platform, before: &Catalog, changes:
             | Change::DropType(_) => continue,
         };
         platform.audit(&action, None);
+    }
+}
+
+/// The source at which a query's error points, or else its only one. The brokers' denials point at none.
+fn denied_source<'a>(statement: &'a Statement, error: &Error) -> Option<&'a Name> {
+    let names = match statement {
+        Statement::Query(query) | Statement::InsertSelect { query, .. } => query.source_names(),
+        Statement::Create(create) => create.query.as_ref()?.source_names(),
+        Statement::Explain { target: Explained::Statement(inner), .. } => return denied_source(inner, error),
+        _ => return None,
+    };
+
+    match names[..] {
+        [only] if error.span.is_none() => Some(only),
+        _ => names.iter().copied().find(|name| Some(name.span) == error.span),
     }
 }
