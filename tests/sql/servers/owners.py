@@ -74,6 +74,17 @@ def a_denied_query_is_recorded_under_its_source(broker: SecuredBroker, alice: Us
         wait_for(f"a record of {name}", lambda name=name: "ReadSource" in audited_operations(broker, name))
 
 
+def each_change_of_a_query_is_recorded_under_its_id(broker: SecuredBroker, server: SqlServer, alice: User) -> None:
+    alice.run("CREATE STREAM shop_copy AS SELECT * FROM shop_in; RESUME ALL")
+    query = alice.queries()["SHOP_COPY"]["id"]
+    alice.run("CREATE OR REPLACE STREAM shop_copy AS SELECT * FROM shop_in WHERE margin > 0")
+    User(server, "ops").run("ALTER STREAM shop_copy OWNER TO 'root'; DROP STREAM shop_copy")
+
+    wait_for("the last record", lambda: "TerminateQuery" in audited_operations(broker, query))
+    operations = audited_operations(broker, query)
+    assert operations == ["CreateQuery", "ReplaceQuery", "TransferQuery", "TerminateQuery"], operations
+
+
 def lists_have_only_what_the_caller_may_see(server: SqlServer, alice: User, bob: User) -> None:
     def listings(user: User) -> list[str]:
         statements = ["SHOW STREAMS", "SHOW QUERIES", "DESCRIBE STREAMS", "SELECT * FROM information_schema.columns",
@@ -180,6 +191,7 @@ def main() -> None:
         permissions_on_the_sink_reach_no_further(broker, bob)
         managers_need_no_topics_to_stop_work(server, bob)
         a_denied_query_is_recorded_under_its_source(broker, alice, bob)
+        each_change_of_a_query_is_recorded_under_its_id(broker, server, alice)
         assert PASSWORD not in server.log() and "a-row-value" not in server.log()
     print(f"{len(ATTEMPTS)} attempts on another team's work were denied and recorded, and each user kept its share")
 

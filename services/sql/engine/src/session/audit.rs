@@ -4,7 +4,7 @@
 //! the values of a row.
 
 use highwater_sql_syntax::Error;
-use highwater_sql_syntax::ast::{Connector, Control, Explained, Name, Statement};
+use highwater_sql_syntax::ast::{Connector, Control, Explained, Name, Owned, Statement};
 
 use crate::{Catalog, Change, Platform};
 
@@ -38,9 +38,7 @@ impl Action {
             }
             Statement::InsertSelect { target, .. } => Self::change("InsertInto", "stream", &target.text),
             Statement::Alter { kind, name, .. } => Self::change("Alter", kind.noun(), &name.text),
-            Statement::Transfer { kind, name, user } => {
-                Self { new_owner: Some(user.clone()), ..Self::change("Transfer", kind.noun(), &name.text) }
-            }
+            Statement::Transfer { kind, name, user } => Self::transfer(*kind, &name.text, user),
             Statement::Drop { kind, name, .. } => Self::change("Drop", kind.noun(), &name.text),
             Statement::CreateType { name, .. } => Self::change("Create", "type", &name.text),
             Statement::DropType { name, .. } => Self::change("Drop", "type", &name.text),
@@ -75,6 +73,10 @@ impl Action {
         Self::change(verb, "query", id)
     }
 
+    fn transfer(kind: Owned, name: &str, user: &str) -> Self {
+        Self { new_owner: Some(user.to_owned()), ..Self::change("Transfer", kind.noun(), name) }
+    }
+
     fn change(verb: &'static str, kind: &'static str, name: &str) -> Self {
         Self { is_change: true, ..Self::access(verb, kind, name) }
     }
@@ -93,18 +95,26 @@ pub(super) fn record(platform: &dyn Platform, statement: &Statement, error: Opti
     }
 }
 
-/// Records the queries that a statement has created, stopped or resumed, since it need not name them.
-pub(super) fn record_queries(platform: &dyn Platform, before: &Catalog, changes: &[Change]) {
+/// Records the queries that a statement has created, changed, stopped or resumed, since it need not name them.
+pub(super) fn record_queries(platform: &dyn Platform, statement: &Statement, before: &Catalog, changes: &[Change]) {
     for change in changes {
         let action = match change {
             Change::PutQuery(query) if !before.queries.contains_key(&query.id) => {
                 Action::change("Create", "query", &query.id)
             }
+            Change::PutQuery(query) => match statement {
+                // The statement's own record names the query.
+                Statement::Transfer { kind: Owned::Query, .. } => continue,
+                Statement::Transfer { user, .. } => Action::transfer(Owned::Query, &query.id, user),
+                _ => Action::change("Replace", "query", &query.id),
+            },
             Change::DropQuery(id) => Action::control(Control::Terminate, id),
+            Change::Pause(id, is_paused) if before.queries.get(id).is_some_and(|old| old.is_paused == *is_paused) => {
+                continue;
+            }
             Change::Pause(id, true) => Action::control(Control::Pause, id),
             Change::Pause(id, false) => Action::control(Control::Resume, id),
-            Change::PutQuery(_)
-            | Change::PutSource(_)
+            Change::PutSource(_)
             | Change::DropSource(_)
             | Change::PutType(..)
             | Change::OwnType(..)

@@ -70,7 +70,7 @@ impl Execution<'_> {
             if !self.platform.submit(catalog.sequence, definition.changes.clone())? {
                 continue;
             }
-            audit::record_queries(self.platform, &catalog, &definition.changes);
+            audit::record_queries(self.platform, statement, &catalog, &definition.changes);
 
             if let Some(source) = &definition.deleted {
                 self.platform.delete_topic(&source.topic)?;
