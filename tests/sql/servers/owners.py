@@ -102,6 +102,7 @@ def lists_have_only_what_the_caller_may_see(server: SqlServer, alice: User, bob:
 
     with alice.connect() as connection:
         assert connection.execute("SHOW QUERIES").fetchone()[-1] == "User:alice"
+        assert {row[0]: row[-1] for row in connection.execute("SHOW STREAMS")}["SHOP_IN"] == "User:alice"
         assert ("Owner: User:alice",) in connection.execute(f"EXPLAIN {QUERY}").fetchall()
 
 

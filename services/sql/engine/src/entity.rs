@@ -100,7 +100,9 @@ impl Entity {
             "sourceDescription" => {
                 let [kind, name, topic, key, value] = ["type", "name", "topic", "keyFormat", "valueFormat"]
                     .map(|field| at(&format!("/sourceDescription/{field}")));
+                let owner = self.0["sourceDescription"]["owner"].as_str().map(|owner| format!("\nOwner: {owner}"));
                 format!("{kind} {name} over the topic {topic}, with keys in {key} and values in {value}")
+                    + &owner.unwrap_or_default()
             }
             "describe_function" => at("/description"),
             "connector_info" => format!("Created connector {}", at("/info/name")),

@@ -22,7 +22,8 @@ impl Execution<'_> {
         Ok(match listing {
             Listing::Sources(kind) => {
                 let name = if kind == SourceKind::Table { "tables" } else { "streams" };
-                self.on_visible(|visible| list(name, name, visible.sources_of(kind).map(source_summary)))?
+                let rows: Vec<_> = self.on_visible(|visible| visible.sources_of(kind).map(source_summary).collect())?;
+                Entity::new(name, json!({name: rows, "hasOwners": self.platform.authority().is_some()}))
             }
             Listing::Topics { all } => self.show_topics(all)?,
             Listing::Queries => self.on_visible(|visible| visible.show_queries())?,
@@ -180,6 +181,7 @@ fn source_summary(source: &Source) -> Value {
         "type": source.kind.noun().to_uppercase(),
         "name": source.name,
         "topic": source.topic,
+        "owner": source.owner.as_ref().map(ToString::to_string),
         "isWindowed": source.window.is_some(),
         "keyFormat": source.key.encoding.name(),
         "valueFormat": source.value.encoding.name(),
