@@ -85,6 +85,14 @@ def each_change_of_a_query_is_recorded_under_its_id(broker: SecuredBroker, serve
     assert operations == ["CreateQuery", "ReplaceQuery", "TransferQuery", "TerminateQuery"], operations
 
 
+def the_denial_of_a_default_topic_has_a_hint(alice: User) -> None:
+    alice.is_denied("CREATE STREAM other AS SELECT * FROM shop_in", "KAFKA_TOPIC")
+    alice.is_denied("CREATE STREAM other (n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1)", "KAFKA_TOPIC")
+
+    named = "CREATE STREAM other WITH (KAFKA_TOPIC='BANK_X') AS SELECT * FROM shop_in"
+    assert "KAFKA_TOPIC" not in alice.is_denied(named, "BANK_X")
+
+
 def lists_have_only_what_the_caller_may_see(server: SqlServer, alice: User, bob: User) -> None:
     def listings(user: User) -> list[str]:
         statements = ["SHOW STREAMS", "SHOW QUERIES", "DESCRIBE STREAMS", "SELECT * FROM information_schema.columns",
@@ -193,6 +201,7 @@ def main() -> None:
         managers_need_no_topics_to_stop_work(server, bob)
         a_denied_query_is_recorded_under_its_source(broker, alice, bob)
         each_change_of_a_query_is_recorded_under_its_id(broker, server, alice)
+        the_denial_of_a_default_topic_has_a_hint(alice)
         assert PASSWORD not in server.log() and "a-row-value" not in server.log()
     print(f"{len(ATTEMPTS)} attempts on another team's work were denied and recorded, and each user kept its share")
 

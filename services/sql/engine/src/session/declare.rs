@@ -88,7 +88,8 @@ impl Execution<'_> {
         let wanted = with.positive("PARTITIONS")?;
         let configs = topic_configs(source, with)?;
 
-        if let Some(found) = self.platform.topics(Some(name))?.remove(name) {
+        if let Some(found) = self.platform.topics(Some(name)).map_err(|error| suggest_topic(error, with))?.remove(name)
+        {
             if wanted.is_some_and(|wanted| wanted != found.partitions) {
                 fail!("the topic {name} exists, and has {} partitions", found.partitions);
             }
@@ -102,7 +103,7 @@ impl Execution<'_> {
         };
         let replicas = with.positive("REPLICAS")?;
         let topic = NewTopic { name: name.clone(), partitions, replicas, configs };
-        self.platform.validate_topic(&topic)?;
+        self.platform.validate_topic(&topic).map_err(|error| suggest_topic(error, with))?;
         source.partitions = partitions;
         Ok(Some(topic))
     }
@@ -132,7 +133,7 @@ impl Execution<'_> {
         }
         let mut source = self.new_source(create, with);
         with.apply(&mut source)?;
-        self.platform.authorize(&source.topic, Access::Read)?;
+        self.platform.authorize(&source.topic, Access::Read).map_err(|error| suggest_topic(error, with))?;
         self.authorize_schemas(&source)?;
 
         source.columns = self.resolve_columns(&create.columns)?;
@@ -199,4 +200,12 @@ fn topic_configs(source: &Source, with: &With<'_>) -> Result<Vec<(&'static str, 
         configs.push(("retention.ms", ms.to_string()));
     }
     Ok(configs)
+}
+
+/// Adds a hint to the denial of a default topic, whose name in upper case is often outside the caller's prefix.
+fn suggest_topic(mut error: Error, with: &With<'_>) -> Error {
+    if error.is_denial() && with.text("KAFKA_TOPIC").is_none() {
+        error.message.push_str("; to use another topic than this default, add WITH (KAFKA_TOPIC = '...')");
+    }
+    error
 }
