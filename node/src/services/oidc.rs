@@ -19,25 +19,25 @@ use highwater_client::Clock;
 use highwater_core::config::BrokerConfig;
 use highwater_http::{Method, Request, Response};
 use highwater_rest::Failure;
+use highwater_shares::{Holder, Shares};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use slog::{Logger, warn};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use self::provider::Provider;
 use crate::repeats::Repeats;
 
 const PATH: &str = "/console/api/oidc";
-/// The most calls to the provider at a time, and the most steps that wait for one. Anybody can send them.
+/// The most calls to the provider at a time, and the most steps that wait for one, for each address.
 const CALLS_MAX: usize = 8;
 const WAITING_MAX: usize = 128;
 
 /// See the [module](self).
 pub(super) struct SignIn {
     provider: Arc<Provider>,
-    calling: Semaphore,
-    waiting: Semaphore,
+    calling: Shares,
+    waiting: Shares,
     failures: Repeats,
     clock: Clock,
     audit: SharedJournal,
@@ -60,8 +60,8 @@ impl SignIn {
         let client = config.http.console.as_ref()?.oidc.clone()?;
         Some(Self {
             provider: Arc::new(Provider::new(client, config.http_bearer()?.clone())),
-            calling: Semaphore::new(CALLS_MAX),
-            waiting: Semaphore::new(WAITING_MAX),
+            calling: Shares::new(CALLS_MAX),
+            waiting: Shares::new(WAITING_MAX),
             failures: Repeats::default(),
             audit,
             clock,
@@ -94,8 +94,10 @@ impl SignIn {
 
     async fn handle(&self, request: &Request) -> Result<Value, Failure> {
         let step = serde_json::from_slice(&request.body).map_err(|_| Failure::new(400, "The request is malformed."))?;
-        let _waiting = self.waiting.try_acquire().map_err(|_| Failure::new(429, "Too many users are signing in."))?;
-        let _calling = self.calling.acquire().await;
+        let holder = Holder::unauthenticated(request.caller.address);
+        let _waiting =
+            self.waiting.try_take(&holder, 1).ok_or_else(|| Failure::new(429, "Too many users are signing in."))?;
+        let _calling = self.calling.take(&holder, 1).await;
 
         let provider = Arc::clone(&self.provider);
         let clock = self.clock;
