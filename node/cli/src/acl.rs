@@ -51,7 +51,7 @@ pub enum Command {
     Delete {
         #[command(flatten)]
         filter: Filter,
-        /// Delete only prefixed ACLs; without this flag, only literal ones.
+        /// Delete only prefixed ACLs; without this flag, only literal ones if a resource is given.
         #[arg(long)]
         prefix: bool,
     },
