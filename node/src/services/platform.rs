@@ -115,6 +115,11 @@ impl PlatformApi {
 
         let mut writer = Writer::new(&self.host, Some(caller));
         writer.alter_users(invitation::issue(&invitation, mechanism, &nonces.draw())).await?;
+
+        let role = &invitation.role;
+        let detail = format!("id={}, hosts={:?}, topics={:?}", role.id, role.hosts, role.topics);
+        self.audit.record(change(caller, "InviteService", &invitation.user).with_detail(detail));
+
         if let Some(expired) = invitation::delete_expired(&image, now_ms) {
             // Another broker may be deleting the same ones, and the next invitation tries again.
             _ = writer.alter_users(expired).await;
@@ -201,7 +206,9 @@ impl PlatformApi {
 
         let mut writer = Writer::new(&self.host, Some(caller));
         writer.delete_user(&image, &user).await?;
-        writer.delete_acls(&user, None).await
+        writer.delete_acls(&user, None).await?;
+        self.audit.record(change(caller, "RevokeService", &user));
+        Ok(())
     }
 
     fn describe(&self) -> Result<Description, Failure> {
@@ -279,6 +286,11 @@ where
     // The parser's error may quote a secret.
     let call = serde_json::from_slice(&request.body).map_err(|_| Failure::new(400, "the request is malformed"))?;
     Ok(Response::json(200, "application/json", &handler(call).await?))
+}
+
+/// The audit record of what a caller has done to a member.
+fn change(caller: &Caller, operation: &str, user: &str) -> Record {
+    Record::new(Interface::Http, &caller.principal, caller.address, operation, Outcome::Succeeded).on("User", user)
 }
 
 /// The member that an invitation makes of a peer whose local addresses are `addresses`.

@@ -69,6 +69,7 @@ def main():
     with Platform() as platform:
         platform.start()
         platform.administer("topic create shop-scratch bank-scratch")
+        wait_for("invitations", lambda: platform.administer("audit --json").count("InviteService") == 2)
         shop = Team(platform, "shop")
         bank = Team(platform, "bank")
 
