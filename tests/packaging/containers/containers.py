@@ -285,7 +285,7 @@ def a_stored_password_replaces_that_of_bitnamis_variables(engine):
     round_trip(engine, "kafka:9092", *login("ann", 'fir"st', "SCRAM-SHA-512"))
     assert_rejected(engine, "kafka:9094", login("bob", "second"))
 
-    broker.output("highwater", "user", "create", "bob", "--password-file=-", "--config", "admin.properties", text="third")
+    broker.output("highwater", "user", "create", "bob", "--password-file=-", "--config=admin.properties", text="third")
     round_trip(engine, "kafka:9092", *login("bob", "third"))
     assert_rejected(engine, "kafka:9092", login("bob", "second"))
 
