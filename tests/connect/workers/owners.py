@@ -132,10 +132,15 @@ def an_editor_gets_nothing_of_the_owners(worker: SharedWorker) -> None:
 
     edited = worker.expect(200, "carol", patch, own_token)
     assert (edited["owner"], edited["editor"]) == ("User:alice", "User:carol")
+    for _ in range(2):
+        assert worker.expect(200, "alice", patch, {"errors.retry.timeout": 6})["editor"] == "User:carol"
+    save = "PUT /connectors/shop-hook/config"
+    assert worker.expect(200, "alice", save, edited["config"])["editor"] == "User:carol"
+
     worker.wait_for_tasks("shop-hook")
     worker.broker.grant("carol", "read --topic shop-silent --deny")
     worker.wait_for_pause("shop-hook", "User:carol lacks")
-    assert "editor" not in worker.expect(200, "alice", patch, {})
+    assert "editor" not in worker.expect(200, "alice", save, edited["config"])
     worker.wait_for_tasks("shop-hook")
 
 

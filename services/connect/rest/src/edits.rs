@@ -4,6 +4,9 @@
 //! * A configuration is stored only if the connector is still as it was when the permissions were checked.
 //! * A mask that is sent back stands for the stored secret, but only for the owner and for administrators. Another
 //!   editor keeps the owner's secrets only by changing nothing but [`TUNING_KEYS`].
+//! * An owner who changes only those keys does not approve another user's edit.
+
+use std::collections::BTreeSet;
 
 use highwater_connect_api::Properties;
 use highwater_connect_worker::{Basis, ConnectorInfo, Ownership, Rejection, Target};
@@ -47,7 +50,7 @@ struct Transfer {
 }
 
 /// What a request does with the stored configuration.
-enum Edit {
+pub(crate) enum Edit {
     /// With the state in which the connector starts.
     Create(Target),
     Replace,
@@ -94,17 +97,22 @@ pub(crate) async fn ownership_after(
     call: &Call<'_>,
     stored: Option<&ConnectorInfo>,
     sent: &Properties,
+    edit: &Edit,
 ) -> Result<Option<Ownership>, Failure> {
     let Some(stored) = stored else { return call.new_ownership().await };
+
+    // Masked values are compared, or the response would tell whether a guess of a secret is right.
+    let shown = secrets::mask(call.worker.plugins(), &stored.config);
     let ownership = match &stored.ownership {
-        Some(ownership) if call.is_owner(ownership) => return Ok(Some(Ownership::of(ownership.owner.clone()))),
+        Some(ownership) if call.is_owner(ownership) => {
+            let editor = ownership.editor.clone().filter(|_| !approves(edit, &shown, sent));
+            return Ok(Some(Ownership { owner: ownership.owner.clone(), editor }));
+        }
         unchanged if call.is_administrator().await? => return Ok(unchanged.clone()),
         None => return Err(ownerless()),
         Some(ownership) => ownership.clone(),
     };
 
-    // Masked values are compared, or the response would tell whether a guess of a secret is right.
-    let shown = secrets::mask(call.worker.plugins(), &stored.config);
     if only_tunes(&shown, sent) {
         return Ok(Some(ownership));
     }
@@ -173,7 +181,7 @@ async fn attempt(
 
     let ownership = match edit {
         Edit::Transfer(owner) => owner.clone().map(Ownership::of),
-        Edit::Create(_) | Edit::Replace | Edit::Patch => ownership_after(call, stored, &sent).await?,
+        Edit::Create(_) | Edit::Replace | Edit::Patch => ownership_after(call, stored, &sent, edit).await?,
     };
     let config = secrets::restore(plugins, sent, stored.map(|stored| &stored.config)).map_err(Rejection::Invalid)?;
     let review = call.worker.review(config.clone(), ownership.clone()).await?;
@@ -205,8 +213,23 @@ fn written(call: &Call<'_>, name: &str, is_new: bool) -> Outcome {
 
 /// Whether two configurations differ at most in [`TUNING_KEYS`], and not by a new reference.
 fn only_tunes(before: &Properties, after: &Properties) -> bool {
-    let mut changed = before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key));
-    changed.all(|key| TUNING_KEYS.contains(&key.as_str()) && after.get(key).is_none_or(|value| !value.contains("${")))
+    let is_literal = |key: &String| after.get(key).is_none_or(|value| !value.contains("${"));
+    changed_keys(before, after).iter().all(|key| TUNING_KEYS.contains(&key.as_str()) && is_literal(key))
+}
+
+/// Whether the owner's edit approves what another user has changed.
+fn approves(edit: &Edit, before: &Properties, after: &Properties) -> bool {
+    let changed = changed_keys(before, after);
+    if changed.is_empty() {
+        // A patch without effect may be the repetition of one that only tunes.
+        return matches!(edit, Edit::Replace);
+    }
+    changed.iter().any(|key| !TUNING_KEYS.contains(&key.as_str()))
+}
+
+/// The keys that were added, removed or given another value.
+fn changed_keys(before: &Properties, after: &Properties) -> BTreeSet<String> {
+    before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key)).cloned().collect()
 }
 
 /// The user that `User:NAME` or `NAME` stands for. Only the first administrator can name itself as such.

@@ -88,7 +88,7 @@ async fn problems_of(call: &Call<'_>, sent: &Properties) -> Result<Vec<Problem>,
     }
 
     let stored = name.and_then(|name| call.worker.info(name).ok());
-    let ownership = edits::ownership_after(call, stored.as_ref(), sent).await?;
+    let ownership = edits::ownership_after(call, stored.as_ref(), sent, &edits::Edit::Replace).await?;
     let config = match secrets::restore(plugins, sent.clone(), stored.as_ref().map(|stored| &stored.config)) {
         Ok(config) => config,
         Err(problems) => return Ok(problems),

@@ -28,8 +28,8 @@ pub use self::scope::Scope;
 pub struct Ownership {
     /// Its creator, or whom an administrator has named.
     pub owner: Principal,
-    /// The user who has changed it since the owner last did, unless that is an administrator. Not every topic is known
-    /// at the time of an edit, so the editor's permissions apply while it runs.
+    /// The user who has changed it without the owner's approval, unless that is an administrator. Not every topic is
+    /// known at the time of an edit, so the editor's permissions apply while it runs.
     pub editor: Option<Principal>,
 }
 
