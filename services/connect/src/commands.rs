@@ -213,7 +213,7 @@ fn act(options: &Options, connector: &Named, method: Method, route: &str, action
 
 fn list(options: &Options) -> Result<(), Failure> {
     let all = options.call(Get, "/connectors?expand=status", None)?;
-    let mut table = Table::new(&["NAME", "TYPE", "STATE", "TASKS", "RUNNING", "FAILED", "OWNER"]);
+    let mut table = Table::new(&["NAME", "TYPE", "STATE", "TASKS", "RUNNING", "FAILED", "OWNER", "EDITOR"]);
     for connector in all.as_object().into_iter().flat_map(|all| all.values()) {
         let status = &connector["status"];
         if options.json {
@@ -226,7 +226,7 @@ fn list(options: &Options) -> Result<(), Failure> {
         let count = |state| tasks.iter().filter(|task| task["state"] == state).count();
         let texts = [&status["name"], &status["type"], &status["connector"]["state"]].map(cell);
         let counts = [tasks.len(), count("RUNNING"), count("FAILED")].map(|count| count.to_string());
-        table.row([&texts[..], &counts, &[cell(&status["owner"])]].concat());
+        table.row([&texts[..], &counts, &[cell(&status["owner"]), cell(&status["editor"])]].concat());
     }
     Ok(table.print_unless(options.json)?)
 }
@@ -259,7 +259,7 @@ fn status(options: &Options, connector: &Named) -> Result<(), Failure> {
     let tasks = items(&status["tasks"]).iter().map(|task| (format!("task {}", cell(&task["id"])), task));
     let jobs: Vec<_> = [("connector".to_owned(), &status["connector"])].into_iter().chain(tasks).collect();
 
-    let mut table = Table::new(&["JOB", "STATE", "WORKER", "RECORDS", "LAG", "FAILURES", "OWNER"]);
+    let mut table = Table::new(&["JOB", "STATE", "WORKER", "RECORDS", "LAG", "FAILURES", "OWNER", "EDITOR"]);
     for (name, job) in &jobs {
         let units = ["records", "bytes", "ms"].into_iter().filter(|unit| !job["lag"][unit].is_null());
         let lag = units.map(|unit| format!("{} {unit}", cell(&job["lag"][unit]))).collect::<Vec<_>>().join(", ");
@@ -271,6 +271,7 @@ fn status(options: &Options, connector: &Named) -> Result<(), Failure> {
             lag,
             cell(&job["failures"]),
             cell(&status["owner"]),
+            cell(&status["editor"]),
         ]);
     }
 

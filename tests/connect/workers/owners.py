@@ -138,8 +138,14 @@ def an_editor_gets_nothing_of_the_owners(worker: SharedWorker) -> None:
     assert worker.expect(200, "alice", save, edited["config"])["editor"] == "User:carol"
 
     worker.wait_for_tasks("shop-hook")
+    for command in ("list", "status shop-hook"):
+        assert "User:carol" in worker.broker.run(f"connect {command} --url {worker.url}")
+
     worker.broker.grant("carol", "read --topic shop-silent --deny")
     worker.wait_for_pause("shop-hook", "User:carol lacks")
+    advice = "until User:alice saves"
+    worker.wait_for_pause("shop-hook", advice)
+    assert advice in worker.expect(403, "alice", patch, {"tasks.max": 2})["message"]
     assert "editor" not in worker.expect(200, "alice", save, edited["config"])
     worker.wait_for_tasks("shop-hook")
 

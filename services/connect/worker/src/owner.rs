@@ -61,6 +61,18 @@ impl Ownership {
         Self { owner, editor: None }
     }
 
+    /// The text of a denial. If it is the editor's, the text says how to do without that user.
+    pub(crate) fn explain(&self, denial: &Denial) -> String {
+        if self.editor.as_ref() != Some(&denial.user) {
+            return denial.to_string();
+        }
+        format!(
+            "{denial}. That user is the connector's last editor, and needs it until {} saves the configuration \
+             unchanged, or an administrator runs `highwater connect transfer`",
+            self.owner
+        )
+    }
+
     fn users(&self) -> impl Iterator<Item = &Principal> {
         self.editor.iter().chain([&self.owner])
     }

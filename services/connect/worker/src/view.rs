@@ -3,7 +3,7 @@
 use highwater_connect_api::{Direction, Error, Lag, Problem, Properties, SinkOffsets, SourceOffsets};
 use serde::{Deserialize, Serialize};
 
-use crate::{Denial, Ownership};
+use crate::Ownership;
 
 /// A connector's configuration, with references to providers unresolved and secrets unmasked.
 #[derive(Clone, PartialEq, Eq)]
@@ -161,7 +161,7 @@ pub enum Rejection {
     OverShare(Problem),
     /// A user for whom the connector runs lacks a permission.
     #[error("{0}")]
-    Denied(Denial),
+    Denied(String),
     /// The brokers or the connector's system have failed. The request may have taken effect.
     #[error(transparent)]
     Failed(#[from] Error),

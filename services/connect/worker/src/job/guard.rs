@@ -99,7 +99,11 @@ impl Supervisor {
             Lapse::Denied(Denial { user, need }) => {
                 let denial = Denial { user, need: order.secrets(host).conceal(need) };
                 host.audit_pause(&self.job.connector, &denial);
-                let reason = format!("{denial}. It resumes once that is granted.");
+                let reason = if denial.user == ownership.owner {
+                    format!("{denial}. It resumes once that is granted.")
+                } else {
+                    ownership.explain(&denial)
+                };
                 (denial.need.label.clone(), reason, vec![denial.need])
             }
             Lapse::Unverified(error) => {

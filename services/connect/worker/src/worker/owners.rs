@@ -65,7 +65,7 @@ impl Worker {
     /// Fails unless these users meet all the needs.
     pub async fn authorize(&self, ownership: &Ownership, needs: &[Need]) -> Result<(), Rejection> {
         let denial = self.0.request_checker.denial(ownership, needs).await.map_err(unverified)?;
-        denial.map_or(Ok(()), |denial| Err(Rejection::Denied(denial)))
+        denial.map_or(Ok(()), |denial| Err(Rejection::Denied(ownership.explain(&denial))))
     }
 
     /// Waits until the user's earlier turns have ended, so that one user's many changes do not queue before another's.
