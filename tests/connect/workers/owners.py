@@ -132,6 +132,9 @@ def an_editor_gets_nothing_of_the_owners(worker: SharedWorker) -> None:
 
     edited = worker.expect(200, "carol", patch, own_token)
     assert (edited["owner"], edited["editor"]) == ("User:alice", "User:carol")
+    worker.wait_for_audit("PatchConfig", 'its editor User:carol; changed keys: http.headers.authorization"')
+    assert "token-of-carol" not in worker.log()
+
     for _ in range(2):
         assert worker.expect(200, "alice", patch, {"errors.retry.timeout": 6})["editor"] == "User:carol"
     save = "PUT /connectors/shop-hook/config"

@@ -1,6 +1,7 @@
 //! What the audit log says about a request: every change and every denial, and no value of a configuration.
 
 use highwater_audit::{Interface, Outcome, Record};
+use highwater_connect_worker::Ownership;
 
 use crate::call::Call;
 use crate::edits;
@@ -40,16 +41,21 @@ pub(crate) fn record(call: &Call<'_>, operation: Operation, status: u16, message
     };
 
     let changed = connector.filter(|_| outcome == Outcome::Succeeded);
-    let detail = reason.map(str::to_owned).or_else(|| owner_detail(call, changed?));
+    let detail = reason.map(str::to_owned).or_else(|| change_detail(call, changed?));
     Some(match detail {
         Some(detail) => record.with_detail(detail),
         None => record,
     })
 }
 
-fn owner_detail(call: &Call<'_>, connector: &str) -> Option<String> {
-    let ownership = call.worker.info(connector).ok()?.ownership;
-    Some(
-        ownership.map_or_else(|| "it has no owner".to_owned(), |ownership| format!("its owner is {}", ownership.owner)),
-    )
+/// The users of a connector after a change, and the keys that an edit has changed.
+fn change_detail(call: &Call<'_>, connector: &str) -> Option<String> {
+    let users = match call.worker.info(connector).ok()?.ownership {
+        None => "it has no owner".to_owned(),
+        Some(Ownership { owner, editor: None }) => format!("its owner is {owner}"),
+        Some(Ownership { owner, editor: Some(editor) }) => format!("its owner is {owner}, and its editor {editor}"),
+    };
+
+    let keys: Vec<String> = call.changed_keys.take().into_iter().collect();
+    Some(if keys.is_empty() { users } else { format!("{users}; changed keys: {}", keys.join(", ")) })
 }

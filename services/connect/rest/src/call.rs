@@ -1,6 +1,7 @@
 //! One request: its admission, and the handler that it goes to.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
 use highwater_connect_worker::{Target, Worker};
 use highwater_http::{Arguments, Response};
@@ -27,6 +28,8 @@ pub(crate) struct Call<'a> {
     pub body: &'a [u8],
     /// Set by a handler, for the audit log.
     pub exceeded: Cell<Option<Limit>>,
+    /// The keys that an edit changes, for the audit log.
+    pub changed_keys: Cell<BTreeSet<String>>,
 }
 
 impl Call<'_> {

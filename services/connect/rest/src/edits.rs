@@ -179,6 +179,10 @@ async fn attempt(
     let mut sent = changes.applied_to(base);
     sent.insert("name".to_owned(), name.to_owned());
 
+    // A secret that is sent again counts as changed, or the audit log would confirm a guess.
+    let changed = stored.map(|stored| changed_keys(&secrets::mask(plugins, &stored.config), &sent));
+    call.changed_keys.set(changed.unwrap_or_default());
+
     let ownership = match edit {
         Edit::Transfer(owner) => owner.clone().map(Ownership::of),
         Edit::Create(_) | Edit::Replace | Edit::Patch => ownership_after(call, stored, &sent, edit).await?,

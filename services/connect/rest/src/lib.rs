@@ -80,6 +80,7 @@ impl Rest {
             arguments: resolved.arguments,
             body: &request.body,
             exceeded: Cell::default(),
+            changed_keys: Cell::default(),
         };
 
         let outcome = match self.disabled.key_against(operation) {
