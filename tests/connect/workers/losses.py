@@ -5,7 +5,7 @@ import signal
 import subprocess
 
 import requests
-from confluent_kafka import TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
 from servers import Broker, Worker, consume, produce, wait_for, wait_for_messages
 
@@ -131,6 +131,23 @@ def offsets_survive_new_partitions(broker: Broker, admin: AdminClient, worker: W
     assert copy_line(broker, worker, "d") == [b"a", b"b", b"c", b"d"]
 
 
+def a_restart_ends_the_transaction_of_a_crashed_task(broker: Broker, worker: Worker) -> None:
+    """The worker once waited for that transaction's timeout before it started the task that would end it."""
+    worker.kill()
+    keys = {"transactional.id": "connect-lines-0", "transaction.timeout.ms": 600_000}
+    crashed = Producer(keys | {"bootstrap.servers": broker.bootstrap})
+    crashed.init_transactions(60)
+    crashed.begin_transaction()
+    for message in consume(broker.bootstrap, "connect-offset"):
+        crashed.produce("connect-offset", key=message.key(), value=None, partition=message.partition())
+    crashed.produce("lines", "uncommitted")
+    assert crashed.flush(60) == 0
+
+    worker.start()
+    assert "sources wait until topic connect-offset is read" in worker.log()
+    assert copy_line(broker, worker, "next") == [b"a", b"b", b"c", b"d", b"next"]
+
+
 def a_wrong_policy_blocks_changes_until_it_is_corrected(broker: Broker, worker: Worker) -> None:
     highwater(broker, "topic alter connect-config --config cleanup.policy=delete")
     wait_for_readiness(worker, "cleanup.policy=delete")
@@ -180,6 +197,7 @@ def main() -> None:
         a_sink_reports_deleted_records(broker, admin, worker)
         a_running_sink_reads_all_of_a_recreated_topic(broker, admin, worker)
         offsets_survive_new_partitions(broker, admin, worker)
+        a_restart_ends_the_transaction_of_a_crashed_task(broker, worker)
         a_wrong_policy_blocks_changes_until_it_is_corrected(broker, worker)
         a_source_never_recreates_the_offsets_topic(broker, admin, worker)
     print("the worker reported skipped and deleted records, and damage to its topics")

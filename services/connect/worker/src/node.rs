@@ -53,7 +53,7 @@ pub(crate) struct Shared {
     pub cluster_id: Option<String>,
     /// Why it is not ready, once it knows a reason.
     pub obstacle: Option<String>,
-    /// Whether it has read its topics to their ends once.
+    /// Whether it has read the configurations and statuses to their ends once.
     pub is_loaded: bool,
     /// Whether it has an assignment.
     pub is_member: bool,

@@ -7,6 +7,7 @@
 //! * The copy has only committed records.
 //! * After [`catch_up`] it has everything that was committed before the call. The end of a partition is found by
 //!   writing a tombstone to it, because a deposed leader could answer ListOffsets with an old end.
+//! * Source offsets are used only after a [`catch_up`], so a worker may run jobs before it has loaded them.
 //! * [`update`] is serializable across workers. All write with one transactional id, so starting a transaction fences
 //!   any other writer, and a commit succeeds only if nobody has started since.
 //!
@@ -45,6 +46,8 @@ const UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
 const UPDATE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(3));
 const LOAD_BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
+/// How long a starting worker waits for the offsets topic before it takes jobs.
+const OFFSETS_LOAD_TIMEOUT: Duration = Duration::from_secs(3);
 const REREAD_DELAY: Duration = Duration::from_secs(1);
 
 /// One of the three topics.
@@ -75,6 +78,8 @@ pub(crate) struct Stores {
     /// Each topic as it was when it was loaded.
     layouts: BTreeMap<Store, Layout>,
     damage: BTreeMap<Store, Damage>,
+    /// Whether the offsets topic has been read to its end once.
+    has_loaded_offsets: bool,
     /// While loading, the partition and the timestamp of the record that holds for each key of the offsets topic.
     newest_offsets: BTreeMap<Bytes, (PartitionIndex, i64)>,
 }
@@ -172,17 +177,20 @@ pub(crate) async fn follow(node: Rc<Node>) {
     let reader = &node.reader;
     let load = async {
         let mut backoff = LOAD_BACKOFF;
-        while let Err(error) = load(&node, reader).await {
-            node.note_obstacle(error.to_string());
+        let ends = loop {
+            match start_loading(&node, reader).await {
+                Ok(ends) => break ends,
+                Err(error) => node.note_obstacle(error.to_string()),
+            }
             sleep(&*node.host, backoff.next(&*node.host)).await;
-        }
+        };
 
+        wait_until_jobs_can_run(&node, &ends).await;
         node.change(|shared| {
             shared.is_loaded = true;
             shared.obstacle = None;
-            shared.stores.newest_offsets.clear();
         });
-        topics::keep_checking(&node).await;
+        tokio::join!(biased; finish_loading_offsets(&node, &ends), topics::keep_checking(&node));
     };
 
     let read = async {
@@ -197,7 +205,8 @@ pub(crate) async fn follow(node: Rc<Node>) {
     tokio::join!(biased; load, read);
 }
 
-async fn load(node: &Node, reader: &Session) -> Result<()> {
+/// Begins to read the topics, and returns their ends.
+async fn start_loading(node: &Node, reader: &Session) -> Result<BTreeMap<TopicPartition, Offset>> {
     let admin = Admin { host: Rc::clone(&node.host), session: node.session.clone() };
     let cluster_id = admin.cluster_id().await?;
     node.change(|shared| shared.cluster_id = cluster_id);
@@ -207,12 +216,38 @@ async fn load(node: &Node, reader: &Session) -> Result<()> {
 
     // Reading begins last, or a fetch from one empty partition would keep the others waiting until it times out.
     let ends = write_barriers(node, &Store::ALL).await?;
+    node.change(|shared| shared.obstacle = None);
     let positions = node.read().stores.positions.clone();
     for (partition, next) in positions {
         read_from(reader, partition, next);
     }
-    node.until(|shared| shared.stores.has_reached(&ends)).await;
-    Ok(())
+    Ok(ends)
+}
+
+/// Waits until the topics are read, but not long for the offsets. A crashed task may have left a transaction open
+/// there, which only its successor ends before the timeout.
+async fn wait_until_jobs_can_run(node: &Node, ends: &BTreeMap<TopicPartition, Offset>) {
+    timeout(&*node.host, OFFSETS_LOAD_TIMEOUT, node.until(|shared| shared.stores.has_reached(ends))).await;
+
+    let offsets_topic = &node.settings.offset_topic.name;
+    let mut other_ends = ends.clone();
+    other_ends.retain(|partition, _| partition.topic != *offsets_topic);
+
+    // A worker whose reads fail must not take jobs from the others.
+    node.until(|shared| shared.stores.has_reached(if shared.obstacle.is_some() { ends } else { &other_ends })).await;
+
+    if !node.read().stores.has_reached(ends) {
+        let reason = "it is long, or has an open transaction";
+        node.log(Level::Info, None, format_args!("sources wait until topic {offsets_topic} is read: {reason}"));
+    }
+}
+
+async fn finish_loading_offsets(node: &Node, ends: &BTreeMap<TopicPartition, Offset>) {
+    node.until(|shared| shared.stores.has_reached(ends)).await;
+    node.change(|shared| {
+        shared.stores.has_loaded_offsets = true;
+        shared.stores.newest_offsets.clear();
+    });
 }
 
 fn read_from(reader: &Session, partition: TopicPartition, next: i64) {
@@ -258,7 +293,7 @@ fn apply_fetched(node: &Node, partition: &TopicPartition, offset: i64, wall_ms: 
             awaited.is_read |= awaited.partition == *partition && awaited.offset == offset;
         }
 
-        let is_loading_offsets = !shared.is_loaded && entry.store == Store::Offsets;
+        let is_loading_offsets = !stores.has_loaded_offsets && entry.store == Store::Offsets;
         if is_loading_offsets && !stores.note_offset_record(&entry.key, partition.index, wall_ms) {
             return Ok(());
         }
