@@ -1,6 +1,8 @@
 """Two teams share a worker: who manages a connector, and which files, secrets and tasks it gets."""
 
 import json
+import select
+import socket
 from concurrent.futures import ThreadPoolExecutor
 
 import revocations
@@ -211,6 +213,27 @@ def concurrent_edits_are_all_kept(worker: SharedWorker) -> None:
     assert sum(key.startswith("_") for key in worker.call("GET", "/connectors/shop-export/config")) == 16
 
 
+def only_the_first_caller_waits_for_a_silent_broker(worker: SharedWorker) -> None:
+    # With the longer timeout, the first authentication fails before it gets to the second server.
+    for timeout_ms in (3_000, 60_000):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            servers = f"127.0.0.1:{silent.getsockname()[1]},{worker.broker.bootstrap}"
+            keys = {
+                "rest.authentication.bootstrap.servers": servers,
+                "rest.authentication.socket.connection.setup.timeout.ms": timeout_ms,
+            }
+            with SharedWorker(worker.broker, keys, f"silent-{timeout_ms}") as other:
+                other.request("GET", "/connectors")
+                for user in ("alice", "bob"):
+                    other.expect(200, user, "GET /connectors")
+
+            connections = 0
+            while select.select([silent], [], [], 0)[0]:
+                silent.accept()[0].close()
+                connections += 1
+            assert connections == 1, connections
+
+
 def main() -> None:
     with shared_worker() as worker:
         for case in (
@@ -223,6 +246,7 @@ def main() -> None:
             an_administrator_needs_acls_only_for_the_records,
             each_owner_has_a_share,
             concurrent_edits_are_all_kept,
+            only_the_first_caller_waits_for_a_silent_broker,
             *revocations.CASES,
         ):
             case(worker)

@@ -66,7 +66,7 @@ class SecuredBroker(Broker):
 
 
 class SharedWorker(Worker):
-    def __init__(self, broker: SecuredBroker) -> None:
+    def __init__(self, broker: SecuredBroker, keys: Config | None = None, group: str = "connect") -> None:
         self.broker = broker
         settings = {
             "security.protocol": "SASL_PLAINTEXT",
@@ -85,7 +85,7 @@ class SharedWorker(Worker):
             "connect.owner.tasks.max": TASKS_MAX,
             "log.format": "json",
         }
-        super().__init__(broker.bootstrap, settings)
+        super().__init__(broker.bootstrap, settings | (keys or {}), group)
         self.environment = VARIABLES
 
     def request(self, method: str, path: str, body: object = None, user: str = "root") -> requests.Response:

@@ -55,7 +55,8 @@ impl<'a> BrokerPermissions<'a> {
         let request = admin::topics::list();
         let keys = self.client_keys.clone();
         let client = tokio::task::spawn_blocking(move || kafka::client(&Access::OPERATOR, &keys));
-        let (config, connector) = client.await.map_err(Error::failed)??;
+        let (mut config, connector) = client.await.map_err(Error::failed)??;
+        self.callers.bootstrap_order().sort(&mut config.bootstrap);
 
         let listed =
             Session::with_connector(&config, connector).call(Target::Any, request).await.map_err(Error::unavailable)?;

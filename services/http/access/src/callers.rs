@@ -15,7 +15,7 @@ use std::time::Duration;
 use highwater_audit::{Interface, Record};
 use highwater_base::config::SecurityProtocol;
 use highwater_client::{Config, Connector, Session, SessionError};
-use highwater_client_machine::{CallError, ClientConfig, Target, admin};
+use highwater_client_machine::{CallError, ClientConfig, Completion, Target, admin};
 use highwater_http_server::{Authorization, Rejection};
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, Resource};
@@ -24,7 +24,7 @@ use highwater_shares::{Holder, Shares};
 use ring::hmac;
 use tokio::time::Instant;
 
-use crate::{Properties, Reporter, with_prefix};
+use crate::{BootstrapOrder, Properties, Reporter, with_prefix};
 
 /// How long the brokers' verdict on credentials and on permissions is reused.
 const VALIDITY: Duration = Duration::from_secs(10);
@@ -43,6 +43,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Callers {
     /// The client keys of a caller's connection, without SASL.
     keys: Config,
+    bootstrap_order: BootstrapOrder,
     has_tls: bool,
     /// The mechanism for passwords. There is none if the brokers are only known to take tokens.
     mechanism: Option<Mechanism>,
@@ -111,11 +112,12 @@ impl Callers {
         keys.retain(|key, _| !key.starts_with("sasl."));
         keys.insert("security.protocol".to_owned(), if has_tls { "SSL" } else { "PLAINTEXT" }.to_owned());
         let keys: Config = keys.into_iter().collect();
-        keys.resolve()?;
+        let (config, _) = keys.resolve()?;
 
         let secret = highwater_entropy::seed::<32>().map_err(SetupError::Entropy)?;
         Ok(Some(Self {
             keys,
+            bootstrap_order: BootstrapOrder::new(config.bootstrap),
             has_tls,
             mechanism: (mechanism != Mechanism::OAuthBearer).then_some(mechanism),
             key: hmac::Key::new(hmac::HMAC_SHA256, &secret),
@@ -130,6 +132,11 @@ impl Callers {
     /// Whether the brokers take credentials only over TLS.
     pub fn has_tls(&self) -> bool {
         self.has_tls
+    }
+
+    /// The order of the bootstrap servers, as the authentications so far suggest it.
+    pub fn bootstrap_order(&self) -> &BootstrapOrder {
+        &self.bootstrap_order
     }
 
     /// The principal under which [`find`](Self::find) has the caller.
@@ -179,8 +186,10 @@ impl Callers {
     ) -> impl Fn() -> Result<(ClientConfig, Connector), highwater_client::Error> + Send + Sync + use<> {
         let keys = self.keys.clone();
         let login = login.clone();
+        let bootstrap_order = self.bootstrap_order.clone();
         move || {
             let (mut config, connector) = keys.resolve()?;
+            bootstrap_order.sort(&mut config.bootstrap);
             config.login = Some(login.clone());
             config.call_timeout = CALL_TIMEOUT;
             config.create_topics = false;
@@ -226,7 +235,7 @@ impl Callers {
         let unavailable = || Rejection::Unavailable("The brokers cannot check the credentials at present".to_owned());
         let (rejection, reason) = match self.session(login).await {
             Err(error) => (unavailable(), error.to_string()),
-            Ok(mut session) => match identify(&mut session).await {
+            Ok(mut session) => match self.identify_and_reorder(&mut session).await {
                 Ok(user) => return Ok(user),
                 Err(SessionError::Refused(reason)) => {
                     (Rejection::Unauthenticated("Unauthorized: the credentials are not valid".to_owned()), reason)
@@ -237,6 +246,23 @@ impl Callers {
 
         self.audit.record(Record::unauthenticated(self.interface, Some(&login.user), peer, reason));
         Err(rejection)
+    }
+
+    /// Like [`identify`], and demotes the bootstrap servers that the new session has tried in vain.
+    async fn identify_and_reorder(&self, session: &mut Session) -> Result<Option<Holder>, SessionError> {
+        let first = self.bootstrap_order.first();
+        let outcome = identify(session).await;
+
+        // A call that times out does not report its servers.
+        if let (Err(SessionError::Call(_)), Some(first)) = (&outcome, &first) {
+            self.bootstrap_order.demote(first);
+        }
+        while let Some(completion) = session.take_completion() {
+            if let Completion::Unreachable { address, .. } = completion {
+                self.bootstrap_order.demote(&address);
+            }
+        }
+        outcome
     }
 
     fn remember(&self, principal: Principal, login: Login, identified: Option<Holder>) {

@@ -3,6 +3,7 @@
 //!
 //! Invariant: a secured cluster never gets a listener without authentication.
 
+mod bootstrap;
 mod callers;
 mod listener;
 mod reporter;
@@ -16,6 +17,7 @@ use highwater_keys::{Properties, with_prefix};
 use highwater_program::failure::{Failure, invalid};
 use slog::Logger;
 
+pub use self::bootstrap::BootstrapOrder;
 pub use self::callers::{Caller, Callers, OpenError};
 pub use self::listener::{Certificate, Listener};
 pub use self::reporter::Reporter;
