@@ -103,6 +103,23 @@ def a_running_sink_reads_all_of_a_recreated_topic(broker: Broker, admin: AdminCl
     wait_for_warning(worker, "orders", "lost_input", "created again")
 
 
+def a_source_continues_in_a_topic_with_fewer_partitions(broker: Broker, worker: Worker) -> None:
+    """Its records once waited two minutes for the partitions of the deleted topic, without a warning."""
+    highwater(broker, "topic create shrinking --partitions 8")
+    path = worker.dir / "shrinking"
+    path.write_text("first\n")
+    keys = {"connector.class": "FileStreamSource", "file": "shrinking", "topic": "shrinking"}
+    worker.put("shrinking", keys | STRINGS | {"producer.override.batch.size": "1"})
+    wait_for_messages(broker.bootstrap, "shrinking", 1)
+
+    highwater(broker, "topic delete shrinking")
+    with path.open("a") as file:
+        file.writelines(f"{number}\n" for number in range(20))
+    messages = wait_for_messages(broker.bootstrap, "shrinking", 20)
+    assert [int(message.value()) for message in messages] == list(range(20))
+    worker.call("DELETE", "/connectors/shrinking")
+
+
 def copy_line(broker: Broker, worker: Worker, line: str) -> list[bytes]:
     """Appends a line to the source's file, and returns the topic's values once it is among them."""
     with open(worker.dir / "lines", "a") as file:
@@ -196,6 +213,7 @@ def main() -> None:
         a_source_skips_a_record_that_is_too_large(broker, worker)
         a_sink_reports_deleted_records(broker, admin, worker)
         a_running_sink_reads_all_of_a_recreated_topic(broker, admin, worker)
+        a_source_continues_in_a_topic_with_fewer_partitions(broker, worker)
         offsets_survive_new_partitions(broker, admin, worker)
         a_restart_ends_the_transaction_of_a_crashed_task(broker, worker)
         a_wrong_policy_blocks_changes_until_it_is_corrected(broker, worker)

@@ -124,6 +124,11 @@ impl Producer {
         self.session.operate(Operation::Command(call));
     }
 
+    /// The id of a topic in the client's latest metadata.
+    pub fn topic_id(&self, topic: &str) -> Option<TopicId> {
+        self.session.client().topic_id(topic)
+    }
+
     /// Starts the producer, or ends its transaction. If the future is dropped early, the producer must be dropped too.
     pub async fn transact(&self, step: TransactionStep) -> Result<()> {
         let event = self.session.submit(self.handle.0, Operation::Transact { producer: self.handle, step }).await;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::ids::Offset;
+use highwater_base::ids::{Offset, TopicId};
 use highwater_base::time::Instant;
 use highwater_client_machine::{OutgoingRecord, TopicPartition, TransactionStep};
 use highwater_connect_api::{
@@ -54,6 +54,8 @@ struct Writer<'a> {
     known_topics: BTreeSet<Arc<str>>,
     /// The `max.message.bytes` of some of them.
     size_limits: BTreeMap<Arc<str>, usize>,
+    /// The id that each of them had at its first acknowledgement.
+    topic_ids: BTreeMap<String, TopicId>,
     /// Topics for which the owner's permission has been checked. The main thread keeps checking it.
     writable_topics: BTreeSet<Arc<str>>,
     stored: ConnectorOffsets,
@@ -117,6 +119,7 @@ async fn start(run: &Run) -> Result<(Writer<'_>, Box<dyn Source>)> {
         admin: None,
         known_topics: BTreeSet::new(),
         size_limits: BTreeMap::new(),
+        topic_ids: BTreeMap::new(),
         writable_topics: BTreeSet::new(),
         stored,
         boundary,
@@ -286,6 +289,7 @@ impl Writer<'_> {
         if self.known_topics.len() >= REPORTED_TOPICS_MAX {
             self.known_topics.clear();
             self.size_limits.clear();
+            self.topic_ids.clear();
         }
         self.known_topics.insert(Arc::clone(topic));
         Ok(())
@@ -344,6 +348,11 @@ impl Writer<'_> {
         while self.in_flight.len() > in_flight_max {
             let oldest = self.in_flight.pop_front().expect("there is one");
             let ends = self.acknowledgement(oldest).await?;
+            for partition in ends.keys() {
+                if let Some(id) = self.producer.topic_id(&partition.topic) {
+                    self.topic_ids.entry(partition.topic.clone()).or_insert(id);
+                }
+            }
             self.open.ends.extend(ends.into_iter().map(|(partition, end)| (partition, end.0)));
         }
         Ok(())
@@ -355,6 +364,11 @@ impl Writer<'_> {
             if let Some(outcome) = timeout(&*self.run.host, CREATION_INTERVAL, &mut produced).await {
                 return outcome;
             }
+
+            // The producer keeps using the old topic's partitions, which the new one may lack.
+            if let Some(topic) = self.open.topics.iter().find(|topic| self.is_recreated(topic)) {
+                return Err(Error::unavailable(format_args!("topic {topic} has been deleted and created again")));
+            }
             if self.may_auto_create() {
                 for topic in &self.open.topics {
                     self.authorize_creation(topic).await?;
@@ -362,6 +376,10 @@ impl Writer<'_> {
                 self.producer.request_creation(&self.open.topics);
             }
         }
+    }
+
+    fn is_recreated(&self, topic: &str) -> bool {
+        self.topic_ids.get(topic).zip(self.producer.topic_id(topic)).is_some_and(|(first, latest)| *first != latest)
     }
 
     fn may_auto_create(&self) -> bool {
