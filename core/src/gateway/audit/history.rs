@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_wire::{AnyResponse, DeleteRecordsRequest, OffsetCommitRequest};
+use highwater_wire::{AnyResponse, DeleteRecordsRequest, ErrorCode, OffsetCommitRequest};
 
 use crate::ids::TopicId;
 use crate::metadata::Image;
@@ -75,7 +75,9 @@ impl History {
         let has_failed = if let AnyResponse::OffsetCommit(commit) = response {
             commit.topics.iter().flat_map(|topic| &topic.partitions).any(|row| row.error_code != 0)
         } else if let AnyResponse::DeleteRecords(deletion) = response {
-            deletion.topics.iter().flat_map(|topic| &topic.partitions).any(|row| row.error_code != 0)
+            // Streams does not wait for the followers, so its deletions time out after the leader has made them.
+            let is_failure = |code| code != 0 && code != ErrorCode::RequestTimedOut.code();
+            deletion.topics.iter().flat_map(|topic| &topic.partitions).any(|row| is_failure(row.error_code))
         } else {
             false
         };
@@ -88,6 +90,26 @@ impl History {
     fn maybe_start_over(&mut self) {
         if self.bytes > BYTES_MAX {
             *self = Self::default();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_wire::DeleteRecordsResponse;
+
+    use super::*;
+
+    #[test]
+    fn a_purge_is_audited_again_after_a_failure_but_not_after_a_timeout() {
+        for (error, is_remembered) in [(ErrorCode::RequestTimedOut, true), (ErrorCode::NotLeaderOrFollower, false)] {
+            let mut response = DeleteRecordsResponse { topics: vec![Default::default()], ..Default::default() };
+            response.topics[0].partitions.push(Default::default());
+            response.topics[0].partitions[0].error_code = error.code();
+
+            let mut history = History { purged: [TopicId(1)].into(), ..History::default() };
+            history.handle_response(&response.into());
+            assert_eq!(history.purged.contains(&TopicId(1)), is_remembered, "{error}");
         }
     }
 }
