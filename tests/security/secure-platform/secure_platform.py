@@ -146,6 +146,28 @@ def a_client_file_holds_any_password_and_replaces_no_file(platform):
     assert "carol" not in platform.admin("user list")
 
 
+def the_shell_runs_nothing_unless_it_can_look_for_a_server(platform):
+    unreachable = f"https://{platform.spare.address}:8081"
+    shell = f"sql --set highwater.http.url={unreachable}"
+    platform.first.fails(f"highwater {shell} -e 'TERMINATE ALL'", "--bootstrap")
+
+    assert "CSAS_LARGE" in platform.admin(f"{shell},https://{platform.second.address}:8081 -e 'SHOW QUERIES'")
+    assert "large" in platform.admin(f"{shell} --bootstrap {platform.first.address}:9092 -e 'SHOW TOPICS'")
+
+
+def the_shell_of_a_deleted_user_fails_with_the_reason(platform):
+    platform.admin("user create dave --client-file dave.properties")
+    platform.admin("acl create --principal dave --operation Read --topic large")
+    shell = "highwater sql --config dave.properties -e"
+    until("the ACL", lambda: "Owner: User:admin" in platform.first.run(f"{shell} 'DESCRIBE large'").stdout)
+
+    push = f"timeout 60 {shell} 'SELECT item FROM large EMIT CHANGES'"
+    ended = platform.first.run(f"{push} | (read -r head; highwater user delete dave; cat)")
+    assert "no longer accepts the credentials" in ended.stderr, ended
+
+    platform.first.fails(f"{shell} 'TERMINATE ALL'", "check the credentials")
+
+
 def a_service_has_no_more_than_it_needs(platform):
     folder = platform.worker.home / "connect-identity"
     assert sorted(path.name for path in folder.iterdir()) == ["ca.pem", "listener.pem", "member.json"]
@@ -345,6 +367,8 @@ CHECKS = [
     records_pass_an_avro_connector_and_a_query,
     every_console_reaches_both_services_and_nothing_is_open,
     a_client_file_holds_any_password_and_replaces_no_file,
+    the_shell_runs_nothing_unless_it_can_look_for_a_server,
+    the_shell_of_a_deleted_user_fails_with_the_reason,
     a_service_has_no_more_than_it_needs,
     no_connector_gets_the_workers_password,
     a_token_admits_one_service_as_invited,

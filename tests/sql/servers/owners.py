@@ -71,7 +71,7 @@ def a_denied_query_is_recorded_under_its_source(broker: SecuredBroker, alice: Us
     for name, statement in statements.items():
         alice.run(declare(name, "n INT") + f"INSERT INTO {name} VALUES (1)")
         bob.is_denied(statement, name)
-        wait_for(f"a record of {name}", lambda name=name: "ReadSource" in audited_operations(broker, name))
+        wait_for(f"record of {name}", lambda name=name: "ReadSource" in audited_operations(broker, name))
 
 
 def each_change_of_a_query_is_recorded_under_its_id(broker: SecuredBroker, server: SqlServer, alice: User) -> None:
@@ -80,7 +80,7 @@ def each_change_of_a_query_is_recorded_under_its_id(broker: SecuredBroker, serve
     alice.run("CREATE OR REPLACE STREAM shop_copy AS SELECT * FROM shop_in WHERE margin > 0")
     User(server, "ops").run("ALTER STREAM shop_copy OWNER TO 'root'; DROP STREAM shop_copy")
 
-    wait_for("the last record", lambda: "TerminateQuery" in audited_operations(broker, query))
+    wait_for("record of the end", lambda: "TerminateQuery" in audited_operations(broker, query))
     operations = audited_operations(broker, query)
     assert operations == ["CreateQuery", "ReplaceQuery", "TransferQuery", "TerminateQuery"], operations
 
