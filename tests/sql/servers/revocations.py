@@ -93,6 +93,13 @@ def a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker: SecuredBro
     wait_for("the reason", lambda: "User:bob lacks" in str(User(server, "bob").queries()["BANK_OUT"]["problems"]))
     assert server.get("/ready").ok
 
+    bob = User(server, "bob")
+    bob.run("CREATE STREAM bank_copy AS SELECT * FROM bank_in")
+    wait_for("the remedy", lambda: "OWNER TO" in str(bob.queries()["BANK_COPY"]["problems"]))
+    server.run("ALTER STREAM bank_copy OWNER TO 'root';")
+    server.wait_for_rows("SELECT * FROM bank_copy;", [["TAKEOVER"]])
+    server.run("DROP STREAM bank_copy;")
+
     broker.grant("bob", "Describe --topic SHOP_PLANS")
     server.wait_for_rows("SELECT * FROM bank_out;", [["TAKEOVER"]])
 

@@ -17,6 +17,9 @@ use super::{Remote, definition_of, unless_missing};
 use crate::audit;
 use crate::cluster::Inquirer;
 
+const FOREIGN_SCHEMA_REMEDY: &str =
+    "an administrator can grant it, or take the query past the record with ALTER QUERY ... OWNER TO";
+
 #[derive(Clone)]
 pub(crate) struct Restricted {
     remote: Remote,
@@ -53,7 +56,8 @@ impl Registry for Restricted {
         let subjects =
             unless_missing(self.remote.0.client().subjects_with(schema, subject), subject)?.unwrap_or_default();
         if !subjects.iter().any(|other| other == subject) {
-            self.require_any(owner, Access::Describe, &subjects, &format!("a subject of the schema {schema}"))?;
+            let what = format!("a subject of the schema {schema}; {FOREIGN_SCHEMA_REMEDY}");
+            self.require_any(owner, Access::Describe, &subjects, &what)?;
         }
         Ok(parsed)
     }
