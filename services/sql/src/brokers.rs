@@ -86,8 +86,10 @@ impl Brokers {
     }
 
     fn as_server(&self) -> &Self {
-        let create = || Box::new(Self::new(&self.context, Arc::clone(&self.cluster), self.context.own.clone()));
-        self.server.get_or_init(create)
+        self.server.get_or_init(|| {
+            let identity = self.context.own.with_bootstrap_order_of(&self.identity);
+            Box::new(Self::new(&self.context, Arc::clone(&self.cluster), identity))
+        })
     }
 
     /// Whether a topic's metadata lists an operation as authorized, which any broker can say.

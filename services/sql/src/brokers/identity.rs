@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use highwater_client::Connector;
 use highwater_client_machine::ClientConfig;
-use highwater_http_access::Callers;
+use highwater_http_access::{BootstrapOrder, Callers};
 use highwater_http_client::{Credentials, Endpoint};
 use highwater_shares::Holder;
 use highwater_sql_engine::{Error, Result};
@@ -28,6 +28,8 @@ pub(crate) struct Identity {
     pub(super) authorization: Option<Credentials>,
     /// For a server's caller: the permissions that lookups have lately been granted.
     pub(super) lookup_permissions: Option<Permissions>,
+    /// For a server's caller: the order in which its sessions try the brokers.
+    bootstrap_order: Option<BootstrapOrder>,
 }
 
 type Permissions = Arc<Mutex<BTreeMap<String, bool>>>;
@@ -42,6 +44,7 @@ impl Identity {
             client: Arc::new(callers.client(&caller.login)),
             authorization: Some(Credentials::of(&caller.login)),
             lookup_permissions: Some(Arc::clone(&caller.verdicts)),
+            bootstrap_order: Some(callers.bootstrap_order().clone()),
         }
     }
 
@@ -60,12 +63,18 @@ impl Identity {
             client: Arc::new(move || keys.resolve()),
             authorization: None,
             lookup_permissions: None,
+            bootstrap_order: None,
         }
     }
 
     /// The same credentials for a caller who needs none of its own.
     pub fn lent_to(&self, address: IpAddr) -> Self {
         Self { address, ..self.clone() }
+    }
+
+    /// The same credentials for the server's part of a caller's statement, which tries a failed broker last too.
+    pub(super) fn with_bootstrap_order_of(&self, caller: &Self) -> Self {
+        Self { bootstrap_order: caller.bootstrap_order.clone(), ..self.clone() }
     }
 
     /// Whether this is a server's caller, and not the process itself or the user of a shell.
@@ -75,7 +84,11 @@ impl Identity {
 
     /// The configuration of a Kafka client with these credentials.
     pub fn client(&self) -> Result<(ClientConfig, Connector)> {
-        (self.client)().map_err(Error::new)
+        let (mut config, connector) = (self.client)().map_err(Error::new)?;
+        if let Some(order) = &self.bootstrap_order {
+            order.sort(&mut config.bootstrap);
+        }
+        Ok((config, connector))
     }
 
     /// Sends JSON to another service, as this caller.
