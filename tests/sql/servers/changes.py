@@ -5,7 +5,7 @@ import os
 import re
 import subprocess
 
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
 from servers import Broker, wait_for
 from sql_server import SqlServer, declare, shell
@@ -108,6 +108,28 @@ def a_dropped_table_leaves_no_internal_topic(admin: AdminClient, server: SqlServ
     wait_for(lambda: f"the deletion of {internal()}", lambda: not internal())
 
 
+def a_trimmed_input_stays_reported_while_its_task_moves(broker: Broker, admin: AdminClient, server: SqlServer) -> None:
+    """The server that had failed restarted without the task and looked healthy, until the other one failed."""
+    server.run("TERMINATE ALL;" + declare("moved", "n INT") + "CREATE STREAM moved_copy AS SELECT * FROM moved;")
+    write(broker, "MOVED", 0, [{"n": 1}])
+    server.wait_for_rows("SELECT n FROM moved_copy;", [[1]])
+
+    def query_on(asked: SqlServer) -> dict:
+        return asked.run("SHOW QUERIES;")[0]["queries"][0]
+
+    group = "_highwater-sql-default_query_" + query_on(server)["id"]
+    server.run("PAUSE ALL;")
+    wait_for("empty group", lambda: not admin.describe_consumer_groups([group])[group].result().members)
+    write(broker, "MOVED", 0, [{"n": 2}, {"n": 3}])
+    for deletion in admin.delete_records([TopicPartition("MOVED", 0, 2)]).values():
+        deletion.result()
+
+    with SqlServer(broker) as other:
+        server.run("RESUME ALL;")
+        wait_for("error on both servers", lambda: query_on(server)["state"] == query_on(other)["state"] == "ERROR", 120)
+        assert "reset-offsets" in str(query_on(other)["problems"])
+
+
 def main() -> None:
     with Broker() as broker, SqlServer(broker) as server:
         admin = AdminClient({"bootstrap.servers": broker.bootstrap})
@@ -116,6 +138,7 @@ def main() -> None:
         the_advice_for_a_deleted_topic_works(broker, admin, server)
         the_advice_for_a_trimmed_input_keeps_the_results(broker, server)
         a_dropped_table_leaves_no_internal_topic(admin, server)
+        a_trimmed_input_stays_reported_while_its_task_moves(broker, admin, server)
     print("queries followed their topics")
 
 

@@ -10,7 +10,7 @@ use highwater_base::time::{Instant, Now};
 use highwater_client_machine::ClientConfig;
 use highwater_sql_engine::{IDLE_PROPERTY, LogEntry, Observer, Owner, PersistentQuery, QueryState, QueryStatus};
 use highwater_streams_engine::{
-    Driver, Error, Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Settings, Stall, Topology,
+    Driver, Error, Fault, Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Settings, Stall, Topology,
 };
 
 use crate::Config;
@@ -49,6 +49,8 @@ struct Failure {
     why: String,
     restart_at: Instant,
     pause: Duration,
+    /// Until when it is reported even if a later member is healthy.
+    held_until: Instant,
     /// Whether a later member has had all its tasks, and could read their inputs.
     is_over: bool,
 }
@@ -126,7 +128,7 @@ impl Runner {
             self.due = Some(running.member.poll_timeout());
             if let Some(failure) = self.failure.as_mut().filter(|failure| !failure.is_over) {
                 let stats = running.member.stats();
-                failure.is_over = stats.is_ready && stats.unfetched == 0;
+                failure.is_over = stats.is_ready && stats.unfetched == 0 && failure.held_until <= now.mono;
             }
 
             let Some(outcome) = running.member.outcome() else { return Vec::new() };
@@ -187,8 +189,13 @@ impl Runner {
         let line = format!("the query has failed, and starts again in {} s: {why}", pause.as_secs());
         out.lines.push((Level::Warn, line));
 
+        // A task with deleted input moves to another member and takes a while to fail there, so all would look healthy.
+        let has_lost_input = self.error.as_ref().and_then(Error::fault) == Some(Fault::RecordsDeleted);
+        let restart_at = now + pause;
+        let held_until = if has_lost_input { restart_at + PAUSE_MAX } else { now };
+
         self.due = self.due.map(|at| at + pause);
-        self.failure = Some(Failure { why, restart_at: now + pause, pause, is_over: false });
+        self.failure = Some(Failure { why, restart_at, pause, held_until, is_over: false });
     }
 
     fn with_user(&self, entries: Vec<LogEntry>) -> Vec<LogEntry> {
