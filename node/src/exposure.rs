@@ -5,9 +5,10 @@
 //! * A node that has been part of a cluster, or can only join one, starts anyway, with a warning: an upgrade must not
 //!   stop it.
 //! * A node that has a node key does not fall back to such a listener because a flag was left out.
+//! * `--kafka-env` allows such a listener, but not beside the secured listeners of a single broker.
 
 use std::fs;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use highwater_core::config::{BrokerConfig, SecurityProtocol};
 use highwater_core::controller::METADATA_LOG;
@@ -74,6 +75,50 @@ pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
         );
     }
     config.only_joins = !is_loopback(&config.listeners[at].host) && !listed::may_be_listed(config);
+}
+
+/// Keeps the plaintext controller listener that `--kafka-env` allows from bypassing the security of clients: unlike
+/// Kafka's, it serves records. It is restricted to loopback on a single broker, and gets a warning on any other.
+pub fn guard_clients(config: &mut BrokerConfig, log: &Logger) {
+    let (internal, clients): (Vec<usize>, Vec<usize>) =
+        (0..config.listeners.len()).partition(|at| config.is_internal(*at));
+    let Some(exposed) = internal.iter().copied().find(|at| !is_loopback(&config.listeners[*at].host)) else { return };
+    let name = config.listeners[exposed].name.clone();
+
+    let setting = |key: &str| config.settings.get(key).map_or("", |value| value.trim());
+    let listeners = clients.iter().map(|at| &config.listeners[*at]);
+    let secured: Vec<_> = listeners.filter(|listener| listener.protocol != SecurityProtocol::Plaintext).collect();
+    if secured.is_empty() && setting("authorizer.class.name").is_empty() {
+        return;
+    }
+
+    // Brokers may join an only voter, but not over plaintext where Kafka would have secured their replication.
+    let secures_replication = secured.len() == clients.len()
+        || secured.iter().any(|listener| listener.name.eq_ignore_ascii_case(setting("inter.broker.listener.name")));
+    let is_single_broker = config.is_broker
+        && config.controller_quorum_nodes.len() == 1
+        && config.controller_quorum_bootstrap_servers.is_empty()
+        && setting("offsets.topic.replication.factor") == "1";
+
+    if is_single_broker && secures_replication && internal.len() == 1 {
+        config.listeners[exposed].host = Ipv4Addr::LOCALHOST.to_string();
+        warn!(
+            log,
+            "listener {} is unauthenticated, so this single broker binds it only to loopback. To add nodes, secure it \
+             in listener.security.protocol.map; on a trusted network, set {}=true",
+            name,
+            KEY
+        );
+    } else {
+        warn!(
+            log,
+            "listener {} bypasses authentication and ACLs: unlike in Kafka, any host that reaches port {} can read \
+             and write every topic. Do not publish it. Secure it in listener.security.protocol.map, or on a single \
+             node name localhost in controller.quorum.voters and bind it there",
+            name,
+            config.listeners[exposed].port
+        );
+    }
 }
 
 /// Applies the rules of this module: fails or warns.

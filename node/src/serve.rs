@@ -102,6 +102,9 @@ fn prepare(
     listeners::listed::find_node_id(&mut config, directory.owner().map(|(_, node)| node), log)?;
     listeners::advertise_towards_nodes(&mut config);
     exposure::narrow(&mut config, log);
+    if allows_plaintext_nodes {
+        exposure::guard_clients(&mut config, log);
+    }
     let is_plaintext_intended = config.allows_unauthenticated_nodes;
     // A flag that an image sets must not take a node that has a key back to plaintext.
     config.allows_unauthenticated_nodes |= allows_plaintext_nodes && !Files::of(directory.path()).has_node();

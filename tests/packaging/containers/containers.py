@@ -17,6 +17,7 @@ from use import broker_count, call, idle_client, kcat, round_trip, status, use_r
 STACKS = Path(__file__).parent / "stacks"
 DATA = "/var/lib/kafka/data"
 AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+ANN = {"KAFKA_CLIENT_USERS": "ann", "KAFKA_CLIENT_PASSWORDS": "s3cret"}
 CASES = {}
 
 
@@ -288,6 +289,26 @@ def a_stored_password_replaces_that_of_bitnamis_variables(engine):
     broker.output("highwater", "user", "create", "bob", "--password-file=-", "--config=admin.properties", text="third")
     round_trip(engine, "kafka:9092", *login("bob", "third"))
     assert_rejected(engine, "kafka:9092", login("bob", "second"))
+
+
+@case
+def the_controller_port_of_a_single_secured_broker_is_closed(engine):
+    def broker(name, **more):
+        return serving(engine, name, KRAFT | ANN | {
+            "KAFKA_CONTROLLER_QUORUM_VOTERS": f"1@{name}:9094",
+            "KAFKA_LISTENERS": "CLIENT://:9092,CONTROLLER://:9094",
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+            "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1",
+        } | more)
+
+    single = broker("single")
+    round_trip(engine, "single:9092", *login("ann", "s3cret"))
+    assert status(single, "single:18081/subjects", "-uann:s3cret") == 200
+
+    broker("trusted", HIGHWATER_UNSAFE_ALLOW_UNAUTHENTICATED_NODES="true")
+    first = broker("first", KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR="3")
+    assert "can read and write every topic" in first.log()
+    assert [first.run("nc", "-z", name, "9094").returncode for name in ("single", "trusted", "first")] == [1, 0, 0]
 
 
 @case
