@@ -6,8 +6,9 @@ use highwater_keys::list_items;
 use highwater_program::failure::Failure;
 
 use crate::net::Location;
+use crate::role::Role;
 use crate::variables::Variables;
-use crate::{exec, jaas, topics, volume, zookeeper};
+use crate::{bitnami, exec, topics, volume, warn, zookeeper};
 
 /// Where Apache's and Bitnami's images look for a mounted configuration.
 const MOUNTED_FILES: [&str; 3] = [
@@ -16,8 +17,22 @@ const MOUNTED_FILES: [&str; 3] = [
     "/opt/bitnami/kafka/config/server.properties",
 ];
 
+/// The images' own files, which their scripts edit or overwrite by the variables.
+const BUILT_IN_FILES: [&str; 7] = [
+    "/etc/kafka/docker/server.properties",
+    "/etc/kafka/kafka.properties",
+    "/etc/kafka/kraft/server.properties",
+    "/etc/kafka/server.properties",
+    "/kafka/config/server.properties",
+    "/opt/kafka/config/kraft/server.properties",
+    "/opt/kafka/config/server.properties",
+];
+
 pub(crate) fn run(mut variables: Variables) -> Result<(), Failure> {
-    let file = MOUNTED_FILES.into_iter().map(Path::new).find(|file| file.is_file());
+    let file = configuration_file(&variables);
+    if file.is_none() {
+        bitnami::warn_if_open(&variables);
+    }
     translate(&mut variables)?;
     volume::apply(&mut variables, file);
 
@@ -60,6 +75,23 @@ pub(crate) fn inter_broker_listener(variables: &Variables) -> String {
     name.unwrap_or("PLAINTEXT").to_ascii_uppercase()
 }
 
+/// The file to start with. Every other one gets a warning.
+fn configuration_file(variables: &Variables) -> Option<&'static Path> {
+    let has_variables = !matches!(Role::of(variables), Ok(None));
+    let files: Vec<_> =
+        MOUNTED_FILES.into_iter().chain(BUILT_IN_FILES).filter(|file| Path::new(file).is_file()).collect();
+    let is_only_source = files.len() == 1 && !has_variables;
+    let chosen = files.first().copied().filter(|file| is_only_source || MOUNTED_FILES.contains(file));
+
+    for file in files.into_iter().filter(|file| Some(*file) != chosen) {
+        warn(format_args!(
+            "{file} is ignored, with any security and data directory that it sets. To apply it, mount it at {}",
+            MOUNTED_FILES[0]
+        ));
+    }
+    chosen.map(Path::new)
+}
+
 fn translate(variables: &mut Variables) -> Result<(), Failure> {
     if let Some(name) = variables.starting_with(&["HOSTNAME_COMMAND", "PORT_COMMAND", "BROKER_ID_COMMAND"]) {
         return Err(Failure::usage(format_args!("{name} is not run; write its result into the KAFKA_* variables")));
@@ -74,6 +106,10 @@ fn translate(variables: &mut Variables) -> Result<(), Failure> {
         }
     }
 
+    if variables.get("NODE_ROLE").is_some() && variables.broker("PROCESS_ROLES").is_none() {
+        warn("NODE_ROLE and NODE_ID are ignored; set KAFKA_PROCESS_ROLES and KAFKA_NODE_ID");
+    }
+
     // The key protects replication. A broker that joins this node has it too, and stops if it is not met.
     let own_entry = format!("{}@", variables.broker("NODE_ID").unwrap_or("1"));
     let voters = variables.broker("CONTROLLER_QUORUM_VOTERS").unwrap_or_default();
@@ -81,39 +117,7 @@ fn translate(variables: &mut Variables) -> Result<(), Failure> {
         variables.remove_broker("SECURITY_INTER_BROKER_PROTOCOL");
     }
 
-    translate_bitnami_users(variables)
-}
-
-/// Bitnami's scripts write these users into a JAAS entry. Its default user, whose password is public, is left out.
-fn translate_bitnami_users(variables: &mut Variables) -> Result<(), Failure> {
-    if variables.broker("SASL_JAAS_CONFIG").is_some() {
-        return Ok(());
-    }
-    let mut options = String::new();
-
-    if let Some(passwords) = variables.remove_broker("CLIENT_PASSWORDS") {
-        let users = variables.remove_broker("CLIENT_USERS").unwrap_or_else(|| "user".to_owned());
-        if list_items(&users).count() != list_items(&passwords).count() {
-            return Err(Failure::usage("KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS differ in length"));
-        }
-        for (user, password) in list_items(&users).zip(list_items(&passwords)) {
-            options += &jaas::option(&format!("user_{user}"), password);
-        }
-    }
-
-    // Nodes use the controller listener, and of two options with one name the later applies.
-    for (kind, default_user) in [("INTER_BROKER", "user"), ("CONTROLLER", "controller_user")] {
-        let Some(password) = variables.remove_broker(&format!("{kind}_PASSWORD")) else { continue };
-        let user = variables.remove_broker(&format!("{kind}_USER"));
-        options += &jaas::option("username", user.as_deref().unwrap_or(default_user));
-        options += &jaas::option("password", &password);
-    }
-
-    if !options.is_empty() {
-        variables.set_broker("SASL_JAAS_CONFIG", format!("PlainLoginModule required{options};"));
-        variables.default_broker("SASL_ENABLED_MECHANISMS", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
-    }
-    Ok(())
+    bitnami::translate_users(variables)
 }
 
 #[cfg(test)]

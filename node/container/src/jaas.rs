@@ -9,6 +9,8 @@ use highwater_text::text_file::{self, TextError};
 
 use crate::variables::{system_properties, unquoted};
 
+/// The system property that names the file.
+pub(crate) const FILE_PROPERTY: &str = "java.security.auth.login.config";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Why a JAAS file cannot be used. No message quotes the file, which has passwords.
@@ -29,7 +31,7 @@ pub enum JaasError {
 /// # Errors
 /// The file is unreadable or malformed.
 pub fn sections(jvm_options: &str) -> Result<BTreeMap<String, String>, JaasError> {
-    let named = system_properties(jvm_options).filter(|(key, _)| *key == "java.security.auth.login.config").last();
+    let named = system_properties(jvm_options).filter(|(key, _)| *key == FILE_PROPERTY).last();
     let Some((_, path)) = named else { return Ok(BTreeMap::new()) };
 
     // Java also takes a second equals sign, and a URL.

@@ -12,6 +12,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod bitnami;
 mod broker;
 mod front;
 mod health;
@@ -93,6 +94,12 @@ fn run_arguments(
         "start" => take_role(variables),
         word if word == "serve" || word.starts_with('-') => {
             let file = arguments.iter().skip_while(|argument| *argument != "--config").nth(1);
+            // The users' variable would override the credentials in a file.
+            if !arguments.iter().any(|argument| argument.to_string_lossy().starts_with("--config"))
+                && let Err(failure) = bitnami::translate_users(&mut variables)
+            {
+                warn(failure.message);
+            }
             volume::apply(&mut variables, file.map(AsRef::as_ref));
             exec(variables.highwater().args(arguments))
         }

@@ -221,14 +221,21 @@ def a_mounted_file_configures_the_broker(engine):
     file = engine.work / "server.properties"
     file.write_text("listeners=PLAINTEXT://:7000\nlog.dirs=/kafka/logs\n")
     script = "kafka-storage format -t $(kafka-storage random-uuid) && kafka-server-start.sh /own --override node.id=7"
+    appending = "cat /own >> /etc/kafka/kafka.properties; /etc/confluent/docker/launch"
 
-    ways = [("a", "/mnt/shared/config/server.properties", None), ("b", "/own", ["sh", "-c", script])]
+    ways = [("a", "/mnt/shared/config/server.properties", None), ("b", "/own", ["sh", "-c", appending]),
+            ("c", "/own", ["sh", "-c", script])]
     for name, target, command in ways:
         mounts = [(file, target, "ro"), volume(engine, name, "/kafka")]
         broker = serving(engine, name, {"KAFKA_NODE_ID": "1"}, command=command, mounts=mounts)
         round_trip(engine, f"{name}:7000")
         assert "data in /kafka/logs" in broker.log()
     assert "[KafkaServer id=7]" in broker.log()
+
+    mounts = [(file, "/opt/kafka/config/server.properties", "ro")]
+    serving(engine, "alone", mounts=mounts)
+    round_trip(engine, "alone:7000")
+    assert "server.properties is ignored" in serving(engine, "beside", {"KAFKA_NODE_ID": "1"}, mounts=mounts).log()
 
 
 @case
@@ -309,6 +316,34 @@ def the_controller_port_of_a_single_secured_broker_is_closed(engine):
     first = broker("first", KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR="3")
     assert "can read and write every topic" in first.log()
     assert [first.run("nc", "-z", name, "9094").returncode for name in ("single", "trusted", "first")] == [1, 0, 0]
+
+
+@case
+def bitnamis_users_come_from_files_and_outlast_a_command(engine):
+    file = engine.work / "passwords"
+    file.write_text("s3cret\r\n")
+    script = "echo 'KafkaServer { M required user_ann=s3cret; };' > /opt/bitnami/kafka/config/kafka_jaas.conf; /run.sh"
+    listener = {"KAFKA_LISTENERS": "SASL_PLAINTEXT://:9092", "KAFKA_CLIENT_SASL_MECHANISM": "PLAIN"}
+
+    for name, env, command in [
+        ("secret", {"KAFKA_CLIENT_USERS": "ann", "KAFKA_CLIENT_PASSWORDS_FILE": "/passwords"}, None),
+        ("jaas", {}, ["sh", "-c", script]),
+        ("served", ANN, ["serve"]),
+    ]:
+        serving(engine, name, listener | env, command=command, mounts=[(file, "/passwords", "ro")])
+        round_trip(engine, f"{name}:9092", *login("ann", "s3cret"))
+
+
+@case
+def a_setting_without_its_effect_gets_a_warning(engine):
+    for number, (env, warning) in enumerate([
+        (ANN, "clients need no password"),
+        ({"ALLOW_PLAINTEXT_LISTENER": "no"}, "clients need no password"),
+        ({"KAFKA_CLIENT_USERS": "ann"}, "defines no users"),
+        ({"KAFKA_LISTENER": "SASL_PLAINTEXT://:9092"}, "may lack the security"),
+        ({"NODE_ROLE": "controller"}, "set KAFKA_PROCESS_ROLES"),
+    ]):
+        assert warning in serving(engine, f"kafka-{number}", env).log(), env
 
 
 @case

@@ -80,9 +80,10 @@ impl Variables {
             let (key, value) = with_secret_files(key, value)?;
             if is_known(&key) || key.split('.').any(|word| SECURITY_WORDS.contains(&word)) {
                 pairs.push(Pair { key, value, source });
-            } else {
-                warnings
-                    .extend(check_broker_value(&key, "").err().map(|unknown| format!("{name} is ignored: {unknown}")));
+            } else if let Err(unknown) = check_broker_value(&key, "") {
+                let names_protocol = value.contains("SASL_") || value.contains("SSL");
+                let risk = if names_protocol { ", so a listener may lack the security that it names" } else { "" };
+                warnings.push(format!("{name} is ignored{risk}: {unknown}"));
             }
         }
         Ok([from_files, pairs].concat())
@@ -137,7 +138,9 @@ pub(in crate::config) fn allows_plaintext_nodes(config: &BrokerConfig) -> Result
 /// Whether a variable configures the JVM or an image's scripts.
 fn is_for_launcher(name: &str) -> bool {
     let name = name.strip_prefix(PREFIX).unwrap_or(name);
-    is_for_jvm(name) || matches!(name, "DEBUG" | "ENABLE_KRAFT" | "HOME" | "VERSION")
+    is_for_jvm(name)
+        || name.starts_with("CLIENT_SASL_MECHANISM")
+        || matches!(name, "DEBUG" | "ENABLE_KRAFT" | "HOME" | "VERSION")
 }
 
 fn key_of_variable(name: &str) -> String {
