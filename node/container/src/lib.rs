@@ -108,7 +108,14 @@ fn run_arguments(
         word if word.starts_with("http://") || word.starts_with("https://") => {
             exec(process::Command::new("ksql").args(arguments))
         }
-        _ => exec(process::Command::new(first).args(&arguments[1..])),
+        _ => {
+            // A script that starts a broker does not come back to this entry point.
+            let words: Vec<_> = arguments.iter().map(|argument| argument.to_string_lossy()).collect();
+            if words.join(" ").contains("highwater serve") {
+                volume::apply(&mut variables, None);
+            }
+            exec(variables.command(first).args(&arguments[1..]))
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! A container's environment variables, and the keys that they stand for.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::process::Command;
 
 use highwater_keys::{Properties, with_prefix};
@@ -90,7 +91,12 @@ impl Variables {
 
     /// This program, with the changed environment.
     pub fn highwater(&self) -> Command {
-        let mut command = Command::new(std::env::current_exe().unwrap_or_else(|_| "highwater".into()));
+        self.command(std::env::current_exe().unwrap_or_else(|_| "highwater".into()))
+    }
+
+    /// A program with the changed environment.
+    pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new(program);
         for (name, value) in &self.changes {
             match value {
                 Some(value) => command.env(name, value),

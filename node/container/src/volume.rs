@@ -16,6 +16,7 @@ pub(crate) const DEFAULT: &str = "/var/lib/kafka/data";
 pub(crate) const META_FILE: &str = "highwater.meta";
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
+const PARENT: &str = "/var/lib/kafka";
 const BITNAMI: &str = "/bitnami/kafka/data";
 
 /// The data directories for other images' volumes, each with the mount points that ask for it.
@@ -28,7 +29,7 @@ const CUSTOMARY: [(&str, &[&str]); 8] = [
     ("/tmp/kraft-controller-logs", &["/tmp/kraft-controller-logs"]),
     ("/var/lib/kraft-combined-logs", &["/var/lib/kraft-combined-logs"]),
     // The image's anonymous volume hides the folder `data` of this one.
-    ("/var/lib/kafka/highwater", &["/var/lib/kafka"]),
+    ("/var/lib/kafka/highwater", &[PARENT]),
 ];
 
 /// A writable mount other than the root.
@@ -74,7 +75,7 @@ fn directory_in(file: &Path) -> Option<String> {
 fn choose<'a>(configured: &'a str, mounts: &[Mount], has_data: impl Fn(&str) -> bool) -> (&'a str, Option<String>) {
     // A relative path lies in the working directory.
     let is_mounted = |path: &str| mounts.iter().any(|mount| Path::new(DEFAULT).join(path).starts_with(&mount.point));
-    if configured != DEFAULT && is_mounted(configured) {
+    if configured != DEFAULT && is_mounted(configured) && !misses_volume(configured, PARENT, mounts) {
         return (configured, None);
     }
 
@@ -99,8 +100,24 @@ fn choose<'a>(configured: &'a str, mounts: &[Mount], has_data: impl Fn(&str) -> 
         return (existing, Some(warning));
     }
 
+    // Apache's image keeps its data below /tmp, but a mount there is as often a scratch space.
+    if misses_volume(wanted, "/tmp", mounts) {
+        let warning = format!(
+            "the data is in an anonymous volume, and not in the one at /tmp. To keep it, mount a volume at {DEFAULT}"
+        );
+        return (wanted, Some(warning));
+    }
+
     let is_overruled = configured != DEFAULT && configured != wanted;
     (wanted, is_overruled.then(|| format!("{configured} is not on a volume, so the data is kept in {wanted}")))
+}
+
+/// Whether a directory lies in the image's anonymous volume, although another is mounted at `point`.
+fn misses_volume(directory: &str, point: &str, mounts: &[Mount]) -> bool {
+    let enclosing = mounts.iter().filter(|mount| Path::new(directory).starts_with(&mount.point));
+    let innermost = enclosing.max_by_key(|mount| mount.point.len());
+    innermost.is_some_and(|mount| mount.point == DEFAULT && mount.is_anonymous)
+        && mounts.iter().any(|mount| mount.point == point)
 }
 
 /// Parses `/proc/self/mountinfo`.
@@ -124,7 +141,11 @@ mod tests {
     fn data_lies_on_the_mounted_volume_unless_it_exists_elsewhere() {
         for (configured, volumes, with_data, expected, warns) in [
             (DEFAULT, &[][..], "", DEFAULT, false),
-            (DEFAULT, &["/tmp"], "", DEFAULT, false),
+            (DEFAULT, &["/tmp"], "", DEFAULT, true),
+            (DEFAULT, &["/tmp", DEFAULT], "", DEFAULT, false),
+            ("/var/lib/kafka/data/a", &[PARENT], "", "/var/lib/kafka/highwater", true),
+            ("/var/lib/kafka/data/a", &[PARENT], "/var/lib/kafka/data/a", "/var/lib/kafka/data/a", true),
+            ("/var/lib/kafka/data/a", &[PARENT, DEFAULT], "", "/var/lib/kafka/data/a", false),
             (DEFAULT, &["/bitnami"], "", BITNAMI, false),
             (DEFAULT, &["/bitnami/kafka"], BITNAMI, BITNAMI, false),
             (DEFAULT, &["/bitnami/kafka"], DEFAULT, DEFAULT, true),

@@ -347,6 +347,19 @@ def a_setting_without_its_effect_gets_a_warning(engine):
 
 
 @case
+def data_reaches_a_volume_at_an_unusual_path(engine):
+    for name, target, env, command in [
+        ("a", "/var/lib/kafka", {"KAFKA_LOG_DIRS": f"{DATA}/logs"}, None),
+        ("b", "/data", {"KAFKA_LOG_DIRS": "/data/logs"}, None),
+        ("c", "/bitnami", {}, ["sh", "-c", "highwater serve"]),
+    ]:
+        mount = volume(engine, name, target)
+        serving(engine, name, env, command=command, mounts=[mount])
+        assert list(mount[0].rglob("highwater.meta")), target
+    assert "not in the one at /tmp" in serving(engine, "d", mounts=[volume(engine, "d", "/tmp")]).log()
+
+
+@case
 def what_cannot_work_stops_with_its_reason(engine):
     for env, reason in [
         ({"CONTROL_CENTER_BOOTSTRAP_SERVERS": "kafka:9092"}, "does not replace"),
