@@ -1,15 +1,17 @@
 //! Decides from its variables which image a container was written for.
 
 use std::net::{ToSocketAddrs as _, UdpSocket};
+use std::path::Path;
 use std::sync::mpsc;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use highwater_program::failure::Failure;
 
 use crate::front::Front;
 use crate::service::Service;
 use crate::variables::Variables;
+use crate::volume;
 
 /// The longest wait for the engine's name server, which responds at once for the names of containers.
 const LOOKUP_WAIT_MAX: Duration = Duration::from_millis(200);
@@ -36,7 +38,7 @@ const DECISIVE: [(Role, &[&str]); 4] = [
 /// The prefixes that count if nothing is decisive. The first row that matches applies.
 const SUGGESTIVE: [(Role, &[&str]); 7] = [
     (Role::Broker, &["KAFKA_ZOOKEEPER_CONNECT", "KAFKA_CFG_", "ZOOKEEPER_CONNECT"]),
-    (Role::ZooKeeper, &["ZOOKEEPER_", "ZOO_", "ALLOW_ANONYMOUS_LOGIN"]),
+    (Role::ZooKeeper, &["ZOOKEEPER_", "ZOO_", "ALLOW_ANONYMOUS_LOGIN", "SERVER_COUNT"]),
     (Role::Service(Service::Sql), &["KSQL_LISTENERS", "KSQL_KSQL_"]),
     (Role::SqlShell, &["KSQL_"]),
     (Role::Service(Service::Connect), &["CONNECT_"]),
@@ -93,7 +95,8 @@ impl Role {
         if let Some(name) = variables.starting_with(&FOREIGN) {
             return Err(Failure::usage(format_args!(
                 "{name} configures a client or a user interface, which this image does not replace. Keep the block's \
-                 original image, or give the command `serve` to start a broker"
+                 original image, or give the command `serve` to start a broker. A worker of Debezium's image also \
+                 needs CONFIG_STORAGE_TOPIC"
             )));
         }
         Ok(SUGGESTIVE.into_iter().find(|(_, prefixes)| variables.starting_with(prefixes).is_some()).map(|row| row.0))
@@ -101,10 +104,22 @@ impl Role {
 
     /// The role of a container without variables. ZooKeeper and ksqlDB's shell need none, and have customary names.
     pub fn by_host_name() -> Self {
+        if Path::new(volume::DEFAULT).join(volume::META_FILE).exists() {
+            return Self::Broker;
+        }
+        if fs::read_to_string("/proc/sys/kernel/hostname").is_ok_and(|name| names_zookeeper(&name)) {
+            return Self::ZooKeeper;
+        }
+
+        // A service's name is not its host name, and only the engine's name server knows it.
         let (found, roles) = mpsc::channel();
-        for (name, role) in
-            [("zookeeper", Self::ZooKeeper), ("ksqldb-cli", Self::SqlShell), ("ksql-cli", Self::SqlShell)]
-        {
+        for (name, role) in [
+            ("zookeeper", Self::ZooKeeper),
+            ("zoo", Self::ZooKeeper),
+            ("zk", Self::ZooKeeper),
+            ("ksqldb-cli", Self::SqlShell),
+            ("ksql-cli", Self::SqlShell),
+        ] {
             let found = found.clone();
             thread::spawn(move || {
                 if is_own_name(name) {
@@ -116,6 +131,12 @@ impl Role {
         drop(found);
         roles.recv_timeout(LOOKUP_WAIT_MAX).unwrap_or(Self::Broker)
     }
+}
+
+fn names_zookeeper(host: &str) -> bool {
+    let label = host.split('.').next().unwrap_or(host).to_ascii_lowercase();
+    let names_broker = label.contains("kafka") || label.contains("broker");
+    (label.starts_with("zoo") || label.starts_with("zk")) && !names_broker
 }
 
 fn is_own_name(name: &str) -> bool {

@@ -360,10 +360,18 @@ def data_reaches_a_volume_at_an_unusual_path(engine):
 
 
 @case
+def a_zookeeper_block_starts_no_broker(engine):
+    for name, env in [("zookeeper-1", {}), ("zoo2", {}), ("zk", {}), ("keeper", {"SERVER_COUNT": "1"})]:
+        assert "standing in" in serving(engine, name, env).log(), name
+    assert "serving on" in serving(engine, "zk-kafka").log()
+
+
+@case
 def what_cannot_work_stops_with_its_reason(engine):
     for env, reason in [
         ({"CONTROL_CENTER_BOOTSTRAP_SERVERS": "kafka:9092"}, "does not replace"),
         ({"SCHEMA_REGISTRY_HOST_NAME": "schemas"}, "name no brokers"),
+        ({"SERVER_COUNT": "3"}, "names no members"),
         ({"CONNECT_GROUP_ID": "workers"}, "CONNECT_BOOTSTRAP_SERVERS"),
         ({"KSQL_BOOTSTRAP_SERVERS": "kafka:9092", "KSQL_AUTHENTICATION_METHOD": "BASIC"}, "could let anybody in"),
         ({"KAFKA_BROKER_ID": "2", "KAFKA_ZOOKEEPER_CONNECT": "missing:2181"}, "a cluster of its own"),

@@ -39,6 +39,11 @@ struct StandIn {
 
 /// Serves until SIGTERM or SIGINT, with its file in `directory`.
 pub(crate) fn run(variables: &Variables, directory: &Path) -> Result<(), Failure> {
+    // Members that do not know each other would give their brokers different clusters.
+    if variables.get("SERVER_COUNT").is_some_and(|count| count != "1") && first_member(variables).is_none() {
+        return Err(Failure::usage("SERVER_COUNT names no members; set ZOOKEEPER_SERVERS and ZOOKEEPER_SERVER_ID"));
+    }
+
     let file = directory.join(FILE);
     let znodes = load(&file).map_err(|error| Failure::failed(format_args!("{}: {error}", file.display())))?;
 
