@@ -43,8 +43,9 @@ enum JoinError {
     #[error("brokers of Apache Kafka use this ZooKeeper, and cannot form a cluster with Highwater. Stop them first")]
     KafkaRuns,
     #[error(
-        "the data directory belongs to the cluster {own}, but ZooKeeper knows the cluster {registered}. Remove the \
-         container and the volumes of whichever is outdated"
+        "the data directory belongs to the cluster {own}, but ZooKeeper knows the cluster {registered}. Keep this \
+         volume: a broker without data has probably started first, and formed a new cluster. If so, stop all brokers, \
+         set aside the data of that one and of ZooKeeper, and start the brokers that have data first"
     )]
     OtherCluster { own: String, registered: String },
     #[error(
