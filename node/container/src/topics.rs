@@ -1,5 +1,6 @@
 //! `KAFKA_CREATE_TOPICS` of wurstmeister's image: a list of `NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY]`.
 
+use std::collections::VecDeque;
 use std::process::Stdio;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,6 +13,8 @@ use crate::variables::Variables;
 
 /// How long the cluster may take to have enough brokers.
 const CREATE_WAIT_MAX: Duration = Duration::from_secs(120);
+/// How long failures are taken for those of a starting cluster.
+const REPORT_DELAY: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Leaves the topics to a process beside the broker, if the variable is set.
@@ -30,22 +33,31 @@ pub(crate) fn maybe_start(variables: &mut Variables) -> Result<(), Failure> {
 /// Creates the topics that do not exist.
 pub(crate) fn create(variables: &Variables) -> Result<(), Failure> {
     let bootstrap = plaintext_listener(variables)?.to_string();
-    let deadline = Instant::now() + CREATE_WAIT_MAX;
+    let start = Instant::now();
 
-    for arguments in parse(variables)? {
+    // Topics take turns, so that one with too many replicas does not hold up the others.
+    let mut pending: VecDeque<_> = parse(variables)?.into_iter().map(|arguments| (arguments, false)).collect();
+    while let Some((arguments, was_reported)) = pending.pop_front() {
         let mut command = variables.highwater();
-        command.args(["topic", "create", "--if-not-exists", "--bootstrap", &bootstrap]).args(arguments);
-        loop {
-            let output = command.stdout(Stdio::inherit()).output().map_err(Failure::failed)?;
-            if output.status.success() {
-                break;
-            }
-            if Instant::now() >= deadline {
-                crate::warn(format_args!("KAFKA_CREATE_TOPICS: {}", String::from_utf8_lossy(&output.stderr)));
-                break;
-            }
-            thread::sleep(RETRY_PAUSE);
+        command.args(["topic", "create", "--if-not-exists", "--bootstrap", &bootstrap]).args(&arguments);
+        let output = command.stdout(Stdio::inherit()).output().map_err(Failure::failed)?;
+        if output.status.success() {
+            continue;
         }
+
+        let topic = arguments.last().map_or("", String::as_str);
+        let error = String::from_utf8_lossy(output.stderr.trim_ascii());
+        if start.elapsed() >= CREATE_WAIT_MAX {
+            crate::warn(format_args!("KAFKA_CREATE_TOPICS: giving up on {topic}: {error}"));
+            continue;
+        }
+
+        let is_late = start.elapsed() >= REPORT_DELAY;
+        if is_late && !was_reported {
+            crate::warn(format_args!("KAFKA_CREATE_TOPICS: still trying to create {topic}: {error}"));
+        }
+        pending.push_back((arguments, is_late));
+        thread::sleep(RETRY_PAUSE);
     }
     Ok(())
 }

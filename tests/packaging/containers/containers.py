@@ -367,6 +367,16 @@ def a_zookeeper_block_starts_no_broker(engine):
 
 
 @case
+def an_impossible_topic_holds_up_no_other(engine):
+    broker = serving(engine, "kafka", {"KAFKA_CREATE_TOPICS": "wide:1:3,narrow:1:1"})
+    wait_for(lambda: "narrow" in broker.output("highwater", "topic", "list"), "the second topic")
+    wait_for(lambda: "still trying to create wide" in broker.log(), "the warning")
+
+    again = broker.run("kafka-topics", "--bootstrap-server", "kafka:9092", "--create", "--topic", "narrow")
+    assert "Topic 'narrow' already exists." in again.stdout
+
+
+@case
 def what_cannot_work_stops_with_its_reason(engine):
     for env, reason in [
         ({"CONTROL_CENTER_BOOTSTRAP_SERVERS": "kafka:9092"}, "does not replace"),

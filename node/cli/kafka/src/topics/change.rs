@@ -33,6 +33,10 @@ pub async fn create(arguments: &Arguments) -> Result<()> {
     match check(result.error_code, &result.error_message) {
         Ok(()) => Ok(print_line(&format!("Created topic {}.", result.name))?),
         Err(ToolError::Rejected(ErrorCode::TopicAlreadyExists, _)) if arguments.has("if-not-exists") => Ok(()),
+        // Scripts search for Kafka's words.
+        Err(ToolError::Rejected(code @ ErrorCode::TopicAlreadyExists, _)) => {
+            Err(ToolError::Rejected(code, format!("Topic '{}' already exists.", result.name)))
+        }
         Err(error) => Err(error),
     }
 }
