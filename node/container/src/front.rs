@@ -96,6 +96,9 @@ impl Front {
     }
 
     fn wait_for_brokers(self, keys: Properties) -> Result<Brokers, Failure> {
+        let servers = first_of(&keys, &BOOTSTRAP_KEYS).unwrap_or("the brokers in ZooKeeper");
+        note(format_args!("waiting for port {} on the hosts of {servers}", self.broker_port()));
+
         let deadline = Instant::now() + START_WAIT_MAX;
         while Instant::now() < deadline {
             if let Some(current) =
