@@ -82,6 +82,13 @@ impl Service {
                 for (key, value) in options.filter(|(key, _)| !key.starts_with("java")) {
                     keys.insert(key.to_owned(), value.to_owned());
                 }
+
+                // A headless ksqlDB has no REST API. The health check needs one, on loopback.
+                if keys.contains_key("ksql.queries.file") {
+                    let configured = Location::list(keys.get("listeners").map_or("", String::as_str), 8088);
+                    let port = configured.first().map_or(8088, |listener| listener.port);
+                    keys.insert("listeners".to_owned(), format!("http://127.0.0.1:{port}"));
+                }
                 with_defaults(keys, "8088")
             }
         }

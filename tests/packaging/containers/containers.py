@@ -377,6 +377,16 @@ def an_impossible_topic_holds_up_no_other(engine):
 
 
 @case
+def a_headless_sql_server_is_closed_to_other_containers(engine):
+    file = engine.work / "queries.sql"
+    file.write_text("CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, value_format='JSON');")
+    broker = serving(engine, "kafka")
+    env = {"KSQL_BOOTSTRAP_SERVERS": "kafka:9092", "KSQL_KSQL_QUERIES_FILE": "/queries.sql"}
+    server = serving(engine, "queries", env, mounts=[(file, "/queries.sql", "ro")])
+    assert [status(server, "localhost:8088/info"), status(broker, "queries:8088/info")] == [200, 0]
+
+
+@case
 def what_cannot_work_stops_with_its_reason(engine):
     for env, reason in [
         ({"CONTROL_CENTER_BOOTSTRAP_SERVERS": "kafka:9092"}, "does not replace"),
