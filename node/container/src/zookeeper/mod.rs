@@ -110,7 +110,10 @@ pub(crate) fn bootstrap_servers(servers: &str) -> Result<String, Failure> {
         }
         thread::sleep(RETRY_PAUSE);
     }
-    Err(Failure::failed(format_args!("no broker is registered in ZooKeeper at {servers}; use --bootstrap-server")))
+    Err(Failure::failed(format_args!(
+        "no broker is registered in ZooKeeper at {servers}; use --bootstrap-server. Users cannot be created before \
+         the brokers start: list them in the brokers' KAFKA_SASL_JAAS_CONFIG, as user_NAME=\"PASSWORD\""
+    )))
 }
 
 fn candidate(variables: &Variables) -> Result<Candidate, Failure> {
@@ -127,7 +130,8 @@ fn candidate(variables: &Variables) -> Result<Candidate, Failure> {
     let advertised: Vec<_> = advertised.iter().filter_map(|name| variables.broker(name)).collect();
 
     let name = broker::inter_broker_listener(variables);
-    let listener = broker::listeners(variables).into_iter().find(|listener| listener.scheme == name);
+    let listeners = broker::listeners(variables);
+    let listener = listeners.iter().find(|listener| listener.scheme == name).cloned();
     let is_plaintext = listener.is_some() && broker::protocol(variables, &name) == "PLAINTEXT";
 
     Ok(Candidate {
@@ -135,7 +139,7 @@ fn candidate(variables: &Variables) -> Result<Candidate, Failure> {
         cluster_id: cluster_id.map_or_else(random_id, |id| Ok(id.to_owned()))?,
         advertised: advertised.join(" "),
         has_data: stored("cluster.id").is_some(),
-        client_port: listener.as_ref().map_or(0, |listener| listener.port),
+        client_port: listener.as_ref().or(listeners.first()).map_or(0, |listener| listener.port),
         bound_host: listener.filter(|listener| !listener.is_wildcard()).map(|listener| listener.host),
         is_secured: !is_plaintext || restricts_anonymous(variables),
     })
@@ -245,6 +249,11 @@ fn add_node_listener(variables: &mut Variables, placement: &Placement) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_broker_without_the_inter_broker_listener_registers_its_first() {
+        assert_eq!(candidate(&Variables::parse("KAFKA_LISTENERS=SASL_SSL://:7")).unwrap().client_port, 7);
+    }
 
     #[test]
     fn a_broker_is_secured_unless_kafka_would_let_anybody_replicate() {
