@@ -120,7 +120,7 @@ def platform_stack(engine):
     assert len(call(shell, "http://proxy:8082/topics/orders/partitions")) == 4
     assert call(shell, "http://schemas:8085/config")["compatibilityLevel"] == "FULL"
     avro = "CREATE STREAM o (n INT) WITH (kafka_topic='orders', value_format='AVRO'); INSERT INTO o VALUES (1);"
-    shell.output("ksql", "http://queries:8088", text=avro)
+    shell.output("ksql", "--output", "JSON", "http://queries:8088", text=f"{avro}\nEXIT\n")
     assert "orders-value" in call(shell, "http://schemas:8085/subjects")
 
     # A published port exposes no more than that of the original image.
@@ -398,6 +398,7 @@ def what_cannot_work_stops_with_its_reason(engine):
     ]:
         assert_stops(engine, env, reason)
     assert_stops(engine, {}, "cannot run kafka-mirror-maker", command=["kafka-mirror-maker"])
+    assert_stops(engine, {}, "highwater acl", command=["kafka-acls.sh", "--list"])
 
 
 @case
