@@ -111,7 +111,7 @@ def a_dropped_table_leaves_no_internal_topic(admin: AdminClient, server: SqlServ
 def a_trimmed_input_stays_reported_while_its_task_moves(broker: Broker, admin: AdminClient, server: SqlServer) -> None:
     """The server that had failed restarted without the task and looked healthy, until the other one failed."""
     server.run("TERMINATE ALL;" + declare("moved", "n INT") + "CREATE STREAM moved_copy AS SELECT * FROM moved;")
-    write(broker, "MOVED", 0, [{"n": 1}])
+    write(broker, "moved", 0, [{"n": 1}])
     server.wait_for_rows("SELECT n FROM moved_copy;", [[1]])
 
     def query_on(asked: SqlServer) -> dict:
@@ -120,8 +120,8 @@ def a_trimmed_input_stays_reported_while_its_task_moves(broker: Broker, admin: A
     group = "_highwater-sql-default_query_" + query_on(server)["id"]
     server.run("PAUSE ALL;")
     wait_for("empty group", lambda: not admin.describe_consumer_groups([group])[group].result().members)
-    write(broker, "MOVED", 0, [{"n": 2}, {"n": 3}])
-    for deletion in admin.delete_records([TopicPartition("MOVED", 0, 2)]).values():
+    write(broker, "moved", 0, [{"n": 2}, {"n": 3}])
+    for deletion in admin.delete_records([TopicPartition("moved", 0, 2)]).values():
         deletion.result()
 
     with SqlServer(broker) as other:
