@@ -97,6 +97,14 @@ fn translate(variables: &mut Variables) -> Result<(), Failure> {
         return Err(Failure::usage(format_args!("{name} is not run; write its result into the KAFKA_* variables")));
     }
 
+    if let Some(name) = variables.starting_with(&["KAFKA_TLS_"]) {
+        return Err(Failure::usage(format_args!(
+            "{name} is not supported, and Bitnami's folder of certificates is not read. Use Kafka's keys instead: \
+             KAFKA_CFG_SSL_KEYSTORE_TYPE, _LOCATION and _PASSWORD, the same for the truststore, and \
+             KAFKA_CFG_SSL_CLIENT_AUTH"
+        )));
+    }
+
     // Debezium's image takes these without a prefix.
     if variables.get("ZOOKEEPER_CONNECT").is_some() {
         for name in ["ZOOKEEPER_CONNECT", "BROKER_ID", "ADVERTISED_HOST_NAME", "ADVERTISED_PORT", "CREATE_TOPICS"] {

@@ -392,6 +392,7 @@ def what_cannot_work_stops_with_its_reason(engine):
         ({"CONTROL_CENTER_BOOTSTRAP_SERVERS": "kafka:9092"}, "does not replace"),
         ({"SCHEMA_REGISTRY_HOST_NAME": "schemas"}, "name no brokers"),
         ({"SERVER_COUNT": "3"}, "names no members"),
+        ({"KAFKA_TLS_TYPE": "PEM"}, "KAFKA_CFG_SSL_KEYSTORE_TYPE"),
         ({"CONNECT_GROUP_ID": "workers"}, "CONNECT_BOOTSTRAP_SERVERS"),
         ({"KSQL_BOOTSTRAP_SERVERS": "kafka:9092", "KSQL_AUTHENTICATION_METHOD": "BASIC"}, "could let anybody in"),
         ({"KAFKA_BROKER_ID": "2", "KAFKA_ZOOKEEPER_CONNECT": "missing:2181"}, "a cluster of its own"),
