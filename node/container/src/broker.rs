@@ -28,11 +28,18 @@ const BUILT_IN_FILES: [&str; 7] = [
     "/opt/kafka/config/server.properties",
 ];
 
+/// The folder whose scripts Bitnami's image runs at its first start.
+const INIT_SCRIPTS: &str = "/docker-entrypoint-initdb.d";
+
 pub(crate) fn run(mut variables: Variables) -> Result<(), Failure> {
     let file = configuration_file(&variables);
     if file.is_none() {
         bitnami::warn_if_open(&variables);
     }
+    if Path::new(INIT_SCRIPTS).exists() {
+        warn(format_args!("the scripts in {INIT_SCRIPTS} are not run; run them in an init container"));
+    }
+
     translate(&mut variables)?;
     volume::apply(&mut variables, file);
 

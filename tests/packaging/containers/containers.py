@@ -344,6 +344,7 @@ def a_setting_without_its_effect_gets_a_warning(engine):
         ({"NODE_ROLE": "controller"}, "set KAFKA_PROCESS_ROLES"),
     ]):
         assert warning in serving(engine, f"kafka-{number}", env).log(), env
+    assert "are not run" in serving(engine, "scripted", mounts=[(STACKS, "/docker-entrypoint-initdb.d", "ro")]).log()
 
 
 @case
