@@ -98,8 +98,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         .map_err(cannot_start)?;
     let outcome = tokio::task::LocalSet::new().block_on(&runtime, serve(args, &config, membership, &log));
 
-    // Push queries would run for ever.
-    runtime.shutdown_background();
+    // Dropping the runtime would wait for push queries, and shutting it down would make their timers panic.
+    std::mem::forget(runtime);
     outcome
 }
 

@@ -3,7 +3,7 @@
 import json
 import signal
 import socket
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import requests
 from servers import wait_for
@@ -158,6 +158,19 @@ def the_push_queries_of_a_deleted_user_end(broker: SecuredBroker, server: SqlSer
             assert "error_code" in response.text
 
 
+def a_shutdown_logs_no_panic_and_ends_no_suspension(broker: SecuredBroker) -> None:
+    with broker.sql_server({"ksql.service.id": "stopped"}) as server, ExitStack() as held:
+        bob = User(server, "bob")
+        bob.run(declare("COMMON", "n INT") + "CREATE STREAM bank_common AS SELECT * FROM common")
+        broker.revoke("bob", "Read --topic COMMON")
+        wait_for("suspension", lambda: "the query is suspended" in server.log())
+        for _ in range(20):
+            assert held.enter_context(bob.send("SELECT * FROM bank_common EMIT CHANGES", stream=True)).ok
+
+        server.stop()
+        assert "panicked" not in server.log() and "no longer suspended" not in server.log()
+
+
 def main() -> None:
     with SecuredBroker() as broker, broker.sql_server() as server:
         broker.grant("alice", READ)
@@ -170,6 +183,7 @@ def main() -> None:
             other.stop()
 
         one_silent_broker_suspends_nothing(broker)
+        a_shutdown_logs_no_panic_and_ends_no_suspension(broker)
         verdicts_expire_while_the_brokers_are_silent(broker, server)
         a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker, server)
         an_alias_does_not_lend_the_servers_permissions(broker, server)

@@ -259,7 +259,9 @@ impl Node {
 
         for (id, runner) in &mut self.runners {
             let wanted = catalog.queries.get(id).filter(|query| !query.is_paused && !self.is_stopping);
-            runner.set_suspended(id, wanted.and_then(|query| self.clearance.objection(query)), out);
+            if !self.is_stopping {
+                runner.set_suspended(id, wanted.and_then(|query| self.clearance.objection(query)), out);
+            }
 
             let wanted = wanted.filter(|query| self.clearance.permits(query));
             if wanted.is_some() || self.is_stopping || !Bug::TerminatedRunsOn.is(self.config.bug) {
