@@ -149,6 +149,15 @@ def a_user_takes_only_its_share_of_threads(server: SqlServer, alice: User, bob: 
     wait_for("the return of the share", lambda: bob.send("SHOW QUERIES").ok)
 
 
+def a_quiet_push_query_ends_with_its_client(bob: User) -> None:
+    with ExitStack() as held:
+        for _ in range(STATEMENTS_MAX):
+            assert held.enter_context(bob.send("SELECT * FROM bank_in EMIT CHANGES", stream=True)).ok
+        assert bob.send("SHOW QUERIES").status_code == 429
+
+    wait_for("return of the share", lambda: bob.send("SHOW QUERIES").ok)
+
+
 def a_user_takes_only_its_share_of_memory(broker: SecuredBroker, alice: User, bob: User) -> None:
     broker.cli("produce COMMON", "".join(json.dumps({"s": f"{n:01000}"}) + "\n" for n in range(100)))
     sort = "SELECT s FROM shared ORDER BY s"
@@ -202,6 +211,7 @@ def main() -> None:
         a_denied_query_is_recorded_under_its_source(broker, alice, bob)
         each_change_of_a_query_is_recorded_under_its_id(broker, server, alice)
         the_denial_of_a_default_topic_has_a_hint(alice)
+        a_quiet_push_query_ends_with_its_client(bob)
         assert PASSWORD not in server.log() and "a-row-value" not in server.log()
     print(f"{len(ATTEMPTS)} attempts on another team's work were denied and recorded, and each user kept its share")
 

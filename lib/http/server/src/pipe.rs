@@ -39,6 +39,8 @@ struct State {
     aborted: Option<StreamError>,
     /// Whether the service has dropped its end.
     has_ended: bool,
+    /// Whether the service has written since the last [`Pipe::take_has_written`].
+    has_written: bool,
     /// The service, waiting for a chunk of the request.
     reader: Option<Waker>,
     /// The service, waiting until it may write.
@@ -79,6 +81,10 @@ impl Pipe {
     pub(crate) fn is_drained(&self) -> bool {
         let state = self.state();
         state.has_ended && state.chunks.is_empty() && state.aborted.is_none()
+    }
+
+    pub(crate) fn take_has_written(&self) -> bool {
+        std::mem::take(&mut self.state().has_written)
     }
 
     pub(crate) fn take_unread(&self) -> Option<Incoming> {
@@ -217,6 +223,7 @@ impl Stream for ServiceEnd {
         let mut state = self.pipe.state();
         if state.aborted.is_none() && !chunk.is_empty() {
             state.chunks.push_back(self.slot.sending(chunk));
+            state.has_written = true;
             wake(&mut state.sender);
         }
     }

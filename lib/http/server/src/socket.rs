@@ -40,7 +40,7 @@ impl Hangup {
         }
     }
 
-    fn has_happened(&self) -> bool {
+    pub(crate) fn has_happened(&self) -> bool {
         let Some(shared) = self.0.upgrade() else { return true };
         let stream = shared.borrow();
         let readiness = pin!(stream.ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop()));

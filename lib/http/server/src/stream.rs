@@ -82,6 +82,11 @@ impl<S: Service> Connection<S> {
                 () = sleep(self.server.config.reauthentication_interval) => {}
             }
 
+            // Over HTTP/1.1 only a write shows that the client has gone, and a quiet stream may never write again.
+            if !pipe.take_has_written() && self.hangup.has_happened() {
+                break Failure::new(408, "the stream is idle, and the client has closed its side of the connection");
+            }
+
             match self.server.service.authenticate(credentials.clone(), self.address).await {
                 Ok(current) if current == *principal => unchecked = 0,
                 Ok(_) => break Failure::new(401, "the credentials now belong to another principal"),
