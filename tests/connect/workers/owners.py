@@ -220,7 +220,7 @@ def only_the_first_caller_waits_for_a_silent_broker(worker: SharedWorker) -> Non
             servers = f"127.0.0.1:{silent.getsockname()[1]},{worker.broker.bootstrap}"
             keys = {
                 "rest.authentication.bootstrap.servers": servers,
-                "rest.authentication.socket.connection.setup.timeout.ms": timeout_ms,
+                "rest.authentication.request.timeout.ms": timeout_ms,
             }
             with SharedWorker(worker.broker, keys, f"silent-{timeout_ms}") as other:
                 other.request("GET", "/connectors")
