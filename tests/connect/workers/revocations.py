@@ -77,6 +77,14 @@ def the_workers_registry_credentials_reach_only_the_owners_subjects(worker: Shar
     broker.grant("bob", "describe --topic shop-prices")
     worker.wait_for_lines("owners/bob/framed.txt", ["1"])
 
+    # The manual's way to go on without a grant.
+    schema_id = broker.call_registry("POST", "/subjects/shop-counts-value/versions", {"schema": '"int"'})["id"]
+    broker.run("produce bank-framed", f"\0\0\0\0{chr(schema_id)}\4\n")
+    worker.wait_for_pause("bank-framed", f"Describe on the topic of the schema {schema_id}")
+    broker.call_registry("POST", "/subjects/bank-foreign-value/versions", {"schema": '"int"'})
+    worker.expect(202, "bob", "POST /connectors/bank-framed/restart?includeTasks=true")
+    wait_for("the second record", lambda: "2" in worker.lines("owners/bob/framed.txt"))
+
 
 def a_pattern_selects_only_what_the_owner_may_read(worker: SharedWorker) -> None:
     broker = worker.broker
