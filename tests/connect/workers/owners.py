@@ -134,7 +134,7 @@ def an_editor_gets_nothing_of_the_owners(worker: SharedWorker) -> None:
 
     edited = worker.expect(200, "carol", patch, own_token)
     assert (edited["owner"], edited["editor"]) == ("User:alice", "User:carol")
-    worker.wait_for_audit("PatchConfig", 'its editor User:carol; changed keys: http.headers.authorization"')
+    worker.wait_for_audit("PatchConfig", r'its editor User:carol; changed keys: http.headers.authorization\"')
     assert "token-of-carol" not in worker.log()
 
     for _ in range(2):
