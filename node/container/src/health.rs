@@ -17,10 +17,16 @@ const RESPONSE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Succeeds if the container serves. One that only runs a shell or a client is healthy.
 pub(crate) fn check(variables: &Variables) -> Result<(), Failure> {
-    let server = command_lines().find_map(|words| Some((role_of_process(&words)?, words)));
+    // One list for all questions, since the entry point may become a broker between two.
+    let processes: Vec<_> = command_lines().collect();
+    if processes.first().is_some_and(Vec::is_empty) {
+        return Err(Failure::failed("the container's program is being loaded"));
+    }
+
+    let server = processes.iter().find_map(|words| Some((role_of_process(words)?, words.clone())));
     let (role, words) = match server {
         Some((role, words)) => (Some(role), words),
-        None => (Role::of(variables)?.or_else(role_of_entry_point), Vec::new()),
+        None => (Role::of(variables)?.or_else(|| role_of_entry_point(&processes)), Vec::new()),
     };
     let flag = |key: &str| words.iter().rev().find_map(|word| word.trim_start_matches("--set=").strip_prefix(key));
 
@@ -63,7 +69,8 @@ fn probe(listeners: Vec<Location>, path: &str, is_healthy: fn(u16) -> bool) -> R
 /// The command lines of the container's processes, oldest first.
 fn command_lines() -> impl Iterator<Item = Vec<String>> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let lines = entries.filter_map(|entry| fs::read_to_string(entry.path().join("cmdline")).ok());
+    let processes = entries.filter(|entry| entry.file_name().to_string_lossy().parse::<u32>().is_ok());
+    let lines = processes.filter_map(|entry| fs::read_to_string(entry.path().join("cmdline")).ok());
     lines.map(|line| line.split_terminator('\0').map(str::to_owned).collect())
 }
 
@@ -78,7 +85,7 @@ fn role_of_process(words: &[String]) -> Option<Role> {
 }
 
 /// The role of a container without variables, while its entry point or an init process before that is running.
-fn role_of_entry_point() -> Option<Role> {
-    let is_entry_point = |words: Vec<String>| words.join(" ").trim_end_matches(" --").ends_with(" container run");
-    command_lines().any(is_entry_point).then(Role::by_host_name)
+fn role_of_entry_point(processes: &[Vec<String>]) -> Option<Role> {
+    let is_entry_point = |words: &Vec<String>| words.join(" ").trim_end_matches(" --").ends_with(" container run");
+    processes.iter().any(is_entry_point).then(Role::by_host_name)
 }

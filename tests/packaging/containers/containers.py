@@ -356,6 +356,7 @@ def data_reaches_a_volume_at_an_unusual_path(engine):
     ]:
         mount = volume(engine, name, target)
         serving(engine, name, env, command=command, mounts=[mount])
+        round_trip(engine, f"{name}:9092")
         assert list(mount[0].rglob("highwater.meta")), target
     assert "not in the one at /tmp" in serving(engine, "d", mounts=[volume(engine, "d", "/tmp")]).log()
 
