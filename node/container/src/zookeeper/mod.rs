@@ -89,6 +89,13 @@ pub(crate) fn maybe_join(variables: &mut Variables) -> Result<(), Failure> {
         Err(error) => return Err(Failure::usage(error)),
     };
 
+    if placement.is_new_cluster && !candidate.has_data && !seems_alone {
+        warn(
+            "ZooKeeper knows no other broker, so this one forms a new cluster. If it should join an existing one, \
+             remove it with its volume, recreate ZooKeeper's container, and restart the brokers that have data first",
+        );
+    }
+
     note(format_args!("this is broker {} of the cluster {}", placement.id, placement.cluster_id));
     configure(variables, &placement, candidate.is_secured);
     Ok(())
