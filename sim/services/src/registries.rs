@@ -106,7 +106,9 @@ impl Registries {
         }
         for event in out.events {
             host.log(broker, || format!("{event:?}"));
-            host.require(matches!(event, Event::Loaded { .. }), "TopicIntact", || format!("{event:?}"));
+            host.require(matches!(event, Event::Loaded { .. } | Event::Audit(_)), "TopicIntact", || {
+                format!("{event:?}")
+            });
         }
         for (id, response) in out.responses {
             self.callers.handle_response(id, &response, host);
