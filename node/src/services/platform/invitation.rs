@@ -7,11 +7,12 @@
 //!
 //! SCRAM reveals a salt to anybody. The digest covers a random secret, so it is of no use.
 
+use highwater_core::client::admin;
 use highwater_core::metadata::Image;
 use highwater_platform::messages::Invitation;
 use highwater_security::sasl::{Credential, Hash, Mechanism};
 use highwater_wire::AlterUserScramCredentialsRequest;
-use highwater_wire::alter_user_scram_credentials::{ScramCredentialDeletion, ScramCredentialUpsertion};
+use highwater_wire::alter_user_scram_credentials::ScramCredentialUpsertion;
 use ring::digest::{SHA256, digest};
 
 /// What the salt of a placeholder starts with.
@@ -48,7 +49,7 @@ pub(super) fn issue(invitation: &Invitation, mechanism: Mechanism, random: &str)
 
     // Nobody is to authenticate with it, so it needs none of the slow iterations.
     let salted = hash.salted(random.as_bytes(), &salt, 1);
-    AlterUserScramCredentialsRequest { upsertions: vec![upsertion(invitation, hash, salt, salted)], deletions: vec![] }
+    replace(None, upsertion(invitation, hash, salt, salted))
 }
 
 /// Replaces the placeholder by a password. It takes some milliseconds.
@@ -57,10 +58,7 @@ pub(super) fn claim(invitation: &Invitation, placeholder: Hash, password: &str) 
     let salt = salt(CLAIMED, invitation);
     let salted = hash.salted(password.as_bytes(), &salt, *Credential::ITERATIONS.start());
 
-    AlterUserScramCredentialsRequest {
-        upsertions: vec![upsertion(invitation, hash, salt, salted)],
-        deletions: vec![ScramCredentialDeletion { name: invitation.user.clone(), mechanism: placeholder.code() }],
-    }
+    replace(Some(placeholder), upsertion(invitation, hash, salt, salted))
 }
 
 /// Whether a claim had this password. It takes some milliseconds.
@@ -77,14 +75,16 @@ pub(super) fn was_invited(image: &Image, user: &str) -> bool {
 /// Deletes the placeholders that have expired, if there are any.
 pub(super) fn delete_expired(image: &Image, now_ms: i64) -> Option<AlterUserScramCredentialsRequest> {
     let end_ms = |salt: &[u8]| Some(i64::from_be_bytes(*salt.strip_prefix(OPEN)?.first_chunk()?));
-    let deletions: Vec<_> = image
+    let mut requests = image
         .access()
         .credentials()
         .filter(|(_, credential)| end_ms(&credential.salt).is_some_and(|end_ms| end_ms <= now_ms))
-        .map(|(user, credential)| ScramCredentialDeletion { name: user.to_owned(), mechanism: credential.hash.code() })
-        .take(EXPIRED_MAX)
-        .collect();
-    (!deletions.is_empty()).then_some(AlterUserScramCredentialsRequest { upsertions: Vec::new(), deletions })
+        .map(|(user, credential)| admin::users::delete(user, [credential.hash.code()]))
+        .take(EXPIRED_MAX);
+
+    let mut combined = requests.next()?;
+    combined.deletions.extend(requests.flat_map(|request| request.deletions));
+    Some(combined)
 }
 
 pub(super) fn credentials<'a>(image: &'a Image, user: &'a str) -> impl Iterator<Item = &'a Credential> {
@@ -94,6 +94,13 @@ pub(super) fn credentials<'a>(image: &'a Image, user: &'a str) -> impl Iterator<
 fn salt(state: &[u8], invitation: &Invitation) -> Vec<u8> {
     let json = serde_json::to_vec(invitation).expect("it has texts and numbers");
     [state, &invitation.end_ms.to_be_bytes(), digest(&SHA256, &json).as_ref()].concat()
+}
+
+/// Sets one credential of a user, and in the same change deletes another.
+fn replace(old: Option<Hash>, new: ScramCredentialUpsertion) -> AlterUserScramCredentialsRequest {
+    let mut request = admin::users::delete(&new.name, old.map(Hash::code));
+    request.upsertions.push(new);
+    request
 }
 
 fn upsertion(invitation: &Invitation, hash: Hash, salt: Vec<u8>, salted: Vec<u8>) -> ScramCredentialUpsertion {

@@ -14,7 +14,8 @@ use highwater_client_session::{RequestError, SharedSession};
 use highwater_connect_api::{Error, ErrorKind, Need, Result};
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, Permission, Resource, ResourceType, WILDCARD, reserved};
-use highwater_wire::{AnyRequest, DescribeAclsRequest, ErrorCode, RequestMessage};
+use highwater_wire::delete_acls::DeleteAclsFilter;
+use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 use tokio::sync::{OnceCell, Semaphore};
 
 use super::{Denial, Ownership, Scope, name_of};
@@ -126,7 +127,7 @@ impl Checker {
     pub async fn granted_connectors(&self, user: &Principal) -> Result<BTreeSet<String>> {
         let mut names = BTreeSet::new();
         for principal in [user, &Principal::user(WILDCARD)] {
-            let request = DescribeAclsRequest {
+            let filter = DeleteAclsFilter {
                 resource_type_filter: ResourceType::Topic.code(),
                 resource_name_filter: None,
                 pattern_type_filter: ANY,
@@ -135,7 +136,7 @@ impl Checker {
                 operation: ANY,
                 permission_type: Permission::Allow.code(),
             };
-            let response = self.call(request).await?;
+            let response = self.call(admin::acls::describe(filter)).await?;
             check_code(response.error_code)?;
 
             for resource in response.resources {
