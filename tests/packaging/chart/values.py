@@ -69,9 +69,10 @@ def check(helm, released_chart):
         old, new = (each["StatefulSet", "logs"]["spec"] | {"template": None} for each in (before, after))
         assert old == new, values
 
-    # This is what --reuse-values renders.
+    # This is what --reuse-values renders. It keeps the old image, so an upgrade names the new one.
+    image = {"image": "highwater:new"}
     reused = released_chart.with_name("reused")
     shutil.copytree(CHART, reused, dirs_exist_ok=True)
     shutil.copy(released_chart / "values.yaml", reused)
     for flags in ("", EVERYTHING, f"{EVERYTHING},{EXTERNAL},sql.replicas=0"):
-        assert manifests(helm, reused, flags) == manifests(helm, CHART, flags), flags
+        assert manifests(helm, reused, flags, image) == manifests(helm, CHART, flags, image), flags
