@@ -125,7 +125,7 @@ fn take_role(variables: Variables) -> Result<(), Failure> {
         Role::Front(front) => front.run(&variables),
         Role::Service(service) => service.run(&variables),
         Role::SqlShell => exec(&mut process::Command::new("sh")),
-        Role::ZooKeeper => zookeeper::stand_in::run(&variables, volume::DEFAULT.as_ref()),
+        Role::ZooKeeper => zookeeper::stand_in::run(&variables, volume::of_zookeeper()),
     }
 }
 

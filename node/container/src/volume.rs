@@ -1,4 +1,4 @@
-//! Chooses a broker's data directory, so that it lies on the volume that was mounted for it.
+//! Chooses a data directory, so that it lies on the volume that was mounted for it.
 //!
 //! A directory that has data is never abandoned for an empty one.
 
@@ -18,6 +18,17 @@ pub(crate) const META_FILE: &str = "highwater.meta";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const PARENT: &str = "/var/lib/kafka";
 const BITNAMI: &str = "/bitnami/kafka/data";
+
+/// The mount points for the data of ZooKeeper's images.
+const ZOOKEEPER: [&str; 7] = [
+    "/var/lib/zookeeper/data",
+    "/var/lib/zookeeper",
+    "/bitnami/zookeeper",
+    "/bitnami",
+    "/zookeeper/data",
+    "/opt/zookeeper-3.4.13/data",
+    "/data",
+];
 
 /// The data directories for other images' volumes, each with the mount points that ask for it.
 const CUSTOMARY: [(&str, &[&str]); 8] = [
@@ -52,13 +63,31 @@ pub(crate) fn apply(variables: &mut Variables, file: Option<&Path>) {
     let hidden = hidden.filter(|_| configured == DEFAULT && !has_data(DEFAULT));
     let configured = hidden.unwrap_or_else(|| configured.to_owned());
 
-    let mounts = parse_mounts(&fs::read_to_string("/proc/self/mountinfo").unwrap_or_default());
-    let (chosen, warning) = choose(&configured, &mounts, has_data);
+    let (chosen, warning) = choose(&configured, &own_mounts(), has_data);
     if let Some(warning) = warning {
         crate::warn(warning);
     }
     variables.remove_broker("LOG_DIR");
     variables.set_broker("LOG_DIRS", chosen);
+}
+
+/// The directory of ZooKeeper's stand-in. Without its volume, a new container would let a broker form a second cluster.
+pub(crate) fn of_zookeeper() -> &'static Path {
+    let mounts = own_mounts();
+    let mounted = ZOOKEEPER.into_iter().find(|point| mounts.iter().any(|mount| mount.point == *point));
+    let Some(directory) = mounted.map(Path::new) else { return Path::new(DEFAULT) };
+
+    let probe = directory.join(".highwater-probe");
+    if let Err(error) = fs::write(&probe, "").and_then(|()| fs::remove_file(&probe)) {
+        let remedy = "make it writable for user 1000, or a new container forgets the brokers";
+        crate::warn(format_args!("cannot use {}: {error}; {remedy}", directory.display()));
+        return Path::new(DEFAULT);
+    }
+    directory
+}
+
+fn own_mounts() -> Vec<Mount> {
+    parse_mounts(&fs::read_to_string("/proc/self/mountinfo").unwrap_or_default())
 }
 
 /// The broker reports a file that it cannot read.

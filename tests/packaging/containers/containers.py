@@ -168,6 +168,31 @@ def zookeeper_brokers_keep_their_cluster_in_new_containers(engine):
 
 
 @case
+def zookeeper_remembers_the_cluster_on_its_volume(engine):
+    def start_stand_in(name):
+        serving(engine, name, {"ZOOKEEPER_CLIENT_PORT": "2181"}, mounts=[volume(engine, "zk", "/var/lib/zookeeper")])
+
+    def broker(number, keeper):
+        env = {"KAFKA_BROKER_ID": number, "KAFKA_ZOOKEEPER_CONNECT": keeper}
+        return engine.create(Spec([f"{keeper}-{number}"], env, mounts=[volume(engine, number, DATA)])).start()
+
+    start_stand_in("old")
+    running = [broker("1", "old").wait_until_healthy()]
+    record = round_trip(engine, "old-1:9092")
+
+    start_stand_in("new")
+    running += [broker(number, "new").wait_until_healthy() for number in "23"]
+    assert kcat(engine, "new-2:9092", "-Cet", "trial").stdout == record
+
+    # After `down` and `up`, the stored addresses are all outdated.
+    assert [container.stop() for container in running] == [0, 0, 0]
+    start_stand_in("last")
+    for container in [broker(number, "last") for number in "321"]:
+        container.wait_until_healthy()
+    assert kcat(engine, "last-2:9092", "-Cet", "trial").stdout == record
+
+
+@case
 def zookeeper_may_be_apaches(engine):
     java = ["java", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false", "-cp", os.environ["ZOOKEEPER"]]
     engine.start_on_host(*java, "org.apache.zookeeper.server.ZooKeeperServerMain", "2181", engine.work / "zookeeper")
