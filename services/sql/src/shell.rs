@@ -70,7 +70,7 @@ struct Shell {
 
 enum Backend {
     Local(Box<Brokers>),
-    Remote(Remote),
+    Remote(Box<Remote>),
 }
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
@@ -142,7 +142,7 @@ impl Backend {
     /// default server if that responds, unless `--config` is given or the environment names another cluster. In all
     /// other cases statements run in this process.
     fn choose(args: &Args, config: &Config, runtime: tokio::runtime::Handle) -> Result<Self, Failure> {
-        let remote = |url: &str| Remote::new(url, args.user.as_deref(), config);
+        let remote = |url: &str| Remote::new(url, args.user.as_deref(), config).map(Box::new);
         if let Some(url) = &args.server {
             return remote(url).map(Self::Remote);
         }
