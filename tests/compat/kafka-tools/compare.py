@@ -77,6 +77,8 @@ class KafkasTools:
             part, end, code = line.decode().partition("\x04")
             printed += part
             if end:
+                # Kafka's tool quotes our broker here. Ours prints the words of Kafka's broker, which scripts look for.
+                printed = re.sub(r": topic (\S+) already exists\n", r": Topic '\1' already exists.\n", printed)
                 return re.sub(DEPRECATION, "", printed), int(code)
         raise SystemExit(f"the JVM has ended at {words}")
 
