@@ -1,0 +1,110 @@
+"""Measures produce latency on slow devices. `bench/slow-device` runs it."""
+
+import argparse
+import contextlib
+import importlib
+import json
+import os
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+# The modules of tests/support, which the type checker does not see.
+local_cluster: Any = importlib.import_module("local_cluster")
+slow_disk: Any = importlib.import_module("slow_disk")
+
+PARTITIONS = 6
+# So many that none has a request in flight when its next record is due: each record is a batch, and waits only for
+# the brokers.
+PRODUCERS = 101
+
+
+@dataclass(frozen=True)
+class Load:
+    label: str
+    batch_bytes: int
+    acks: str = "all"
+
+
+SMALL = Load("Batches of 200 B", 200)
+LARGE = Load("Batches of 16 kB", 16_000)
+# By the number of brokers. The loads of a comparison are divided by its first.
+COMPARISONS = {
+    1: [[SMALL, LARGE, Load("Batches of 64 kB", 64_000)]],
+    3: [[replace(SMALL, acks="1"), SMALL], [replace(LARGE, acks="1"), LARGE]],
+}
+
+
+def ask(cluster: Any, *words: object) -> Any:
+    command = [cluster.binary, *map(str, words), "--bootstrap", cluster.bootstrap, "--json"]
+    return json.loads(subprocess.check_output(command))
+
+
+@contextlib.contextmanager
+def slow_cluster(brokers: int, options: argparse.Namespace) -> Iterator[Any]:
+    with tempfile.TemporaryDirectory() as mounts, contextlib.ExitStack() as cleanup:
+        cluster = local_cluster.LocalCluster(os.environ["HIGHWATER"], brokers)
+        disks = []
+        for broker in range(1, brokers + 1):
+            folder = Path(mounts, str(broker))
+            disks.append(cleanup.enter_context(slow_disk.mount(folder, options.file_system, options.write_cache)))
+            Path(cluster.dir, str(broker)).symlink_to(folder)
+
+        cleanup.enter_context(cluster)
+        for disk in disks:
+            disk.set_latency(options.latency_ms / 1000)
+        yield cluster
+
+
+def measure(cluster: Any, topic: str, load: Load, options: argparse.Namespace) -> Any:
+    """One round on a new topic, which must have all records afterwards."""
+    ask(cluster, "topic", "create", topic, "--partitions", PARTITIONS, "--replication-factor", cluster.nodes)
+    written = ask(cluster, "bench", "write", topic, "--producers", PRODUCERS, "--rate", options.rate,
+                  "--record-bytes", load.batch_bytes, "--acks", load.acks, "--seconds", options.seconds)
+
+    # With acks=1, the last records become visible only when the followers have them.
+    time.sleep(20 * options.latency_ms / 1000)
+    read = ask(cluster, "bench", "read", topic)
+    assert read["bytes_in_all"] == written["bytes_in_all"], (written, read)
+    return written
+
+
+def compare(cluster: Any, loads: list[Load], options: argparse.Namespace) -> None:
+    results: dict[Load, list[Any]] = {load: [] for load in loads}
+    for number in range(options.rounds):
+        for load in loads:
+            results[load].append(measure(cluster, f"{load.batch_bytes}-{load.acks}-{number}", load, options))
+
+    for load, rounds in results.items():
+        p50 = median(result["p50_ms"] for result in rounds)
+        p99 = median(result["p99_ms"] for result in rounds)
+        ratio = median(own["p50_ms"] / first["p50_ms"] for own, first in zip(rounds, results[loads[0]], strict=True))
+        print(f"| {cluster.nodes} | {load.label}, `acks={load.acks}` | {p50:.0f} | {p99:.0f} | {ratio:.2f} |",
+              flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="bench/slow-device", description=__doc__)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=int, default=4)
+    parser.add_argument("--rate", type=int, default=400, help="batches per second")
+    parser.add_argument("--latency-ms", type=float, default=25)
+    parser.add_argument("--file-system", choices=slow_disk.MKFS_FLAGS, default="ext4")
+    parser.add_argument("--write-cache", action="store_true", help="delay flushes instead of writes")
+    parser.add_argument("--brokers", type=int, choices=COMPARISONS)
+    options = parser.parse_args()
+
+    print("| Brokers | Load | p50, ms | p99, ms | Ratio of p50 |\n|---|---|---|---|---|")
+    for brokers in [options.brokers] if options.brokers else COMPARISONS:
+        with slow_cluster(brokers, options) as cluster:
+            for loads in COMPARISONS[brokers]:
+                compare(cluster, loads, options)
+
+
+if __name__ == "__main__":
+    main()
