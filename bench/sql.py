@@ -6,10 +6,10 @@ import importlib
 import json
 import os
 import random
+import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -27,7 +27,10 @@ COLUMNS = {
     "auction": "id BIGINT, item STRING, reserve BIGINT, seller BIGINT, category BIGINT, ts BIGINT, extra STRING",
     "bid": "auction BIGINT, bidder BIGINT, price BIGINT, channel STRING, ts BIGINT, extra STRING",
 }
+PARTITIONS = 4
 SPAN_MS = 400_000
+POLL_S = 0.02
+TIMEOUT_S = 600
 STATES = ("AZ", "CA", "ID", "OR", "WA", "WY")
 
 
@@ -41,6 +44,24 @@ class Query:
     flinks: str = ""
     # For DuckDB: the records that Highwater must write.
     expected: str = ""
+
+    @property
+    def repartitions(self) -> bool:
+        return "JOIN" in self.ours or "GROUP BY" in self.ours
+
+
+@dataclass
+class Sample:
+    """A query's progress just after a commit."""
+
+    read: int
+    output_ends: list[int]
+    seconds: float
+    cpu_seconds: float
+
+
+def partitions_of(topics: list[str]) -> list[Any]:
+    return [kafka.TopicPartition(topic, index) for topic in topics for index in range(PARTITIONS)]
 
 
 def windowed(label: str, key: str, aggregate: str, ours: str, flinks: str, closed: str) -> Query:
@@ -87,66 +108,93 @@ QUERIES = {
 }
 
 
-def events(topic: str, counts: dict[str, int], began_ms: int) -> Iterator[tuple[bytes | None, str]]:
-    """As in Nexmark, an event refers to recent people and auctions. A person's id is its key."""
-    chance, count = random.Random(topic), counts[topic]
+def events(topic: str, counts: dict[str, int], began_ms: int) -> str:
+    """A query for DuckDB. As in Nexmark, an event refers to recent people and auctions."""
+    count = counts[topic]
 
-    def recent(other: str, number: int) -> int:
-        return max(0, number * counts[other] // count - chance.randrange(1000))
-    for number in range(count):
-        rest = f'"ts":{began_ms + number * SPAN_MS // count},"extra":"{chance.getrandbits(160):040x}"}}'
-        if topic == "person":
-            yield number.to_bytes(8), (f'{{"id":{number},"name":"name {number}","email":"{number}@example.com",'
-                                       f'"city":"city {number % 10}","state":"{STATES[number % 6]}",{rest}')
-        elif topic == "auction":
-            yield None, (f'{{"id":{number},"item":"item {number}","reserve":{chance.randrange(10_000)},'
-                         f'"seller":{recent("person", number)},"category":{10 + number % 5},{rest}')
-        else:
-            yield None, (f'{{"auction":{recent("auction", number) // 10},"bidder":{recent("person", number) // 10},'
-                         f'"price":{chance.randrange(1_000_000)},"channel":"web",{rest}')
+    def drawn(purpose: str, end: int) -> str:
+        return f"(hash(hash(n, '{purpose}')) % {end})::BIGINT"
+
+    def recent(other: str) -> str:
+        return f"greatest(0, n * {counts[other]} // {count} - {drawn(other, 1000)})"
+
+    columns = {
+        "person": f"n, 'name ' || n, n || '@example.com', 'city ' || n % 10, {list(STATES)}[1 + n % {len(STATES)}]",
+        "auction": f"n, 'item ' || n, {drawn('reserve', 10_000)}, {recent('person')}, 10 + n % 5",
+        "bid": f"{recent('auction')} // 10, {recent('person')} // 10, {drawn('price', 1_000_000)}, 'web'",
+    }
+    return f"SELECT {columns[topic]}, {began_ms} + n * {SPAN_MS} // {count}, sha1(n::TEXT) FROM range({count}) t(n)"
+
+
+def load(bootstrap: str, topic: str, path: Path) -> None:
+    """Writes each line. A person's id is its key, which is placed as by Java. Others go to the partitions in turn."""
+    failures: list[object] = []
+    producer = kafka.Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "linger.ms": 20,
+                               "queue.buffering.max.messages": 0, "partitioner": "murmur2",
+                               "delivery.report.only.error": True,
+                               "on_delivery": lambda error, _: failures.append(error)})
+    with path.open("rb") as lines:
+        for number, line in enumerate(lines):
+            if topic == "person":
+                producer.produce(topic, line[:-1], number.to_bytes(8))
+            else:
+                producer.produce(topic, line[:-1], None, number % PARTITIONS)
+    assert producer.flush(60) == 0 and not failures, failures
 
 
 class Nexmark:
-    def __init__(self, broker: Any, bids: int) -> None:
+    def __init__(self, broker: Any, bids: int, topics: set[str]) -> None:
         self.broker, self.counts = broker, {"bid": bids, "auction": bids * 6 // 10, "person": bids * 2 // 10}
-        began_ms = int(time.time() * 1000) - SPAN_MS
-        self.judge = duckdb.connect(str(broker.dir / "input.duckdb"), config={"threads": 1})
+        self.began_ms = int(time.time() * 1000) - SPAN_MS
+        self.judge = duckdb.connect(config={"threads": 1})
         self.judge.execute("SET enable_progress_bar = false")
 
-        for topic in self.counts:
+        path = broker.dir / "input.json"
+        for topic in topics:
             # No auction has the time of its seller, so the result of their join depends on no tie.
-            records = list(events(topic, self.counts, began_ms - (topic == "person")))
-            servers.produce(broker.bootstrap, topic, records)
-
-            path = broker.dir / "input.json"
-            path.write_text("\n".join(value for _, value in records))
-            self.judge.execute(f"CREATE TABLE {topic} ({COLUMNS[topic]}); COPY {topic} FROM '{path}'")
+            rows = events(topic, self.counts, self.began_ms - (topic == "person"))
+            self.judge.execute(f"CREATE TABLE {topic} ({COLUMNS[topic]}); INSERT INTO {topic} {rows}")
+            self.judge.execute(f"COPY {topic} TO '{path}'")
+            load(broker.bootstrap, topic, path)
             path.unlink()
 
-    def measure(self, group: str, pid: int, inputs: list[str]) -> Any:
+    def measure(self, group: str, pid: int, inputs: list[str], output: str | None = None) -> Any:
         """Between two commits. The first third of the input warms the JVM up. The last commit is left out, since the
-        wait for it is idle. A record that is repartitioned counts when it is done there too."""
+        wait for it is idle. Records may wait behind a repartition, so there the time of the `output` counts."""
         consumer = kafka.Consumer({"bootstrap.servers": self.broker.bootstrap, "group.id": group,
-                                   "isolation.level": "read_uncommitted"})
+                                   "isolation.level": "read_uncommitted", "enable.auto.commit": False,
+                                   "fetch.wait.max.ms": 20, "fetch.queue.backoff.ms": 20})
         total = sum(self.counts[topic] for topic in inputs)
-        samples: dict[int, tuple[int, float, float]] = {}
+        outputs = partitions_of([output] if output else [])
+        samples: dict[int, Sample] = {}
 
-        def is_done() -> bool:
-            inner = [topic for topic in consumer.list_topics().topics
-                     if topic.startswith(group) and topic.endswith("-repartition")]
-            offsets = consumer.committed([kafka.TopicPartition(topic, 0) for topic in inputs + inner], timeout=30)
-            read = sum(max(it.offset, 0) for it in offsets if it.topic in inputs)
-            if total // 3 <= read < total and read not in samples:
-                sample = (time.monotonic(), footprint.cpu_seconds(pid))
-                waiting = sum(consumer.get_watermark_offsets(it)[1] - max(it.offset, 0)
-                              for it in offsets if it.topic in inner)
-                samples[read] = (read - waiting, *sample)
-            return bool(read >= total)
-        servers.wait_for("end", is_done, 600)
-        consumer.close()
+        deadline = time.monotonic() + TIMEOUT_S
+        while (read := sum(max(it.offset, 0) for it in consumer.committed(partitions_of(inputs), timeout=30))) < total:
+            assert time.monotonic() < deadline, f"{group} has read {read:,} of {total:,} records"
+            if read >= total // 3 and read not in samples:
+                ends = [consumer.get_watermark_offsets(partition)[1] for partition in outputs]
+                samples[read] = Sample(read, ends, time.monotonic(), footprint.cpu_seconds(pid))
+            time.sleep(POLL_S)
+
         assert len(samples) > 1, "the input is too short for two commits"
-        records, seconds, cpu = (b - a for a, b in zip(samples[min(samples)], samples[max(samples)], strict=True))
-        return footprint.Result(records / seconds, cpu * 1e6 / records, footprint.peak_mib(pid))
+        first, *_, last = samples.values()
+        records: float = last.read - first.read
+        if output:
+            passed_ms = self.time_reached(consumer, output, last) - self.time_reached(consumer, output, first)
+            records = total * passed_ms / SPAN_MS
+        consumer.close()
+        return footprint.Result(records / (last.seconds - first.seconds),
+                                (last.cpu_seconds - first.cpu_seconds) * 1e6 / records, footprint.peak_mib(pid))
+
+    def time_reached(self, consumer: Any, topic: str, sample: Sample) -> float:
+        """The mean timestamp of the partitions' last records."""
+        timestamps = []
+        for index, end in enumerate(sample.output_ends):
+            # The very last offset may be a commit marker.
+            if end >= 2:
+                consumer.assign([kafka.TopicPartition(topic, index, end - 2)])
+                timestamps.append(consumer.poll(30).timestamp()[1])
+        return statistics.fmean(timestamps or [self.began_ms])
 
     def run_ours(self, name: str, query: Query, other_build: Path | None = None) -> Any:
         """A wrong output ends the benchmark, unless it is that of another build."""
@@ -157,13 +205,13 @@ class Nexmark:
             time_of = ", TIMESTAMP='ts'"
             for topic, columns in COLUMNS.items():
                 keyed = columns.replace("id BIGINT", "id BIGINT KEY") if topic == "person" else columns
-                server.run(sql_server.declare(topic, keyed, more=time_of))
+                server.run(sql_server.declare(topic, keyed, PARTITIONS, more=time_of))
             server.run(f"CREATE TABLE people ({COLUMNS['person'].replace('id BIGINT', 'id BIGINT PRIMARY KEY')}) "
                        f"WITH (KAFKA_TOPIC='person', VALUE_FORMAT='JSON'{time_of});")
             (created,) = server.run(f"CREATE {'TABLE' if 'WINDOW' in query.ours else 'STREAM'} result "
                                     f"WITH (KAFKA_TOPIC='{name}') AS {query.ours};")
             group = f"_highwater-sql-{name}query_{created['commandStatus']['queryId']}"
-            result = self.measure(group, server.process.pid, query.inputs)
+            result = self.measure(group, server.process.pid, query.inputs, name if query.repartitions else None)
 
             expectations = {name: results.Expectation(query.expected or query.ours)}
             with results.Results(self.judge, self.broker.bootstrap, server.dir, expectations) as output:
@@ -247,11 +295,13 @@ def main() -> None:
     parser.add_argument("--alone", action="store_true", help="measure lookups and idle queries instead")
     parser.add_argument("--against", type=Path, metavar="FOLDER", help="another build's programs, instead of Flink")
     options = parser.parse_args()
-    with servers.Broker("num.partitions=1") as broker:
+    with servers.Broker(f"num.partitions={PARTITIONS}") as broker:
         if options.alone:
             alone(broker)
         else:
-            Nexmark(broker, options.bids).compare(options.queries or list(QUERIES), options.rounds, options.against)
+            names = options.queries or list(QUERIES)
+            topics = {topic for name in names for topic in QUERIES[name].inputs}
+            Nexmark(broker, options.bids, topics).compare(names, options.rounds, options.against)
 
 
 if __name__ == "__main__":

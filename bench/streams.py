@@ -163,7 +163,7 @@ class Bench:
         keys = {"bootstrap.servers": self.bootstrap, "application.id": "large"}
         with instances.Instance(self.folder / "large", ["run", "table"], keys) as instance:
             result = self.measure("large", instance.process.pid, 2 * LARGE_KEYS)
-            size = sum(file.stat().st_blocks * 512 for file in instance.dir.glob("**/*.redb"))
+            size = sum(file.stat().st_blocks * 512 for file in instance.dir.rglob("*"))
             print(f"Updates of 1 GB of state, {size / 1e9:.1f} GB on disk: {result.per_second:,.0f} records/s, "
                   f"{result.peak_mib:.0f} MiB", flush=True)
             before = instance.metric("processed_records_total")
