@@ -14,9 +14,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from statistics import mean
 
+import bounds
 import machine
 import report
-from cases import CASES, FLOOD, PUBLISHED, Case
+from cases import CASES, END_TO_END, FLOOD, LATENCY, Case
 from compare import MB, RECORD_BYTES, Broker
 
 TIMEOUT_S = 120
@@ -25,6 +26,8 @@ SEGMENT_BYTES, RETENTION_BYTES = 128 * MB, 256 * MB
 WARM_UP_STEP_S, WARM_UP_GAIN, WARM_UP_STEPS_MAX = 5, 1.05, 40
 # JVMs that share the cores compile so slowly that noise hides their gain in a step.
 WARM_UP_STEPS_PER_JVM = 8
+# The MB/s that size a first round. In a shorter round the producer's JVM would mostly compile.
+JAVA_FIRST_RATE, JAVA_SECONDS_MIN = 100, 8
 BACKLOG = "backlog"
 # Kafka refuses to make 10,000 with one request.
 PARTITIONS_AT_ONCE_MAX = 5000
@@ -101,14 +104,41 @@ class Cluster:
 
     def write_with_java(self, topic, case):
         """ProducerPerformance takes a number of records, so each round goes by the rate of the one before."""
-        rate = self.java_rates.get(case.says) or self.brokers[0].produce(topic, 500_000)["produce MB/s"] * 1.5
-        before, records = self.cpu_s(), int(self.options.seconds * rate * MB / RECORD_BYTES)
-        self.java_rates[case.says] = rate = self.brokers[0].produce(topic, records)["produce MB/s"]
-        return {"MB/s": rate, "CPU s/GB": (self.cpu_s() - before) / (records * RECORD_BYTES / 1e9)}
+        rate = self.java_rates.get(case.says, JAVA_FIRST_RATE / case.brokers)
+        before, records = self.cpu_s(), int(max(self.options.seconds, JAVA_SECONDS_MIN) * rate * MB / RECORD_BYTES)
+        self.java_rates[case.says] = rate = self.brokers[0].produce(topic, records, batch_bytes=case.batch_bytes())["produce MB/s"]
+        return {"MB/s": rate, "CPU s/GB": (self.cpu_s() - before) / (records * RECORD_BYTES / 1e9), "records_in_all": records}
+
+    def write_with_several_clients(self, topic: str, case: Case) -> dict:
+        words = ("bench", "write", topic, "--warm-up", 0, "--seconds", self.options.seconds, *case.flags)
+        before = self.cpu_s()
+        began = time.monotonic()
+        with ThreadPoolExecutor(case.clients) as threads:
+            rows = list(threads.map(lambda _: self.ask(*words), range(case.clients)))
+
+        size = sum(row["bytes_in_all"] for row in rows)
+        return {"MB/s": size / MB / (time.monotonic() - began), "CPU s/GB": (self.cpu_s() - before) / (size / 1e9),
+                "records_in_all": sum(row["records_in_all"] for row in rows)}
+
+    def read_back(self, topic: str, case: Case) -> dict:
+        written = 0
+        while written < case.read_back_bytes:
+            written += self.ask("bench", "write", topic, "--warm-up", 0, "--seconds", 1, "--producers", 4, *case.flags)["bytes_in_all"]
+
+        row, cpu = self.timed("read", topic)
+        assert row["bytes_in_all"] == written, f"{self.name} returns {row['bytes_in_all']} of {written} bytes"
+        return row | {"read MB/s": row["mb_per_s"], "CPU s/GB": cpu}
+
+    def count_records(self, topic: str) -> int:
+        return sum(partition["end_offset"] for partition in self.ask("topic", "describe", topic)["partitions"])
 
     def write(self, topic, case, flags):
         if case.is_java:
             return self.write_with_java(topic, case)
+        if case.clients > 1:
+            return self.write_with_several_clients(topic, case)
+        if case.read_back_bytes:
+            return self.read_back(topic, case)
         warm_up, written = 1 + min(case.partitions // 500, 4), machine.bytes_written(self.options.dir)
         row, cpu = self.timed("write", topic, "--warm-up", warm_up, "--seconds", self.options.seconds, *case.flags, *flags)
         if "disk bytes per byte" in case.figures:
@@ -121,10 +151,11 @@ class Cluster:
         """Writes until a consumer has read the whole backlog."""
         machine.forget(self.options.dir, BACKLOG)
         with ThreadPoolExecutor() as threads:
-            reading, rates = threads.submit(self.ask, "bench", "read", BACKLOG), []
+            reading, rows = threads.submit(self.ask, "bench", "read", BACKLOG), []
             while not reading.done():
-                rates.append(self.ask("bench", "write", topic, "--warm-up", 0, "--seconds", 2, *case.flags, *flags)["mb_per_s"])
-        return {"read MB/s": reading.result()["mb_per_s"], "MB/s": mean(rates)}
+                rows.append(self.ask("bench", "write", topic, "--warm-up", 0, "--seconds", 2, *case.flags, *flags))
+        return {"read MB/s": reading.result()["mb_per_s"], "MB/s": mean(row["mb_per_s"] for row in rows),
+                "records_in_all": sum(row["records_in_all"] for row in rows)}
 
     def measure(self, topic, case, flags):
         if "p99 ms" in case.figures:
@@ -136,7 +167,10 @@ class Cluster:
                 self.ask("bench", "write", topic, "--rate", 1, "--warm-up", 0, "--seconds", 1)
             for group in range(case.groups):
                 company.enter_context(self.reading(topic, f"{topic}-{group}"))
+            before = self.count_records(topic)
             row = (self.write_beside_backlog if case.backlog_bytes else self.write)(topic, case, flags)
+        stored = self.count_records(topic) - before
+        assert stored == row["records_in_all"], f"{self.name} has {stored} of {row['records_in_all']} records"
         return row | {"memory MiB": sum(broker.rss_mib() for broker in self.brokers)}
 
     def rounds(self, case, flags, configs=()):
@@ -171,6 +205,16 @@ class Cluster:
         return max(rates)
 
 
+def measure_bounds(case: Case, directory: Path) -> dict:
+    """By figure, for those that the disk limits."""
+    if "read MB/s" in case.figures:
+        return {"read MB/s": bounds.read_rate(directory)}
+    if "MB/s" in case.figures and not case.flush:
+        return {"MB/s": bounds.write_rate(directory, case.bytes_in_flight(), case.brokers)}
+    with machine.neighbour(directory) if case.has_neighbour else contextlib.nullcontext():
+        return dict(zip(LATENCY + END_TO_END, 2 * bounds.latencies_ms(directory)))
+
+
 def measure(options, cases, results):
     """Appends a line to `results` for each figure of the cases that are for so many brokers."""
     clusters = [Cluster(text, options) for text in options.cluster]
@@ -180,9 +224,10 @@ def measure(options, cases, results):
         sides = [cluster.rounds(case, flags) for cluster in clusters]
         if case.has_synced_kafka and clusters[1].name == "kafka":
             sides.append(clusters[1].rounds(case, flags, ("flush.messages=1",)))
-        pairs = list(zip(*sides, strict=True))
+        pairs, limits = zip(*((pair, measure_bounds(case, options.dir)) for pair in zip(*sides, strict=True)))
         for figure in case.figures:
             row = {"case": case.says, "figure": figure, "pairs": [[side[figure] for side in pair] for pair in pairs]}
+            row["bounds"] = [limit[figure] for limit in limits if figure in limit]
             print(f"{case.says}, {figure}:", *("/".join(f"{side:.3g}" for side in pair) for pair in row["pairs"]), flush=True)
             with results.open("a") as file:
                 print(json.dumps(row | {"other": clusters[1].name}), file=file)
@@ -200,6 +245,7 @@ def main():
     parser.add_argument("--seconds", type=int, default=20)
     parser.add_argument("--brokers-only", action="store_true")
     parser.add_argument("--docs", action="store_true")
+    parser.add_argument("--results", type=Path)
     parser.add_argument("--program", help="./run says")
     parser.add_argument("--dir", type=Path, help="./run says")
     parser.add_argument("--cluster", action="append", help="./run says")
@@ -208,13 +254,14 @@ def main():
     options = parser.parse_args()
     if unknown := set(options.case) - set(CASES):
         parser.error(f"there is no case {unknown.pop()}, but {', '.join(CASES)}")
-    cases, results = [CASES[name] for name in options.case or PUBLISHED], options.dir / "results.jsonl"
+    cases, results = [CASES[name] for name in options.case or CASES], options.results or options.dir / "results.jsonl"
     if options.sizes:
         print(*sorted({case.brokers for case in cases}))
     elif options.cluster:
         measure(options, cases, results)
     else:
-        rows = [json.loads(line) for line in results.read_text().splitlines()]
+        latest = {(row["case"], row["figure"]): row for row in map(json.loads, results.read_text().splitlines())}
+        rows = [latest[case.says, figure] for case in CASES.values() for figure in case.figures if (case.says, figure) in latest]
         report.show(rows, {} if options.brokers_only else machine.limits(options.dir),
                     [] if options.case or options.brokers_only else failover(options), options.docs)
 

@@ -53,10 +53,10 @@ class Broker:
     def topic(self, action, name, *more):
         self.tool("TopicCommand", action, "--topic", name, *more)
 
-    def produce(self, topic, count, *flags):
+    def produce(self, topic, count, *flags, batch_bytes=65536):
         before = self.cpu_s()
         printed = self.tool("ProducerPerformance", "--topic", topic, "--num-records", count, "--record-size", RECORD_BYTES,
-                            "--throughput", "-1", *flags, "--command-property", "acks=all", "batch.size=65536", "linger.ms=5")
+                            "--throughput", "-1", *flags, "--command-property", "acks=all", f"batch.size={batch_bytes}", "linger.ms=5")
         last = printed.strip().splitlines()[-1]
         sent, rate, p99 = re.search(r"(\d+) records sent.*\((\S+) MB/sec\).* (\d+) ms 99th", last).groups()
         assert int(sent) == count, last

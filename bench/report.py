@@ -20,12 +20,13 @@ def number(value):
 
 
 def table(rows):
-    lines = [f"| Workload | Metric | Highwater | {rows[0]['other'].capitalize()} | Ratio | Range of ratios | Kafka, synced |", "|---" * 7 + "|"]
+    lines = [f"| Workload | Metric | Highwater | {rows[0]['other'].capitalize()} | Ratio | Range of ratios | Bound | Kafka, synced |", "|---" * 8 + "|"]
     for before, row in zip([{}] + rows, rows):
         medians = [number(median(side)) for side in zip(*row["pairs"])]
         spread = f"{number(ratios(row)[0])} to {number(ratios(row)[-1])}"
+        bound = number(median(row["bounds"])) if row["bounds"] else ""
         case = "" if before.get("case") == row["case"] else row["case"]
-        lines.append(f"| {' | '.join([case, row['figure'], *medians[:2], number(median(ratios(row))), spread, ''.join(medians[2:])])} |")
+        lines.append(f"| {' | '.join([case, row['figure'], *medians[:2], number(median(ratios(row))), spread, bound, ''.join(medians[2:])])} |")
     return "\n".join(lines) + "\n"
 
 

@@ -1,6 +1,6 @@
 # Apache Kafka from Maven Central, to be sourced: its class path, its tools, and one broker as it comes.
 #
-#   kafka_jars                 fetches the jars once and sets KAFKA_CLASSPATH
+#   kafka_jars                 fetches the jars once and sets KAFKA_CLASSPATH; KAFKA_PEER is another version than the POM's
 #   kafka_java ARG...          java with that class path, e.g. kafka_java org.apache.kafka.tools.TopicCommand --list ...;
 #                              KAFKA_JAVA_FLAGS are more flags for it
 #   kafka_start DIR PORT       a broker on 127.0.0.1:PORT with its data in DIR; sets KAFKA_PID and KAFKA_ADDRESS once it
@@ -9,14 +9,14 @@
 #   kafka_stop                 ends it and waits
 
 KAFKA_HOME=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-KAFKA_VERSION=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' "$KAFKA_HOME/pom.xml")
+KAFKA_VERSION=${KAFKA_PEER:-$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' "$KAFKA_HOME/pom.xml")}
 
 kafka_jars() {
   local libs=${XDG_CACHE_HOME:-$HOME/.cache}/highwater/kafka-$KAFKA_VERSION
   KAFKA_CLASSPATH="$libs/*"
   cmp -s "$KAFKA_HOME/pom.xml" "$libs/.complete" && return
   mkdir -p "$libs"
-  mvn -q -B -f "$KAFKA_HOME/pom.xml" dependency:copy-dependencies -DoutputDirectory="$libs" >&2
+  mvn -q -B -f "$KAFKA_HOME/pom.xml" -Dkafka.version="$KAFKA_VERSION" dependency:copy-dependencies -DoutputDirectory="$libs" >&2
   cp "$KAFKA_HOME/pom.xml" "$libs/.complete"
 }
 
