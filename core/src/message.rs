@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_wire::describe_producers::ProducerState;
-use highwater_wire::fetch::AbortedTransaction;
+use highwater_wire::fetch::{AbortedTransaction, FetchRequest};
 use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, ProbeNodeRequest, RaftMessagesRequest};
 
 use crate::controller::{ControllerRequest, ControllerResponse};
@@ -190,6 +190,8 @@ pub enum PartitionRequest {
     },
     /// Forget the watch of the probe with the same ticket. Not answered.
     Unwatch,
+    /// Raise the synced offsets of a follower's last fetch, whose positions these repeat. Not answered.
+    SyncReport(Vec<FetchTarget>),
     /// Scrub a log at once, because a response could not be read from it. Not answered.
     Scrub {
         /// The partition.
@@ -360,6 +362,16 @@ pub struct FetchingReplica {
     pub damaged_in: Option<LeaderEpoch>,
     /// The offset up to which its log is durable, if it fetches ahead of that.
     pub synced_offset: Option<Offset>,
+}
+
+/// The session epoch of a sync report, which stands for no session. A follower's fetches always open or continue one.
+pub const SYNC_REPORT_SESSION_EPOCH: i32 = -1;
+
+/// Whether a request is a follower's sync report: a Fetch for no bytes, outside its session.
+pub fn is_sync_report(request: &FetchRequest) -> bool {
+    request.replica_state.replica_id >= 0
+        && request.session_epoch == SYNC_REPORT_SESSION_EPOCH
+        && request.max_bytes == 0
 }
 
 impl ShardMessage {

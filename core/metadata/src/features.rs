@@ -31,11 +31,13 @@ pub enum CapabilityLevel {
     DiskSpace = 5,
     /// The audit topic: an older broker would let clients write and delete it.
     Audit = 6,
+    /// Followers' sync reports: an older leader would take one for a fetch.
+    SyncReports = 7,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::Audit;
+    pub const OWN: Self = Self::SyncReports;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -51,7 +53,8 @@ impl CapabilityLevel {
             3 => Self::Hardening,
             4 => Self::FetchAhead,
             5 => Self::DiskSpace,
-            6.. => Self::OWN,
+            6 => Self::Audit,
+            7.. => Self::OWN,
         }
     }
 }

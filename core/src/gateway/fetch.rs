@@ -33,7 +33,9 @@ use super::topics::TopicRef;
 use crate::disk::FileSlice;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
 use crate::limits;
-use crate::message::{FetchBudget, FetchTarget, FetchingReplica, PartitionRequest, ProbeOutcome, ReadOutcome};
+use crate::message::{
+    FetchBudget, FetchTarget, FetchingReplica, PartitionRequest, ProbeOutcome, ReadOutcome, is_sync_report,
+};
 use crate::time::{Instant, WallMs};
 
 /// The first version that names topics by id (KIP-516).
@@ -90,7 +92,7 @@ impl FetchCall {
     /// Joins the request with its session and asks the owners how much there is.
     ///
     /// # Errors
-    /// The response, where the session rejects the request.
+    /// The response, where the session rejects the request or it is a sync report.
     pub(super) fn begin(context: &mut Context<'_>, request: FetchRequest) -> Result<Self, Outcome> {
         let refuse = |code: ErrorCode| Outcome::from(FetchResponse { error_code: code.code(), ..Default::default() });
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(limits::FETCH_WAIT_MAX);
@@ -106,6 +108,7 @@ impl FetchCall {
         let isolation = Isolation::from_code(request.isolation_level);
         let knows_racks = context.config.replica_selector_is_rack_aware && replica.is_none();
         let rack = Some(request.rack_id.clone()).filter(|rack| knows_racks && !rack.is_empty());
+        let is_report = is_sync_report(&request);
         let (session, wanted) =
             context.sessions.begin(session_request(context.version, request), context.now.mono).map_err(refuse)?;
         if wanted.len() > limits::FETCH_PARTITIONS_MAX {
@@ -114,6 +117,11 @@ impl FetchCall {
         let rack = rack.as_deref();
         let row = |(key, wanted)| row(context, key, wanted, isolation, replica.as_ref(), rack);
         let rows: Vec<Row> = wanted.into_iter().map(row).collect();
+        if is_report {
+            forward_sync_report(context, &rows);
+            return Err(FetchResponse::default().into());
+        }
+
         let deadline = (!wait.is_zero()).then(|| context.now.mono + wait);
         // A fetch that does not wait takes whatever is available.
         let budget = FetchBudget { min_bytes: if deadline.is_some() { min_bytes } else { 0 }, max_bytes };
@@ -353,6 +361,16 @@ impl ResponseBuilder {
             self.response.node_endpoints = endpoints.collect();
         }
         Answer { response: self.response.into(), records: self.records, is_for_replica }
+    }
+}
+
+/// Passes a follower's sync report to the owners of its partitions. Their errors reach the follower through its fetch.
+fn forward_sync_report(context: &mut Context<'_>, rows: &[Row]) {
+    let targets = rows.iter().filter_map(|row| row.target.ok()).enumerate();
+    for (shard, (_, targets)) in
+        by_owner(targets.map(|(index, target)| (index, target.partition, target)), context.shards)
+    {
+        context.follow_up(shard, Ticket::default(), PartitionRequest::SyncReport(targets));
     }
 }
 

@@ -340,6 +340,16 @@ impl Leader {
         is_noted
     }
 
+    /// Records a follower's synced offset from its sync report. Returns whether the report counts.
+    ///
+    /// A report confirms no leadership check, since it may have been sent before the check began.
+    pub(super) fn handle_sync_report(&mut self, target: &FetchTarget) -> bool {
+        let Some(replica) = &target.replica else { return false };
+        let is_current = target.current_leader_epoch == Some(self.state().leader_epoch);
+        let counts = is_current && self.replica.position(target).is_ok();
+        counts && self.followers.note_report(replica, target.offset)
+    }
+
     /// Whether every electable replica has confirmed a leadership check. Below `min.insync.replicas`, some electable
     /// replicas are outside the ISR, so the check cannot complete.
     pub(super) fn is_confirmed(&self, check: LeadershipCheck) -> bool {
@@ -436,7 +446,7 @@ impl Leader {
     }
 
     /// Proposes the unchanged ISR, to report that its members have fsynced what was committed from the page cache. The
-    /// switch to fsync began this epoch, so the followers' fetch offsets in it are fsynced offsets.
+    /// switch to fsync began this epoch, so the followers' positions in it are fsynced offsets.
     pub(super) fn maybe_report_synced(&mut self, now: Instant, image: &Image) -> bool {
         let is_awaited = self.state().is_cached && self.state().counting == Counting::Synced;
         if !is_awaited || self.is_under_minimum() || !self.pending.is_free(now) {

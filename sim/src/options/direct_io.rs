@@ -1,4 +1,4 @@
-//! Which brokers append directly and fetch ahead. Their thresholds are low, so that small batches take every path.
+//! Which brokers append directly and fetch little. Their thresholds are low, so that small batches take every path.
 
 use super::{Kind, Options, Variation};
 use crate::rng::{Concern, Stream};
@@ -22,7 +22,7 @@ impl Options {
                 ("log.direct.io.min.bytes", rng.pick(&[1, 100, 300, 1000]).to_string()),
                 ("log.direct.io.spare.bytes", rng.pick(&[16 << 10, 1 << 30, 1 << 30]).to_string()),
             ]);
-            // A response of more than half of this makes a follower fetch ahead.
+            // A follower stops fetching ahead of its syncs at a multiple of this.
             let fetch_bytes = ("replica.fetch.max.bytes", FETCH_BYTES.to_string());
             broker.configs.extend((is_enabled && rng.chance(500)).then_some(fetch_bytes));
         }

@@ -50,6 +50,7 @@ impl Partitions {
                 self.handle_probe(now, caller, Watch { targets, budget }, watch, out);
             }
             PartitionRequest::Unwatch => self.requests.watches.unwatch(caller, &mut self.replicas),
+            PartitionRequest::SyncReport(targets) => self.handle_sync_report(now, &targets, out),
             PartitionRequest::Scrub { partition, from } => self.replicas.suspect(partition, from..WHOLE_LOG.end),
             PartitionRequest::Read { targets } => {
                 self.requests.watches.unwatch(caller, &mut self.replicas);
@@ -196,7 +197,7 @@ impl Partitions {
         watches.handle_probe(now, caller, watch, stays, &mut reader, out);
     }
 
-    /// Records a follower's progress: it has everything below its fetch offset.
+    /// Records a follower's progress from its fetch.
     fn handle_follower_fetch(&mut self, now: Now, target: &FetchTarget, out: &mut Outbox) {
         let id = target.partition;
         // A broker that has taken over a leader's address gets its own fetches. Its clock must not count twice.
@@ -210,14 +211,30 @@ impl Partitions {
             return;
         }
         let (Some(leader), Some(image)) = (self.replicas.leaders.get_mut(&id), &self.image) else { return };
-        if !self.replication.isr_changes_mut().handle_follower_fetch(now.mono, target, image, leader) {
+        if !leader.handle_follower_fetch(now.mono, image, target) {
             return;
         }
+        self.replication.isr_changes_mut().handle_follower_progress(now.mono, id, image, leader);
         if leader.replica.log.drops_tombstones_from(target.offset) {
             self.cleaning.stop_compaction_of(id, &mut self.replicas, out);
         }
         self.advance_leader(now, id, out);
         self.respond_to_deletions(now, out);
+    }
+
+    /// Records that a follower has synced more of what it had at its last fetch.
+    fn handle_sync_report(&mut self, now: Now, targets: &[FetchTarget], out: &mut Outbox) {
+        for target in targets {
+            if requests::must_start_over(target, self.image.as_deref(), &self.replicas) {
+                continue;
+            }
+            let id = target.partition;
+            let (Some(leader), Some(image)) = (self.replicas.leaders.get_mut(&id), &self.image) else { continue };
+            if leader.handle_sync_report(target) {
+                self.replication.isr_changes_mut().handle_follower_progress(now.mono, id, image, leader);
+                self.advance_leader(now, id, out);
+            }
+        }
     }
 
     fn advance_repairs(&mut self, now: Now, target: &FetchTarget) {

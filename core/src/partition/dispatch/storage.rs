@@ -24,6 +24,7 @@ impl Partitions {
             }
             return;
         }
+        self.replication.fetchers_mut().note_synced();
         if let Err(error) = result {
             return self.halt_on_write_failure("cannot sync", "the data directory", error, out);
         }
@@ -63,6 +64,7 @@ impl Partitions {
             }
         }
         self.durability.wal_mut().maybe_remove_marker(&mut self.replicas, out);
+        self.replication.fetchers_mut().note_synced();
         self.apply_truncations(now, out);
         self.respond_to_deletions(now, out);
         self.maybe_finish_stop(now, out);

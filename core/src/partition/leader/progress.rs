@@ -1,8 +1,8 @@
 //! A leader's record of each follower's progress.
 //!
-//! Everything below a follower's fetch offset counts, unless the fetch names a lower synced offset. Only fetches in
-//! this leader epoch and from the follower's registered incarnation are recorded: an earlier incarnation's data may
-//! have been lost.
+//! Everything below a follower's fetch offset counts, unless the fetch names a lower synced offset, which sync
+//! reports then raise. Only fetches in this leader epoch and from the follower's registered incarnation are recorded: an
+//! earlier incarnation's data may have been lost.
 //!
 //! Sources: KIP-497, KIP-903 (broker epochs); Kafka's notion of being caught up.
 
@@ -28,7 +28,7 @@ pub(super) struct Progress {
     since: Instant,
     /// Its last fetch position. `None` if it has not fetched in this leader epoch.
     position: Option<Position>,
-    /// When it was last known to have the leader's whole log.
+    /// When the leader's log last ended at an offset that the follower is known to have synced.
     caught_up_at: Option<Instant>,
     /// Whether it may join the ISR: the fetching incarnation is registered, not fenced, and not shutting down.
     is_eligible: bool,
@@ -39,7 +39,10 @@ pub(super) struct Progress {
 #[derive(Clone, Copy, Debug)]
 struct Position {
     broker_epoch: i64,
+    /// The offset up to which its log counts.
     end: Offset,
+    /// The offset of its last fetch, which is higher while a sync is outstanding.
+    fetch_offset: Offset,
     log_start: Offset,
     /// The time of its last fetch.
     fetched_at: Instant,
@@ -48,6 +51,9 @@ struct Position {
     /// For an ISR member, a log end offset of the leader that it has yet to reach, and when the log ended there. Behind
     /// a standing backlog it never reaches `leader_end` with one fetch, although it lags by only a moment.
     milestone: Option<(Offset, Instant)>,
+    /// A fetch offset with which it had caught up, and as of when. That takes effect once `end` gets there: a follower
+    /// whose disk hangs goes on fetching, and must leave the ISR all the same.
+    unsynced_catch_up: Option<(Offset, Instant)>,
     /// Whether its log was empty when it began to fetch, so that all its records came from this leader.
     started_empty: bool,
 }
@@ -88,17 +94,19 @@ impl Followers {
             progress.is_eligible = progress.position.is_some() && image.is_active(replica);
             progress.is_disk_full = image.is_disk_full(replica);
             // When it returns, the high watermark must not wait while it fetches what it has missed.
-            progress.caught_up_at.take_if(|_| (!progress.is_eligible || progress.is_disk_full) && !progress.is_in_sync);
+            if (!progress.is_eligible || progress.is_disk_full) && !progress.is_in_sync {
+                progress.forget_catch_up();
+            }
         }
     }
 
-    /// Records a fetch from `end`. Returns false if it does not come from a follower's registered incarnation.
+    /// Records a fetch from `offset`. Returns false if it does not come from a follower's registered incarnation.
     pub(super) fn note_fetch(
         &mut self,
         now: Instant,
         image: &Image,
         replica: &FetchingReplica,
-        end: Offset,
+        offset: Offset,
         leader_end: Offset,
     ) -> bool {
         let broker = image.broker(replica.broker);
@@ -107,34 +115,21 @@ impl Followers {
         {
             return false;
         }
-        if end >= leader_end {
-            progress.caught_up_at = Some(now);
-        } else if let Some(before) = progress.position.filter(|before| end >= before.leader_end) {
-            progress.caught_up_at = progress.caught_up_at.max(Some(before.fetched_at));
-        }
-        let mut milestone = progress.position.and_then(|before| before.milestone);
-        if let Some((_, at)) = milestone.take_if(|(offset, _)| end >= *offset) {
-            progress.caught_up_at = progress.caught_up_at.max(Some(at));
-        }
-        let continues =
-            |before: Position| before.started_empty && before.broker_epoch == replica.broker_epoch && before.end <= end;
-        let started_empty = end == replica.log_start_offset || progress.position.is_some_and(continues);
-        let synced = replica.synced_offset.filter(|_| !planted::is(Bug::FetchAheadCounts));
-        let end = synced.map_or(end, |synced| synced.min(end));
-        // A fetch that arrives out of order must not lower the position.
-        let end = progress.position.map_or(end, |before| before.end.max(end));
-        progress.position = Some(Position {
-            broker_epoch: replica.broker_epoch,
-            end,
-            log_start: replica.log_start_offset,
-            fetched_at: now,
-            leader_end,
-            milestone: milestone.or(progress.is_in_sync.then_some((leader_end, now))),
-            started_empty,
-        });
+        progress.note_fetch(now, replica, offset, leader_end);
         progress.is_eligible = image.is_active(replica.broker);
         progress.is_disk_full = image.is_disk_full(replica.broker);
         true
+    }
+
+    /// Records a sync report for a fetch from `offset`. Returns false unless that is the last fetch that has counted.
+    pub(super) fn note_report(&mut self, replica: &FetchingReplica, offset: Offset) -> bool {
+        let Some(progress) = self.by_id.get_mut(&replica.broker) else { return false };
+        let is_repeated = |last: Position| last.broker_epoch == replica.broker_epoch && last.fetch_offset == offset;
+        let counts = progress.position.is_some_and(is_repeated);
+        if counts {
+            progress.note_synced(synced_offset(replica, offset));
+        }
+        counts
     }
 
     /// The lowest end offset of the followers, ignoring those that have not fetched within `timeout`.
@@ -200,6 +195,70 @@ impl Followers {
     }
 }
 
+impl Progress {
+    fn note_fetch(&mut self, now: Instant, replica: &FetchingReplica, offset: Offset, leader_end: Offset) {
+        let synced = synced_offset(replica, offset);
+        self.note_synced(synced);
+        let before = self.position;
+
+        // The latest time at which the leader's log is known to have ended at or below the fetch offset.
+        let mut milestone = before.and_then(|before| before.milestone);
+        let passed_milestone = milestone.take_if(|(end, _)| offset >= *end);
+        let ends =
+            [Some((leader_end, now)), before.map(|before| (before.leader_end, before.fetched_at)), passed_milestone];
+        let caught_up_at = ends.into_iter().flatten().filter(|(end, _)| offset >= *end).map(|(_, at)| at).max();
+
+        // The oldest is kept, because under load the syncs never reach the newest.
+        let mut unsynced_catch_up = before.and_then(|before| before.unsynced_catch_up);
+        if synced == offset {
+            self.caught_up_at = self.caught_up_at.max(caught_up_at);
+        } else if let Some(at) = caught_up_at {
+            unsynced_catch_up.get_or_insert((offset, at));
+        }
+
+        let continues = |before: Position| {
+            before.started_empty && before.broker_epoch == replica.broker_epoch && before.end <= offset
+        };
+        self.position = Some(Position {
+            broker_epoch: replica.broker_epoch,
+            end: before.map_or(synced, |before| before.end),
+            fetch_offset: offset,
+            log_start: replica.log_start_offset,
+            fetched_at: now,
+            leader_end,
+            milestone: milestone.or(self.is_in_sync.then_some((leader_end, now))),
+            unsynced_catch_up,
+            started_empty: offset == replica.log_start_offset || before.is_some_and(continues),
+        });
+    }
+
+    fn note_synced(&mut self, synced: Offset) {
+        let Some(position) = &mut self.position else { return };
+        // A request that arrives out of order must not lower the position.
+        position.end = position.end.max(synced);
+
+        if let Some((_, at)) = position.unsynced_catch_up.take_if(|(offset, _)| synced >= *offset) {
+            self.caught_up_at = self.caught_up_at.max(Some(at));
+        }
+        if synced >= position.leader_end {
+            self.caught_up_at = self.caught_up_at.max(Some(position.fetched_at));
+        }
+    }
+
+    fn forget_catch_up(&mut self) {
+        self.caught_up_at = None;
+        if let Some(position) = &mut self.position {
+            position.unsynced_catch_up = None;
+        }
+    }
+}
+
+/// The offset up to which a replica that fetches from `offset` counts.
+fn synced_offset(replica: &FetchingReplica, offset: Offset) -> Offset {
+    let synced = replica.synced_offset.filter(|_| !planted::is(Bug::FetchAheadCounts));
+    synced.map_or(offset, |synced| synced.min(offset))
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -262,6 +321,20 @@ mod tests {
                 let is_caught_up = followers.is_caught_up(TWO, at(second), Duration::from_secs(30), leader_end);
                 assert!(second <= 30 || is_caught_up == expected, "{backlog_seconds} s behind at {second} s");
             }
+        }
+    }
+
+    #[test]
+    fn a_follower_that_is_always_ahead_of_its_syncs_is_caught_up_while_they_advance() {
+        let at = |seconds: i64| Instant::default() + Duration::from_secs(seconds.unsigned_abs());
+        let mut followers = Followers::default();
+        followers.reset(at(0), [(TWO, false)].into_iter());
+        for second in 3..100 {
+            // Its syncs take three seconds, and hang from offset 60 on.
+            let ahead = FetchingReplica { synced_offset: Some(Offset(60.min(second - 3))), ..replica() };
+            followers.note_fetch(at(second), &image(false), &ahead, Offset(second), Offset(second));
+            let is_caught_up = followers.is_caught_up(TWO, at(second), Duration::from_secs(30), Offset(second));
+            assert_eq!(is_caught_up, (6..=90).contains(&second), "at {second} s");
         }
     }
 

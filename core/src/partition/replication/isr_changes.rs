@@ -20,7 +20,7 @@ use super::log_report;
 use crate::controller::ControllerRequest;
 use crate::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionIndex, ShardId, Ticket, TopicId};
 use crate::limits::ALTER_PARTITION_RETRY;
-use crate::message::{FetchTarget, ShardMessage};
+use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::Outbox;
 use crate::partition::leader::{Leader, ProposalStatus, Repair, full_disk};
@@ -124,24 +124,20 @@ impl IsrChanges {
         self.due.extend(partitions.filter(is_awaited));
     }
 
-    /// Records a follower's fetch, and proposes an ISR change if that allows one. Returns whether the fetch counts.
-    pub(in crate::partition) fn handle_follower_fetch(
+    /// Proposes an ISR change if a follower's new position allows one.
+    pub(in crate::partition) fn handle_follower_progress(
         &mut self,
         now: Instant,
-        target: &FetchTarget,
+        id: PartitionId,
         image: &Image,
         leader: &mut Leader,
-    ) -> bool {
-        if !leader.handle_follower_fetch(now, image, target) {
-            return false;
-        }
+    ) {
         let is_proposed = leader.maybe_expand_isr(now, image)
             || leader.maybe_report_synced(now, image)
-            || leader.maybe_leave_full_disk(now, target.partition, image);
+            || leader.maybe_leave_full_disk(now, id, image);
         if is_proposed {
-            self.due.insert(target.partition);
+            self.due.insert(id);
         }
-        true
     }
 
     /// Sends a proposal that a leader has made for a repair, or hands over a partition whose log cannot be opened.

@@ -12,7 +12,7 @@ pub(super) fn a_follower_truncates_what_its_new_leader_does_not_have_and_nothing
     while cluster.acknowledged().len() < 2 {
         let at = cluster.network.iter().position(|message| {
             !matches!(message, Message::Fetched { response: Some(response), .. }
-            if response.responses[0].partitions[0].high_watermark == 2)
+            if response.responses.iter().any(|topic| topic.partitions[0].high_watermark == 2))
         });
         match at {
             Some(at) => {

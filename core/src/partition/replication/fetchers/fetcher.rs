@@ -10,10 +10,17 @@ use std::time::Duration;
 use highwater_wire::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, ReplicaState};
 use highwater_wire::{ErrorCode, Records, Uuid};
 
+use super::reports::SyncReports;
+use super::unsynced::UnsyncedResponses;
 use super::{FetchNumber, FetchedRow, Identity, Position};
 use crate::config::FetcherConfig;
 use crate::ids::{LeaderEpoch, PartitionId, PartitionIndex, TopicId};
+use crate::message::SYNC_REPORT_SESSION_EPOCH;
 use crate::time::Instant;
+
+/// A loop stops fetching while one partition has so many times `replica.fetch.max.bytes` unsynced, or all together have
+/// `replica.fetch.response.max.bytes`. That is enough to fill the next sync while others are in flight.
+const FETCH_AHEAD_RESPONSES_MAX: usize = 4;
 
 /// A fetch loop.
 #[derive(Debug, Default)]
@@ -25,6 +32,7 @@ pub(super) struct Fetcher {
     /// Partitions to take out of the session.
     forgotten: BTreeSet<PartitionId>,
     in_flight: Option<InFlight>,
+    reports: SyncReports,
     /// No request is sent before this time.
     backoff_until: Instant,
     /// The most bytes of one partition in the last response.
@@ -44,6 +52,7 @@ struct Entry {
     /// The position last sent in the session.
     sent: Option<Position>,
     pause: Pause,
+    unsynced: UnsyncedResponses,
 }
 
 /// Whether a partition is paused.
@@ -70,7 +79,7 @@ impl Fetcher {
     }
 
     pub(super) fn assign(&mut self, partition: PartitionId, leader_epoch: LeaderEpoch) {
-        let fresh = Entry { leader_epoch, sent: None, pause: Pause::No };
+        let fresh = Entry { leader_epoch, sent: None, pause: Pause::No, unsynced: UnsyncedResponses::default() };
         let entry = self.partitions.entry(partition).or_insert(fresh);
         (entry.leader_epoch, entry.pause) = (leader_epoch, Pause::No);
         self.changed.insert(partition);
@@ -102,6 +111,14 @@ impl Fetcher {
         self.changed.insert(partition);
     }
 
+    pub(super) fn note_synced(&mut self) {
+        self.reports.note_synced();
+    }
+
+    pub(super) fn is_fetching(&self) -> bool {
+        self.in_flight.is_some()
+    }
+
     /// When a pause or backoff of this loop ends.
     pub(super) fn resumes_at(&self) -> Option<Instant> {
         if self.in_flight.is_some() {
@@ -119,40 +136,59 @@ impl Fetcher {
         }
     }
 
-    /// The next request, if there is a partition to fetch and nothing to wait for.
-    pub(super) fn next_request(
+    /// The next sync report for the fetch in flight, if a sync has advanced one of its positions.
+    pub(super) fn next_report(
+        &mut self,
+        number: FetchNumber,
+        me: Identity,
+        position: impl Fn(PartitionId) -> Option<Position>,
+    ) -> Option<FetchRequest> {
+        let current = |id| self.partitions.get(&id)?.sent_in_epoch().and_then(|_| position(id));
+        let advanced = self.reports.next(number, current)?;
+        Some(FetchRequest {
+            replica_state: replica_state(me),
+            max_bytes: 0,
+            session_epoch: SYNC_REPORT_SESSION_EPOCH,
+            topics: topics(advanced, 0),
+            ..FetchRequest::default()
+        })
+    }
+
+    /// The next fetch, if there is a partition to fetch and nothing to wait for.
+    pub(super) fn next_fetch(
         &mut self,
         now: Instant,
         number: FetchNumber,
         config: &FetcherConfig,
         me: Identity,
+        takes_reports: bool,
         position: impl Fn(PartitionId) -> Option<Position>,
     ) -> Option<FetchRequest> {
-        if self.in_flight.is_some() || now < self.backoff_until {
+        assert!(self.in_flight.is_none(), "a loop has one fetch in flight");
+        if now < self.backoff_until {
             return None;
         }
         self.backoff_until = Instant(0);
         self.end_pauses(now);
-        let is_full = self.session.epoch == 0;
-        let is_behind = 2 * self.received_bytes_max > usize::try_from(config.partition_bytes_max).unwrap_or(0);
-        let mut named = Vec::new();
-        for (&id, entry) in self.partitions.iter().filter(|(id, _)| is_full || self.changed.contains(id)) {
-            if entry.pause == Pause::No {
-                named.push((id, position(id).filter(|position| entry.may_fetch_from(position, is_behind))?));
-            }
-        }
         if self.partitions.values().all(|entry| entry.pause != Pause::No) {
             return None;
         }
-        self.changed =
-            named.iter().filter(|(_, position)| position.counted < position.offset).map(|(id, _)| *id).collect();
-        let wait_max = if self.changed.is_empty() { config.wait_max } else { Duration::ZERO };
+
+        let is_full = self.session.epoch == 0;
+        let mut named = self.positions_to_name(is_full, config, takes_reports, position)?;
+
+        // Reports do not change the session, so the next fetch names these partitions again.
+        let ahead: Vec<_> = named.iter().copied().filter(|(_, position)| position.is_ahead()).collect();
+        self.changed = ahead.iter().map(|(id, _)| *id).collect();
+        let wait_max = if takes_reports || ahead.is_empty() { config.wait_max } else { Duration::ZERO };
+        self.reports.begin_fetch(if takes_reports { ahead } else { Vec::new() });
+
         self.received_bytes_max = 0;
         named.retain(|(id, position)| self.record_sent(*id, *position) || is_full);
         let forgotten = std::mem::take(&mut self.forgotten);
         self.in_flight = Some(InFlight { number, is_full });
         Some(FetchRequest {
-            replica_state: ReplicaState { replica_id: me.broker.0, replica_epoch: me.broker_epoch, wall_ms: me.wall.0 },
+            replica_state: replica_state(me),
             max_wait_ms: i32::try_from(wait_max.as_millis()).unwrap_or(i32::MAX),
             min_bytes: config.min_bytes,
             max_bytes: config.response_bytes_max,
@@ -163,6 +199,47 @@ impl Fetcher {
             forgotten_topics_data: if is_full { Vec::new() } else { forgotten_topics(forgotten) },
             ..FetchRequest::default()
         })
+    }
+
+    /// The positions that the session may lack, sorted by partition. `None` if the fetch must wait for a sync.
+    fn positions_to_name(
+        &mut self,
+        is_full: bool,
+        config: &FetcherConfig,
+        takes_reports: bool,
+        position: impl Fn(PartitionId) -> Option<Position>,
+    ) -> Option<Vec<(PartitionId, Position)>> {
+        let partition_bytes_max = usize::try_from(config.partition_bytes_max).unwrap_or(0);
+        let response_bytes_max = usize::try_from(config.response_bytes_max).unwrap_or(0);
+        let is_behind = 2 * self.received_bytes_max > partition_bytes_max;
+
+        let mut named = Vec::new();
+        let mut unsynced_bytes = 0;
+        for (&id, entry) in self.partitions.iter_mut().filter(|(id, _)| is_full || self.changed.contains(id)) {
+            if entry.pause != Pause::No {
+                continue;
+            }
+            let position = position(id)?;
+            entry.unsynced.release(&position);
+            named.push((id, position));
+            if !position.is_ahead() {
+                continue;
+            }
+
+            let sent = entry.sent_in_epoch()?;
+            unsynced_bytes += entry.unsynced.bytes();
+            let may_fetch = if takes_reports {
+                entry.unsynced.bytes() < FETCH_AHEAD_RESPONSES_MAX * partition_bytes_max
+                    && unsynced_bytes < response_bytes_max
+            } else {
+                // Only the last response may be unsynced, and only if the leader has more or must learn of a sync.
+                sent.offset <= position.counted && (is_behind || sent.counted < position.counted)
+            };
+            if !may_fetch {
+                return None;
+            }
+        }
+        Some(named)
     }
 
     fn end_pauses(&mut self, now: Instant) {
@@ -182,7 +259,7 @@ impl Fetcher {
         entry.sent.replace(position) != Some(position)
     }
 
-    /// Handles the response to the request in flight.
+    /// Handles a response. Only that to the fetch in flight has partitions to return.
     pub(super) fn handle_response(
         &mut self,
         now: Instant,
@@ -190,6 +267,7 @@ impl Fetcher {
         response: FetchResponse,
         backoff: Duration,
     ) -> Vec<FetchedRow> {
+        self.reports.handle_end(number);
         let is_late = self.in_flight.as_ref().is_none_or(|fetch| fetch.number != number);
         if is_late {
             return Vec::new();
@@ -218,9 +296,13 @@ impl Fetcher {
             let topic_id = TopicId(topic.topic_id.0);
             for data in topic.partitions {
                 let partition = PartitionId { topic: topic_id, index: PartitionIndex(data.partition_index) };
-                let Some(sent) = self.sent_position(partition) else { continue };
+                let Some(entry) = self.partitions.get_mut(&partition) else { continue };
+                let Some(sent) = entry.sent_in_epoch() else { continue };
                 self.changed.insert(partition);
-                if let Records::Inline(records) = &data.records {
+                if let Records::Inline(records) = &data.records
+                    && !records.is_empty()
+                {
+                    entry.unsynced.push(sent.offset, records.len());
                     self.received_bytes_max = self.received_bytes_max.max(records.len());
                 }
                 rows.push(FetchedRow { partition, sent, data });
@@ -229,14 +311,9 @@ impl Fetcher {
         rows
     }
 
-    /// The position sent for a partition, if it is still followed in that leader epoch.
-    fn sent_position(&self, partition: PartitionId) -> Option<Position> {
-        let entry = self.partitions.get(&partition)?;
-        entry.sent.filter(|sent| sent.leader_epoch == entry.leader_epoch)
-    }
-
     /// Handles a request that will get no response. The session's state on the leader is then unknown.
     pub(super) fn handle_failure(&mut self, now: Instant, number: FetchNumber, backoff: Duration) {
+        self.reports.handle_end(number);
         if self.in_flight.take_if(|fetch| fetch.number == number).is_some() {
             self.reset_session();
             self.backoff_until = now + backoff;
@@ -264,17 +341,19 @@ impl Fetcher {
         assert!(self.changed.iter().all(|id| self.partitions.contains_key(id)), "only what is fetched is named");
         let sent = |id: &PartitionId| self.partitions.get(id).is_some_and(|entry| entry.sent.is_some());
         assert!(!self.forgotten.iter().any(sent), "a partition is named or forgotten");
+        self.reports.check();
     }
 }
 
 impl Entry {
-    /// At most the last response may be unsynced, and only if the leader has more or must learn of an earlier sync.
-    fn may_fetch_from(&self, position: &Position, is_behind: bool) -> bool {
-        let is_one_ahead =
-            |sent: &Position| sent.leader_epoch == position.leader_epoch && sent.offset <= position.counted;
-        position.counted >= position.offset
-            || self.sent.filter(is_one_ahead).is_some_and(|sent| is_behind || sent.counted < position.counted)
+    /// The position last sent, if the partition is still followed in that leader epoch.
+    fn sent_in_epoch(&self) -> Option<Position> {
+        self.sent.filter(|sent| sent.leader_epoch == self.leader_epoch)
     }
+}
+
+fn replica_state(me: Identity) -> ReplicaState {
+    ReplicaState { replica_id: me.broker.0, replica_epoch: me.broker_epoch, wall_ms: me.wall.0 }
 }
 
 /// Groups by topic. `named` must be sorted.
@@ -295,7 +374,7 @@ fn topics(named: Vec<(PartitionId, Position)>, bytes_max: i32) -> Vec<FetchTopic
             partition_max_bytes: bytes_max,
             high_watermark: position.high_watermark.0,
             damaged_in_epoch: position.damaged_in.map_or(-1, |epoch| epoch.0),
-            synced_offset: if position.counted < position.offset { position.counted.0 } else { -1 },
+            synced_offset: if position.is_ahead() { position.counted.0 } else { -1 },
             ..FetchPartition::default()
         });
     }

@@ -1,23 +1,28 @@
 //! The fetch loops of a shard's followers: one for each broker that leads a partition which this shard follows.
 //!
-//! A loop has its own incremental fetch session and at most one request in flight. It sends the next request once the
-//! data of the last response counts here, by default once it is durable: the fetch offset shows the leader what is
-//! safe. Requests and responses are plain values; the shard owns the connections.
+//! A loop has its own incremental fetch session and at most one fetch in flight. Requests and responses are plain
+//! values; the shard owns the connections.
 //!
-//! A loop that is behind its leader fetches one response ahead of its syncs, so that the network and the disk work at
-//! the same time. Such a request names the durable offset separately. It does not wait for records, because only the
-//! next one can report the end of the sync.
+//! A loop fetches ahead of its syncs, so that records reach the follower's disk about when they reach the leader's. Each
+//! fetch names the durable offset separately, and [`reports`] raise it while the fetch waits for records.
+//!
+//! A leader of an older version takes no reports. The loop then fetches at most one response ahead, only while it is
+//! behind, and without waiting for records, because only the next fetch can report the end of the sync.
 //!
 //! Invariants, asserted by [`ReplicaFetchers::check`]:
 //! * A partition is fetched from at most one broker.
 //! * A response is used only for the request in flight, and only for partitions that are still in the leader epoch of
 //!   that request.
+//! * The first fetch of a partition in a leader epoch, or after a pause, is not ahead. So a log is durable before it is
+//!   compared with the leader's, and no report concerns records that the same leader has it truncate.
 //!
 //! Sources: KIP-227 (sessions), KIP-903 (broker epochs), KIP-1166 (high watermarks in requests).
 
 mod fetcher;
+mod reports;
 #[cfg(test)]
 mod tests;
+mod unsynced;
 
 use std::collections::BTreeMap;
 
@@ -32,7 +37,7 @@ use crate::time::{Instant, Reason, WallMs};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FetchNumber(pub u64);
 
-/// A request for a leader.
+/// A request for a leader: a fetch, or a [sync report](crate::message::is_sync_report).
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplicaFetch {
     /// The leader of the partitions in it.
@@ -56,6 +61,13 @@ pub(in crate::partition) struct Position {
     pub(in crate::partition) high_watermark: Offset,
     /// The leader epoch in which the log was found to be damaged, if it is.
     pub(in crate::partition) damaged_in: Option<LeaderEpoch>,
+}
+
+impl Position {
+    /// Whether the fetch offset is ahead of the syncs.
+    fn is_ahead(&self) -> bool {
+        self.counted < self.offset
+    }
 }
 
 /// The fetching broker.
@@ -134,6 +146,11 @@ impl ReplicaFetchers {
         self.with(partition, |fetcher| fetcher.refresh(partition));
     }
 
+    /// Makes the loops report the progress of a sync or a WAL write that has completed.
+    pub(in crate::partition) fn note_synced(&mut self) {
+        self.by_leader.values_mut().for_each(Fetcher::note_synced);
+    }
+
     fn with(&mut self, partition: PartitionId, change: impl FnOnce(&mut Fetcher)) {
         let fetcher = self.leaders.get(&partition).and_then(|leader| self.by_leader.get_mut(leader));
         if let Some(fetcher) = fetcher {
@@ -147,16 +164,21 @@ impl ReplicaFetchers {
     }
 
     /// The requests that can be sent now. `position` returns a follower's position, or `None` while it waits for an
-    /// fsync.
+    /// fsync. `takes_reports` says whether a leader's version knows sync reports.
     pub(super) fn poll(
         &mut self,
         now: Instant,
         me: Identity,
+        takes_reports: impl Fn(BrokerId) -> bool,
         position: impl Fn(PartitionId) -> Option<Position>,
     ) -> Vec<ReplicaFetch> {
         let mut fetches = Vec::new();
         for (&leader, fetcher) in &mut self.by_leader {
-            let Some(request) = fetcher.next_request(now, self.next, &self.config, me, &position) else { continue };
+            let request = match fetcher.is_fetching() {
+                true => fetcher.next_report(self.next, me, &position),
+                false => fetcher.next_fetch(now, self.next, &self.config, me, takes_reports(leader), &position),
+            };
+            let Some(request) = request else { continue };
             fetches.push(ReplicaFetch { leader, number: self.next, request });
             self.next = FetchNumber(self.next.0 + 1);
         }

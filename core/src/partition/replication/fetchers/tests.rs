@@ -30,6 +30,10 @@ fn at(offset: i64) -> Position {
     }
 }
 
+fn ahead(counted: i64, offset: i64) -> Position {
+    Position { counted: Offset(counted), ..at(offset) }
+}
+
 /// Fetch loops that follow broker 2 in some partitions.
 fn fetchers(partitions: i32) -> ReplicaFetchers {
     let config = FetcherConfig {
@@ -49,7 +53,7 @@ type SentRequest = (FetchNumber, (i32, i32), Vec<i32>, Vec<i32>);
 
 /// The one request that can be sent.
 fn next_request(fetchers: &mut ReplicaFetchers, now: Instant, offset: i64) -> Option<SentRequest> {
-    let mut fetches = fetchers.poll(now, ME, |_| Some(at(offset)));
+    let mut fetches = fetchers.poll(now, ME, |_| true, |_| Some(at(offset)));
     fetchers.check();
     let fetch = fetches.pop()?;
     assert_eq!((fetches.len(), fetch.leader), (0, LEADER), "one request for each leader");
@@ -69,6 +73,33 @@ fn response(session_id: i32, rows: &[i32]) -> FetchResponse {
         ..FetchableTopicResponse::default()
     };
     FetchResponse { session_id, responses: vec![topic], ..FetchResponse::default() }
+}
+
+/// A response with so many bytes of records for each of these partitions.
+fn with_records(rows: &[i32], bytes: usize) -> FetchResponse {
+    let mut response = response(9, rows);
+    for row in &mut response.responses[0].partitions {
+        row.records = highwater_wire::Records::Inline(vec![0; bytes].into());
+    }
+    response
+}
+
+/// The request that can be sent when every partition is at `position` after a sync.
+fn after_sync(fetchers: &mut ReplicaFetchers, position: Position) -> Option<ReplicaFetch> {
+    fetchers.note_synced();
+    let request = fetchers.poll(START, ME, |_| true, |_| Some(position)).pop();
+    fetchers.check();
+    request
+}
+
+/// A loop whose fetch from offset 10 is in flight, with nothing synced.
+fn parked_ahead() -> (ReplicaFetchers, FetchNumber) {
+    let mut fetchers = fetchers(1);
+    let first = after_sync(&mut fetchers, at(0)).unwrap();
+    used(&mut fetchers, first.number, with_records(&[0], 100));
+    let parked = after_sync(&mut fetchers, ahead(0, 10)).unwrap();
+    assert_eq!(parked.request.max_wait_ms, 500);
+    (fetchers, parked.number)
 }
 
 fn used(fetchers: &mut ReplicaFetchers, number: FetchNumber, response: FetchResponse) -> Vec<i32> {
@@ -92,27 +123,23 @@ fn a_session_is_sent_only_what_has_changed() {
 }
 
 #[test]
-fn nothing_is_fetched_before_what_the_last_response_brought_counts() {
+fn nothing_is_fetched_while_a_partition_has_no_position() {
     let mut fetchers = fetchers(2);
     let (first, ..) = next_request(&mut fetchers, START, 0).unwrap();
     used(&mut fetchers, first, response(9, &[0]));
     let unsynced = |id: PartitionId| (id != partition(0)).then(|| at(0));
-    assert!(fetchers.poll(START, ME, unsynced).is_empty());
+    assert!(fetchers.poll(START, ME, |_| true, unsynced).is_empty());
     assert_eq!(fetchers.poll_timeout(), None, "the end of a sync is an input of its own");
     assert!(next_request(&mut fetchers, START, 5).is_some());
 }
 
 #[test]
-fn a_loop_that_is_behind_fetches_one_response_ahead_and_reports_each_sync() {
+fn a_loop_that_is_behind_an_older_leader_fetches_one_response_ahead_and_reports_each_sync() {
     let mut fetchers = fetchers(1);
     // Returns the request's synced offset and wait, and responds with so many bytes.
     let mut exchange = |counted, offset, bytes| {
-        let fetch = fetchers.poll(START, ME, |_| Some(Position { counted: Offset(counted), ..at(offset) })).pop()?;
-        let mut response = response(9, if bytes > 0 { &[0] } else { &[] });
-        for row in &mut response.responses[0].partitions {
-            row.records = highwater_wire::Records::Inline(vec![0; bytes].into());
-        }
-        used(&mut fetchers, fetch.number, response);
+        let fetch = fetchers.poll(START, ME, |_| false, |_| Some(ahead(counted, offset))).pop()?;
+        used(&mut fetchers, fetch.number, with_records(if bytes > 0 { &[0] } else { &[] }, bytes));
         Some((fetch.request.topics[0].partitions[0].synced_offset, fetch.request.max_wait_ms))
     };
     assert_eq!(exchange(0, 0, 100), Some((-1, 500)));
@@ -185,4 +212,50 @@ fn a_loop_that_has_lost_its_last_partition_begins_anew() {
     let (_, session, ..) = next_request(&mut fetchers, START, 0).unwrap();
     assert_eq!(session, (0, 0));
     assert_eq!(used(&mut fetchers, first, response(9, &[0])), [], "what was asked before counts no more");
+}
+
+#[test]
+fn a_loop_fetches_ahead_up_to_the_limit_of_a_partition_or_of_all() {
+    for (rows, bytes, fetches) in [(&[0][..], 1000, 4), (&[0], 100, 40), (&[0, 1, 2], 1000, 2)] {
+        let mut fetchers = fetchers(rows.len() as i32);
+        for offset in 0..fetches {
+            let fetch = after_sync(&mut fetchers, ahead(0, offset)).unwrap();
+            used(&mut fetchers, fetch.number, with_records(rows, bytes));
+        }
+        assert_eq!(after_sync(&mut fetchers, ahead(0, fetches)), None);
+        assert!(after_sync(&mut fetchers, ahead(1, fetches)).is_some());
+    }
+}
+
+#[test]
+fn syncs_are_reported_behind_a_parked_fetch_and_the_last_always_has_a_place() {
+    let (mut fetchers, parked) = parked_ahead();
+    let synced_offset = |fetch: ReplicaFetch| fetch.request.topics[0].partitions[0].synced_offset;
+    for (counted, expected) in
+        [(0, None), (1, Some(1)), (1, None), (2, Some(2)), (3, Some(3)), (4, None), (10, Some(-1))]
+    {
+        let report = after_sync(&mut fetchers, ahead(counted, 10));
+        assert!(report.iter().all(|report| crate::message::is_sync_report(&report.request)));
+        assert_eq!(report.map(synced_offset), expected, "at {counted}");
+    }
+
+    used(&mut fetchers, parked, response(9, &[]));
+    let (_, session, named, _) = next_request(&mut fetchers, START, 10).unwrap();
+    assert_eq!((session, named), ((9, 2), vec![0]), "the session still has the old synced offset");
+}
+
+#[test]
+fn a_new_epoch_or_a_pause_ends_the_reports_and_the_next_fetch_waits_for_the_sync() {
+    for leader_epoch in [LeaderEpoch(3), LeaderEpoch(4)] {
+        let (mut fetchers, parked) = parked_ahead();
+        if leader_epoch == LeaderEpoch(3) {
+            fetchers.pause(partition(0));
+        }
+        fetchers.assign(partition(0), LEADER, leader_epoch);
+        assert_eq!(after_sync(&mut fetchers, Position { leader_epoch, ..ahead(5, 10) }), None);
+
+        used(&mut fetchers, parked, response(9, &[]));
+        assert_eq!(after_sync(&mut fetchers, Position { leader_epoch, ..ahead(6, 10) }), None);
+        assert!(after_sync(&mut fetchers, Position { leader_epoch, ..at(10) }).is_some());
+    }
 }
