@@ -16,6 +16,7 @@
 
 mod allocation;
 mod cache;
+mod chunk;
 mod descriptor;
 mod device;
 mod direct;
@@ -54,6 +55,7 @@ use rustix::io::Errno;
 
 use self::allocation::{Allocation, Headroom};
 pub use self::cache::{is_cached, prefetch, read_ahead_range};
+pub use self::chunk::{CHUNK_BYTES, Chunk, ChunkId, LoadedChunk};
 pub use self::descriptor::Descriptors;
 use self::descriptor::{Descriptor, with_descriptor};
 pub use self::device::has_fast_commit;

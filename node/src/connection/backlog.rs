@@ -4,15 +4,21 @@
 //! the next read begins 6 ms after one of 2 ms, whose records are sent meanwhile. Followers are never throttled: until
 //! one has caught up, its partition is under-replicated.
 
+use std::cell::RefCell;
 use std::io;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_core::disk::FileSlice;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 
-use crate::disk::{DiskWaits, prefetch};
+use super::read_ahead::{Load, Plan, ReadAhead};
+use crate::disk::{DiskWaits, is_cached, prefetch, read_ahead_range};
+
+/// Chunks that one lane reads at once. That keeps the device busy, and a sync that begins finds its queue short.
+const LOADS_IN_FLIGHT_MAX: usize = 2;
 
 /// Caps the pause, so that one read that hit a disk stall does not delay readers for several times as long.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
@@ -29,17 +35,63 @@ pub struct Backlog {
     percent: u32,
     /// When the pause after the last read ends.
     resumes_at: Mutex<Instant>,
+    consumers: Lane,
+    followers: Lane,
+}
+
+/// The read-ahead for one kind of reader, so that no follower waits for a consumer's throttled read.
+#[derive(Debug)]
+struct Lane {
+    read_ahead: RefCell<ReadAhead>,
+    loads: Semaphore,
 }
 
 impl Backlog {
     /// `waits` reports when an fsync is in progress.
     pub fn new(waits: Arc<DiskWaits>, percent: u32) -> Self {
-        Self { waits, percent, resumes_at: Mutex::new(Instant::now()) }
+        Self { waits, percent, resumes_at: Mutex::new(Instant::now()), consumers: Lane::new(), followers: Lane::new() }
     }
 
-    /// Brings a slice into the page cache.
-    pub(super) async fn read(&self, slice: FileSlice, is_for_replica: bool) -> io::Result<()> {
-        self.in_turn(off_thread(move || prefetch(&slice)), is_for_replica).await
+    /// Reads ahead of a slice that is about to be sent. Returns what to wait for, unless the reader's next fetch is
+    /// cached already.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub(super) fn read_ahead(
+        self: &Rc<Self>,
+        slice: &FileSlice,
+        is_for_replica: bool,
+    ) -> io::Result<Option<impl Future<Output = io::Result<()>> + use<>>> {
+        let plan = self.lane(is_for_replica).read_ahead.borrow_mut().advance(slice)?;
+        let Some(Plan { loads, awaited }) = plan else { return Ok(None) };
+        for load in loads {
+            tokio::task::spawn_local(Rc::clone(self).load(load, is_for_replica));
+        }
+
+        let backlog = Rc::clone(self);
+        let next_fetch = read_ahead_range(slice);
+        Ok(Some(async move {
+            for mut loaded in awaited {
+                let _closed = loaded.changed().await;
+            }
+            if is_cached(&next_fetch)? {
+                return Ok(());
+            }
+            // Chunks cover neither the end of a file nor the readers beyond their limit.
+            backlog.in_turn(off_thread(move || prefetch(&next_fetch)), is_for_replica).await
+        }))
+    }
+
+    async fn load(self: Rc<Self>, load: Load, is_for_replica: bool) {
+        let lane = self.lane(is_for_replica);
+        let _permit = lane.loads.acquire().await.expect("the semaphore is never closed");
+        let id = load.id;
+        let loaded = self.in_turn(off_thread(move || load.run()), is_for_replica).await;
+        lane.read_ahead.borrow_mut().handle_loaded(id, loaded);
+    }
+
+    fn lane(&self, is_for_replica: bool) -> &Lane {
+        if is_for_replica { &self.followers } else { &self.consumers }
     }
 
     async fn in_turn<T>(&self, read: impl Future<Output = T>, is_for_replica: bool) -> T {
@@ -55,6 +107,12 @@ impl Backlog {
         let pause = (began.elapsed() * (100 - self.percent) / self.percent).min(PAUSE_MAX);
         *resumes_at = Instant::now() + pause - (began - *resumes_at).min(CREDIT_MAX);
         outcome
+    }
+}
+
+impl Lane {
+    fn new() -> Self {
+        Self { read_ahead: RefCell::default(), loads: Semaphore::new(LOADS_IN_FLIGHT_MAX) }
     }
 }
 

@@ -14,6 +14,7 @@ mod backlog;
 mod budget;
 mod handshake;
 mod link;
+mod read_ahead;
 mod stream;
 mod times;
 mod wire;

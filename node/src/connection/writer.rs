@@ -19,7 +19,7 @@ use highwater_core::outbox::{Part, Reply};
 
 use super::backlog::{Backlog, off_thread};
 use super::stream::Stream;
-use crate::disk::{is_cached, read_ahead_range};
+use crate::disk::is_cached;
 use crate::host::SendError;
 
 /// Slices of one vectored write.
@@ -46,8 +46,8 @@ pub struct Writer {
     is_for_replica: bool,
 }
 
-/// The first part's next bytes, on their way from the disk.
-struct Reading(Pin<Box<dyn Future<Output = io::Result<Front>>>>);
+/// A wait for the disk: for the first part's next bytes, or for its read-ahead, which yields none.
+struct Reading(Pin<Box<dyn Future<Output = io::Result<Option<Front>>>>>);
 
 impl fmt::Debug for Reading {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -138,22 +138,17 @@ impl Writer {
     /// The disk read that the first part must wait for, if its `front` or its read-ahead range is not cached. For a
     /// small part, the kernel's own read-ahead is enough.
     fn needed_read(&mut self, slice: &FileSlice, front: &FileSlice) -> io::Result<Option<Reading>> {
-        let mut missing = None;
         if self.sent >= self.looked_ahead_until && slice.len > COPIED_BYTES_MAX {
             self.looked_ahead_until = self.sent + slice.len;
-            let read_ahead = read_ahead_range(slice);
-            missing = (!is_cached(&read_ahead)?).then_some(read_ahead);
+            if let Some(read_ahead) = self.backlog.read_ahead(slice, self.is_for_replica)? {
+                return Ok(Some(Reading(Box::pin(async { read_ahead.await.map(|()| None) }))));
+            }
         }
-        if missing.is_none() && is_cached(front)? {
+        if is_cached(front)? {
             return Ok(None);
         }
-        let (slice, backlog, is_for_replica) = (slice.clone(), Rc::clone(&self.backlog), self.is_for_replica);
-        Ok(Some(Reading(Box::pin(async move {
-            if let Some(read_ahead) = missing {
-                backlog.read(read_ahead, is_for_replica).await?;
-            }
-            off_thread(move || read_front(slice)).await
-        }))))
+        let slice = slice.clone();
+        Ok(Some(Reading(Box::pin(off_thread(move || read_front(slice).map(Some))))))
     }
 
     /// Puts the bytes that a read has brought in front of the file part that they come from.
@@ -161,7 +156,9 @@ impl Writer {
         let Some(Reading(reading)) = &mut self.reading else { return Poll::Ready(Ok(())) };
         let front = ready!(reading.as_mut().poll(cx));
         self.reading = None;
-        self.replace_file(front?);
+        if let Some(front) = front? {
+            self.replace_file(front);
+        }
         Poll::Ready(Ok(()))
     }
 

@@ -88,6 +88,11 @@ impl Descriptor {
         descriptor
     }
 
+    /// A number that no other file of this process has had.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
     /// The file, which is opened again if it was closed. It stays open while the result is held.
     pub fn file(self: &Arc<Self>) -> io::Result<Arc<File>> {
         let mut state = lock(&self.state);
@@ -332,7 +337,7 @@ fn evict() -> bool {
 }
 
 /// An update of the access time makes even a cached read wait for the journal. Only the file's owner may turn it off.
-fn disable_atime(file: &File) {
+pub(super) fn disable_atime(file: &File) {
     let _ = rustix::fs::fcntl_setfl(file, rustix::fs::OFlags::NOATIME);
 }
 

@@ -76,6 +76,7 @@ impl Node {
         self.bytes.allocation.release();
         let Ok(metadata) = file.metadata() else { return false };
         self.len = 0;
+        self.bytes.readers.reset();
         self.bytes.allocation.recycle(metadata.len());
         self.bytes.tail_or_new(0).reset(0, true);
         true

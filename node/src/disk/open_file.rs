@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use highwater_core::disk::{FileBytes, Pin};
 
 use super::allocation::Allocation;
+use super::chunk::Readers;
 use super::descriptor::{Descriptor, Writing};
 use super::direct::{DirectTail, Location};
 
@@ -26,6 +27,7 @@ pub struct OpenFile {
     /// There once the file was written directly or truncated lazily.
     tail: OnceLock<Arc<DirectTail>>,
     pub(super) allocation: Arc<Allocation>,
+    pub(super) readers: Arc<Readers>,
     /// Dropped after the tail's descriptor, because it leaves the freeing of a deleted file to another thread.
     pub(super) descriptor: Arc<Descriptor>,
 }
@@ -56,7 +58,7 @@ pub enum Source<'a> {
 
 impl OpenFile {
     pub(super) fn new(descriptor: Arc<Descriptor>, allocation: Arc<Allocation>) -> Self {
-        Self { truncation: RwLock::default(), tail: OnceLock::new(), allocation, descriptor }
+        Self { truncation: RwLock::default(), tail: OnceLock::new(), allocation, readers: Arc::default(), descriptor }
     }
 
     /// The open file behind a pin.
