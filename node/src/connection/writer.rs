@@ -127,7 +127,8 @@ impl Writer {
                         self.replace_file(read_front(slice).map_err(SendError::File)?);
                         continue;
                     };
-                    ready!(socket.poll_send_file(cx, &front))? as u64
+                    let more = front.len < self.queued;
+                    ready!(socket.poll_send_file(cx, &front, more))? as u64
                 }
             };
             *sent = true;

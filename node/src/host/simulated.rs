@@ -148,10 +148,15 @@ impl Socket {
     }
 
     /// Sends some bytes of a file.
-    pub fn poll_send_file(&self, cx: &mut Context<'_>, slice: &FileSlice) -> Poll<Result<usize, SendError>> {
+    pub fn poll_send_file(
+        &self,
+        cx: &mut Context<'_>,
+        slice: &FileSlice,
+        more: bool,
+    ) -> Poll<Result<usize, SendError>> {
         let mut bytes = vec![0; piece().min(usize::try_from(slice.len).unwrap_or(usize::MAX))];
         slice.bytes.read_exact_at(slice.pos, &mut bytes).map_err(SendError::File)?;
-        self.poll_write(cx, &[IoSlice::new(&bytes)], false).map_err(SendError::Socket)
+        self.poll_write(cx, &[IoSlice::new(&bytes)], more).map_err(SendError::Socket)
     }
 
     /// Waits while the socket is full, as it is now and then.

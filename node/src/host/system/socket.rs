@@ -92,12 +92,17 @@ impl Socket {
         })
     }
 
-    /// Sends some bytes of a file.
-    pub fn poll_send_file(&self, cx: &mut Context<'_>, slice: &FileSlice) -> Poll<Result<usize, SendError>> {
+    /// Sends some bytes of a file. `more` is as for [`Self::poll_write`], but `sendfile` has no such flag.
+    pub fn poll_send_file(
+        &self,
+        cx: &mut Context<'_>,
+        slice: &FileSlice,
+        more: bool,
+    ) -> Poll<Result<usize, SendError>> {
         let len = usize::try_from(slice.len).expect("one call's bytes fit");
         let sent = OpenFile::of(&slice.bytes).with_source(slice.pos, len, |source| match source {
             Source::File(file, len) => self.poll_send(cx, |socket| send_file(socket, file, slice.pos, len)),
-            Source::Memory(pieces) => self.poll_write(cx, pieces, false),
+            Source::Memory(pieces) => self.poll_write(cx, pieces, more),
         });
         let sent = ready!(sent.map_err(SendError::File)?);
         Poll::Ready(match sent {
