@@ -55,8 +55,16 @@ pub(super) fn metadata(context: &Context<'_>, request: &MetadataRequest) -> Meta
                 topic.name.as_deref().map_or(NOT_ASKED, |name| context.operations(Resource::topic(name)));
         }
     }
-    let running = image.brokers().filter(|broker| !broker.is_fenced);
-    let brokers = running
+
+    // Admin clients find the brokers to call with a request for no topics or for all, which lists no failed one.
+    let lingers = |broker: BrokerId| {
+        let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
+        named.is_some()
+            && context.suspected.has_just_failed(context.now.mono, broker)
+            && partitions.any(|partition| partition.replica_nodes.contains(&broker.0))
+    };
+    let listed = image.brokers().filter(|broker| !broker.is_fenced || lingers(broker.id));
+    let brokers = listed
         .filter_map(|broker| endpoint(context, broker))
         .map(|(node_id, host, port, rack)| MetadataResponseBroker { node_id, host, port, rack });
     MetadataResponse {

@@ -174,13 +174,13 @@ impl Gateway {
         if self.is_first_shard && authorization::is_unenforced(&image) && !authorization::is_unenforced(&self.image) {
             out.events.push(Event::Access(AccessEvent::Unenforced));
         }
-        self.image = image;
+        let before = std::mem::replace(&mut self.image, image);
         self.is_adopted = true;
         if has_other_quotas {
             self.throttle.forgive();
             self.unmute(now, Instant(u64::MAX), out);
         }
-        if !self.suspected.settle(&self.image) {
+        if !self.suspected.settle(now.mono, &before, &self.image) {
             return;
         }
         let waiting = self.calls.iter().filter(|(_, call)| matches!(call.work, Work::Metadata(_)));

@@ -105,3 +105,25 @@ fn a_suspected_leader_that_is_alive_is_returned_when_the_wait_ends() {
     world.advance(crate::limits::SUSPECTED_LEADER_WAIT_MAX / 2);
     assert_eq!([told_leader(&mut world), told_leader(&mut world)], [Some(2); 2]);
 }
+
+#[test]
+fn a_failed_broker_stays_listed_for_a_moment_and_only_beside_its_topics() {
+    let listed = |world: &mut World, names: Option<&[&str]>| {
+        let topic = |name: &&str| MetadataRequestTopic { name: Some((*name).to_owned()), ..Default::default() };
+        let topics = names.map(|names| names.iter().map(topic).collect());
+        world.send(MetadataRequest { topics, ..Default::default() }, 12);
+        let Some(AnyResponse::Metadata(response)) = world.answers.pop() else { panic!("no answer") };
+        response.brokers.iter().map(|broker| broker.node_id).collect::<Vec<_>>()
+    };
+    let mut world = world();
+    world.handle(Input::Shard(SHARD, ShardMessage::Suspected(BrokerId(2))));
+    heartbeat(&mut world, true);
+    world.publish();
+
+    assert_eq!(listed(&mut world, Some(&["far"])), [1, 2]);
+    for others in [None, Some(&[][..]), Some(&["t"])] {
+        assert_eq!(listed(&mut world, others), [1], "{others:?}");
+    }
+    world.advance(Duration::from_secs(1));
+    assert_eq!(listed(&mut world, Some(&["far"])), [1]);
+}
