@@ -244,6 +244,7 @@ impl Partitions {
             self.scrubber.handle_timeout(now.mono, &mut self.replicas, &mut self.jobs, out);
         }
         self.durability.submit_due(now.mono, &mut self.replicas, out);
+        self.requests.watches.handle_timeout();
         self.respond_to_changed_watches(now, out);
     }
 

@@ -46,7 +46,7 @@ impl Requests {
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let produce = self.produces.poll_timeout().map(|due| (due, "produce deadline"));
         let confirmation = self.confirmations.poll_timeout().map(|due| (due, "leadership check deadline"));
-        earliest(&[produce, confirmation, self.deletions.poll_timeout()])
+        earliest(&[produce, confirmation, self.deletions.poll_timeout(), self.watches.poll_timeout()])
     }
 }
 

@@ -9,7 +9,7 @@ use crate::message::{FetchBudget, FetchTarget};
 use crate::outbox::Outbox;
 use crate::partition::replica::Watchers;
 use crate::partition::replicas::Replicas;
-use crate::time::Now;
+use crate::time::{Instant, Now, Reason};
 
 /// A watch is identified by its caller.
 pub(in crate::partition) type WatchId = Caller;
@@ -27,6 +27,9 @@ pub(in crate::partition) struct Watch {
 pub(in crate::partition) struct Watches {
     watches: BTreeMap<WatchId, Watch>,
     changed: BTreeSet<WatchId>,
+    /// Followers' watches that are woken by the next timeout. That is due at once, and so follows the inputs that are
+    /// ready: a burst of appends shares one response and the follower's sync, as it shares the leader's.
+    deferred: BTreeSet<WatchId>,
 }
 
 impl Watches {
@@ -61,12 +64,21 @@ impl Watches {
     /// Wakes all watchers of a partition: it has more visible records, has another leader, or is gone.
     pub(in crate::partition) fn mark_changed(&mut self, watchers: &Watchers) {
         self.changed.extend(&watchers.consumers);
-        self.changed.extend(&watchers.replicas);
+        self.deferred.extend(&watchers.replicas);
     }
 
     /// Wakes only the followers among the watchers of a partition.
     pub(in crate::partition) fn mark_appended(&mut self, watchers: &Watchers) {
-        self.changed.extend(&watchers.replicas);
+        self.deferred.extend(&watchers.replicas);
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
+        (!self.deferred.is_empty()).then_some((Instant(0), "waiting follower"))
+    }
+
+    /// Wakes the followers' watches.
+    pub(in crate::partition) fn handle_timeout(&mut self) {
+        self.changed.append(&mut self.deferred);
     }
 
     /// Evaluates the woken watches again, and responds to each.
@@ -87,6 +99,7 @@ impl Watches {
 
     fn remove(&mut self, id: WatchId) -> Option<Watch> {
         self.changed.remove(&id);
+        self.deferred.remove(&id);
         self.watches.remove(&id)
     }
 }

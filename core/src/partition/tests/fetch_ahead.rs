@@ -128,3 +128,18 @@ fn a_report_does_not_confirm_a_deposed_leader() {
     assert_eq!(cluster.high_watermark(1), 1);
     assert_eq!(cluster.node(1).confirmed, []);
 }
+
+#[test]
+fn a_burst_of_appends_shares_one_sync_of_the_follower() {
+    let mut cluster = Cluster::new(2, 2);
+    cluster.stuck_disks = vec![2];
+    let now = cluster.now;
+    for value in ["a", "b", "c"] {
+        cluster.node(1).produce(now, value, Acks::All);
+    }
+    assert!(!cluster.node(1).has_responses(), "the follower's fetch stays parked");
+
+    cluster.settle();
+    cluster.end_syncs_of(2, 1);
+    assert_eq!(cluster.acknowledged(), ["a", "b", "c"]);
+}
