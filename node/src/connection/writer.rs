@@ -24,8 +24,10 @@ use crate::host::SendError;
 
 /// Slices of one vectored write.
 const SLICES_PER_WRITE: usize = 64;
-/// File bytes that one call sends or reads, so that others have their turn.
-const FILE_BYTES_PER_CALL: u64 = 256 * 1024;
+/// File bytes that one call reads, so that others have their turn.
+const READ_BYTES_PER_CALL: u64 = 256 * 1024;
+/// File bytes that one call sends: what clients fetch from a partition by default.
+const SENT_BYTES_PER_CALL: u64 = 1024 * 1024;
 /// File parts up to this size are copied: a second system call would cost more than the copy.
 const COPIED_BYTES_MAX: u64 = 16 * 1024;
 
@@ -117,7 +119,7 @@ impl Writer {
                 Some(Part::Bytes(_)) => ready!(self.poll_send_bytes(cx, stream)).map_err(SendError::Socket)?,
                 Some(Part::File(slice)) => {
                     let slice = slice.clone();
-                    let front = slice.stored(FILE_BYTES_PER_CALL);
+                    let front = slice.stored(SENT_BYTES_PER_CALL);
                     self.reading = self.needed_read(&slice, &front).map_err(SendError::File)?;
                     if self.reading.is_some() {
                         continue;
@@ -206,5 +208,5 @@ impl Writer {
 }
 
 fn read_front(mut slice: FileSlice) -> io::Result<Front> {
-    Ok((slice.take_front(FILE_BYTES_PER_CALL)?, slice))
+    Ok((slice.take_front(READ_BYTES_PER_CALL)?, slice))
 }
