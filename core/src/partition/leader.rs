@@ -347,7 +347,13 @@ impl Leader {
         let Some(replica) = &target.replica else { return false };
         let is_current = target.current_leader_epoch == Some(self.state().leader_epoch);
         let counts = is_current && self.replica.position(target).is_ok();
-        counts && self.followers.note_report(replica, target.offset)
+        if !counts && !planted::is(Bug::StaleReportCounts) {
+            return false;
+        }
+        if planted::is(Bug::ReportConfirmsLeader) {
+            self.leadership_checks.note_fetch(replica.broker);
+        }
+        self.followers.note_report(replica, target.offset)
     }
 
     /// Whether every electable replica has confirmed a leadership check. Below `min.insync.replicas`, some electable

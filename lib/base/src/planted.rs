@@ -72,6 +72,10 @@ bugs! {
     DirectCountsAsWritten = "direct-counts-as-written",
     /// A leader counts the unsynced records of a follower that fetches ahead.
     FetchAheadCounts = "fetch-ahead-counts",
+    /// A follower's sync report of an earlier leader epoch counts for the records that have replaced its own.
+    StaleReportCounts = "stale-report-counts",
+    /// A follower's sync report confirms a leadership check, although it may be older than the check.
+    ReportConfirmsLeader = "report-confirms-leader",
     /// Recovery accepts batches with a wrong checksum.
     RecoveryWithoutChecksum = "recovery-without-checksum",
     /// Recovery leaves a torn tail in the file.
