@@ -16,8 +16,10 @@ mod broker;
 mod changes;
 mod journal;
 mod partition;
+mod settings;
 mod totals;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use access::Access;
@@ -27,6 +29,7 @@ use highwater_security::acl::Authorizer;
 use journal::{Journal, Touched};
 pub use partition::{Partition, ReportedLog};
 use rpds::RedBlackTreeMapSync as Map;
+use settings::Settings;
 use totals::Totals;
 
 use super::record::{
@@ -35,8 +38,7 @@ use super::record::{
 };
 use super::{DataKeyRecord, KeysRetiredRecord, Roster, TopicKeys, is_internal};
 use crate::config::{
-    BrokerConfig, CleanerConfig, Configs, Layers, MemberTimes, TopicConfig, TopicDefaults, Value, resolve_group,
-    topic_key,
+    BrokerConfig, Configs, Layers, MemberTimes, TopicConfig, TopicDefaults, Value, resolve_group, topic_key,
 };
 
 /// Brokers, topics, partitions and configuration as of one offset of the metadata log.
@@ -45,7 +47,8 @@ pub struct Image {
     offset: Offset,
     cluster_id: Arc<str>,
     founder: Option<RaftId>,
-    brokers: Map<BrokerId, Arc<Broker>>,
+    /// Not a persistent map, whose iterators allocate: brokers are few, change rarely, and are listed at every input.
+    brokers: Arc<BTreeMap<BrokerId, Arc<Broker>>>,
     topics: Map<TopicId, Arc<Topic>>,
     ids: Map<Arc<str>, TopicId>,
     collision_keys: Map<Arc<str>, TopicId>,
@@ -61,6 +64,7 @@ pub struct Image {
     keys_retired_at: Option<Offset>,
     broker: Arc<BrokerConfig>,
     topic_defaults: Arc<TopicDefaults>,
+    settings: Settings,
 }
 
 /// A topic.
@@ -94,7 +98,7 @@ impl Image {
             offset: Offset(-1),
             cluster_id: "".into(),
             founder: None,
-            brokers: Map::new_sync(),
+            brokers: Arc::default(),
             topics: Map::new_sync(),
             ids: Map::new_sync(),
             collision_keys: Map::new_sync(),
@@ -107,6 +111,7 @@ impl Image {
             totals: Totals::default(),
             journal: Journal::new(),
             keys_retired_at: None,
+            settings: broker.with_layers(Settings::new),
             broker,
             topic_defaults,
         }
@@ -224,25 +229,6 @@ impl Image {
             Value::Integer(count) => usize::try_from(count).ok(),
             other => unreachable!("min.insync.replicas is a number, not {other:?}"),
         }
-    }
-
-    /// This broker's replication throttles for leaders and for followers, in bytes per second.
-    pub fn replication_rates(&self) -> (u64, u64) {
-        let rate = |name| {
-            let rate = self.with_layers(|layers| layers.integer(name));
-            u64::try_from(rate).expect("a rate passed its check")
-        };
-        (rate("leader.replication.throttled.rate"), rate("follower.replication.throttled.rate"))
-    }
-
-    /// The effective `producer.id.expiration.ms` on this broker.
-    pub fn producer_id_expiration_ms(&self) -> i64 {
-        self.with_layers(|layers| layers.integer("producer.id.expiration.ms"))
-    }
-
-    /// The log cleaner settings for each of this broker's `shards`.
-    pub fn cleaner(&self, shards: u16) -> CleanerConfig {
-        self.with_layers(|layers| layers.cleaner(shards))
     }
 
     /// The dynamic configuration of one broker, or with `None` the cluster-wide defaults.
@@ -367,7 +353,7 @@ impl Image {
             Record::Broker(record) => self.apply_broker(record),
             Record::BrokerChange(record) => self.apply_broker_change(record),
             Record::RemoveBroker(record) => {
-                self.brokers.remove_mut(&BrokerId(record.broker_id));
+                Arc::make_mut(&mut self.brokers).remove(&BrokerId(record.broker_id));
             }
             Record::Topic(record) => self.apply_topic(record),
             Record::Partition(record) => self.apply_partition(record),
@@ -388,9 +374,7 @@ impl Image {
     pub fn check(&self) {
         assert_eq!(self.ids.size(), self.topics.size(), "every topic has one name");
         assert_eq!(self.collision_keys.size(), self.topics.size(), "no two topics collide");
-        let mut totals = Totals::default();
-        self.topics().for_each(|topic| totals.set_topic(topic, true));
-        assert_eq!(self.totals, totals, "the totals are those of all topics");
+        self.totals.check(self.topics());
         for topic in self.topics() {
             assert_eq!(self.ids.get(&topic.name), Some(&topic.id), "a name leads to its topic");
             assert!(topic.partition_count() > 0, "topic {} has partitions", topic.name);
@@ -409,13 +393,13 @@ impl Image {
         let broker = Broker::new(record, self.offset);
         let before = self.broker(broker.id).map(|before| before.epoch);
         assert!(before.is_none_or(|before| broker.epoch > before), "every registration has a higher epoch");
-        self.brokers.insert_mut(broker.id, Arc::new(broker));
+        Arc::make_mut(&mut self.brokers).insert(broker.id, Arc::new(broker));
     }
 
     fn apply_broker_change(&mut self, record: &BrokerChangeRecord) {
         let broker = self.broker(BrokerId(record.broker_id)).expect("a broker registers before it changes");
         let changed = broker.changed(record, self.offset);
-        self.brokers.insert_mut(changed.id, Arc::new(changed));
+        Arc::make_mut(&mut self.brokers).insert(changed.id, Arc::new(changed));
     }
 
     fn apply_topic(&mut self, record: &TopicRecord) {
@@ -502,6 +486,7 @@ impl Image {
     /// Recomputes every topic's effective configuration after a broker key has changed.
     fn resolve_all(&mut self) {
         self.topic_defaults = Arc::new(self.with_layers(TopicDefaults::new));
+        self.settings = self.with_layers(Settings::new);
         self.journal = Journal::new();
         let topics: Vec<_> = self.topics.values().cloned().collect();
         for topic in topics {

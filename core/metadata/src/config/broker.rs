@@ -227,10 +227,10 @@ impl BrokerConfig {
 
     /// The log cleaner settings for each of `shards`, before dynamic overrides.
     pub fn cleaner(&self, shards: u16) -> CleanerConfig {
-        self.with_layers(|layers| layers.cleaner(shards))
+        self.with_layers(|layers| layers.cleaner().per_shard(shards))
     }
 
-    fn with_layers<T>(&self, f: impl FnOnce(&Layers<'_>) -> T) -> T {
+    pub(crate) fn with_layers<T>(&self, f: impl FnOnce(&Layers<'_>) -> T) -> T {
         let none = Configs::new();
         f(&Layers { dynamic: &none, dynamic_default: &none, fixed: &self.settings })
     }

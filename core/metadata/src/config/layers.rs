@@ -70,8 +70,8 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// The log cleaner settings for each of a broker's shards.
-    pub fn cleaner(&self, shards: u16) -> CleanerConfig {
+    /// The log cleaner settings for all of a broker's shards together.
+    pub fn cleaner(&self) -> CleanerConfig {
         let integer = |name| u64::try_from(self.integer(name)).expect("it passed its check");
         let bytes_per_second = match self.value("log.cleaner.io.max.bytes.per.second") {
             Value::Double(bytes) => bytes,
@@ -79,9 +79,9 @@ impl<'a> Layers<'a> {
         };
         CleanerConfig {
             backoff: Duration::from_millis(integer("log.cleaner.backoff.ms").max(1)),
-            dedupe_buffer_bytes: integer("log.cleaner.dedupe.buffer.size") / u64::from(shards),
+            dedupe_buffer_bytes: integer("log.cleaner.dedupe.buffer.size"),
             io_buffer_bytes: integer("log.cleaner.io.buffer.size"),
-            io_bytes_per_second_max: bytes_per_second / f64::from(shards),
+            io_bytes_per_second_max: bytes_per_second,
         }
     }
 

@@ -16,6 +16,15 @@ pub struct CleanerConfig {
 }
 
 impl CleanerConfig {
+    /// The share of each of a broker's `shards`.
+    pub(crate) fn per_shard(self, shards: u16) -> Self {
+        Self {
+            dedupe_buffer_bytes: self.dedupe_buffer_bytes / u64::from(shards),
+            io_bytes_per_second_max: self.io_bytes_per_second_max / f64::from(shards),
+            ..self
+        }
+    }
+
     /// The pause that keeps the cleaner within its rate after it has processed `bytes`.
     pub fn pause(&self, bytes: u64) -> Duration {
         Duration::try_from_secs_f64(bytes as f64 / self.io_bytes_per_second_max).unwrap_or(Duration::MAX)

@@ -36,7 +36,7 @@ impl Image {
 
     /// Whether a broker has registered, changed or been removed since `before`.
     pub fn have_brokers_changed_since(&self, before: &Self) -> bool {
-        !self.brokers.ptr_eq(&before.brokers) && self.brokers != before.brokers
+        !Arc::ptr_eq(&self.brokers, &before.brokers) && self.brokers != before.brokers
     }
 }
 

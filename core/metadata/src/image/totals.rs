@@ -1,5 +1,7 @@
 //! Totals over all topics. Each record updates them, so that no decision has to visit every topic.
 
+use std::collections::BTreeMap;
+
 use highwater_base::ids::BrokerId;
 use highwater_security::encryption::MasterKeyId;
 
@@ -36,6 +38,26 @@ impl Totals {
         self.set_partition(after, true);
     }
 
+    /// Asserts that they are the totals of these topics.
+    pub(super) fn check<'a>(&self, topics: impl Iterator<Item = &'a Topic>) {
+        let mut preferred_leaders = BTreeMap::new();
+        let mut replicas = BTreeMap::new();
+        let mut data_keys = BTreeMap::new();
+        for topic in topics {
+            for (_, partition) in topic.partitions() {
+                count(&mut preferred_leaders, partition.replicas_after().take(1));
+                count(&mut replicas, partition.replicas_after());
+            }
+            let keys = topic.keys.iter().flat_map(|keys| keys.iter());
+            count(&mut data_keys, keys.map(|(record, _)| record.master_key_id));
+        }
+
+        let is_exact = are_equal(&self.preferred_leaders, &preferred_leaders)
+            && are_equal(&self.replicas, &replicas)
+            && are_equal(&self.data_keys, &data_keys);
+        assert!(is_exact, "the totals are those of all topics: {self:?}");
+    }
+
     fn set_partition(&mut self, partition: &Partition, is_added: bool) {
         partition.replicas_after().take(1).for_each(|broker| self.preferred_leaders.set(broker, is_added));
         partition.replicas_after().for_each(|broker| self.replicas.set(broker, is_added));
@@ -62,4 +84,14 @@ impl Image {
     pub fn is_wrapped_by(&self, master_key: MasterKeyId) -> bool {
         self.totals.data_keys.iter().all(|(id, _)| *id == master_key.0)
     }
+}
+
+fn count<K: Ord>(counts: &mut BTreeMap<K, usize>, keys: impl Iterator<Item = K>) {
+    for key in keys {
+        *counts.entry(key).or_default() += 1;
+    }
+}
+
+fn are_equal<K: Ord + Clone>(kept: &Counts<K>, counted: &BTreeMap<K, usize>) -> bool {
+    kept.iter().eq(counted.iter().map(|(key, count)| (key, *count)))
 }

@@ -1,0 +1,41 @@
+//! The dynamic broker keys that every shard reads from every image. They are parsed only when a broker key changes.
+
+use super::Image;
+use crate::config::{CleanerConfig, Layers};
+
+/// Their effective values on this broker.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Settings {
+    replication_rates: (u64, u64),
+    producer_id_expiration_ms: i64,
+    /// For all shards together.
+    cleaner: CleanerConfig,
+}
+
+impl Settings {
+    pub(super) fn new(layers: &Layers<'_>) -> Self {
+        let rate = |name| u64::try_from(layers.integer(name)).expect("a rate passed its check");
+        Self {
+            replication_rates: (rate("leader.replication.throttled.rate"), rate("follower.replication.throttled.rate")),
+            producer_id_expiration_ms: layers.integer("producer.id.expiration.ms"),
+            cleaner: layers.cleaner(),
+        }
+    }
+}
+
+impl Image {
+    /// This broker's replication throttles for leaders and for followers, in bytes per second.
+    pub fn replication_rates(&self) -> (u64, u64) {
+        self.settings.replication_rates
+    }
+
+    /// The effective `producer.id.expiration.ms` on this broker.
+    pub fn producer_id_expiration_ms(&self) -> i64 {
+        self.settings.producer_id_expiration_ms
+    }
+
+    /// The log cleaner settings for each of this broker's `shards`.
+    pub fn cleaner(&self, shards: u16) -> CleanerConfig {
+        self.settings.cleaner.per_shard(shards)
+    }
+}
