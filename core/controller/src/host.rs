@@ -9,6 +9,7 @@
 //! * A member that does not lead has no parked responses, and its machine has applied exactly the committed entries.
 //! * A response waits until the log is committed up to its end at the time of the decision, in the same term.
 
+mod checked_image;
 mod erasure;
 mod voters;
 
@@ -31,6 +32,7 @@ use highwater_storage::disk::{Disk, LogPath, is_corruption};
 use highwater_storage::log::{Dirty, Recovery};
 use prost::Message as _;
 
+use self::checked_image::CheckedImage;
 pub use self::erasure::stored_data_keys;
 use self::voters::VoterChange;
 pub(super) use self::voters::{reject_add, reject_remove};
@@ -76,6 +78,7 @@ pub struct QuorumHost {
     erased: Option<Offset>,
     /// When to take the next step of an erasure.
     erase_at: Instant,
+    checked_image: CheckedImage,
 }
 
 /// The delay before a timeout whose decision was rejected is retried.
@@ -130,6 +133,7 @@ impl QuorumHost {
             events: Vec::new(),
             timeouts_deferred_until: Instant::default(),
             pause_detector: PauseDetector::default(),
+            checked_image: CheckedImage::default(),
             erased: None,
             erase_at: Instant::default(),
         };
@@ -323,8 +327,10 @@ impl QuorumHost {
 
     /// The state machine's next deadline.
     fn decision_due(&self) -> Option<Instant> {
-        let due = self.machine.poll_timeout().filter(|_| self.is_active_controller());
-        due.map(|(due, _)| due.max(self.timeouts_deferred_until))
+        if !self.is_active_controller() {
+            return None;
+        }
+        self.machine.poll_timeout().map(|(due, _)| due.max(self.timeouts_deferred_until))
     }
 
     /// Handles the deadline from [`Self::poll_timeout`].
@@ -404,7 +410,7 @@ impl QuorumHost {
     /// Asserts the invariants of this module and its parts. Slow: for tests and the simulator.
     pub fn check(&self) {
         self.quorum.check();
-        self.machine.image().check();
+        self.checked_image.check(self.machine.image());
         let applied = Offset(i64::try_from(self.quorum.applied_index()).expect("indexes are offsets"));
         assert!(self.view.offset() == applied || applied == Offset(0), "the view is at the end of what is committed");
         assert!(self.parked.iter().is_sorted_by_key(|parked| parked.index), "decisions are parked in order");

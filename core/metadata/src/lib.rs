@@ -15,6 +15,7 @@ pub mod features;
 mod image;
 mod keys;
 pub mod lag;
+mod memoized;
 pub mod quota;
 pub mod record;
 pub mod replicated;
@@ -27,6 +28,7 @@ use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
 use highwater_security::acl::reserved::AUDIT_TOPIC;
 pub use image::{Access, Broker, Image, Partition, ReportedLog, Topic};
 pub use keys::{DataKeyRecord, KeysRetiredRecord, TopicKeys};
+pub use memoized::{Checked, Memoized};
 pub use record::Endpoint;
 pub use roster::{Invitation, NodeKey, Roster};
 

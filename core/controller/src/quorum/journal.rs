@@ -19,6 +19,7 @@ use std::io;
 use highwater_base::ids::{Offset, RaftId};
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::Now;
+use highwater_metadata::Checked;
 use highwater_storage::disk::{Disk, LogPath, is_resource_exhausted};
 use highwater_storage::log::{AppendError, DeleteRecordsError, Dirty, Log};
 use raft::eraftpb::{Entry, Message};
@@ -28,7 +29,7 @@ use super::files::{HardState, Own, SavedSnapshot};
 
 /// A member's on-disk state, and its queue of writes.
 pub(super) struct Journal {
-    log: Log,
+    log: Checked<Log>,
     raft_id: RaftId,
     writes: VecDeque<Write>,
     /// Counters of file changes: performed, submitted for a sync, and durable.
@@ -91,7 +92,7 @@ impl Journal {
     pub fn new(log: Log, raft_id: RaftId, commit: u64, snapshot: u64) -> Self {
         let recovered = Mark { ready: 0, messages: Vec::new(), has_term: true };
         Self {
-            log,
+            log: Checked::new(log),
             raft_id,
             writes: VecDeque::new(),
             changes: 1,
@@ -112,6 +113,11 @@ impl Journal {
 
     pub fn log(&self) -> &Log {
         &self.log
+    }
+
+    /// Asserts the invariants of the log.
+    pub fn check(&self) {
+        self.log.memoized(Log::check);
     }
 
     pub fn dir(&self) -> &LogPath {

@@ -398,7 +398,7 @@ impl Quorum {
     /// Asserts the invariants. Slow: for tests and the simulator.
     pub fn check(&self) {
         self.node.store().check();
-        self.journal.log().check();
+        self.journal.check();
         let raft = &self.node.raft;
         assert!(self.applied <= raft.raft_log.committed, "what is applied is committed");
         assert!(raft.raft_log.committed <= raft.raft_log.last_index(), "what is committed is in the log");

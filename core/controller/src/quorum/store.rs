@@ -7,6 +7,7 @@
 use std::cell::Cell;
 use std::collections::VecDeque;
 
+use highwater_metadata::Checked;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
@@ -18,7 +19,7 @@ pub(super) struct Store {
     initial: (HardState, ConfState),
     /// The entry before the first one that is here.
     start: Position,
-    entries: VecDeque<Entry>,
+    entries: Checked<VecDeque<Entry>>,
     /// The newest snapshot.
     snapshot: Option<SavedSnapshot>,
     /// Whether raft has asked for a snapshot that is newer.
@@ -31,7 +32,7 @@ impl Store {
         let configuration = snapshot.as_ref().map(|snapshot| snapshot.configuration.clone()).unwrap_or_default();
         let start = snapshot.as_ref().map(|snapshot| snapshot.position).unwrap_or_default();
         let initial = (hard_state, configuration.into());
-        Self { initial, start, entries, snapshot, is_snapshot_wanted: Cell::new(false) }
+        Self { initial, start, entries: Checked::new(entries), snapshot, is_snapshot_wanted: Cell::new(false) }
     }
 
     /// The index of the last entry.
@@ -111,12 +112,18 @@ impl Store {
 
     /// Asserts the invariants.
     pub fn check(&self) {
-        let mut before = self.start;
-        for entry in &self.entries {
-            assert_eq!(entry.index, before.index + 1, "entries follow one another");
-            assert!(entry.term >= before.term, "terms never go back");
-            before = Position { index: entry.index, term: entry.term };
-        }
+        // The start may change on its own, but only the first entry is compared with it.
+        check_sequence(self.start, self.entries.front());
+        self.entries.memoized(|entries| check_sequence(self.start, entries));
+    }
+}
+
+/// Asserts that entries continue a log that ends at `before`.
+fn check_sequence<'a>(mut before: Position, entries: impl IntoIterator<Item = &'a Entry>) {
+    for entry in entries {
+        assert_eq!(entry.index, before.index + 1, "entries follow one another");
+        assert!(entry.term >= before.term, "terms never go back");
+        before = Position { index: entry.index, term: entry.term };
     }
 }
 
