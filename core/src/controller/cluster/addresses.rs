@@ -29,10 +29,11 @@ impl MovedMembers {
     /// Records where a node is. `reporter` is its Raft id, if the report is its own.
     pub fn note(&mut self, members: &Members, node: BrokerId, reporter: Option<RaftId>, address: &Address) {
         for member in members.of_broker(node) {
-            let (stored, is_first_hand) = (stored_address(member), reporter == Some(member.id()));
-            if stored == *address {
+            if is_stored_at(member, address) {
                 self.0.remove(&member.id());
             } else {
+                let stored = stored_address(member);
+                let is_first_hand = reporter == Some(member.id());
                 self.0.insert(member.id(), Reported { address: address.clone(), stored, is_first_hand });
             }
         }
@@ -40,12 +41,21 @@ impl MovedMembers {
 
     /// Drops the reports that the metadata log has overtaken.
     pub fn prune(&mut self, members: &Members) {
-        self.0.retain(|id, it| members.member(*id).is_some_and(|member| stored_address(member) == it.stored));
+        self.0.retain(|id, it| members.member(*id).is_some_and(|member| is_stored_at(member, &it.stored)));
     }
 
     /// The best known address of a member.
     pub fn address_of(&self, member: &Member) -> Address {
-        self.0.get(&member.id()).map_or_else(|| stored_address(member), |reported| reported.address.clone())
+        let (host, port) = self.host_and_port(member);
+        Address { host: host.to_owned(), port }
+    }
+
+    /// The same without a copy.
+    pub fn host_and_port<'a>(&'a self, member: &'a Member) -> (&'a str, u16) {
+        match self.0.get(&member.id()) {
+            Some(reported) => (&reported.address.host, reported.address.port),
+            None => (&member.host, stored_port(member)),
+        }
     }
 
     /// The reported addresses.
@@ -62,7 +72,16 @@ impl MovedMembers {
 
 /// A member's address in the metadata log.
 pub fn stored_address(member: &Member) -> Address {
-    Address { host: member.host.clone(), port: u16::try_from(member.port).unwrap_or_default() }
+    Address { host: member.host.clone(), port: stored_port(member) }
+}
+
+/// Whether a member has this address in the metadata log.
+pub fn is_stored_at(member: &Member, address: &Address) -> bool {
+    member.host == address.host && stored_port(member) == address.port
+}
+
+fn stored_port(member: &Member) -> u16 {
+    u16::try_from(member.port).unwrap_or_default()
 }
 
 /// The same member at another address.

@@ -16,7 +16,7 @@ use std::time::Duration;
 use highwater_wire::probe_node::{NodeAddress, NodeState};
 use highwater_wire::{ProbeNodeRequest, ProbeNodeResponse};
 
-use super::addresses::{at_address, stored_address};
+use super::addresses::{at_address, is_stored_at};
 use super::formation;
 use super::probes::Probes;
 use super::{Cluster, Sender};
@@ -136,7 +136,7 @@ impl Cluster {
     /// This member at its address, if the metadata log has another.
     pub(super) fn own_move(&self, quorum: &Quorum) -> Option<Member> {
         let (own, address) = quorum.members().member(quorum.id()).zip(self.address.as_ref())?;
-        (stored_address(own) != *address).then(|| at_address(own, address))
+        (!is_stored_at(own, address)).then(|| at_address(own, address))
     }
 
     /// Handles the responses to probes, and sends the probes that are due.
@@ -195,8 +195,8 @@ impl Cluster {
         if quorum.leading_term().is_none() || members.iter().all(|member| host.is_reachable(member.id(), now)) {
             return BTreeSet::new();
         }
-        let known: BTreeSet<_> = members.iter().map(|member| self.address_of(quorum, member)).collect();
-        self.discovery.servers.iter().filter(|server| !known.contains(server)).cloned().collect()
+        let known: Vec<_> = members.iter().map(|member| self.host_and_port(quorum, member)).collect();
+        self.discovery.servers.iter().filter(|server| !known.contains(&(&server.host, server.port))).cloned().collect()
     }
 
     fn handle_probed(&mut self, now: Instant, host: &QuorumHost, address: &Address, response: &ProbeNodeResponse) {

@@ -167,11 +167,9 @@ impl Forwarder {
     }
 
     fn send_held(&mut self, now: Instant, out: &mut Outbox) -> Vec<ForwardEvent> {
-        let Some(active) = self.active else { return Vec::new() };
+        let Some(active) = self.active.filter(|_| !self.held.is_empty()) else { return Vec::new() };
+        self.asked = Some(active);
         let mut events = Vec::new();
-        if !self.held.is_empty() {
-            self.asked = Some(active);
-        }
         for forwarded in std::mem::take(&mut self.held) {
             let request = forwarded.to_wire();
             events.extend(self.peers.send(now, Peer::Broker(active), request, Sent::Request(Box::new(forwarded)), out));

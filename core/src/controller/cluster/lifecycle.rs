@@ -258,18 +258,22 @@ impl Lifecycle {
     }
 
     fn needs_request(&self, image: &Image, is_active: bool) -> bool {
-        let own = image.broker(BrokerId(self.registration.broker_id));
-        let is_up_to_date = own.is_some_and(|broker| {
-            let is_stopping = broker.stopping_since.is_some();
-            Some(broker.epoch) == self.epoch
-                && !broker.is_fenced
-                && is_stopping == self.hands_over(image)
-                && broker.is_disk_full == self.reports_full_disk(image)
-        });
-        let is_waited_for = image.brokers().any(|other| {
-            other.id.0 != self.registration.broker_id && !other.is_fenced && other.stopping_since.is_some()
-        });
-        let is_silent = is_active && is_up_to_date && !is_waited_for;
+        let own = || image.broker(BrokerId(self.registration.broker_id));
+        let is_up_to_date = || {
+            own().is_some_and(|broker| {
+                let is_stopping = broker.stopping_since.is_some();
+                Some(broker.epoch) == self.epoch
+                    && !broker.is_fenced
+                    && is_stopping == self.hands_over(image)
+                    && broker.is_disk_full == self.reports_full_disk(image)
+            })
+        };
+        let is_waited_for = || {
+            image.brokers().any(|other| {
+                other.id.0 != self.registration.broker_id && !other.is_fenced && other.stopping_since.is_some()
+            })
+        };
+        let is_silent = is_active && is_up_to_date() && !is_waited_for();
         let may_register = self.epoch.is_some() || !self.registration.cluster_id.is_empty();
         self.is_broker && may_register && !(is_silent && matches!(self.leaving, Leaving::No | Leaving::Reported))
     }

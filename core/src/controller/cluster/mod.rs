@@ -506,14 +506,8 @@ impl Cluster {
 
     /// Updates connections and forwarding after a change of the quorum's members or leader.
     fn follow_quorum(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
-        let mut addresses: BTreeMap<BrokerId, Address> = self.leader_hint.clone().into_iter().collect();
-        let sender = self.last_sender.iter().filter(|sender| sender.broker != self.node);
-        addresses.extend(sender.filter_map(|sender| Some((sender.broker, sender.address.clone()?))));
-        for member in local.host.quorum().members().iter().filter(|member| member.broker() != self.node) {
-            addresses.insert(member.broker(), self.moved.address_of(member));
-        }
         let leader = self.leader_id(local.host).filter(|leader| *leader != self.node);
-        let changed = (addresses != self.addresses).then(|| addresses.clone());
+        let changed = self.changed_addresses(local.host.quorum());
         if let Some(addresses) = &changed {
             self.addresses.clone_from(addresses);
             let events = self.raft.set_addresses(now.mono, addresses, out);
@@ -529,6 +523,29 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// The other nodes' addresses, if they differ from those in use. This runs at every input, so it copies nothing
+    /// before it has found a difference.
+    fn changed_addresses(&self, quorum: &Quorum) -> Option<BTreeMap<BrokerId, Address>> {
+        let mut known = BTreeMap::new();
+        if let Some((leader, address)) = &self.leader_hint {
+            known.insert(*leader, (address.host.as_str(), address.port));
+        }
+        if let Some(sender) = self.last_sender.as_ref().filter(|sender| sender.broker != self.node)
+            && let Some(address) = &sender.address
+        {
+            known.insert(sender.broker, (address.host.as_str(), address.port));
+        }
+        for member in quorum.members().iter().filter(|member| member.broker() != self.node) {
+            known.insert(member.broker(), self.moved.host_and_port(member));
+        }
+
+        let in_use = self.addresses.iter().map(|(id, address)| (id, (address.host.as_str(), address.port)));
+        if known.iter().map(|(id, address)| (id, *address)).eq(in_use) {
+            return None;
+        }
+        Some(known.into_iter().map(|(id, (host, port))| (id, Address { host: host.to_owned(), port })).collect())
     }
 
     fn wants_to_join(&self, host: &QuorumHost) -> bool {
@@ -650,8 +667,15 @@ impl Cluster {
 
     /// The best known address of a member, which may be this node.
     fn address_of(&self, quorum: &Quorum, member: &Member) -> Address {
-        let own = self.address.clone().filter(|_| member.id() == quorum.id());
-        own.unwrap_or_else(|| self.moved.address_of(member))
+        let (host, port) = self.host_and_port(quorum, member);
+        Address { host: host.to_owned(), port }
+    }
+
+    fn host_and_port<'a>(&'a self, quorum: &Quorum, member: &'a Member) -> (&'a str, u16) {
+        match &self.address {
+            Some(own) if member.id() == quorum.id() => (&own.host, own.port),
+            _ => self.moved.host_and_port(member),
+        }
     }
 }
 
