@@ -24,6 +24,7 @@ pub mod outbox;
 pub mod partition;
 pub mod peer;
 pub mod shard;
+mod timeouts;
 
 pub use disk::Disk;
 pub use highwater_base::{ids, limits, planted, time};

@@ -20,10 +20,11 @@ use crate::ids::{BrokerId, ConnectionId, ShardId};
 use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::{Halt, Input, JobOutput, Machine, Outbox};
-use crate::partition::{FetchNumber, Partitions, PartitionsConfig};
+use crate::partition::{FetchNumber, Partitions, PartitionsConfig, Scope};
 use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::replicated::{Asker, Origin};
 use crate::time::{Instant, Now, Reason};
+use crate::timeouts::earliest;
 
 /// One of a broker's data shards.
 pub struct Shard {
@@ -94,8 +95,18 @@ impl Shard {
 
     /// Asserts the invariants of everything in here. Slow: for tests and the simulator.
     pub fn check(&self) {
+        self.check_within(Scope::All);
+    }
+
+    /// The same, given that the replicas outside of `scope` have been checked in their current state.
+    pub fn check_within(&self, scope: Scope) {
         self.gateway.check();
-        self.partitions.check();
+        self.partitions.check_within(scope);
+    }
+
+    /// Starts to record which replicas change from now on.
+    pub fn forget_changes(&mut self) {
+        self.partitions.forget_changes();
     }
 
     /// The partitions, for inspection by a driver.
@@ -214,11 +225,11 @@ impl Shard {
         loop {
             self.run_txn_rpcs(now, out);
             let own = self.id;
-            let local: Vec<ShardMessage> =
-                out.shards.extract_if(.., |(to, _)| *to == own).map(|(_, message)| message).collect();
-            if local.is_empty() {
+            if out.shards.iter().all(|(to, _)| *to != own) {
                 return;
             }
+            let local: Vec<ShardMessage> =
+                out.shards.extract_if(.., |(to, _)| *to == own).map(|(_, message)| message).collect();
             for message in local {
                 self.handle_message(now, own, message, out);
             }
@@ -280,7 +291,7 @@ impl Machine for Shard {
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let leaders = self.leaders.poll_timeout().map(|at| (at, "connection to a leader"));
         let rpcs = self.txn_rpc_sender.poll_timeout().map(|at| (at, "connection for transactions"));
-        [self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders, rpcs].into_iter().flatten().min()
+        earliest(&[self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders, rpcs])
     }
 }
 

@@ -43,6 +43,7 @@ use crate::outbox::{Halt, Input, Machine, Outbox, SyncRequest};
 use crate::planted::{self, Bug};
 use crate::replicated::{Asker, Origin, Refusal};
 use crate::time::{Instant, Now, Reason};
+use crate::timeouts::earliest;
 use crate::wal::Replay;
 
 /// Why a node that has been part of a cluster does not bootstrap a new one.
@@ -678,7 +679,7 @@ impl Machine for ControllerShard {
         let host = self.host.poll_timeout().map(|due| (due, "a tick of the metadata quorum"));
         let cluster = self.cluster.poll_timeout(&self.host).filter(|_| !self.is_silent);
         let cluster = cluster.map(|due| (due, "the other nodes"));
-        [host, cluster, self.space.poll_timeout(&self.disk), self.disk.poll_timeout()].into_iter().flatten().min()
+        earliest(&[host, cluster, self.space.poll_timeout(&self.disk), self.disk.poll_timeout()])
     }
 }
 

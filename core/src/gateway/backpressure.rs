@@ -96,9 +96,8 @@ impl Backpressure {
         }
     }
 
-    /// Asserts that the accounts match the queues and the `callers` of the requests in progress.
-    pub(super) fn check<'a>(&self, callers: impl Iterator<Item = &'a Caller>) {
-        let admitted: usize = callers.map(|caller| caller.admitted_bytes).sum();
+    /// Asserts that the accounts match the queues and the `admitted` bytes of the requests in progress.
+    pub(super) fn check(&self, admitted: usize) {
         assert_eq!(admitted, self.admitted_bytes, "the admitted bytes are those of the requests in progress");
         let queued: usize = self.queues.values().map(ConnectionQueue::bytes).sum();
         assert_eq!(queued, self.queued_bytes, "the queued bytes are those of the queued requests");

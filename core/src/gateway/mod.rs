@@ -75,9 +75,10 @@ use crate::group::GroupResponse;
 use crate::ids::{BrokerId, ConnectionId, Offset, ShardId, Ticket};
 use crate::measure::{Gauge, RequestTimes};
 use crate::message::PartitionResponse;
-use crate::metadata::Image;
+use crate::metadata::{Checked, Image, Memoized};
 use crate::outbox::{CloseReason, ConnectionInput, Outbox, Reply};
 use crate::time::{Instant, Now, Reason};
+use crate::timeouts::earliest;
 use crate::txn::TxnResponse;
 
 /// The connections of one shard and the requests in progress on them.
@@ -91,12 +92,14 @@ pub struct Gateway {
     is_first_shard: bool,
     /// Whether other brokers have taken over from this one, and the image cannot show it.
     is_image_stale: bool,
-    connections: BTreeMap<ConnectionId, Connection>,
-    calls: BTreeMap<CallId, Box<Call>>,
+    /// With their bytes in progress, as [`Self::check`] has counted them.
+    connections: Memoized<BTreeMap<ConnectionId, Connection>, usize>,
+    /// With their admitted bytes, as [`Self::check`] has counted them.
+    calls: Memoized<BTreeMap<CallId, Box<Call>>, usize>,
     next_call: CallId,
     tickets: Tickets,
-    deadlines: BTreeSet<(Instant, CallId)>,
-    sessions: FetchSessions,
+    deadlines: Checked<BTreeSet<(Instant, CallId)>>,
+    sessions: Checked<FetchSessions>,
     producer_ids: ProducerIds,
     authenticator: Authenticator,
     throttle: Throttle,
@@ -147,12 +150,12 @@ impl Gateway {
             is_image_stale: false,
             backpressure: Backpressure::new(config.queued_max_unsynced_bytes),
             config,
-            connections: BTreeMap::new(),
-            calls: BTreeMap::new(),
+            connections: Memoized::default(),
+            calls: Memoized::default(),
             next_call: CallId::default(),
             tickets: Tickets::default(),
-            deadlines: BTreeSet::new(),
-            sessions: FetchSessions::new(shard, slots),
+            deadlines: Checked::default(),
+            sessions: Checked::new(FetchSessions::new(shard, slots)),
             producer_ids: ProducerIds::default(),
             authenticator: Authenticator::new(seed),
             throttle: Throttle::new(shard, shards),
@@ -282,7 +285,7 @@ impl Gateway {
         let login = self.authenticator.poll_timeout().map(|at| (at, "deadline of a login"));
         let quota = self.throttle.poll_timeout().map(|at| (at, "quota"));
         let admission = self.backpressure.is_due().then_some((Instant(0), "queued produce request"));
-        [request, login, quota, admission].into_iter().flatten().min()
+        earliest(&[request, login, quota, admission])
     }
 
     /// Admits queued requests, and completes those whose deadline has passed.
@@ -321,15 +324,24 @@ impl Gateway {
 
     /// Asserts the invariants of everything in here.
     pub fn check(&self) {
-        self.sessions.check();
+        self.sessions.memoized(FetchSessions::check);
         self.deferred.check();
-        self.backpressure.check(self.calls.values().map(|call| &call.caller));
-        for connection in self.connections.values() {
-            connection.check();
+        if self.calls.is_changed() || self.connections.is_changed() || self.deadlines.is_changed() {
+            self.check_calls();
+            self.deadlines.memoized(|_| ());
         }
-        let bytes: usize = self.connections.values().map(Connection::bytes_in_progress).sum();
+
+        let admitted = self.calls.memoized(|calls| calls.values().map(|call| call.caller.admitted_bytes).sum());
+        self.backpressure.check(admitted);
+
+        let bytes = self.connections.memoized(|connections| {
+            connections.values().inspect(|connection| connection.check()).map(Connection::bytes_in_progress).sum()
+        });
         assert_eq!(bytes, self.bytes_in_progress, "bytes in progress are those of all connections");
-        for (id, call) in &self.calls {
+    }
+
+    fn check_calls(&self) {
+        for (id, call) in self.calls.iter() {
             if let Sender::Connection(connection, _) = call.sender {
                 assert!(self.connections.contains_key(&connection), "a call belongs to a live connection");
             }

@@ -48,11 +48,12 @@ use crate::event::Event;
 use crate::group::GroupCoordinator;
 use crate::ids::{JobId, Offset, PartitionId};
 use crate::limits::{COORDINATOR_REQUESTS_MAX, COORDINATOR_RETRY};
-use crate::metadata::Image;
+use crate::metadata::{Image, Memoized};
 use crate::outbox::Outbox;
 use crate::planted::{self, Bug, refuses};
 use crate::replicated::{AppendFailure, Asker, Hosted, MachineLog, Origin, Refusal};
 use crate::time::{Instant, Now, PauseDetector, Reason};
+use crate::timeouts::earliest;
 use crate::txn::TxnCoordinator;
 
 /// How long a coordinator delays its timeouts after a pause of the process, so that queued heartbeats arrive first.
@@ -80,7 +81,8 @@ pub(super) struct Host<'a> {
 /// The coordinators of one kind.
 pub(super) struct Coordinators<M: Coordinator> {
     config: Arc<M::Config>,
-    by_partition: BTreeMap<PartitionId, Hosting<M>>,
+    /// With their earliest timeout, which is polled after every turn.
+    by_partition: Memoized<BTreeMap<PartitionId, Hosting<M>>, Option<(Instant, Reason)>>,
     loads: BTreeMap<JobId, PartitionId>,
     #[cfg(planted)]
     deposed: BTreeMap<PartitionId, deposed::Deposed<M>>,
@@ -145,15 +147,12 @@ impl HostedCoordinators {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        [
+        earliest(&[
             self.groups.poll_timeout(),
             self.transactions.poll_timeout(),
             self.deliveries.poll_timeout(),
             self.early.poll_timeout(),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        ])
     }
 
     pub(super) fn check(&self, is_led: impl Fn(PartitionId) -> bool) {
@@ -171,7 +170,7 @@ impl<M: Coordinator> Coordinators<M> {
     fn new(config: Arc<M::Config>) -> Self {
         Self {
             config,
-            by_partition: BTreeMap::new(),
+            by_partition: Memoized::default(),
             loads: BTreeMap::new(),
             #[cfg(planted)]
             deposed: BTreeMap::new(),
@@ -183,12 +182,14 @@ impl<M: Coordinator> Coordinators<M> {
     }
 
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        let timeout = M::timeout(&self.config);
-        self.by_partition.values().filter_map(|hosting| hosting.poll_timeout(timeout)).min()
+        self.by_partition.memoized(|all| {
+            let timeout = M::timeout(&self.config);
+            all.values().filter_map(|hosting| hosting.poll_timeout(timeout)).min()
+        })
     }
 
     fn check(&self, is_led: impl Fn(PartitionId) -> bool) {
-        for (&id, hosting) in &self.by_partition {
+        for (&id, hosting) in self.by_partition.iter() {
             assert!(is_led(id), "{id} has a coordinator because it is led");
             let is_live = hosting.is_live();
             hosting.hosted.check(|machine| {
@@ -210,7 +211,7 @@ impl<M: Coordinator> Hosting<M> {
     fn poll_timeout(&self, timeout: Duration) -> Option<(Instant, Reason)> {
         let late = self.hosted.waiting_since().map(|since| (since + timeout, "an answer that is not replicated"));
         let unconfirmed = self.unconfirmed.front().map(|read| (read.deadline, "a roll call of followers"));
-        // Every turn of the event loop asks every coordinator, and most have no request in progress.
+        // Most coordinators have no request in progress.
         if late.is_none() && unconfirmed.is_none() {
             return self.next_decision();
         }
@@ -304,6 +305,9 @@ impl HostedCoordinators {
 
     fn handle_timeout_of<M: Coordinator>(&mut self, now: Now, host: &mut Host<'_>, out: &mut Outbox) {
         let hosted = M::hosted_mut(self);
+        if hosted.poll_timeout().is_none_or(|(at, _)| at > now.mono) {
+            return;
+        }
         let timeout = M::timeout(&hosted.config);
         for hosting in hosted.by_partition.values_mut() {
             hosting.expire_uncommitted(now.mono, timeout, out);
@@ -365,6 +369,9 @@ impl HostedCoordinators {
 
     /// Releases the requests that waited for a partition's high watermark or for a leadership check.
     pub(super) fn handle_commit(&mut self, now: Now, id: PartitionId, host: &mut Host<'_>, out: &mut Outbox) {
+        if !self.groups.by_partition.contains_key(&id) && !self.transactions.by_partition.contains_key(&id) {
+            return;
+        }
         self.release_committed::<GroupCoordinator>(id, host.replicas, out);
         self.release_confirmed::<GroupCoordinator>(now, id, host, out);
         self.release_committed::<TxnCoordinator>(id, host.replicas, out);

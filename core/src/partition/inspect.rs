@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::Partitions;
 use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
+use super::{Partitions, Scope};
 use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::log::Log;
 use crate::measure::{Gauge, LogMeasures, Measures};
@@ -80,18 +80,44 @@ impl Partitions {
 
     /// The open replicas, for inspection by a driver.
     pub fn copies(&self) -> impl Iterator<Item = ReplicaView<'_>> {
-        self.replicas.iter().map(|(id, replica)| {
-            let leader = self.replicas.leaders.get(&id);
-            ReplicaView {
-                partition: id,
-                leads: leader.is_some(),
-                state: &replica.state,
-                log: &replica.log,
-                high_watermark: replica.high_watermark,
-                is_damaged: replica.damage().is_some(),
-                awaits_truncation: self.durability.truncations().is_truncating(id),
-                proposed: leader.and_then(Leader::proposal).map(|proposal| &proposal.isr),
-            }
+        self.copies_within(Scope::All)
+    }
+
+    /// Whether [`Scope::Changed`] may have any replica.
+    pub fn has_changes(&self) -> bool {
+        self.replicas.leaders.has_changes() || self.replicas.followers.has_changes() || self.is_truncating()
+    }
+
+    /// Starts to record which replicas change from now on.
+    pub fn forget_changes(&mut self) {
+        self.replicas.leaders.forget_changes();
+        self.replicas.followers.forget_changes();
+        // A view changes when its truncation ends, which need not touch the replica.
+        for id in self.durability.truncations().truncating() {
+            self.replicas.leaders.mark_changed(id);
+            self.replicas.followers.mark_changed(id);
+        }
+    }
+
+    /// The open replicas in a scope, the leaders first.
+    pub fn copies_within(&self, scope: Scope) -> impl Iterator<Item = ReplicaView<'_>> {
+        // A view changes when a truncation is requested, which need not touch the replica.
+        let scope = if self.is_truncating() { Scope::All } else { scope };
+        let led = self.replicas.leaders.within(scope).map(|(&id, leader)| (id, &leader.replica, Some(leader)));
+        let followed = self.replicas.followers.within(scope).map(|(&id, follower)| (id, &follower.replica, None));
+        led.chain(followed).map(|(id, replica, leader)| ReplicaView {
+            partition: id,
+            leads: leader.is_some(),
+            state: &replica.state,
+            log: &replica.log,
+            high_watermark: replica.high_watermark,
+            is_damaged: replica.damage().is_some(),
+            awaits_truncation: self.durability.truncations().is_truncating(id),
+            proposed: leader.and_then(Leader::proposal).map(|proposal| &proposal.isr),
         })
+    }
+
+    fn is_truncating(&self) -> bool {
+        self.durability.truncations().truncating().len() > 0
     }
 }

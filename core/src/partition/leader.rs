@@ -195,7 +195,7 @@ impl Leader {
         if self.is_under_minimum() {
             return Err(AppendRejection::NotEnoughReplicas);
         }
-        let appended = self.replica.log.append_marker(disk, self.state().leader_epoch, end, now)?;
+        let appended = self.replica.log.append_marker(disk, self.replica.state.leader_epoch, end, now)?;
         let acks = if planted::is(Bug::MarkerAckedUnreplicated) { Acks::Leader } else { Acks::All };
         Ok(self.accept(now.mono, appended, acks, caller))
     }

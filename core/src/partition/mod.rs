@@ -37,6 +37,7 @@ mod replicas;
 mod replication;
 mod requests;
 mod scrubber;
+mod tracked_map;
 mod txn_rpc;
 
 use std::collections::BTreeMap;
@@ -50,7 +51,6 @@ use coordinators::HostedCoordinators;
 use durability::Durability;
 pub use highwater_storage::directory;
 pub use inspect::ReplicaView;
-use leader::Leader;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 pub use replica::{Counting, PartitionState};
@@ -59,6 +59,7 @@ use replication::Replication;
 pub use replication::{FetchNumber, ReplicaFetch, ThrottledSides};
 use requests::Requests;
 use scrubber::Scrubber;
+pub use tracked_map::Scope;
 pub use txn_rpc::{TxnRpc, TxnRpcPurpose};
 
 use crate::config::{CleanerConfig, DirectIoConfig, FetcherConfig, GroupConfig, ScrubConfig, TransactionConfig};
@@ -73,6 +74,7 @@ use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::{Halt, Outbox};
 use crate::time::{Instant, Now, Reason};
+use crate::timeouts::earliest;
 
 /// The configuration of a shard's partitions.
 #[derive(Clone, Debug)]
@@ -260,12 +262,20 @@ impl Partitions {
 
     /// Asserts the invariants of all parts.
     pub fn check(&self) {
+        self.check_within(Scope::All);
+    }
+
+    /// The same, given that the replicas outside of `scope` have been checked in their current state.
+    pub fn check_within(&self, scope: Scope) {
         self.requests.produces.check();
         self.durability.wal().check(self.readiness == Readiness::Ready);
         self.coordinators.check(|id| self.replicas.leaders.contains_key(&id));
         self.replication.check();
-        self.replicas.leaders.values().for_each(Leader::check);
-        for (id, follower) in &self.replicas.followers {
+        for (id, leader) in self.replicas.leaders.within(scope) {
+            assert!(!self.replicas.followers.contains_key(id), "a partition is led or followed");
+            leader.check();
+        }
+        for (id, follower) in self.replicas.followers.within(scope) {
             assert!(!self.replicas.leaders.contains_key(id), "a partition is led or followed");
             follower.check();
         }
@@ -300,7 +310,7 @@ impl Partitions {
 
     /// Reports hanging transactions: those open for so long that a coordinator would have aborted them.
     fn report_hanging(&self, out: &mut Outbox) {
-        for (&partition, leader) in &self.replicas.leaders {
+        for (&partition, leader) in self.replicas.leaders.iter() {
             if let Some((producer, first_offset)) =
                 leader.replica.log.stalled_transaction(self.config.transactions.timeout_ms_max.into())
             {
@@ -361,11 +371,6 @@ impl Partitions {
     fn is_stopping(&self) -> bool {
         matches!(self.readiness, Readiness::Stopping { .. } | Readiness::Stopped)
     }
-}
-
-#[inline]
-fn earliest(timeouts: &[Option<(Instant, Reason)>]) -> Option<(Instant, Reason)> {
-    timeouts.iter().flatten().min().copied()
 }
 
 fn cannot_reserve(error: io::Error) -> Halt {

@@ -15,6 +15,7 @@ use super::requests::WatchId;
 use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use crate::log::{Log, RemovedSegment};
+use crate::metadata::Checked;
 use crate::planted::{self, Bug};
 use crate::time::Now;
 
@@ -73,7 +74,7 @@ impl Watchers {
 
 /// A replica of a partition.
 pub(super) struct Replica {
-    pub(super) log: Log,
+    pub(super) log: Checked<Log>,
     pub(super) state: PartitionState,
     pub(super) watchers: Watchers,
     /// The end of what consumers may see.
@@ -95,7 +96,14 @@ impl Replica {
     /// A replica whose log has just been opened. Its high watermark begins at the log start offset.
     pub(super) fn new(log: Log, state: PartitionState) -> Self {
         let high_watermark = log.start_offset();
-        Self { log, state, watchers: Watchers::default(), high_watermark, bytes_since_checkpoint: 0, damage: None }
+        Self {
+            log: Checked::new(log),
+            state,
+            watchers: Watchers::default(),
+            high_watermark,
+            bytes_since_checkpoint: 0,
+            damage: None,
+        }
     }
 
     /// The end of what a consumer may see.
@@ -170,7 +178,7 @@ impl Replica {
 
     /// Asserts the invariants in the module's head.
     pub(super) fn check(&self) {
-        self.log.check();
+        self.log.memoized(Log::check);
         assert!(self.log.start_offset() <= self.high_watermark, "readers start below the high watermark");
         assert!(self.high_watermark <= self.log.end_offset(), "nothing beyond the log's end can be seen");
     }

@@ -15,6 +15,7 @@ use super::durability::SyncLane;
 use super::follower::Follower;
 use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
+use super::tracked_map::TrackedMap;
 use super::{Assignment, halt_of};
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::{Purpose, SpaceLevel};
@@ -30,8 +31,8 @@ use crate::time::Now;
 /// See the [module](self).
 pub(super) struct Replicas {
     pub(super) disk: DiskWithReserve,
-    pub(super) leaders: BTreeMap<PartitionId, Leader>,
-    pub(super) followers: BTreeMap<PartitionId, Follower>,
+    pub(super) leaders: TrackedMap<Leader>,
+    pub(super) followers: TrackedMap<Follower>,
     /// Partitions whose logs could not be opened for lack of disk space or file descriptors.
     pub(super) unopened: BTreeMap<PartitionId, Assignment>,
     pub(super) lane: SyncLane,
@@ -52,13 +53,12 @@ pub(super) struct Replicas {
 impl Replicas {
     /// Creates a store with no open replica.
     pub(super) fn new(disk: DiskWithReserve, serials: ChaCha12Rng) -> Self {
-        let (leaders, followers, lane) = (BTreeMap::new(), BTreeMap::new(), SyncLane::default());
         Self {
             disk,
-            leaders,
-            followers,
+            leaders: TrackedMap::new(),
+            followers: TrackedMap::new(),
             unopened: BTreeMap::new(),
-            lane,
+            lane: SyncLane::default(),
             suspects: BTreeMap::new(),
             damage_changed: BTreeSet::new(),
             full_peers: Vec::new(),

@@ -22,6 +22,7 @@ use crate::outbox::{Job, Outbox};
 use crate::partition::JobIds;
 use crate::partition::damage::WHOLE_LOG;
 use crate::partition::durability::Truncations;
+use crate::partition::replica::Replica;
 use crate::partition::replicas::Replicas;
 use crate::time::{Instant, Now, Reason};
 
@@ -109,7 +110,8 @@ impl Cleaner {
     fn begin(&mut self, now: Now, resources: &mut Resources<'_>, out: &mut Outbox) {
         let now = resources.clocks.agreed(now);
         let mut best: Option<(PartitionId, Cleanable)> = None;
-        for id in resources.replicas.ids() {
+        let candidates = resources.replicas.iter().filter(|(_, replica)| has_work(now, replica));
+        for id in candidates.map(|(id, _)| id).collect::<Vec<_>>() {
             let Some(found) = self.cleanable(now, id, resources, out) else { continue };
             let gain = |cleanable: &Cleanable| (cleanable.is_overdue, cleanable.dirty_ratio());
             if best.as_ref().is_none_or(|(_, best)| gain(best) < gain(&found)) {
@@ -163,9 +165,7 @@ impl Cleaner {
         }
         let replica = replicas.get_mut(id)?;
         self.awaits_sync |= replica.log.is_checkpoint_pending();
-        let found = replica.log.cleanable(now, replica.last_stable_offset())?;
-        let ratio_min = replica.log.config().min_cleanable_dirty_ratio;
-        (found.is_overdue || found.dirty_ratio() >= ratio_min).then_some(found)
+        worth_compacting(now, replica)
     }
 
     fn submit_step(&mut self, id: PartitionId, step: CompactionStep, resources: &mut Resources<'_>, out: &mut Outbox) {
@@ -258,6 +258,22 @@ impl Cleaner {
             self.stop(replicas, out);
         }
     }
+}
+
+/// Whether the cleaner has anything to do or to wait for in a log. At most checks, no log has.
+fn has_work(now: Now, replica: &Replica) -> bool {
+    let log = &replica.log;
+    if !log.config().compact {
+        return log.awaits_checkpoint();
+    }
+    log.must_roll_for_compaction(now) || log.is_checkpoint_pending() || worth_compacting(now, replica).is_some()
+}
+
+/// The part of a log that may be compacted now, if it is overdue or dirty enough.
+fn worth_compacting(now: Now, replica: &Replica) -> Option<Cleanable> {
+    let found = replica.log.cleanable(now, replica.last_stable_offset())?;
+    let ratio_min = replica.log.config().min_cleanable_dirty_ratio;
+    (found.is_overdue || found.dirty_ratio() >= ratio_min).then_some(found)
 }
 
 /// The offset up to which compaction may drop tombstones.

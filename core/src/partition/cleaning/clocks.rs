@@ -32,12 +32,21 @@ pub(in crate::partition) struct Clocks {
     ahead_since: Option<Instant>,
     /// The last trusted reading before a backward jump, and when the jump was seen.
     before_jump_back: Option<(Now, Instant)>,
+    /// The buffer in which the median is found.
+    sorted: Vec<WallMs>,
 }
 
 impl Clocks {
     /// Starts without any reports.
     pub(super) fn new(now: Instant) -> Self {
-        Self { began: now, reported: BTreeMap::new(), own: None, ahead_since: None, before_jump_back: None }
+        Self {
+            began: now,
+            reported: BTreeMap::new(),
+            own: None,
+            ahead_since: None,
+            before_jump_back: None,
+            sorted: Vec::new(),
+        }
     }
 
     /// Whether another broker has reported its time, or the wait for that is over.
@@ -57,11 +66,13 @@ impl Clocks {
             return now;
         }
         self.reported.retain(|_, reported| now.mono.since(reported.mono) <= CLOCK_TRUSTED_FOR);
-        let others = self.reported.values().map(|reported| wall_at(*reported, now.mono));
-        let mut clocks: Vec<WallMs> = others.collect();
-        clocks.push(self.trusted_own(now));
-        clocks.sort_unstable();
-        Now { wall: clocks[(clocks.len() - 1) / 2], ..now }
+        let own = self.trusted_own(now);
+
+        self.sorted.clear();
+        self.sorted.extend(self.reported.values().map(|reported| wall_at(*reported, now.mono)));
+        self.sorted.push(own);
+        self.sorted.sort_unstable();
+        Now { wall: self.sorted[(self.sorted.len() - 1) / 2], ..now }
     }
 
     /// How far an agreed time is behind, if a recent backward jump of this broker's clock was wrong.

@@ -285,9 +285,9 @@ impl Partitions {
         out.events.push(Event::ReplicaLeft { partition: id, topic: replica.state.topic.to_string() });
         #[cfg(planted)]
         if self.keeps_for_namesake(id, out) {
-            return replica.log.close(&mut self.replicas.disk);
+            return replica.log.into_inner().close(&mut self.replicas.disk);
         }
-        self.remove_log(id, replica.log, out);
+        self.remove_log(id, replica.log.into_inner(), out);
         let is_reassigned = || self.image.as_ref().is_some_and(|image| image.partition(id).is_some());
         if is_reassigned() && planted::is(Bug::PointOutlivesLog) {
             self.durability.abandon_removal(id);

@@ -89,6 +89,7 @@ impl Partitions {
         let follower = self.replicas.followers.remove(&id).expect("only followers start over");
         self.requests.watches.mark_changed(&follower.replica.watchers);
         let Replica { log, state, .. } = follower.into_replica();
+        let log = log.into_inner();
         let assignment = Assignment { log: log.config().clone(), keys: log.keys().cloned(), state };
         self.remove_log(id, log, out);
         self.durability.truncations_mut().restart_after_removal(id, assignment, start);

@@ -88,6 +88,11 @@ impl Truncations {
         self.truncations.contains_key(&id)
     }
 
+    /// The logs with a pending truncation.
+    pub(in crate::partition) fn truncating(&self) -> impl ExactSizeIterator<Item = PartitionId> {
+        self.truncations.keys().copied()
+    }
+
     pub(in crate::partition) fn is_removing(&self, id: PartitionId) -> bool {
         self.removals.contains_key(&id)
     }

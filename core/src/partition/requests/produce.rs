@@ -126,7 +126,10 @@ impl Produces {
     /// Asserts the invariants in the module's head.
     pub(in crate::partition) fn check(&self) {
         let deadlines = self.pending.iter().filter_map(|(id, pending)| Some((pending.deadline?, *id)));
-        assert!(deadlines.collect::<BTreeSet<_>>() == self.deadlines, "deadlines are those of pending requests");
+        assert_eq!(deadlines.clone().count(), self.deadlines.len(), "deadlines are those of pending requests");
+        for deadline in deadlines {
+            assert!(self.deadlines.contains(&deadline), "the deadline of a pending request is kept in order");
+        }
         for pending in self.pending.values() {
             let missing = pending.outcomes.iter().filter(|outcome| outcome.is_none()).count();
             assert!(missing > 0 && missing == pending.missing, "a request with all its outcomes is not pending");

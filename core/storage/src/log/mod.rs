@@ -465,11 +465,12 @@ impl Log {
         assert!(self.start_batch <= self.start, "the start is in its batch");
         assert!(self.checkpointed <= end, "a checkpoint covers what there is");
         assert!(self.cleaned <= end, "compaction has been over what there is");
+        let active = self.active().base;
         let mut previous_next = self.segments.keys().next().copied();
         for (base, segment) in &self.segments {
             assert_eq!(*base, segment.base, "segments are found by their base");
             assert!(previous_next.is_some_and(|next| next <= *base), "segments do not overlap");
-            assert_eq!(segment.index.is_active(), *base == self.active().base, "only the last segment is written to");
+            assert_eq!(segment.index.is_active(), *base == active, "only the last segment is written to");
             segment.check();
             previous_next = Some(segment.next);
         }

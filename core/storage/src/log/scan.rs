@@ -175,7 +175,7 @@ impl Scanner {
 
     /// Whether the rest of the file is what preallocation leaves: zeros up to a block boundary.
     pub fn is_at_padding(&self, disk: &dyn Disk) -> io::Result<bool> {
-        let mut chunk = vec![0; SCAN_CHUNK_BYTES];
+        let mut chunk = vec![0; self.len.saturating_sub(self.position).min(SCAN_CHUNK_BYTES as u64) as usize];
         for position in (self.position..self.len).step_by(SCAN_CHUNK_BYTES) {
             let read = disk.read_at(self.file, position, &mut chunk)?;
             if chunk[..read].iter().any(|byte| *byte != 0) {

@@ -61,8 +61,8 @@ impl Log {
 
     /// Whether a checkpoint would let compaction go on: it has to name what is to be compacted, or what has been.
     pub fn awaits_checkpoint(&self) -> bool {
-        let is_covered = self.closed().next_back().is_none_or(|segment| segment.next <= self.checkpointed);
-        self.is_checkpoint_outdated || !self.removing.is_empty() || self.config.compact && !is_covered
+        let is_covered = || self.closed().next_back().is_none_or(|segment| segment.next <= self.checkpointed);
+        self.is_checkpoint_outdated || !self.removing.is_empty() || self.config.compact && !is_covered()
     }
 
     /// Whether there may be something to compact once a checkpoint is durable that has yet to be.
@@ -77,9 +77,13 @@ impl Log {
     /// # Errors
     /// An I/O error.
     pub fn roll_for_compaction(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<Option<Offset>> {
+        if self.must_roll_for_compaction(now) { self.roll(disk).map(Some) } else { Ok(None) }
+    }
+
+    /// Whether [`Self::roll_for_compaction`] would close the active segment.
+    pub fn must_roll_for_compaction(&self, now: Now) -> bool {
         let oldest = now.wall.0.saturating_sub(self.config.max_compaction_lag_ms);
-        let is_overdue = self.active().first_timestamp.is_some_and(|first| first < oldest);
-        if self.config.compact && is_overdue { self.roll(disk).map(Some) } else { Ok(None) }
+        self.config.compact && self.active().first_timestamp.is_some_and(|first| first < oldest)
     }
 
     /// The first offset that no compaction has been over.
@@ -88,8 +92,9 @@ impl Log {
     }
 
     fn closed(&self) -> impl DoubleEndedIterator<Item = &Segment> {
-        let active = self.active().base;
-        self.segments.range(..active).map(|(_, segment)| segment)
+        let mut segments = self.segments.values();
+        segments.next_back();
+        segments
     }
 }
 
