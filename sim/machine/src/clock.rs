@@ -43,7 +43,7 @@ impl fmt::Display for SimTime {
 /// The wall time at the start of every run: a Tuesday in November 2023.
 const WALL_AT_START_MS: i64 = 1_700_000_000_000;
 const NANOS_PER_MS: u64 = 1_000_000;
-const MILLION: i128 = 1_000_000;
+const MILLION: u64 = 1_000_000;
 
 /// The clocks of one machine: they start anywhere, run a little fast or slow, and the wall clock is set now and then.
 #[derive(Clone, Copy, Debug)]
@@ -68,9 +68,8 @@ impl BrokerClock {
 
     /// When the monotonic clock has reached an instant.
     pub fn reaches(&self, instant: Instant) -> SimTime {
-        let elapsed = i128::from(instant.0.saturating_sub(self.mono_at_start));
-        let at = elapsed * MILLION / (MILLION + i128::from(self.drift_ppm));
-        let mut at = SimTime(u64::try_from(at).unwrap_or(u64::MAX));
+        let elapsed = instant.0.saturating_sub(self.mono_at_start);
+        let mut at = SimTime(scale(elapsed, MILLION, self.rate_ppm()).unwrap_or(u64::MAX));
         while at != SimTime::NEVER && self.now(at).mono < instant {
             at.0 += 1;
         }
@@ -78,9 +77,18 @@ impl BrokerClock {
     }
 
     fn elapsed(&self, at: SimTime) -> u64 {
-        let elapsed = i128::from(at.0) * (MILLION + i128::from(self.drift_ppm)) / MILLION;
-        u64::try_from(elapsed).expect("clock drift is far below the clock's rate")
+        scale(at.0, self.rate_ppm(), MILLION).expect("a run ends long before its clocks overflow")
     }
+
+    fn rate_ppm(&self) -> u64 {
+        MILLION.checked_add_signed(self.drift_ppm.into()).expect("clock drift is far below the clock's rate")
+    }
+}
+
+/// `value * numerator / denominator`, rounded down, without the slow division of 128-bit numbers.
+fn scale(value: u64, numerator: u64, denominator: u64) -> Option<u64> {
+    let whole = (value / denominator).checked_mul(numerator)?;
+    whole.checked_add(value % denominator * numerator / denominator)
 }
 
 #[cfg(test)]

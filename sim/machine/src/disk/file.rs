@@ -10,6 +10,7 @@
 //! Bit flips are stored beside the bytes: a process that reads the file sees them, the oracle sees what was written.
 
 mod direct;
+mod shared_bytes;
 mod unwritten;
 
 use std::any::Any;
@@ -21,6 +22,7 @@ use highwater_storage::disk::{FileBytes, Pin};
 
 use self::direct::Direct;
 pub(super) use self::direct::ForgedBatches;
+use self::shared_bytes::SharedBytes;
 use self::unwritten::Unwritten;
 use super::InodeId;
 use crate::rng::Stream;
@@ -37,7 +39,7 @@ pub struct Content {
 
 #[derive(Debug)]
 struct State {
-    bytes: Vec<u8>,
+    bytes: SharedBytes,
     flipped: Flipped,
     /// The operation that gave the file other bytes because these were pinned.
     retired_by: Option<u64>,
@@ -56,7 +58,7 @@ impl State {
 }
 
 impl Content {
-    fn new(inode: InodeId, bytes: Vec<u8>, flipped: Flipped) -> Arc<Self> {
+    fn new(inode: InodeId, bytes: SharedBytes, flipped: Flipped) -> Arc<Self> {
         Arc::new(Self { inode, state: Mutex::new(State { bytes, flipped, retired_by: None }) })
     }
 
@@ -132,11 +134,11 @@ pub(super) struct FileImage {
 impl FileImage {
     /// A file whose bytes are durable as soon as its name is.
     pub(super) fn new(inode: InodeId, bytes: Vec<u8>) -> Self {
-        Self::rotten(inode, bytes, Flipped::new())
+        Self::rotten(inode, bytes.into(), Flipped::new())
     }
 
     /// The same, with bits that flipped long ago.
-    pub(super) fn rotten(inode: InodeId, bytes: Vec<u8>, mut flipped: Flipped) -> Self {
+    fn rotten(inode: InodeId, bytes: SharedBytes, mut flipped: Flipped) -> Self {
         flipped.split_off(&bytes.len());
         let content = Content::new(inode, bytes, flipped);
         Self {
@@ -146,6 +148,12 @@ impl FileImage {
             direct: Direct::default(),
             linked: true,
         }
+    }
+
+    /// The file after a power loss. `on_medium` returns its bytes, unless all of them are durable.
+    pub(super) fn survivor(&self, on_medium: impl FnOnce(&Self) -> Vec<u8>) -> Self {
+        let bytes = if self.differs_from_medium() { on_medium(self).into() } else { self.content.lock().bytes.clone() };
+        Self::rotten(self.content.inode, bytes, self.flipped())
     }
 
     /// An independent copy, with the same unsynced operations.
@@ -173,7 +181,7 @@ impl FileImage {
 
     /// The bytes that survive any power loss.
     pub(super) fn durable(&self) -> Vec<u8> {
-        self.unwritten.on_medium(self.past(self.content.lock().bytes.clone()).state(0).to_vec())
+        self.unwritten.on_medium(self.past(self.content.lock().bytes.to_vec()).state(0).to_vec())
     }
 
     /// Whether it has changes that no sync has covered.
@@ -263,7 +271,7 @@ impl FileImage {
             let (kept, cut) = state.bytes.split_at(len);
             let (kept, cut) = (kept.to_vec(), cut.to_vec());
             drop(state);
-            self.content = Content::new(self.content.inode, kept, flipped);
+            self.content = Content::new(self.content.inode, kept.into(), flipped);
             return self.unsynced.push_back((seq, FileOp::Truncate { at: len, cut }));
         };
         drop(state);
@@ -286,14 +294,14 @@ impl FileImage {
     pub(super) fn fail_sync(&mut self, upto: u64, rng: &mut Stream) {
         let medium = self.durable();
         while self.unsynced.pop_front_if(|(seq, _)| *seq <= upto).is_some() {}
-        let past = self.past(self.content.lock().bytes.clone());
+        let past = self.past(self.content.lock().bytes.to_vec());
         self.unwritten.truncated(past.state(0).len());
         self.unwritten.add(&medium, past.state(0), rng);
     }
 
     /// The file as it is found after power was lost.
     pub(super) fn after_power_loss(&self, rng: &mut Stream) -> Vec<u8> {
-        let live = self.content.lock().bytes.clone();
+        let live = self.content.lock().bytes.to_vec();
         if self.unsynced.is_empty() {
             return self.unwritten.on_medium(live);
         }

@@ -537,8 +537,8 @@ impl FileSystem {
         };
         let is_dirty = |inode: &InodeId| matches!(&self.inodes[inode], Inode::File(file) if file.is_dirty());
         let in_use: BTreeSet<_> = self.open.values().copied().filter(is_dirty).collect();
-        if self.walk().iter().filter(|(path, inode)| is_limited(path) && in_use.contains(*inode)).count() < max as usize
-        {
+        let limited = || self.walk().iter().filter(|(path, inode)| is_limited(path) && in_use.contains(*inode)).count();
+        if in_use.len() < max as usize || limited() < max as usize {
             return Ok(());
         }
         self.refusals_fired += 1;
@@ -650,7 +650,7 @@ fn surviving(
                 pending.extend(directory.names().values());
                 Inode::Directory(directory)
             }
-            Inode::File(file) => Inode::File(FileImage::rotten(id, bytes(file), file.flipped())),
+            Inode::File(file) => Inode::File(file.survivor(&mut bytes)),
         };
         found.insert(id, inode);
     }
