@@ -1,6 +1,8 @@
 //! Connections to brokers, from clients and other brokers. Bytes are delayed and split, but never reordered within one
 //! direction.
 
+mod table;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -8,6 +10,7 @@ use bytes::Bytes;
 use highwater_core::gateway::FrameReader;
 use highwater_core::ids::{ConnectionId, ShardId};
 
+use self::table::ConnectionTable;
 use crate::clock::SimTime;
 use crate::options::{Options, Range};
 use crate::rng::Stream;
@@ -65,7 +68,7 @@ pub struct Connection {
 /// All connections, and how long bytes take.
 #[derive(Debug)]
 pub struct Network {
-    connections: BTreeMap<ConnectionId, Connection>,
+    connections: ConnectionTable,
     /// The connections that brokers have opened.
     made: BTreeMap<Dialler, ConnectionId>,
     latency: Range,
@@ -99,7 +102,7 @@ impl Network {
     /// A network without connections.
     pub fn new(options: &Options, frame_bytes_max: u32, rng: Stream) -> Self {
         Self {
-            connections: BTreeMap::new(),
+            connections: ConnectionTable::default(),
             made: BTreeMap::new(),
             latency: options.latency,
             split_per_mille: options.split_per_mille,
@@ -138,18 +141,18 @@ impl Network {
         if matches!(dialler, Dialler::Shard { .. }) {
             self.made.insert(dialler, id);
         }
-        assert!(self.connections.insert(id, connection).is_none(), "connection ids are unique");
+        self.connections.insert(id, connection);
         to_broker
     }
 
     /// The connection, unless it is closed at both ends.
     pub fn find(&mut self, id: ConnectionId) -> Option<&mut Connection> {
-        self.connections.get_mut(&id)
+        self.connections.get_mut(id)
     }
 
     /// Removes a connection that is closed at both ends.
     pub fn forget(&mut self, id: ConnectionId) {
-        if let Some(connection) = self.connections.remove(&id) {
+        if let Some(connection) = self.connections.remove(id) {
             self.made.remove(&connection.dialler);
         }
     }
@@ -167,43 +170,46 @@ impl Network {
 
     /// The connections to a broker.
     pub fn of_broker(&self, broker: usize) -> Vec<ConnectionId> {
-        let here = |(id, connection): (&ConnectionId, &Connection)| (connection.broker == broker).then_some(*id);
-        self.connections.iter().filter_map(here).collect()
+        self.connections.of_broker(broker).map(|(id, _)| id).collect()
     }
 
     /// The open connections that an incarnation of a broker has accepted.
     pub fn accepted_by(&self, broker: usize, incarnation: u64) -> impl Iterator<Item = &Connection> {
-        let to_broker = self.connections.values().filter(move |connection| connection.broker == broker);
+        let to_broker = self.connections.of_broker(broker).map(|(_, connection)| connection);
         to_broker.filter(move |connection| connection.accepted.is_some_and(|(by, _)| by == incarnation))
     }
 
-    /// When each piece of some bytes arrives at the broker.
-    pub fn towards_broker(&mut self, id: ConnectionId, bytes: Bytes, now: SimTime) -> Vec<(SimTime, Bytes)> {
-        let mut pieces = Vec::new();
+    /// Splits bytes into pieces, and calls `arrives` with each and the time at which it reaches the broker.
+    pub fn towards_broker(
+        &mut self,
+        id: ConnectionId,
+        bytes: Bytes,
+        now: SimTime,
+        mut arrives: impl FnMut(SimTime, Bytes),
+    ) {
         let mut rest = bytes;
         let count = if self.rng.chance(self.split_per_mille) { self.rng.between(1, PIECES_MAX) } else { 1 };
         for _ in 1..count {
             let piece = rest.split_to(self.rng.index(rest.len() + 1));
-            pieces.push((self.arrival_at_broker(id, now), piece));
+            arrives(self.arrival_at_broker(id, now), piece);
         }
-        pieces.push((self.arrival_at_broker(id, now), rest));
-        pieces
+        arrives(self.arrival_at_broker(id, now), rest);
     }
 
     /// When bytes that the client sends now arrive at the broker.
     pub fn arrival_at_broker(&mut self, id: ConnectionId, now: SimTime) -> SimTime {
-        let connection = self.connections.get(&id).expect("only an open connection carries bytes");
+        let connection = self.connections.get(id).expect("only an open connection carries bytes");
         let at = self.arrival(connection.dialler.node(), Node::Broker(connection.broker), now);
-        let connection = self.connections.get_mut(&id).expect("it was there");
+        let connection = self.connections.get_mut(id).expect("it was there");
         connection.to_broker = connection.to_broker.max(at);
         connection.to_broker
     }
 
     /// When bytes that the broker sends now arrive at the client.
     pub fn arrival_at_client(&mut self, id: ConnectionId, now: SimTime) -> SimTime {
-        let connection = self.connections.get(&id).expect("only an open connection carries bytes");
+        let connection = self.connections.get(id).expect("only an open connection carries bytes");
         let at = self.arrival(Node::Broker(connection.broker), connection.dialler.node(), now);
-        let connection = self.connections.get_mut(&id).expect("it was there");
+        let connection = self.connections.get_mut(id).expect("it was there");
         connection.to_client = connection.to_client.max(at).max(connection.trickles_until);
         connection.to_client
     }

@@ -2,16 +2,22 @@
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
+use std::time::Duration;
 
 use crate::clock::SimTime;
+
+/// Longer than most latencies, and shorter than most timeouts. The order of events does not depend on it.
+const SOON: Duration = Duration::from_millis(10);
 
 /// A queue of events that remembers what time it is.
 #[derive(Debug)]
 pub struct EventQueue<E> {
     now: SimTime,
     scheduled: u64,
-    heap: BinaryHeap<Scheduled>,
-    /// The events, kept outside the heap because they are large and a heap moves its entries.
+    /// The events that were due [`SOON`] when they were scheduled. Most are, and need not pass the many timeouts.
+    soon: BinaryHeap<Scheduled>,
+    later: BinaryHeap<Scheduled>,
+    /// The events, kept outside the heaps because they are large and a heap moves its entries.
     events: Vec<Option<E>>,
     vacant: Vec<usize>,
 }
@@ -27,7 +33,14 @@ struct Scheduled {
 impl<E> EventQueue<E> {
     /// An empty queue at the beginning of time.
     pub fn new() -> Self {
-        Self { now: SimTime::default(), scheduled: 0, heap: BinaryHeap::new(), events: Vec::new(), vacant: Vec::new() }
+        Self {
+            now: SimTime::default(),
+            scheduled: 0,
+            soon: BinaryHeap::new(),
+            later: BinaryHeap::new(),
+            events: Vec::new(),
+            vacant: Vec::new(),
+        }
     }
 
     /// The time of the event that happened last.
@@ -44,12 +57,14 @@ impl<E> EventQueue<E> {
         } else {
             self.events[place] = Some(event);
         }
-        self.heap.push(Scheduled { at: at.max(self.now), sequence: self.scheduled, event: place });
+        let heap = if at < self.now + SOON { &mut self.soon } else { &mut self.later };
+        heap.push(Scheduled { at: at.max(self.now), sequence: self.scheduled, event: place });
     }
 
     /// Takes the next event and advances time to it.
     pub fn pop(&mut self) -> Option<E> {
-        let next = self.heap.pop()?;
+        let heap = if self.soon.peek() > self.later.peek() { &mut self.soon } else { &mut self.later };
+        let next = heap.pop()?;
         assert!(next.at >= self.now, "time does not go back");
         self.now = next.at;
         self.vacant.push(next.event);
@@ -79,6 +94,18 @@ impl Ord for Scheduled {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn events_that_were_scheduled_long_before_keep_their_place() {
+        let at = SimTime(0) + 2 * SOON;
+        let mut queue = EventQueue::new();
+        for (at, event) in [(at, 'a'), (at, 'b'), (at + SOON, 'd')] {
+            queue.schedule(at, event);
+        }
+        assert_eq!(queue.pop(), Some('a'));
+        queue.schedule(at, 'c');
+        assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<String>(), "bcd");
+    }
 
     #[test]
     fn events_happen_by_time_then_in_the_order_of_scheduling() {

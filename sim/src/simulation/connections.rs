@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use highwater_core::Input;
 use highwater_core::ids::{ConnectionId, ShardId};
 use highwater_core::outbox::{ConnectionInput, Flow, Part, Reply};
@@ -74,23 +74,28 @@ impl Simulation {
     pub(super) fn send(&mut self, id: ConnectionId, bytes: Bytes) {
         let Some((dialler, broker)) = self.network.find(id).map(|known| (known.dialler, known.broker)) else { return };
         self.trace.record(|recorder| recorder.request(self.queue.now(), id, (dialler.node(), broker), &bytes));
-        let bytes = self.with_noise(broker, bytes, damage_request);
-        for (at, piece) in self.network.towards_broker(id, bytes, self.queue.now()) {
+        let bytes = self.maybe_corrupt(broker, &bytes, damage_request).unwrap_or(bytes);
+        self.network.towards_broker(id, bytes, self.queue.now(), |at, piece| {
             self.trace.record(|recorder| recorder.request_arrives(at));
             self.queue.schedule(at, Event::Connection { id, what: OnConnection::Bytes(piece) });
-        }
+        });
     }
 
-    /// A frame to or from a broker, possibly corrupted in transit.
-    fn with_noise(&mut self, broker: usize, frame: Bytes, damage: fn(&Bytes, &mut Stream) -> Option<Bytes>) -> Bytes {
+    /// What arrives of a frame to or from a broker, if it is corrupted in transit.
+    fn maybe_corrupt(
+        &mut self,
+        broker: usize,
+        frame: &Bytes,
+        damage: fn(&Bytes, &mut Stream) -> Option<Bytes>,
+    ) -> Option<Bytes> {
         let per_mille = self.brokers[broker].noise_per_mille;
         if per_mille == 0 || !self.damage_rng.chance(per_mille) {
-            return frame;
+            return None;
         }
-        let Some(damaged) = damage(&frame, &mut self.damage_rng) else { return frame };
+        let damaged = damage(frame, &mut self.damage_rng)?;
         self.outcome.branch("message corrupted in transit");
         self.oracle.note_noise(self.queue.now());
-        damaged
+        Some(damaged)
     }
 
     fn bytes_arrive(&mut self, id: ConnectionId, bytes: Bytes) {
@@ -114,22 +119,15 @@ impl Simulation {
             }
             return;
         }
-        let Some(connection) = self.network.find(id) else { return };
         let mut rest = &bytes[..];
-        let mut frames = Vec::new();
-        let broken = loop {
-            match connection.reader.next(&mut rest) {
-                Ok(Some(frame)) => frames.push(frame),
-                Ok(None) => break false,
-                Err(_) => break true,
-            }
-        };
-        connection.requests_in_progress += frames.len();
-        for frame in frames {
+        while let Some(connection) = self.network.find(id) {
+            let frame = match connection.reader.next(&mut rest) {
+                Ok(Some(frame)) => frame,
+                Ok(None) => return,
+                Err(_) => return self.close_by_broker(id),
+            };
+            connection.requests_in_progress += 1;
             self.push_input(broker, shard, Input::Connection(id, ConnectionInput::Frame(frame, None)));
-        }
-        if broken {
-            self.close_by_broker(id);
         }
     }
 
@@ -175,9 +173,11 @@ impl Simulation {
             if is_rotten {
                 self.complain(broker);
             }
-            let heard = self.with_noise(broker, bytes.clone(), damage_answer);
-            self.oracle.set_answer_damaged(is_rotten || heard != bytes);
-            self.notify(dialler, ClientEvent::Frame(id, heard.slice(4..)));
+            let damaged = self.maybe_corrupt(broker, &bytes, damage_answer).filter(|damaged| *damaged != bytes);
+            self.oracle.set_answer_damaged(is_rotten || damaged.is_some());
+            let mut frame = damaged.unwrap_or(bytes);
+            frame.advance(4);
+            self.notify(dialler, ClientEvent::Frame(id, frame));
             self.oracle.set_answer_damaged(false);
         }
     }

@@ -1,7 +1,10 @@
 //! A super user that keeps changing users, ACLs and quotas, through any broker and one change at a time.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_core::metadata::quota::{Entity, QuotaKind};
 use highwater_security::acl::{Acl, Operation, PatternType, Permission, Resource, ResourceType};
 use highwater_security::sasl::{Credential, Hash};
@@ -206,9 +209,7 @@ fn ask(link: &mut Link<Window>, change: AccessChange, window: Window, context: &
                 mechanism: hash.code(),
                 iterations: iterations as i32,
                 salt: password.salt().into(),
-                salted_password: hash
-                    .salted(password.secret().expose().as_bytes(), &password.salt(), iterations)
-                    .into(),
+                salted_password: salted(password, *hash, iterations),
             });
             let request = AlterUserScramCredentialsRequest { upsertions: upsertions.collect(), deletions: Vec::new() };
             link.ask(request, 0, window, context);
@@ -235,4 +236,14 @@ fn is_success(response: &AnyResponse) -> bool {
         _ => None,
     };
     code == Some(0)
+}
+
+/// A salted password. Deriving one takes milliseconds, and all runs count through the same few passwords.
+fn salted(password: Password, hash: Hash, iterations: u32) -> Bytes {
+    thread_local! {
+        static DERIVED: RefCell<BTreeMap<(u32, i8, u32), Bytes>> = RefCell::default();
+    }
+    let derive = || hash.salted(password.secret().expose().as_bytes(), &password.salt(), iterations).into();
+    DERIVED
+        .with_borrow_mut(|derived| derived.entry((password.0, hash.code(), iterations)).or_insert_with(derive).clone())
 }
