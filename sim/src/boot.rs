@@ -8,7 +8,7 @@ use highwater_core::controller::quorum::Quorum;
 use highwater_core::ids::ShardId;
 use highwater_core::metadata::Image;
 use highwater_core::outbox::Halt;
-use highwater_core::partition::Partitions;
+use highwater_core::partition::{Partitions, Scope};
 use highwater_core::shard::Shard;
 use highwater_security::encryption::MasterKeys;
 use highwater_security::sasl::{Credential, Hash};
@@ -24,7 +24,7 @@ static FIRST_CREDENTIALS: LazyLock<[Credential; 2]> = LazyLock::new(|| {
 });
 
 impl BrokerMachine for ControllerShard {
-    fn check(&self) {
+    fn check(&self, _: Scope) {
         Self::check(self);
     }
 
@@ -42,8 +42,12 @@ impl BrokerMachine for ControllerShard {
 }
 
 impl BrokerMachine for Shard {
-    fn check(&self) {
-        Self::check(self);
+    fn check(&self, scope: Scope) {
+        self.check_within(scope);
+    }
+
+    fn forget_changes(&mut self) {
+        Self::forget_changes(self);
     }
 
     fn image(&self) -> Option<&Arc<Image>> {

@@ -10,7 +10,7 @@ use highwater_core::disk::LogPath;
 use highwater_core::ids::{BootId, Offset, PartitionId, ShardId, SyncToken};
 use highwater_core::metadata::Image;
 use highwater_core::outbox::{Machine, Outbox, SyncRequest};
-use highwater_core::partition::Partitions;
+use highwater_core::partition::{Partitions, Scope};
 use highwater_core::time::Instant;
 use highwater_core::{Input, Now, wal};
 
@@ -26,8 +26,11 @@ const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
 
 /// A state machine of the core that can check its invariants.
 pub trait BrokerMachine: Machine {
-    /// Asserts every invariant.
-    fn check(&self);
+    /// Asserts every invariant, given that the replicas outside of `scope` have been checked in their current state.
+    fn check(&self, scope: Scope);
+
+    /// Starts to record which replicas change from now on, if it has any.
+    fn forget_changes(&mut self) {}
 
     /// The newest committed image that it has to show, if it is the controller's.
     fn image(&self) -> Option<&Arc<Image>>;
@@ -87,7 +90,7 @@ pub struct Broker {
     /// Whether it is a voter outside a joint configuration, as last known to its process.
     pub votes: bool,
     /// The voters by index, as last known to its process; empty during a joint configuration.
-    pub voters: BTreeSet<usize>,
+    pub voters: Vec<usize>,
     /// The end of the current pause.
     pub stalled_until: SimTime,
     /// How long the machine stays down when its process ends.
@@ -152,13 +155,13 @@ pub struct Hosted {
     /// Pending inputs.
     pub inbox: VecDeque<Input>,
     /// Where the machine's effects are collected.
-    pub outbox: Outbox,
+    pub outbox: Box<Outbox>,
     /// When the shard runs next.
     pub next_run: SimTime,
     /// The times of scheduled run events: that of `next_run`, and superseded ones.
     runs_scheduled: Vec<SimTime>,
     /// How often it has run since its invariants were asserted.
-    pub runs_unchecked: u32,
+    runs_unchecked: u32,
     /// Up to where the images have been looked at.
     pub image_seen: Option<Offset>,
     /// Syncs in progress, in order; the first is being carried out.
@@ -170,7 +173,7 @@ pub struct Hosted {
     /// The WAL write in flight.
     pub wal_write: Option<SyncScope>,
     /// Its outbox, held back until its blocking disk calls return, and when they do.
-    pub held: Option<(SimTime, Outbox)>,
+    pub held: Option<(SimTime, Box<Outbox>)>,
 }
 
 impl Broker {
@@ -212,7 +215,7 @@ impl Broker {
             sync_slowness: 1,
             pace: Pace::new(options.disk_call),
             votes: false,
-            voters: BTreeSet::new(),
+            voters: Vec::new(),
             stalled_until: SimTime::default(),
             down: Duration::ZERO,
             goes_silently: false,
@@ -369,7 +372,7 @@ impl Hosted {
         Self {
             machine,
             inbox: VecDeque::new(),
-            outbox: Outbox::default(),
+            outbox: Box::default(),
             next_run: SimTime::NEVER,
             runs_scheduled: Vec::new(),
             runs_unchecked: 0,
@@ -403,6 +406,18 @@ impl Hosted {
             self.next_run = SimTime::NEVER;
         }
         is_now
+    }
+
+    /// Asserts the machine's invariants after every `runs_per_check` turns.
+    pub fn maybe_check(&mut self, runs_per_check: u32) {
+        self.runs_unchecked += 1;
+        // A halted shard may have stopped halfway through a change.
+        if self.outbox.halt.is_some() || self.runs_unchecked < runs_per_check {
+            return;
+        }
+        // Only the changes of the last turn are known.
+        self.machine.check(if self.runs_unchecked == 1 { Scope::Changed } else { Scope::All });
+        self.runs_unchecked = 0;
     }
 
     /// The newest committed image, if it was not seen before.

@@ -34,6 +34,7 @@ mod reads;
 mod reassignments;
 mod recreated_topics;
 mod replicas;
+mod scopes;
 mod stability;
 mod writes;
 

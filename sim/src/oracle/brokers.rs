@@ -1,13 +1,14 @@
 //! The brokers' internal state as reported to the oracle, and the queries that faults and clients run on it.
 
+use std::fmt;
 use std::sync::Arc;
 
 use highwater_core::Now;
 use highwater_core::config::SCHEMAS_TOPIC;
 use highwater_core::controller::quorum::Quorum;
-use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, PartitionIndex};
+use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, PartitionIndex, ShardId};
 use highwater_core::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use highwater_core::partition::Partitions;
+use highwater_core::partition::{Partitions, Scope};
 
 use super::recreated_topics::topic_of;
 use super::{Oracle, Place};
@@ -67,14 +68,24 @@ impl Oracle {
     /// Checks the replicas of a shard, which may have changed.
     pub fn replicas_changed(
         &mut self,
-        now: (SimTime, Now),
-        (broker, incarnation): (usize, u64),
+        (at, now): (SimTime, Now),
+        (broker, incarnation, shard): (usize, u64, ShardId),
         partitions: &Partitions,
     ) {
-        let result =
-            self.replicas.look(now, (broker, incarnation), partitions, self.images.newest(), &mut self.decisions);
+        self.replicas.note_clock(broker, at, now);
+        let scope = self.replicas.take_scope(broker, shard);
+        if scope == Scope::Changed && !partitions.has_changes() {
+            return;
+        }
+
+        let newest = self.images.newest();
+        let result = self.replicas.look(at, (broker, incarnation), (partitions, scope), newest, &mut self.decisions);
+        if result.is_err() {
+            // The check has stopped halfway, and a run that only the history checkers judge goes on.
+            self.replicas.scopes.widen_all();
+        }
         self.note(result);
-        self.follow_transactions((broker, incarnation), partitions);
+        self.follow_transactions((broker, incarnation), partitions, scope);
     }
 
     /// Repeats the comparison of all replicas.
@@ -203,7 +214,7 @@ impl Oracle {
     }
 
     /// Describes the replicas that still differ, if any do.
-    pub fn differing_replicas(&self) -> Option<String> {
+    pub fn differing_replicas(&self) -> Option<impl fmt::Display> {
         self.replicas.differing(self.images.newest()?)
     }
 

@@ -35,7 +35,7 @@ pub const TOPICS: [&str; 3] = [LEDGER, BALANCES, COPIES];
 #[derive(Debug, Default)]
 pub struct Ledger {
     transactions: Vec<Transaction>,
-    logs: logs::Logs,
+    pub(super) logs: logs::Logs,
     /// Up to where each partition of the ledger is copied.
     pub copied_to: BTreeMap<i32, i64>,
 }

@@ -54,6 +54,9 @@ impl RecreatedTopics {
         if adopted.incarnation != incarnation {
             *adopted = Adopted { incarnation, born: now, ..Adopted::default() };
         }
+        if adopted.newest.as_ref().is_some_and(|newest| Arc::ptr_eq(newest, image)) {
+            return;
+        }
         if adopted.newest.replace(Arc::clone(image)).is_none_or(|before| before.offset() != image.offset()) {
             adopted.changed_at = now;
             for topic in image.topics() {

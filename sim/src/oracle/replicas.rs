@@ -35,11 +35,11 @@ use std::sync::Arc;
 
 use highwater_core::Now;
 use highwater_core::config::Flush;
-use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, TopicId};
+use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, TopicId};
 use highwater_core::limits::CLOCK_TRUSTED_FOR;
 use highwater_core::log::LogConfig;
 use highwater_core::metadata::{Image, Partition, Topic};
-use highwater_core::partition::{Partitions, ReplicaView};
+use highwater_core::partition::{Partitions, ReplicaView, Scope};
 use highwater_wire::records::Codecs;
 
 use self::committed::Committed;
@@ -47,6 +47,7 @@ use self::flips::Flips;
 use self::terms::Terms;
 use super::Violation;
 use super::decisions::Decisions;
+use super::scopes::Scopes;
 use crate::clock::SimTime;
 use crate::disk::SimDisk;
 use crate::faults::Trigger;
@@ -58,6 +59,7 @@ pub struct Replicas {
     seen: BTreeMap<(usize, PartitionId), Seen>,
     terms: Terms,
     pub flips: Flips,
+    pub scopes: Scopes,
     /// Triggers that brokers have reached and no event reports, until the simulation takes them.
     pub triggers: Vec<(Trigger, usize)>,
     clocks: Clocks,
@@ -111,15 +113,18 @@ struct Retention {
 struct Clocks(BTreeMap<usize, i64>);
 
 impl Clocks {
-    /// Records a broker's clock, and returns the latest time that brokers may agree on.
-    fn latest_ms(&mut self, broker: usize, at: SimTime, now: Now, is_alone: bool) -> i64 {
+    fn record(&mut self, broker: usize, at: SimTime, now: Now) {
+        let ahead = now.wall.0 - at.wall_ms();
+        let most = self.0.entry(broker).or_insert(ahead);
+        *most = ahead.max(*most);
+    }
+
+    /// The latest time that brokers may agree on.
+    fn latest_ms(&self, at: SimTime, is_alone: bool) -> i64 {
         /// Before this time, a broker may not know of the others.
         const ALONE_UNTIL: SimTime = SimTime(2_000_000_000);
         /// The drift between two exchanges of clock readings.
         const DRIFT_MS: i64 = 20;
-        let ahead = now.wall.0 - at.wall_ms();
-        let most = self.0.entry(broker).or_insert(ahead);
-        *most = ahead.max(*most);
         let mut all: Vec<i64> = self.0.values().copied().collect();
         all.sort_unstable();
         let second = all.len().checked_sub(2).filter(|_| at > ALONE_UNTIL && !is_alone);
@@ -147,25 +152,39 @@ impl Retention {
 struct Brokers(u64);
 
 impl Replicas {
+    /// Records a reading of a broker's clocks.
+    pub fn note_clock(&mut self, broker: usize, at: SimTime, now: Now) {
+        self.clocks.record(broker, at, now);
+    }
+
+    /// Which replicas of a shard must be checked now.
+    pub fn take_scope(&mut self, broker: usize, shard: ShardId) -> Scope {
+        let scope = self.scopes.take(broker, shard);
+        // Flipped bits are a state of the disk, which changes without the replica.
+        if self.flips.awaits_any_scrub(broker) { Scope::All } else { scope }
+    }
+
     /// Checks the changes in the replicas of one shard.
     ///
     /// # Errors
     /// The first violated property.
     pub fn look(
         &mut self,
-        (at, now): (SimTime, Now),
+        at: SimTime,
         (broker, incarnation): (usize, u64),
-        partitions: &Partitions,
+        (partitions, scope): (&Partitions, Scope),
         newest: Option<&Arc<Image>>,
         decisions: &mut Decisions,
     ) -> Result<(), Violation> {
         // Only followers report the time to a shard. Without any, it trusts its own clock after a while.
         let has_followers = || partitions.copies().any(|view| view.leads && view.state.replicas.len() > 1);
-        let is_alone = newest.is_none_or(|image| image.brokers().nth(1).is_none())
-            || at.since(SimTime(0)) >= CLOCK_TRUSTED_FOR && !has_followers();
-        let latest_ms = self.clocks.latest_ms(broker, at, now, is_alone);
+        let is_alone = || {
+            newest.is_none_or(|image| image.brokers().nth(1).is_none())
+                || at.since(SimTime(0)) >= CLOCK_TRUSTED_FOR && !has_followers()
+        };
+        let latest_ms = || self.clocks.latest_ms(at, is_alone());
         let Some(adopted) = partitions.adopted() else { return Ok(()) };
-        for view in partitions.copies() {
+        for view in partitions.copies_within(scope) {
             for member in decisions.look(&view) {
                 self.triggers.extend([(Trigger::Proposes, broker), (Trigger::IsProposed, member)]);
                 self.judge_joining((broker, member), &view, adopted)
@@ -200,6 +219,7 @@ impl Replicas {
             if row.is_some_and(|row| !Brokers::of(&row.replicas).contains(broker)) {
                 // The replica is being removed; if the partition returns, it starts a new one.
                 self.seen.remove(&(broker, view.partition));
+                self.scopes.widen_all();
             }
         }
         Ok(())
@@ -245,8 +265,12 @@ impl Replicas {
             }
             committed.lossy.retain(|broker, epoch| newest.broker(*broker).is_some_and(|known| known.epoch == *epoch));
             let replicas = Brokers::of(&row.replicas);
-            let has_left = |broker: usize, id: PartitionId| id == partition && !replicas.contains(broker);
-            self.seen.retain(|(broker, id), _| !has_left(*broker, *id));
+            let highest = self.seen.last_key_value().map_or(0, |((broker, _), _)| *broker);
+            for broker in (0..=highest).filter(|broker| !replicas.contains(*broker)) {
+                if self.seen.remove(&(broker, partition)).is_some() {
+                    self.scopes.widen_all();
+                }
+            }
             for broker in replicas.iter() {
                 let Some(seen) = self.seen.get(&(broker, partition)) else { continue };
                 committed.judge(broker, seen, row).map_err(|failure| violation(broker, partition, failure))?;
@@ -337,25 +361,36 @@ impl Replicas {
         self.seen.get(&(broker, partition)).is_some_and(|seen| !seen.leads && seen.role_since < at)
     }
 
+    /// Whether both have the same record of every replica.
+    #[cfg(test)]
+    pub fn has_seen_the_same(&self, other: &Self) -> bool {
+        self.seen == other.seen
+    }
+
     /// Marks all replicas to be compared again at their next check.
     pub fn compare_again(&mut self) {
         self.seen.values_mut().for_each(|seen| (seen.compared, seen.is_due) = (Offset(0), true));
+        self.scopes.widen_all();
     }
 
     /// The first partition whose replicas differ in log end offset, or whose high watermarks have not reached it, or
     /// which has a damaged replica that the brokers have yet to replace.
-    pub fn differing(&self, newest: &Image) -> Option<String> {
+    pub fn differing(&self, newest: &Image) -> Option<impl fmt::Display> {
         newest.partitions().find_map(|(topic, index, row)| {
             let partition = PartitionId { topic: topic.id, index };
             let seen = |broker: &BrokerId| self.seen.get(&(usize::try_from(broker.0 - 1).ok()?, partition));
             let known: Vec<&Seen> = row.replicas.iter().filter_map(seen).collect();
             let end = known.iter().map(|copy| copy.log_end).max()?;
             let is_equal = |copy: &&Seen| copy.log_end == end && copy.high_watermark == end && !copy.is_damaged;
-            if let Some(broker) = Brokers::of(&row.replicas).iter().find(|at| self.flips.awaits_scrub((*at, partition)))
-            {
-                return Some(format!("broker {} has a corrupt batch in {}/{index}", broker + 1, topic.name));
+            let corrupt = Brokers::of(&row.replicas).iter().find(|at| self.flips.awaits_scrub((*at, partition)));
+            if corrupt.is_none() && known.iter().all(is_equal) {
+                return None;
             }
-            (!known.iter().all(is_equal)).then(|| format!("the replicas of {}/{index} are {known:?}", topic.name))
+            // The last audit asks after every turn, and only its timeout needs the text.
+            Some(fmt::from_fn(move |f| match corrupt {
+                Some(broker) => write!(f, "broker {} has a corrupt batch in {}/{index}", broker + 1, topic.name),
+                None => write!(f, "the replicas of {}/{index} are {known:?}", topic.name),
+            }))
         })
     }
 }
@@ -370,7 +405,7 @@ impl Brokers {
     }
 
     fn iter(self) -> impl Iterator<Item = usize> {
-        (0..u64::BITS as usize).filter(move |index| self.contains(*index))
+        (0..(u64::BITS - self.0.leading_zeros()) as usize).filter(move |index| self.contains(*index))
     }
 
     fn contains(self, index: usize) -> bool {

@@ -61,7 +61,7 @@ impl Simulation {
         // A broker may have become a voter and crashed before it learnt of that.
         let hears_most_voters = |index: &usize| {
             let voters = &self.brokers[*index].voters;
-            voters.intersection(&group).count() * 2 > voters.len()
+            voters.iter().filter(|voter| group.contains(voter)).count() * 2 > voters.len()
         };
         let is_enough =
             group.iter().all(hears_most_voters) && all.clone().all(sees_all_or_none) && self.network.is_steady();

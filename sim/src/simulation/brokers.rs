@@ -143,41 +143,41 @@ impl Simulation {
         self.calls_return(index, shard);
         let at = self.queue.now();
         let broker = &mut self.brokers[index];
-        let (now, calls_before) = (broker.now(at), broker.disk.calls());
         let Some(process) = &mut broker.process else { return };
         let hosted = process.shard(shard);
         if !hosted.begins_run(at) {
             return;
         }
+        let now = broker.clock.now(at);
+        let calls_before = broker.disk.calls();
         let inputs_max = if self.process_rng.chance(100) { 1 } else { usize::MAX };
         let Some((calls, due)) = hosted.run(now, inputs_max) else {
             let due = hosted.machine.poll_timeout();
             let witness = format!("the timeout {due:?} of shard {shard} stays due however often it is handled");
             return self.violate(Violation { property: "Progress", witness });
         };
-        hosted.runs_unchecked += 1;
-        // A halted shard may have stopped halfway through a change.
-        if hosted.outbox.halt.is_none() && hosted.runs_unchecked >= self.options.runs_per_check {
-            hosted.runs_unchecked = 0;
-            hosted.machine.check();
-        }
+        hosted.maybe_check(self.options.runs_per_check);
         let image = hosted.new_image();
         let has_replicas = hosted.machine.partitions().is_some();
         if let Some(partitions) = hosted.machine.partitions() {
             self.trace.record(|recorder| recorder.replicas(at, index, shard, partitions));
-            self.oracle.replicas_changed((at, now), (index, broker.incarnation), partitions);
+            self.oracle.replicas_changed((at, now), (index, broker.incarnation, shard), partitions);
             if let Some(image) = partitions.adopted() {
                 self.oracle.image_adopted(at, (index, broker.incarnation, shard), image);
             }
         }
+        hosted.machine.forget_changes();
         if let Some(quorum) = hosted.machine.quorum() {
             let members = quorum.members();
             broker.votes = members.is_voter(quorum.id()) && !members.is_joint();
             let voters = members.voters().filter(|_| !members.is_joint());
-            broker.voters = voters.map(|voter| voter.node_id as usize - 1).collect();
+            broker.voters.clear();
+            broker.voters.extend(voters.map(|voter| voter.node_id as usize - 1));
+            broker.voters.sort_unstable();
+            broker.voters.dedup();
             self.oracle.quorum_moved(index, broker.incarnation, quorum);
         }
-        let outbox = std::mem::take(&mut hosted.outbox);
+        let outbox = std::mem::replace(&mut hosted.outbox, self.spare_outbox.take().unwrap_or_default());
         let more = !hosted.inbox.is_empty();
         let due = due.map(|due| broker.clock.reaches(due));
         let made = broker.disk.calls().since(calls_before);
@@ -237,7 +237,22 @@ impl Simulation {
     }
 
     /// Carries out a shard's effects, and returns the outbox to it.
-    fn deliver(&mut self, index: usize, shard: ShardId, mut outbox: Outbox) {
+    fn deliver(&mut self, index: usize, shard: ShardId, mut outbox: Box<Outbox>) {
+        if !outbox.is_empty() {
+            self.carry_out(index, shard, &mut outbox);
+        }
+        let halt = outbox.halt.take();
+        if let Some(process) = &mut self.brokers[index].process {
+            let spare = std::mem::replace(&mut process.shard(shard).outbox, outbox);
+            self.spare_outbox = Some(spare).filter(|spare| spare.is_empty());
+        }
+        if let Some(halt) = halt {
+            self.halted(index, shard, &halt);
+        }
+    }
+
+    /// Carries out all effects but a halt.
+    fn carry_out(&mut self, index: usize, shard: ShardId, outbox: &mut Outbox) {
         for event in outbox.events.drain(..) {
             self.core_event(index, shard, &event);
         }
@@ -271,13 +286,6 @@ impl Simulation {
         }
         for (connection, flow) in outbox.flow.drain(..) {
             self.flow(connection, &flow);
-        }
-        let halt = outbox.halt.take();
-        if let Some(process) = &mut self.brokers[index].process {
-            process.shard(shard).outbox = outbox;
-        }
-        if let Some(halt) = halt {
-            self.halted(index, shard, &halt);
         }
     }
 

@@ -21,9 +21,10 @@ impl Simulation {
         }
         let now = self.queue.now();
         let voters = healthy.first().map(|index| self.brokers[*index].voters.clone()).unwrap_or_default();
+        let has_spare = healthy.iter().any(|index| !voters.contains(index));
         let idle_max = self.brokers[0].config.controller_quorum_voter_silence_max + self.patience();
         for (index, broker) in self.brokers.iter_mut().enumerate() {
-            let is_idle = broker.process.is_none() && voters.contains(&index) && !healthy.is_subset(&voters);
+            let is_idle = broker.process.is_none() && voters.contains(&index) && has_spare;
             broker.vote_idle_since = is_idle.then(|| broker.vote_idle_since.unwrap_or(now));
             let idle = now.since(broker.vote_idle_since.unwrap_or(now));
             self.oracle.require(idle <= idle_max, "VotesGoOn", || {

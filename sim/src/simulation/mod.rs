@@ -28,6 +28,8 @@ mod phases;
 mod shutdown;
 mod syncs;
 mod tenancy;
+#[cfg(test)]
+mod tests;
 mod triggered_faults;
 
 use std::collections::BTreeMap;
@@ -37,7 +39,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_core::ids::{ConnectionId, JobId, Offset, ShardId, TopicId};
 use highwater_core::message::ShardMessage;
-use highwater_core::outbox::{Job, Reply};
+use highwater_core::outbox::{Job, Outbox, Reply};
 use highwater_core::planted::{self, Bug};
 use highwater_wire::ApiKey;
 
@@ -69,10 +71,14 @@ pub struct Simulation {
     options: Options,
     queue: EventQueue<Event>,
     brokers: Vec<Broker>,
+    /// An empty outbox, which stands in for a shard's own while that is delivered.
+    spare_outbox: Option<Box<Outbox>>,
     network: Network,
     clients: Vec<Box<dyn Client>>,
     /// When each client wakes next.
     alarms: Vec<SimTime>,
+    /// The buffer for a client's actions.
+    actions: Vec<Action>,
     tenancy: Option<tenancy::Tenancy>,
     connections_made: u64,
     oracle: Oracle,
@@ -199,6 +205,8 @@ impl Simulation {
             network: Network::new(&options, frame_bytes_max, Stream::new(seed, Concern::Network, 0)),
             clients: clients(seed, &options),
             alarms: Vec::new(),
+            actions: Vec::new(),
+            spare_outbox: None,
             tenancy: None,
             connections_made: 0,
             oracle: Oracle::new(seed, &options),
@@ -332,7 +340,7 @@ impl Simulation {
     }
 
     fn pass_on(&mut self, client: usize, event: ClientEvent) {
-        let mut actions = Vec::new();
+        let mut actions = std::mem::take(&mut self.actions);
         let context = &mut Context {
             now: self.queue.now(),
             oracle: &mut self.oracle,
@@ -342,9 +350,10 @@ impl Simulation {
             actions: &mut actions,
         };
         self.clients[client].handle(event, context);
-        for action in actions {
+        for action in actions.drain(..) {
             self.act(client, action);
         }
+        self.actions = actions;
     }
 
     fn act(&mut self, client: usize, action: Action) {

@@ -83,12 +83,12 @@ impl Simulation {
         if !waits_for_clients || !self.clients.iter().all(|client| client.is_done()) {
             return;
         }
-        let lacks = match self.phase {
-            Phase::Settle => self.tenant_waits_for().or_else(|| self.oracle.is_lacking(self.brokers.len())),
-            Phase::LastAudit => self.oracle.differing_replicas().or_else(|| self.is_starting()),
-            Phase::Chaos | Phase::CatchUp | Phase::Audit | Phase::Rest | Phase::Stopping | Phase::Over => None,
+        let is_waiting = match self.phase {
+            Phase::Settle => self.tenant_waits_for().is_some() || self.oracle.is_lacking(self.brokers.len()).is_some(),
+            Phase::LastAudit => self.is_starting().is_some() || self.oracle.differing_replicas().is_some(),
+            Phase::Chaos | Phase::CatchUp | Phase::Audit | Phase::Rest | Phase::Stopping | Phase::Over => false,
         };
-        if lacks.is_some() {
+        if is_waiting {
             return;
         }
         match self.phase {
@@ -185,7 +185,7 @@ impl Simulation {
         }
         waiting.extend(self.tenant_waits_for());
         waiting.extend(self.oracle.is_lacking(self.brokers.len()));
-        waiting.extend(self.oracle.differing_replicas());
+        waiting.extend(self.oracle.differing_replicas().map(|difference| difference.to_string()));
         waiting.extend(self.is_starting());
         let at_most = self.at_most(phase);
         self.oracle.require(false, "Liveness", || {

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use highwater_core::ids::{LeaderEpoch, Offset, PartitionId};
 use highwater_core::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use highwater_core::partition::{Partitions, ReplicaView};
+use highwater_core::partition::{Partitions, ReplicaView, Scope};
 use highwater_core::txn::Status;
 use highwater_wire::records::{BatchHeader, Batches, ControlType, Marker, records};
 use highwater_wire::transaction_records::TransactionRecord;
@@ -62,9 +62,19 @@ impl Oracle {
         &mut self,
         (broker, incarnation): (usize, u64),
         partitions: &Partitions,
+        mut scope: Scope,
     ) {
+        if self.ledger.logs.histories.is_empty() {
+            if !partitions.copies_within(scope).any(|view| has_transactions(&view.state.topic)) {
+                return;
+            }
+            // From now on the replicas of the offsets topic are followed too, whether or not they change.
+            scope = Scope::All;
+            self.replicas.scopes.widen_all();
+        }
+
         let disk: &SimDisk = (partitions.disk() as &dyn Any).downcast_ref().expect("brokers get simulated disks");
-        for view in partitions.copies() {
+        for view in partitions.copies_within(scope) {
             let mut found = Found::default();
             let judged = self.ledger.logs.look((broker, incarnation), &view, disk, &mut found);
             self.note(judged.map_err(|what| Violation {
@@ -85,6 +95,12 @@ struct Found {
 }
 
 impl Logs {
+    /// Whether both have the same record of every replica.
+    #[cfg(test)]
+    pub fn has_seen_the_same(&self, other: &Self) -> bool {
+        self.seen == other.seen
+    }
+
     fn look(
         &mut self,
         (broker, incarnation): (usize, u64),
@@ -94,7 +110,7 @@ impl Logs {
     ) -> Result<(), String> {
         let topic = &*view.state.topic;
         let has_offsets = topic == OFFSETS_TOPIC && !self.histories.is_empty();
-        if !(TOPICS.contains(&topic) || topic == TRANSACTIONS_TOPIC || has_offsets) {
+        if !(has_transactions(topic) || has_offsets) {
             return Ok(());
         }
         let role = (incarnation, view.leads.then_some(view.state.leader_epoch));
@@ -182,6 +198,11 @@ impl History {
         }
         Ok(())
     }
+}
+
+/// Whether a topic exists only for transactions.
+fn has_transactions(topic: &str) -> bool {
+    TOPICS.contains(&topic) || topic == TRANSACTIONS_TOPIC
 }
 
 fn agree(first: Offset, known: &mut Option<ControlType>, shown: ControlType, source: &str) -> Result<(), String> {

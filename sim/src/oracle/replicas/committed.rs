@@ -1,5 +1,6 @@
 //! The committed contents of one partition, which its replicas are checked against.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -79,7 +80,7 @@ impl Committed {
     /// The first violated property.
     pub fn look(
         &mut self,
-        latest_ms: i64,
+        latest_ms: impl FnOnce() -> i64,
         view: &ReplicaView<'_>,
         before: &Seen,
         seen: &mut Seen,
@@ -162,7 +163,13 @@ impl Committed {
 
     /// Checks that an advance of the log start offset is explained by retention as of `latest_ms`, by `DeleteRecords`,
     /// or by the leader's start.
-    fn check_start(&self, latest_ms: i64, view: &ReplicaView<'_>, before: &Seen, seen: &Seen) -> Result<(), Failure> {
+    fn check_start(
+        &self,
+        latest_ms: impl FnOnce() -> i64,
+        view: &ReplicaView<'_>,
+        before: &Seen,
+        seen: &Seen,
+    ) -> Result<(), Failure> {
         let (from, to) = (before.log_start, seen.log_start);
         // A compacted segment may be older and smaller than what was committed there. `DeleteRecords` removes records
         // of any age, and retention may then remove old ones after them.
@@ -170,6 +177,7 @@ impl Committed {
         if self.compacted.is_some() || before.incarnation == 0 || to <= from {
             return Ok(());
         }
+        let latest_ms = latest_ms();
         let mut kept = seen.bytes;
         if to > self.end {
             // Batches that were committed and deleted in one turn were never recorded, but they counted for the size.
@@ -267,15 +275,16 @@ impl Committed {
     fn compare(&mut self, header: &BatchHeader, bytes: &Bytes) -> Result<(), Failure> {
         let (batch, base) = (Batch::of(header, bytes), Offset(header.base_offset));
         let next = header.next_offset();
-        let is_inside = self.batches.range(..=base.0).next_back().is_some() && base < self.end;
+        let is_inside = base < self.end && self.batches.first_key_value().is_some_and(|(first, _)| *first <= base.0);
         let was_seen = !self.unseen.iter().any(|range| range.contains(&base));
-        if is_inside && was_seen && !self.batches.contains_key(&base.0) {
+        let entry = self.batches.entry(base.0);
+        if is_inside && was_seen && matches!(entry, Entry::Vacant(_)) {
             return Err((
                 "LogMatching",
                 format!("the batch {base}..{next} is misaligned: no committed batch starts at {base}"),
             ));
         }
-        let known = *self.batches.entry(base.0).or_insert(batch);
+        let known = *entry.or_insert(batch);
         match known.hash == batch.hash {
             true => Ok(()),
             false => Err(("LogMatching", format!("the batch {base}..{next} differs from the committed one"))),
@@ -293,6 +302,9 @@ impl Batch {
 fn read(view: &ReplicaView<'_>, from: Offset, upto: Offset, disk: &SimDisk) -> Result<Bytes, String> {
     let read = disk.undisturbed(|disk| view.log.read(disk, from, upto, u64::MAX, true));
     let slices = read.map_err(|error| error.to_string())?.slices;
+    if let [slice] = &slices[..] {
+        return as_written(slice).read().map_err(|error| error.to_string());
+    }
     let parts: Result<Vec<_>, _> = slices.iter().map(|slice| as_written(slice).read()).collect();
     Ok(parts.map_err(|error| error.to_string())?.concat().into())
 }

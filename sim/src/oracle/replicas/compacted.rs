@@ -7,7 +7,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use highwater_core::ids::Offset;
 use highwater_wire::records::{Codecs, Record};
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::Failure;
 use crate::oracle::batches;
@@ -106,10 +106,10 @@ impl Compacted {
 
 impl Entry {
     fn of(record: &Record) -> Self {
-        let mut whole = Xxh3::new();
+        let mut whole = xxh3_64(&record.timestamp.to_le_bytes());
         let mut add = |bytes: Option<&[u8]>| {
-            whole.update(&bytes.map_or(-1, |bytes| bytes.len() as i64).to_le_bytes());
-            whole.update(bytes.unwrap_or_default());
+            whole = xxh3_64_with_seed(&[u8::from(bytes.is_some())], whole);
+            whole = xxh3_64_with_seed(bytes.unwrap_or_default(), whole);
         };
         add(record.key.as_deref());
         add(record.value.as_deref());
@@ -117,9 +117,8 @@ impl Entry {
             add(Some(name.as_bytes()));
             add(value.as_deref());
         }
-        whole.update(&record.timestamp.to_le_bytes());
         let key = record.key.as_ref().map_or(record.offset as u64, |key| xxh3_64(key));
-        Self { key, whole: whole.digest(), is_tombstone: record.value.is_none() }
+        Self { key, whole, is_tombstone: record.value.is_none() }
     }
 }
 

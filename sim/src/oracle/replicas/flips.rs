@@ -45,6 +45,11 @@ impl Flips {
         }
     }
 
+    /// Whether any replica of a broker has corrupt batches that a scrub must find.
+    pub fn awaits_any_scrub(&self, broker: usize) -> bool {
+        self.scrubbed.iter().any(|(index, _)| *index == broker)
+    }
+
     /// Whether a replica has corrupt batches that a scrub must find.
     pub fn awaits_scrub(&self, replica: (usize, PartitionId)) -> bool {
         self.scrubbed.contains(&replica)
