@@ -65,8 +65,8 @@ pub enum Input {
         /// An error means that the page cache is unknown: the broker halts.
         result: io::Result<()>,
     },
-    /// The [`Overwrite`] that this shard asked for is durable. After an error the broker halts.
-    Overwritten(io::Result<()>),
+    /// The [`Overwrite`] at this position is durable. After an error the broker halts.
+    Overwritten(u64, io::Result<()>),
     /// A job that this shard asked for has ended.
     JobDone {
         /// The job's id.
@@ -129,7 +129,7 @@ pub struct Outbox {
     pub replies: Vec<(ConnectionId, Reply)>,
     /// Syncs to carry out, in order, off the shard's thread.
     pub syncs: Vec<SyncRequest>,
-    /// Writes to carry out off the shard's thread, without waiting for its syncs. At most one is under way.
+    /// Writes to carry out off the shard's thread, without waiting for its syncs. They may complete in any order.
     pub overwrites: Vec<Overwrite>,
     /// Work that may read much or cold, to carry out off the shard's thread.
     pub jobs: Vec<(JobId, Job)>,

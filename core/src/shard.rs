@@ -249,7 +249,7 @@ impl Machine for Shard {
             }
             Input::Shard(from, message) => self.handle_message(now, from, message, out),
             Input::Synced { token, result } => self.partitions.handle_synced(now, token, result, out),
-            Input::Overwritten(result) => self.partitions.handle_overwritten(now, result, out),
+            Input::Overwritten(position, result) => self.partitions.handle_overwritten(now, position, result, out),
             Input::JobDone { job, output } => match *output {
                 JobOutput::CredentialsChecked(step) => self.gateway.handle_credentials_checked(now, job, step, out),
                 output => self.partitions.handle_job(now, job, output, out),

@@ -191,6 +191,7 @@ const EXPECTED: &[&str] = &[
     "limit reached: disk rate",
     "limit reached: disk space",
     "sync postponed for lack of space",
+    "WAL write overtook another",
     "WAL removed for lack of space",
     "limit reached: requests of a connection",
     "overload without faults completed",

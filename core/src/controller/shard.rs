@@ -661,7 +661,7 @@ impl Machine for ControllerShard {
             | Input::Activity(_)
             | Input::Validated(..)
             | Input::JobDone { .. }
-            | Input::Overwritten(_) => {
+            | Input::Overwritten(..) => {
                 unreachable!("the controller has no connections, no jobs and no WAL")
             }
         };

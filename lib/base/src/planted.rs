@@ -56,6 +56,12 @@ bugs! {
     TornSegmentNotRestored = "torn-segment-not-restored",
     /// An append goes to the WAL although its log writes directly or has an end file.
     WalBehindDirect = "wal-behind-direct",
+    /// A WAL write is acknowledged while an earlier one is still in flight.
+    WalAckedOutOfOrder = "wal-acked-out-of-order",
+    /// WAL replay takes a gap among overlapping writes for damage.
+    WalOverlapIgnored = "wal-overlap-ignored",
+    /// A tail sync also acknowledges what was appended while it ran.
+    TailSyncCoversLater = "tail-sync-covers-later",
     /// The removal of a segment's padding is not synced.
     TrimNotSynced = "trim-not-synced",
     /// A deleted segment's file is reused before its new name and the end file are durable.

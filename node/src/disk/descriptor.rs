@@ -30,6 +30,9 @@ use super::{lock, removal};
 /// Maximum number of descriptors reserved for files.
 const FOR_FILES_MAX: u64 = 500;
 
+/// A shard may keep one descriptor in so many open for an optimization.
+const SPARE_ONE_IN: u64 = 1024;
+
 /// Files that one eviction tries to close.
 const EVICTED_AT_ONCE: usize = 8;
 
@@ -290,6 +293,11 @@ impl Descriptors {
     /// Whether so few descriptors were left when this file was opened that it must not stay open outside the cache.
     pub(super) fn are_scarce(self, file: &File) -> bool {
         number(file) >= self.max - 2 * self.for_files()
+    }
+
+    /// How many descriptors a shard may keep open that it could do without.
+    pub(super) fn spare_per_shard(self) -> usize {
+        (self.max / SPARE_ONE_IN) as usize
     }
 
     /// Leaves descriptors for connections, now that this file is open.

@@ -16,11 +16,11 @@ use super::{absolute, is_unsupported};
 
 const BLOCK: usize = BLOCK_BYTES as usize;
 
-/// Carries out one shard's [`Overwrite`]s, on a thread of its own.
+/// Carries out a shard's [`Overwrite`]s one at a time, on a thread of its own.
 #[derive(Debug)]
 pub struct Overwriter {
     root: PathBuf,
-    /// The file that was written last.
+    /// The file that was written last. A shared descriptor would report a writeback error to only one of its threads.
     open: Option<(LogPath, File)>,
     /// `O_DIRECT` takes whole blocks, from an address that is a multiple of their size.
     blocks: Vec<u8>,

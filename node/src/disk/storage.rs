@@ -8,6 +8,7 @@ use std::sync::Arc;
 use highwater_core::Disk;
 use highwater_core::disk::{LogPath, Pin};
 use highwater_core::outbox::Overwrite;
+use highwater_core::wal::WRITES_IN_FLIGHT_MAX;
 
 use super::direct::{self, SlabPool};
 use super::preallocator::Preallocator;
@@ -27,15 +28,15 @@ pub trait Storage {
     fn of_shard(&self, waits: &DiskWaits) -> ShardStorage<Self::Disk, Self::Syncer, Self::Overwriter>;
 }
 
-/// The storage handles of a shard and its two worker threads.
+/// The storage handles of a shard and its worker threads.
 #[derive(Debug)]
 pub struct ShardStorage<D, S, O> {
     /// For the shard's own thread.
     pub disk: D,
     /// For its fsync thread.
     pub syncer: S,
-    /// For its WAL thread.
-    pub overwriter: O,
+    /// For its WAL threads: one for each write that may be in flight, or fewer.
+    pub overwriters: Vec<O>,
 }
 
 /// Fsyncs files and directories; runs on a dedicated thread.
@@ -102,7 +103,11 @@ impl Storage for DataDirectory {
             .with_direct_io(self.slabs.clone())
             .watched_by(waits.waiter(Thread::Shard));
         let syncer = disk.syncer().watched_by(waits.waiter(Thread::Sync));
-        ShardStorage { disk, syncer, overwriter: Overwriter::new(self.root.clone(), waits.waiter(Thread::Wal)) }
+        let overwriter = |_| Overwriter::new(self.root.clone(), waits.waiter(Thread::Wal));
+        // Their descriptors stay open, so they may take only a small part of the limit.
+        let overwriters =
+            (0..WRITES_IN_FLIGHT_MAX.min(1 + disk.descriptors.spare_per_shard())).map(overwriter).collect();
+        ShardStorage { disk, syncer, overwriters }
     }
 }
 

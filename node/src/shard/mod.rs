@@ -40,7 +40,7 @@ use self::in_process::{Delivery, InProcessConnections};
 pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
 pub use self::peers::PeerConnections;
 use self::sync_worker::SyncWorker;
-use self::wal_worker::WalWorker;
+use self::wal_worker::WalWorkers;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
 use crate::events;
 use crate::repeats::Repeats;
@@ -110,18 +110,18 @@ pub async fn run<M: Machine, D>(
         Err(halt) => return report(Report::Halted(id, halt)),
     };
     report(Report::Opened(id));
-    report(Report::Halted(id, drive(machine, storage.syncer, storage.overwriter, context).await));
+    report(Report::Halted(id, drive(machine, storage.syncer, storage.overwriters, context).await));
 }
 
 async fn drive<M: Machine>(
     machine: M,
     syncer: impl MakeDurable,
-    overwriter: impl OverwriteDurably,
+    overwriters: Vec<impl OverwriteDurably>,
     context: ShardContext,
 ) -> Halt {
     let inbox = || context.peers[usize::from(context.id.0)].clone();
     let workers = SyncWorker::start(context.id, syncer, inbox())
-        .and_then(|syncs| Ok((syncs, WalWorker::start(context.id, overwriter, inbox())?)));
+        .and_then(|syncs| Ok((syncs, WalWorkers::start(context.id, overwriters, inbox())?)));
     let workers = match workers {
         Ok(workers) => workers,
         Err(error) => {
@@ -136,11 +136,11 @@ async fn drive<M: Machine>(
     halt
 }
 
-struct Shard<M> {
+struct Shard<M, O> {
     machine: M,
     context: ShardContext,
     syncs: SyncWorker,
-    overwrites: WalWorker,
+    overwrites: WalWorkers<O>,
     connections: Connections,
     in_process: InProcessConnections,
     peers: PeerConnections,
@@ -152,8 +152,8 @@ struct Shard<M> {
     repeats: Repeats,
 }
 
-impl<M: Machine> Shard<M> {
-    fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorker, WalWorker)) -> Self {
+impl<M: Machine, O: OverwriteDurably> Shard<M, O> {
+    fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorker, WalWorkers<O>)) -> Self {
         let connections = Connections::new(context.connections.clone(), context.clock, context.log.clone());
         let peers = PeerConnections::new(context.connections.tls.connector().clone(), context.log.clone());
         Self {

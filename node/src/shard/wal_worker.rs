@@ -1,7 +1,9 @@
-//! A shard's WAL thread. It is separate from the fsync thread, so that an fsync of a thousand files delays no
+//! A shard's WAL threads. They are separate from the fsync threads, so that an fsync of a thousand files delays no
 //! acknowledgement.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use highwater_core::Input;
 use highwater_core::ids::ShardId;
@@ -12,30 +14,67 @@ use super::inbox::{InboxSender, Message};
 use crate::disk::OverwriteDurably;
 use crate::host;
 
-/// A handle to a shard's WAL thread, which ends when this is dropped.
+/// A handle to a shard's WAL threads, which end when this is dropped. All but the first start when writes overlap.
 #[derive(Debug)]
-pub struct WalWorker {
-    requests: UnboundedSender<Overwrite>,
+pub struct WalWorkers<O> {
+    shard: ShardId,
+    inbox: InboxSender,
+    workers: Vec<Worker>,
+    /// The overwriters that have no thread yet.
+    unused: Vec<O>,
 }
 
-impl WalWorker {
-    /// Starts the WAL thread of one shard.
+#[derive(Debug)]
+struct Worker {
+    requests: UnboundedSender<Overwrite>,
+    unfinished: Arc<AtomicUsize>,
+}
+
+impl<O: OverwriteDurably> WalWorkers<O> {
+    /// Starts the first WAL thread of one shard.
     ///
     /// # Errors
     /// A thread cannot be spawned.
-    pub fn start(shard: ShardId, mut overwriter: impl OverwriteDurably, inbox: InboxSender) -> io::Result<Self> {
-        let (requests, mut received) = mpsc::unbounded_channel();
-        host::start_worker(&format!("ahead-{shard}"), move || async move {
-            while let Some(write) = received.recv().await {
-                inbox.send(Message::Input(Input::Overwritten(overwriter.overwrite(&write).await)));
-            }
-        })?;
-        Ok(Self { requests })
+    pub fn start(shard: ShardId, overwriters: Vec<O>, inbox: InboxSender) -> io::Result<Self> {
+        let mut started = Self { shard, inbox, workers: Vec::new(), unused: overwriters };
+        started.maybe_add_worker()?;
+        Ok(started)
     }
 
     /// Hands a write over.
-    pub fn request(&self, write: Overwrite) {
+    pub fn request(&mut self, write: Overwrite) {
+        if self.workers.iter().all(|worker| worker.unfinished() > 0) {
+            // Without another thread, the write queues behind an earlier one.
+            let _ = self.maybe_add_worker();
+        }
+
+        let worker = self.workers.iter().min_by_key(|worker| worker.unfinished()).expect("the first has started");
+        worker.unfinished.fetch_add(1, Ordering::Relaxed);
         // The thread ends only with the process.
-        let _ = self.requests.send(write);
+        let _ = worker.requests.send(write);
+    }
+
+    fn maybe_add_worker(&mut self) -> io::Result<()> {
+        let Some(mut overwriter) = self.unused.pop() else { return Ok(()) };
+        let (requests, mut received) = mpsc::unbounded_channel();
+        let worker = Worker { requests, unfinished: Arc::default() };
+        let unfinished = Arc::clone(&worker.unfinished);
+        let inbox = self.inbox.clone();
+
+        host::start_worker(&format!("ahead-{}", self.shard), move || async move {
+            while let Some(write) = received.recv().await {
+                let result = overwriter.overwrite(&write).await;
+                unfinished.fetch_sub(1, Ordering::Relaxed);
+                inbox.send(Message::Input(Input::Overwritten(write.position, result)));
+            }
+        })?;
+        self.workers.push(worker);
+        Ok(())
+    }
+}
+
+impl Worker {
+    fn unfinished(&self) -> usize {
+        self.unfinished.load(Ordering::Relaxed)
     }
 }

@@ -84,7 +84,7 @@ impl Machine for Echo {
             | Input::Activity(_)
             | Input::Validated(..)
             | Input::Shard(..)
-            | Input::Overwritten(_)
+            | Input::Overwritten(..)
             | Input::JobDone { .. }
             | Input::DiskWait(_)
             | Input::Measure => {}

@@ -94,10 +94,13 @@ pub fn variation_of(bug: Bug) -> Variation {
         | Bug::MissingWalIgnored
         | Bug::ReplayKeepsSegmentsOpen
         | Bug::ReplayWithoutBallast
+        | Bug::WalAckedOutOfOrder
+        | Bug::WalOverlapIgnored
         | Bug::TornSegmentNotRestored => {
             return Variation { brokers: Some(1), write_ahead: Some(true), ..Variation::default() };
         }
         Bug::WalBehindDirect
+        | Bug::TailSyncCoversLater
         | Bug::TrimNotSynced
         | Bug::SpareNotSynced
         | Bug::EndNotSynced

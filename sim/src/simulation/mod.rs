@@ -168,7 +168,7 @@ enum Inside {
     /// The first sync of the lane ends.
     SyncEnds,
     /// A WAL write completes.
-    WalWriteEnds,
+    WalWriteEnds { position: u64 },
     /// A job ends.
     JobEnds { job: JobId, work: Box<Job> },
 }

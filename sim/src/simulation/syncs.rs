@@ -9,7 +9,9 @@ use super::{Event, Inside, Simulation};
 use crate::faults::Trigger;
 
 /// The token of a WAL write on the timeline, which no sync uses.
-const WAL_WRITE: SyncToken = SyncToken(u64::MAX);
+fn wal_token(position: u64) -> SyncToken {
+    SyncToken(u64::MAX / 2 + position)
+}
 
 impl Simulation {
     /// Puts a sync at the end of its shard's lane.
@@ -52,38 +54,39 @@ impl Simulation {
 
     /// A shard writes ahead.
     pub(super) fn begin_wal_write(&mut self, index: usize, shard: ShardId, write: &Overwrite) {
+        let position = write.position;
         let broker = &mut self.brokers[index];
         self.trace.event(self.queue.now(), "round", write.position);
         let Some(process) = &mut broker.process else { return };
-        self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, WAL_WRITE)));
-        let before = process.shard(shard).wal_write.replace(broker.disk.begin_overwrite(write));
-        assert!(before.is_none(), "a shard has one WAL write in flight at most");
+        self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, wal_token(position))));
+        let before = process.shard(shard).wal_writes.insert(position, broker.disk.begin_overwrite(write));
+        assert!(before.is_none(), "WAL writes in flight share no block");
         broker.wal_writes.begin(shard, write, self.queue.now());
-        self.transfer(index, shard, write.bytes.len() as u64, Inside::WalWriteEnds);
+        self.transfer(index, shard, write.bytes.len() as u64, Inside::WalWriteEnds { position });
         self.maybe_trigger_fault(Trigger::WritesWal, index);
     }
 
     /// A WAL write completes, unless the disk hangs.
-    pub(super) fn wal_write_ends(&mut self, index: usize, shard: ShardId) {
-        if self.maybe_hang(index, shard, Inside::WalWriteEnds) {
+    pub(super) fn wal_write_ends(&mut self, index: usize, shard: ShardId, position: u64) {
+        if self.maybe_hang(index, shard, Inside::WalWriteEnds { position }) {
             return;
         }
         let broker = &mut self.brokers[index];
         let Some(process) = &mut broker.process else { return };
         process.note_disk_progress();
-        let scope = process.shard(shard).wal_write.take().expect("a WAL write that ends has begun");
+        let scope = process.shard(shard).wal_writes.remove(&position).expect("a WAL write that ends has begun");
         let reserved = broker.disk.reserve_for_overwrite();
         if reserved.is_err() {
             self.outcome.branch("WAL write failed for lack of space");
         }
         let result = reserved.and_then(|()| broker.disk.complete(&scope));
         let is_ok = result.is_ok();
-        if is_ok {
-            broker.wal_writes.complete(shard);
+        if is_ok && !broker.wal_writes.complete(shard, position) {
+            self.outcome.branch("WAL write overtook another");
         }
         self.trace.event(self.queue.now(), if is_ok { "written ahead" } else { "round failed" }, shard.0.into());
-        self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, WAL_WRITE), is_ok));
-        self.push_input(index, shard, Input::Overwritten(result));
+        self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, wal_token(position)), is_ok));
+        self.push_input(index, shard, Input::Overwritten(position, result));
     }
 
     /// Puts `what` off for as long as the disk hangs; false if it does not.

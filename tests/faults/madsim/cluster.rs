@@ -224,7 +224,8 @@ impl Storage for Below {
     type Overwriter = Lane;
 
     fn of_shard(&self, _: &DiskWaits) -> ShardStorage<SimDisk, Lane, Lane> {
-        ShardStorage { disk: self.0.clone(), syncer: Lane(self.0.clone()), overwriter: Lane(self.0.clone()) }
+        let lane = || Lane(self.0.clone());
+        ShardStorage { disk: self.0.clone(), syncer: lane(), overwriters: vec![lane(), lane(), lane()] }
     }
 }
 

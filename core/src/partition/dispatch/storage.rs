@@ -48,16 +48,16 @@ impl Partitions {
         self.respond_to_changed_watches(now, out);
     }
 
-    /// Handles the completion of a WAL write.
-    pub fn handle_overwritten(&mut self, now: Now, result: io::Result<()>, out: &mut Outbox) {
+    /// Handles the completion of the WAL write at `position`.
+    pub fn handle_overwritten(&mut self, now: Now, position: u64, result: io::Result<()>, out: &mut Outbox) {
         match result {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-                return self.durability.wal_mut().abandon_write(&mut self.replicas, out);
+                return self.durability.wal_mut().abandon_write(position, &mut self.replicas, out);
             }
             Err(error) => return self.halt_on_write_failure("cannot write to", wal::DIRECTORY, error, out),
         }
-        for (id, tail) in self.durability.wal_mut().complete_write(now.mono) {
+        for (id, tail) in self.durability.wal_mut().complete_write(now.mono, position) {
             self.durability.wal_mut().mark_written(id, &tail, &mut self.replicas);
             if self.replicas.leaders.contains_key(&id) {
                 self.advance_leader(now, id, out);

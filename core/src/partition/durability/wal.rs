@@ -17,6 +17,7 @@ mod retirement;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::time::Duration;
 
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng as _;
@@ -36,7 +37,10 @@ use crate::partition::halt_of;
 use crate::partition::replicas::Replicas;
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Reason};
-use crate::wal::{DIRECTORY, Place, PreallocatingWal, WalFile};
+use crate::wal::{DIRECTORY, Place, PreallocatingWal, WRITES_IN_FLIGHT_MAX, WalFile};
+
+/// The duration of a WAL write from which the next ones overlap. On a faster device that would only cost CPU time.
+const OVERLAP_LATENCY_MIN: Duration = Duration::from_micros(500);
 
 /// A shard's WAL, and the appends that wait for it.
 #[derive(Default)]
@@ -58,6 +62,10 @@ pub(in crate::partition) struct Wal {
     retirement: Option<Retirement>,
     /// When the last WAL write was submitted.
     submitted_at: Instant,
+    /// When the writes in flight were submitted, by their positions.
+    in_flight: BTreeMap<u64, Instant>,
+    /// The durations of the last two writes. The shorter one stands for the device, so that one stall changes nothing.
+    recent_latencies: [Duration; 2],
     latencies: Histogram,
 }
 
@@ -123,10 +131,17 @@ impl Wal {
         self.file.as_ref().is_some_and(|file| file.is_releasing(id))
     }
 
-    /// A WAL write is never delayed: it groups the appends that arrived while the previous one ran.
+    /// When the next WAL write is due. It groups the appends that arrive until then.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        let is_due = |file: &WalFile| !file.is_writing() && (!self.appended.is_empty() || file.has_metadata_to_write());
-        (self.retirement.is_none() && self.file.as_ref().is_some_and(is_due)).then_some((Instant(0), "round"))
+        let file = self.file.as_ref().filter(|_| self.retirement.is_none())?;
+        if !file.is_writing() {
+            return (!self.appended.is_empty() || file.has_metadata_to_write()).then_some((Instant(0), "round"));
+        }
+
+        // Overlapping writes are spread over a round trip, so that a burst does not use up all of them.
+        let latency = self.recent_latencies[0].min(self.recent_latencies[1]);
+        let overlaps = latency >= OVERLAP_LATENCY_MIN && file.may_write() && !self.appended.is_empty();
+        overlaps.then(|| (self.submitted_at + latency / WRITES_IN_FLIGHT_MAX as u32, "round"))
     }
 
     /// Whether no WAL write is due or in flight.
@@ -171,9 +186,8 @@ impl Wal {
 
     /// Submits a WAL write if one is due. Appends that do not fit are left to the next fsync.
     pub(super) fn maybe_submit_write(&mut self, now: Instant, replicas: &mut Replicas, out: &mut Outbox) {
-        let is_due = self.poll_timeout().is_some() && out.halt.is_none();
+        let is_due = self.poll_timeout().is_some_and(|(due, _)| due <= now) && out.halt.is_none();
         let Some(file) = self.file.as_mut().filter(|_| is_due) else { return };
-        self.submitted_at = now;
         let mut tails = Vec::new();
         for id in std::mem::take(&mut self.appended) {
             match replicas.get_mut(id).and_then(|replica| replica.log.tail()) {
@@ -182,7 +196,15 @@ impl Wal {
             }
         }
         match file.begin_write(&replicas.disk, &mut tails) {
-            Ok(write) => out.overwrites.extend(write),
+            Ok(Some(write)) => {
+                for (id, tail) in file.newest_tails() {
+                    replicas.get_mut(*id).expect("it has a tail").log.mark_submitted_to_wal(tail);
+                }
+                self.submitted_at = now;
+                self.in_flight.insert(write.position, now);
+                out.overwrites.push(write);
+            }
+            Ok(None) => {}
             Err(error) if is_resource_exhausted(&error) => {}
             Err(error) => return out.halt(halt_of("cannot read the appended data for", DIRECTORY, error)),
         }
@@ -192,10 +214,12 @@ impl Wal {
         }
     }
 
-    /// Completes the WAL write in flight. Each returned tail must be passed to [`Self::mark_written`].
-    pub(in crate::partition) fn complete_write(&mut self, now: Instant) -> Vec<(PartitionId, Tail)> {
-        self.latencies.note(now - self.submitted_at);
-        self.file.as_mut().expect("a WAL write needs a WAL file").end_write()
+    /// Completes the WAL write at `position`. Each returned tail must be passed to [`Self::mark_written`].
+    pub(in crate::partition) fn complete_write(&mut self, now: Instant, position: u64) -> Vec<(PartitionId, Tail)> {
+        let latency = now - self.in_flight.remove(&position).expect("a WAL write ends after it began");
+        self.latencies.note(latency);
+        self.recent_latencies = [self.recent_latencies[1], latency];
+        self.file.as_mut().expect("a WAL write needs a WAL file").end_write(position)
     }
 
     /// Records that a log's tail is durable in the WAL.

@@ -14,8 +14,13 @@ fn world() -> World {
 }
 
 fn end_write(world: &mut World) {
-    assert_eq!(std::mem::take(&mut world.out.overwrites).len(), 1);
-    world.handle(Input::Overwritten(Ok(())));
+    assert_eq!(world.out.overwrites.len(), 1);
+    end_newest_write(world, Ok(()));
+}
+
+fn end_newest_write(world: &mut World, result: std::io::Result<()>) {
+    let write = world.out.overwrites.pop().unwrap();
+    world.handle(Input::Overwritten(write.position, result));
 }
 
 #[test]
@@ -28,6 +33,26 @@ fn one_wal_write_acknowledges_all_partitions_and_no_file_is_synced() {
     end_write(&mut world);
     assert_eq!(world.produced().len(), 2, "what came during the first round shares the second");
     assert!(world.out.syncs.is_empty() && world.out.overwrites.is_empty());
+}
+
+#[test]
+fn wal_writes_overlap_on_a_slow_device_and_are_acknowledged_in_order() {
+    let mut world = world();
+    for _ in 0..2 {
+        world.send(produce(-1, "t", 0, batch(&["slow"])), 12);
+        world.advance(Duration::from_millis(24));
+        end_write(&mut world);
+    }
+    assert_eq!(world.produced().len(), 2);
+
+    world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+    world.send(produce(-1, "t", 0, batch(&["b"])), 12);
+    assert_eq!(world.out.overwrites.len(), 1);
+    world.advance(Duration::from_millis(3));
+    end_newest_write(&mut world, Ok(()));
+    assert!(world.answers.is_empty());
+    end_write(&mut world);
+    assert_eq!(world.produced().len(), 2);
 }
 
 #[test]
@@ -80,7 +105,7 @@ fn a_wal_write_is_no_longer_needed_after_a_checkpoint_interval() {
 fn a_failed_wal_write_halts_the_broker_and_acknowledges_nothing() {
     let mut world = world();
     world.send(produce(-1, "t", 0, batch(&["a"])), 12);
-    world.handle(Input::Overwritten(Err(std::io::ErrorKind::Other.into())));
+    end_newest_write(&mut world, Err(std::io::ErrorKind::Other.into()));
     assert_eq!(world.halt.map(|halt| halt.to_string()).as_deref(), Some("cannot write to write-ahead: other error"));
     assert!(world.answers.is_empty());
 }
@@ -118,8 +143,7 @@ fn wal_files(world: &World) -> usize {
 fn a_wal_write_on_a_full_disk_is_replaced_by_an_fsync() {
     let mut world = world();
     world.send(produce(-1, "t", 0, batch(&["a"])), 12);
-    world.out.overwrites.clear();
-    world.handle(Input::Overwritten(Err(std::io::ErrorKind::StorageFull.into())));
+    end_newest_write(&mut world, Err(std::io::ErrorKind::StorageFull.into()));
     assert!(world.answers.is_empty());
 
     world.sync_all();

@@ -123,7 +123,9 @@ impl Log {
 
     /// The position of the [`Tail`](super::Tail), and the change that precedes it.
     pub(super) fn tail_start(&self) -> Option<(u64, u64)> {
-        self.durability.tail_start().filter(|_| !self.depends_on_sync() || planted::is(Bug::WalBehindDirect))
+        let (durable_len, change) = self.durability.tail_start()?;
+        let is_cached = !self.depends_on_sync() || planted::is(Bug::WalBehindDirect);
+        is_cached.then(|| (durable_len.max(self.durability.wal_len()), change))
     }
 
     /// Makes the next sync remove the padding of the active segment.

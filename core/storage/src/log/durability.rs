@@ -54,6 +54,8 @@ pub(super) struct Durability {
     in_wal: Offset,
     /// How many bytes of the last segment are durable; none while a change must be first.
     durable_len: Option<u64>,
+    /// How many of its bytes were given to WAL writes, which may be in flight.
+    wal_len: u64,
     /// The newest change that later records rely on.
     relied_on: u64,
     files: BTreeSet<FileId>,
@@ -84,6 +86,7 @@ impl Durability {
             flushed,
             in_wal: Offset(0),
             durable_len: None,
+            wal_len: 0,
             relied_on: 0,
             files: BTreeSet::new(),
             inherited: BTreeSet::new(),
@@ -111,6 +114,16 @@ impl Durability {
         self.durable_len.filter(|_| self.flushed > Offset(0)).map(|position| (position, self.relied_on))
     }
 
+    /// How many bytes of the last segment need no further WAL write.
+    pub fn wal_len(&self) -> u64 {
+        self.wal_len
+    }
+
+    /// These bytes are in a WAL write that has begun.
+    pub fn mark_submitted_to_wal(&mut self, tail: &Tail) {
+        self.wal_len = tail.position + u64::from(tail.len);
+    }
+
     /// These bytes are durable in the WAL.
     pub fn mark_durable_in_wal(&mut self, tail: &Tail) {
         self.in_wal = self.in_wal.max(tail.upto);
@@ -133,6 +146,7 @@ impl Durability {
     /// Names or small files changed. Returns the change's number.
     pub fn touch_directory(&mut self) -> u64 {
         (self.relied_on, self.durable_len) = (self.touch_derived(), None);
+        self.wal_len = 0;
         self.relied_on
     }
 

@@ -326,6 +326,12 @@ impl Log {
         self.tail_start().map(|(position, _)| self.active().size - position)
     }
 
+    /// The bytes from [`Self::tail`] are in a WAL write, so the next tail begins after them. If that write fails, no
+    /// later one may count before the log is synced.
+    pub fn mark_submitted_to_wal(&mut self, tail: &Tail) {
+        self.durability.mark_submitted_to_wal(tail);
+    }
+
     /// The bytes from [`Self::tail`] are durable in the WAL, which is replayed before the log is opened again.
     pub fn mark_durable_in_wal(&mut self, tail: &Tail) {
         self.durability.mark_durable_in_wal(tail);

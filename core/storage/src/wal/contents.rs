@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::BLOCK_BYTES;
+use highwater_base::planted::{self, Bug};
+
 use super::format::{Entry, Header};
+use super::{BLOCK_BYTES, WRITES_IN_FLIGHT_MAX};
 use crate::disk::LogPath;
 
 /// The needed and intact part of a WAL file.
@@ -11,9 +13,9 @@ use crate::disk::LogPath;
 pub(super) struct Contents {
     /// By log directory and segment, in the order in which they were written.
     logs: BTreeMap<LogPath, BTreeMap<LogPath, Vec<Run>>>,
-    /// Whether the newest write is incomplete.
+    /// Whether an unconfirmed write is incomplete.
     pub is_torn: bool,
-    /// The newest other write that is needed, but missing or incomplete.
+    /// The newest confirmed write that is needed, but missing or incomplete.
     pub missing_write: Option<u64>,
 }
 
@@ -38,9 +40,16 @@ impl Contents {
             .range(header.needed_from..)
             .filter_map(|(number, (header, write))| Some((*number, header.entries(write)?)))
             .collect();
-        let missing_write = (header.needed_from..newest).rfind(|number| !intact.contains_key(number));
-        let mut contents = Self { logs: BTreeMap::new(), is_torn: !intact.contains_key(&newest), missing_write };
-        for (number, entries) in intact {
+
+        let confirmed_end = confirmed_end(newest, &intact).max(header.needed_from);
+        let is_missing = |number: &u64| !intact.contains_key(number);
+        let missing_write = (header.needed_from..confirmed_end).rfind(is_missing);
+        // An absent write shows no power loss: a killed process may have issued only a later one.
+        let is_torn = writes.range(confirmed_end..).any(|(number, _)| is_missing(number));
+        let end = (confirmed_end..=newest).find(is_missing).unwrap_or(u64::MAX);
+
+        let mut contents = Self { logs: BTreeMap::new(), is_torn, missing_write };
+        for (number, entries) in intact.into_iter().take_while(|(number, _)| *number < end) {
             let precedes_gap = is_truncated || Some(number) < missing_write;
             entries.into_iter().for_each(|entry| contents.apply(entry, precedes_gap));
         }
@@ -55,6 +64,7 @@ impl Contents {
     fn apply(&mut self, entry: Entry<'_>, precedes_gap: bool) {
         match entry {
             Entry::Release(directory) => drop(self.logs.remove(&directory)),
+            Entry::Overlaps(_) => {}
             Entry::Bytes { segment, position, bytes } => {
                 let log = self.logs.entry(segment.parent().unwrap_or_else(LogPath::root)).or_default();
                 let runs = log.entry(segment).or_default();
@@ -72,4 +82,18 @@ impl Run {
     pub fn end(&self) -> u64 {
         self.position.saturating_add(self.bytes.len() as u64)
     }
+}
+
+/// The number below which all writes are known to have been durable.
+fn confirmed_end(newest: u64, intact: &BTreeMap<u64, Vec<Entry<'_>>>) -> u64 {
+    // The newest write may be torn, and then does not tell how many it overlaps.
+    let mut end = newest.saturating_sub(WRITES_IN_FLIGHT_MAX as u64 - 1);
+    for (number, entries) in intact.range(end..) {
+        let overlapped = match entries.first() {
+            Some(Entry::Overlaps(count)) if !planted::is(Bug::WalOverlapIgnored) => *count,
+            Some(_) | None => 0,
+        };
+        end = end.max(number.saturating_sub(overlapped));
+    }
+    end
 }

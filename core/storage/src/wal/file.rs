@@ -9,15 +9,16 @@
 //! * The head is never more than the file's size ahead of the tail.
 //! * One block stays free for the write that advances the tail, unless such a write is in flight.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use highwater_base::ids::PartitionId;
 use highwater_base::limits::WAL_WRITE_BYTES_MAX;
+use highwater_base::planted::{self, Bug};
 
-use super::BLOCK_BYTES;
 use super::format::Draft;
 use super::names::WalName;
+use super::{BLOCK_BYTES, WRITES_IN_FLIGHT_MAX};
 use crate::disk::Overwrite;
 use crate::disk::{Disk, LogPath};
 use crate::log::Tail;
@@ -40,9 +41,11 @@ pub struct WalFile {
     held: BTreeMap<PartitionId, Held>,
     /// The logs whose release was requested, and that are still held.
     releasing: BTreeSet<PartitionId>,
-    /// The logs that the newest durable write has released or left behind its tail. They are held until the next.
-    unconfirmed: BTreeSet<PartitionId>,
-    in_flight: Option<InFlight>,
+    /// The logs that a durable write has released or left behind its tail, and the first write that confirms it. They
+    /// are held until that is durable.
+    unconfirmed: BTreeMap<PartitionId, u64>,
+    /// The writes that do not count yet, the oldest first.
+    in_flight: VecDeque<InFlight>,
 }
 
 /// A write's number and its logical position, which includes earlier laps.
@@ -59,12 +62,23 @@ struct Held {
     last_write: u64,
 }
 
-/// The write in flight.
+/// A write that does not count yet.
 #[derive(Debug)]
 struct InFlight {
+    number: u64,
+    position: u64,
+    progress: Progress,
     needed_from: Place,
     released: Vec<PartitionId>,
     tails: Vec<(PartitionId, Tail)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    Writing,
+    Durable,
+    /// It stays in the queue for good, so that no later write counts.
+    Failed,
 }
 
 impl WalFile {
@@ -80,8 +94,8 @@ impl WalFile {
             bytes_end: 0,
             held: BTreeMap::new(),
             releasing: BTreeSet::new(),
-            unconfirmed: BTreeSet::new(),
-            in_flight: None,
+            unconfirmed: BTreeMap::new(),
+            in_flight: VecDeque::new(),
         }
     }
 
@@ -129,7 +143,12 @@ impl WalFile {
 
     /// Whether a write is in flight.
     pub fn is_writing(&self) -> bool {
-        self.in_flight.is_some()
+        self.in_flight.iter().any(|write| write.progress == Progress::Writing)
+    }
+
+    /// Whether another write may begin.
+    pub fn may_write(&self) -> bool {
+        self.in_flight.len() < WRITES_IN_FLIGHT_MAX
     }
 
     /// Whether a write is needed even without log bytes, to advance the tail or release a log, and has space.
@@ -176,8 +195,8 @@ impl WalFile {
         disk: &dyn Disk,
         tails: &mut Vec<(PartitionId, Tail)>,
     ) -> io::Result<Option<Overwrite>> {
-        assert!(!self.is_writing(), "one WAL write at a time");
-        let mut draft = Draft::new(self.free_bytes().min(WAL_WRITE_BYTES_MAX) as usize);
+        assert!(self.may_write(), "replay relies on the limit of overlapping writes");
+        let mut draft = Draft::new(self.free_bytes().min(WAL_WRITE_BYTES_MAX) as usize, self.in_flight.len());
         let released: Vec<_> =
             self.releasing.iter().copied().filter(|id| draft.release(&self.held[id].directory)).collect();
         let mut taken = 0;
@@ -189,52 +208,84 @@ impl WalFile {
             taken += 1;
         }
         let confirms = !self.unconfirmed.is_empty() && self.free_bytes() > 0;
-        if draft.is_empty() && self.needed_from == self.tail && !confirms {
+        let has_news = self.needed_from != self.tail || confirms;
+        if draft.is_empty() && (self.is_writing() || !has_news) {
             return Ok(None);
         }
         if !self.has_needed_bytes() {
             // Damage to the earlier writes, which restore nothing, must not matter.
             self.needed_from = self.head;
         }
-        let mut write = InFlight { needed_from: self.needed_from, released, tails: tails.drain(..taken).collect() };
-        self.note_entries(&mut write);
-        let bytes = draft.finish(self.name.salt, self.head.number, self.needed_from.number);
-        self.in_flight = Some(write);
-        Ok(Some(Overwrite { path: self.path.clone(), position: self.advance(bytes.len() as u64), bytes }))
+
+        let number = self.head.number;
+        let needed_from = self.needed_from;
+        let bytes = draft.finish(self.name.salt, number, needed_from.number);
+        let position = self.advance(bytes.len() as u64);
+        let tails = tails.drain(..taken).collect();
+        self.push(InFlight { number, position, progress: Progress::Writing, needed_from, released, tails });
+        Ok(Some(Overwrite { path: self.path.clone(), position, bytes }))
     }
 
-    /// Completes the write in flight, which is now durable. Returns the tails in it.
-    pub fn end_write(&mut self) -> Vec<(PartitionId, Tail)> {
-        let InFlight { needed_from, released, tails } = self.in_flight.take().expect("a WAL write ends after it began");
-        for id in std::mem::take(&mut self.unconfirmed) {
-            self.held.remove(&id);
-            self.releasing.remove(&id);
+    /// The tails in the newest write in flight.
+    pub fn newest_tails(&self) -> &[(PartitionId, Tail)] {
+        self.in_flight.back().map_or(&[], |write| &write.tails)
+    }
+
+    /// The write at `position` is durable. Returns the tails of the writes that count from now on, in order.
+    pub fn end_write(&mut self, position: u64) -> Vec<(PartitionId, Tail)> {
+        let write = self.write_at(position);
+        write.progress = Progress::Durable;
+
+        let mut tails = Vec::new();
+        if planted::is(Bug::WalAckedOutOfOrder) {
+            tails.append(&mut write.tails);
         }
-        self.unconfirmed.extend(released.into_iter().filter(|id| self.held.contains_key(id)));
-        if std::mem::replace(&mut self.tail, needed_from) != needed_from {
-            let flushed = self.held.iter().filter(|(_, held)| held.last_write < needed_from.number);
-            self.unconfirmed.extend(flushed.map(|(id, _)| *id));
+        while let Some(write) = self.in_flight.pop_front_if(|write| write.progress == Progress::Durable) {
+            self.apply(&write);
+            tails.extend(write.tails);
         }
         tails
     }
 
-    /// Ends the write in flight, which may be torn, so that no other may follow. Its logs stay held.
-    pub fn abandon_write(&mut self) {
-        let write = self.in_flight.take().expect("a WAL write ends after it began");
-        self.tail = write.needed_from;
+    /// The write at `position` has failed, and may be torn. Neither it nor a later one counts, and their logs stay held.
+    pub fn abandon_write(&mut self, position: u64) {
+        self.write_at(position).progress = Progress::Failed;
     }
 
     /// Asserts the invariants in the module's documentation.
     pub fn check(&self) {
-        let moves_tail = self.in_flight.as_ref().is_some_and(|write| write.needed_from != self.tail);
+        let moves_tail = self.in_flight.iter().any(|write| write.needed_from != self.tail);
         let spare = if moves_tail { 0 } else { BLOCK_BYTES };
         assert!(self.head.address + spare <= self.tail.address + self.size, "no needed WAL write is overwritten");
         assert!(self.releasing.iter().all(|id| self.holds(*id)), "only a log that is held is released");
     }
 
-    /// Holds the logs with bytes in a write. A log that has grown because its truncation was cancelled stays held.
-    fn note_entries(&mut self, write: &mut InFlight) {
-        let last_write = self.head.number;
+    fn write_at(&mut self, position: u64) -> &mut InFlight {
+        self.in_flight.iter_mut().find(|write| write.position == position).expect("a WAL write ends after it began")
+    }
+
+    /// Applies the releases and the tail of a write that counts.
+    fn apply(&mut self, write: &InFlight) {
+        for (id, _) in self.unconfirmed.extract_if(.., |_, confirming| *confirming <= write.number) {
+            self.held.remove(&id);
+            self.releasing.remove(&id);
+        }
+
+        let mut unneeded: Vec<_> = write.released.iter().copied().filter(|id| self.holds(*id)).collect();
+        if std::mem::replace(&mut self.tail, write.needed_from) != write.needed_from {
+            let flushed = self.held.iter().filter(|(_, held)| held.last_write < write.needed_from.number);
+            unneeded.extend(flushed.map(|(id, _)| *id));
+        }
+        // The writes in flight began too early to confirm this one.
+        for id in unneeded {
+            self.unconfirmed.entry(id).or_insert(self.head.number);
+        }
+    }
+
+    /// Queues a write, and holds the logs with bytes in it. A log that has grown because its truncation was cancelled
+    /// stays held.
+    fn push(&mut self, mut write: InFlight) {
+        let last_write = write.number;
         for (id, tail) in &write.tails {
             let directory = || tail.segment.parent().expect("a segment lies in its log's directory");
             self.held.entry(*id).or_insert_with(|| Held { directory: directory(), last_write }).last_write = last_write;
@@ -242,7 +293,11 @@ impl WalFile {
             self.releasing.remove(id);
             self.unconfirmed.remove(id);
             write.released.retain(|released| released != id);
+            for earlier in &mut self.in_flight {
+                earlier.released.retain(|released| released != id);
+            }
         }
+        self.in_flight.push_back(write);
     }
 
     /// The maximum length of the next write, which is contiguous: either before the file's end or from its start.

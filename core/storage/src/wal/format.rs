@@ -6,8 +6,11 @@
 //! body    = entry*
 //! entry   = 0, path                                        the log in this directory is released
 //!         | 1, path, position u64, length u32, bytes       this segment has these bytes there
+//!         | 0, path "overlaps/N"                           the N previous writes were in flight when this one began
 //! path    = length u16, UTF-8
 //! ```
+//!
+//! An overlap has the form of a release, which older versions pass over because no log has such a directory.
 //!
 //! Replay looks for a header at every block, and most blocks begin with bytes that a client chose. The salt is random,
 //! is stored in the file's name and never leaves the machine, so no client can forge a WAL write in a record.
@@ -21,6 +24,7 @@ pub(super) const HEADER_LEN: usize = 36;
 
 const RELEASE: u8 = 0;
 const BYTES: u8 = 1;
+const OVERLAPS: &str = "overlaps";
 
 /// The header of a WAL write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +42,8 @@ pub(super) struct Header {
 pub(super) enum Entry<'a> {
     /// Earlier entries for the files in this directory are void.
     Release(LogPath),
+    /// So many of the previous writes were in flight.
+    Overlaps(u64),
     /// A segment has these bytes.
     Bytes { segment: LogPath, position: u64, bytes: &'a [u8] },
 }
@@ -46,17 +52,22 @@ pub(super) enum Entry<'a> {
 pub(super) struct Draft {
     bytes: Vec<u8>,
     len_max: usize,
+    is_empty: bool,
 }
 
 impl Draft {
-    /// An empty write of at most `len_max` bytes.
-    pub fn new(len_max: usize) -> Self {
-        Self { bytes: vec![0; HEADER_LEN], len_max }
+    /// An empty write of at most `len_max` bytes, which begins while `in_flight` others are.
+    pub fn new(len_max: usize, in_flight: usize) -> Self {
+        let mut draft = Self { bytes: vec![0; HEADER_LEN], len_max: usize::MAX, is_empty: true };
+        if in_flight > 0 {
+            draft.begin_entry(RELEASE, &LogPath::root().join(OVERLAPS).join(&in_flight.to_string()), 0);
+        }
+        Self { len_max, is_empty: true, ..draft }
     }
 
-    /// Whether it has no entry.
+    /// Whether it has no entry for a log.
     pub fn is_empty(&self) -> bool {
-        self.bytes.len() == HEADER_LEN
+        self.is_empty
     }
 
     /// Releases a log. False if the entry does not fit.
@@ -80,6 +91,7 @@ impl Draft {
         let path = path.as_str().as_bytes();
         let fits = self.bytes.len() + size_of::<u8>() + size_of::<u16>() + path.len() + rest_len <= self.len_max;
         if fits {
+            self.is_empty = false;
             self.bytes.put_u8(kind);
             self.bytes.put_u16(u16::try_from(path.len()).expect("a log's path is three names"));
             self.bytes.put_slice(path);
@@ -131,6 +143,7 @@ impl<'a> Entry<'a> {
         let (kind, path_len) = (body.try_get_u8().ok()?, body.try_get_u16().ok()?);
         let path = LogPath::parse(str::from_utf8(body.split_off(..usize::from(path_len))?).ok()?)?;
         match kind {
+            RELEASE if path.parent()?.as_str() == OVERLAPS => path.name().parse().ok().map(Self::Overlaps),
             RELEASE => Some(Self::Release(path)),
             BYTES => {
                 let (position, len) = (body.try_get_u64().ok()?, body.try_get_u32().ok()?);

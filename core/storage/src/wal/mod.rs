@@ -9,21 +9,23 @@
 //! A log is *held* while the WAL has bytes of it that a replay would restore.
 //!
 //! Invariants:
-//! * All of a log before the bytes in a WAL write is durable, in its segments or in a WAL write that is still needed.
+//! * All of a log before the bytes in a WAL write is durable, in its segments, or is in an earlier WAL write that
+//!   is still needed.
 //! * Recovery points and checkpoints cover only what is flushed to the segments. Without the WAL a log still opens,
 //!   only shorter.
-//! * A WAL write begins only when the previous one is durable. So only the last can be torn, and any other that is
-//!   missing is damage. Damage to the last cannot be told from a tear.
+//! * Up to [`WRITES_IN_FLIGHT_MAX`] writes overlap, and the device may complete any subset of them. A write counts only
+//!   once all earlier ones are durable, and none counts after a failure.
+//! * A write *confirms* those that counted when it began. A confirmed write that is missing is damage. Any other may be
+//!   torn, and replay ends before it. Damage to it cannot be told from a tear.
 //! * A WAL has a durable marker from before its first write until all of it is flushed (`names`). So a missing file is
 //!   damage too.
 //! * A WAL write is overwritten only after a durable one has marked it as no longer needed.
 //! * A held log only grows. It is truncated or replaced only after a WAL write has *released* it. Otherwise a replay
-//!   would write the truncated bytes over their successors. Since the last write may be lost unnoticed, a release
-//!   counts only once another write is durable.
+//!   would write the truncated bytes over their successors. Since the last writes may be lost unnoticed, a release
+//!   counts only once it is confirmed.
 //! * For the same reason, no log is opened until the removal of the previous WAL files is durable.
 //!
-//! Deliberately absent: large appends, for which an fsync of the segment is cheaper than writing twice; the metadata
-//! log.
+//! Deliberately absent: the metadata log.
 
 mod contents;
 mod file;
@@ -46,6 +48,9 @@ pub const DIRECTORY: &str = "write-ahead";
 
 /// The alignment of WAL writes. They share no sector, so a torn one cannot damage its neighbours.
 pub const BLOCK_BYTES: u64 = 4096;
+
+/// The WAL writes of one shard that overlap. Replay relies on it, so it is a part of the format.
+pub const WRITES_IN_FLIGHT_MAX: usize = 8;
 
 fn directory() -> LogPath {
     LogPath::root().join(DIRECTORY)

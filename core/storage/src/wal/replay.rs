@@ -10,7 +10,7 @@
 //!
 //! | finding | meaning |
 //! |---|---|
-//! | the newest WAL write is incomplete | a crash tore it before it was acknowledged, or it was damaged since |
+//! | an unconfirmed WAL write is missing or incomplete | a crash tore it before it was acknowledged, or it was damaged since |
 //! | another needed WAL write is missing or incomplete | damage |
 //! | a WAL file that has a marker is missing or too short | damage |
 //! | a segment does not exist | retention or compaction removed it, or its partition left the broker |
@@ -56,7 +56,7 @@ pub struct Findings {
     pub was_in_use: bool,
     /// How many bytes of the WALs the segments lack.
     pub lacking_bytes: u64,
-    /// Whether the newest write of a WAL is incomplete.
+    /// Whether an unconfirmed write of a WAL is incomplete.
     pub is_torn: bool,
     /// Damage that no crash explains.
     pub damage: Option<Damage>,
@@ -78,7 +78,7 @@ pub enum Damage {
         /// The length that it had.
         size: u64,
     },
-    /// A write before the newest is missing or incomplete.
+    /// A confirmed write is missing or incomplete.
     #[error("the file of shard {shard} in {DIRECTORY} is damaged: WAL write {number} is missing")]
     WriteMissing {
         /// The shard that wrote it.

@@ -50,7 +50,7 @@ impl Shard {
     fn end(&mut self, write: &Overwrite) -> usize {
         let position = write.position as usize;
         self.wal_bytes()[position..][..write.bytes.len()].copy_from_slice(&write.bytes);
-        self.wal.end_write();
+        self.wal.end_write(write.position);
         self.wal.check();
         position / BLOCK
     }
@@ -122,6 +122,53 @@ fn only_the_last_wal_write_may_be_torn() {
         check(0, "", "", Some(0));
         check(0, "a", "abc", Some(0));
     }
+}
+
+#[test]
+fn any_subset_of_overlapping_writes_may_survive() {
+    for survivors in 0..8_u32 {
+        let mut shard = Shard::new(8);
+        shard.write(b"a");
+        let writes = [b"b", b"c", b"d"].map(|bytes| shard.begin(bytes).unwrap());
+        for (index, write) in writes.iter().enumerate() {
+            if survivors & (1 << index) != 0 {
+                shard.end(write);
+            }
+        }
+        assert_eq!(shard.restore(b"").unwrap(), b"abcd"[..=survivors.trailing_ones() as usize]);
+    }
+}
+
+#[test]
+fn an_overlapping_write_confirms_those_that_were_durable_when_it_began() {
+    let mut shard = Shard::new(8);
+    let [first, _lost] = [b"a", b"b"].map(|bytes| shard.begin(bytes).unwrap());
+    shard.end(&first);
+    shard.write(b"c");
+    shard.wal_bytes()[0] ^= 1;
+    assert_eq!(shard.replay(b"").unwrap().1.damage, Some(Damage::WriteMissing { shard: ShardId(1), number: 0 }));
+}
+
+#[test]
+fn overlapping_writes_count_in_order_and_none_after_a_failed_one() {
+    let mut shard = Shard::new(8);
+    let positions = [b"a", b"b", b"c", b"d"].map(|bytes| shard.begin(bytes).unwrap().position);
+    shard.wal.abandon_write(positions[2]);
+    assert_eq!([1, 0, 3].map(|index| shard.wal.end_write(positions[index]).len()), [0, 2, 0]);
+    assert!(!shard.wal.is_writing());
+}
+
+#[test]
+fn a_write_that_overlaps_a_release_does_not_confirm_it() {
+    let mut shard = Shard::new(8);
+    shard.write(b"a");
+    shard.wal.release(LOG);
+    for write in [(); 2].map(|()| shard.wal.begin_write(&shard.disk, &mut Vec::new()).unwrap().unwrap()) {
+        shard.end(&write);
+    }
+    assert!(shard.wal.holds(LOG));
+    shard.write_news();
+    assert!(!shard.wal.holds(LOG));
 }
 
 #[test]
@@ -231,7 +278,7 @@ fn what_was_released_does_not_come_back_over_what_took_its_place() {
 /// Without the salt, a record at the start of a block could make replay write anything into any segment.
 #[test]
 fn a_record_that_imitates_a_wal_write_is_ignored() {
-    let mut forged = format::Draft::new(BLOCK);
+    let mut forged = format::Draft::new(BLOCK, 0);
     forged.reserve(&segment(), 0, 4).unwrap().copy_from_slice(b"evil");
     let mut shard = Shard::new(8);
     shard.write(b"good");

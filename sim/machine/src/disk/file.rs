@@ -290,6 +290,14 @@ impl FileImage {
         self.forge_continuation();
     }
 
+    /// Marks one overwrite as durable, whose bytes no other unsynced operation touches.
+    pub(super) fn make_overwrite_durable(&mut self, seq: u64) {
+        let index = self.unsynced.iter().position(|(unsynced, _)| *unsynced == seq);
+        if let Some((_, FileOp::Overwrite { at, old })) = index.and_then(|index| self.unsynced.remove(index)) {
+            self.unwritten.written(at..at + old.len());
+        }
+    }
+
     /// A sync of all changes up to an operation fails. They no longer count as unsynced all the same.
     pub(super) fn fail_sync(&mut self, upto: u64, rng: &mut Stream) {
         let medium = self.durable();

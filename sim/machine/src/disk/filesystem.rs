@@ -55,6 +55,8 @@ pub struct DiskFaults {
 #[derive(Debug)]
 pub struct SyncScope {
     inodes: Vec<(InodeId, u64)>,
+    /// Whether it covers only that one operation, as a write with `O_DSYNC` does.
+    is_overwrite: bool,
 }
 
 #[derive(Debug)]
@@ -276,7 +278,7 @@ impl FileSystem {
     pub(super) fn begin_overwrite(&mut self, path: &LogPath, pos: u64, bytes: &[u8]) -> SyncScope {
         let inode = self.find(path).expect("an overwritten file exists");
         self.write_over(inode, pos, bytes);
-        SyncScope { inodes: vec![(inode, self.seq)] }
+        SyncScope { inodes: vec![(inode, self.seq)], is_overwrite: true }
     }
 
     fn write_over(&mut self, inode: InodeId, pos: u64, bytes: &[u8]) {
@@ -415,7 +417,7 @@ impl FileSystem {
             (content.inode, content.retired_by().unwrap_or(self.seq + 1) - 1)
         });
         let directories = directories.iter().filter_map(|path| Some((self.find(path)?, self.seq)));
-        SyncScope { inodes: files.chain(directories).collect() }
+        SyncScope { inodes: files.chain(directories).collect(), is_overwrite: false }
     }
 
     pub(super) fn complete(&mut self, scope: &SyncScope) -> io::Result<()> {
@@ -429,7 +431,12 @@ impl FileSystem {
             }
             return Err(io::Error::other(format!("{INJECTED}: the device lost a write")));
         }
-        scope.inodes.iter().for_each(|(inode, upto)| self.make_durable(*inode, *upto));
+        for (inode, upto) in &scope.inodes {
+            match self.inodes.get_mut(inode) {
+                Some(Inode::File(file)) if scope.is_overwrite => file.make_overwrite_durable(*upto),
+                Some(_) | None => self.make_durable(*inode, *upto),
+            }
+        }
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! A simulated file system that can lose power, fail and fill up.
 //!
 //! * The process sees every operation at once. A sync makes durable what was done before it was *submitted*, and
-//!   nothing later.
+//!   nothing later. An overwrite makes only its own bytes durable.
 //! * A kill keeps everything, since the page cache survives a process. The exceptions are a replaced file, which may
 //!   revert to its old contents until its directory is synced, and unsynced direct writes.
 //! * A power loss keeps what is durable and any subset of the rest: sectors survive, vanish or tear in any order,
@@ -418,8 +418,8 @@ mod tests {
             disk.replace(&path("f"), &[0; 4096]).unwrap();
             sync(&disk, &[], &[LogPath::root()]);
             let write = |position| Overwrite { path: path("f"), position, bytes: vec![1; 1024] };
-            disk.complete(&disk.begin_overwrite(&write(0))).unwrap();
             disk.begin_overwrite(&write(2048));
+            disk.complete(&disk.begin_overwrite(&write(0))).unwrap();
             disk.lose_power();
             let bytes = highwater_storage::disk::read_file(&mut disk, &path("f"), 4096).unwrap().unwrap();
             let parts: Vec<_> = bytes.chunks(1024).map(|part| (part.contains(&0), part.contains(&1))).collect();

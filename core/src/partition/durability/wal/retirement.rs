@@ -21,7 +21,7 @@ use crate::wal::DIRECTORY;
 /// What the removal waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Retirement {
-    /// The flush of all held logs, and the WAL write in flight.
+    /// The flush of all held logs, and the WAL writes in flight.
     Flush,
     /// The sync that removes the marker.
     Marker(SyncToken),
@@ -49,9 +49,11 @@ impl Wal {
         self.retirement = Some(Retirement::Flush);
     }
 
-    /// Handles a WAL write that has found the disk full. The flush makes its appends durable instead.
-    pub(in crate::partition) fn abandon_write(&mut self, replicas: &mut Replicas, out: &mut Outbox) {
-        self.file.as_mut().expect("a WAL write needs a WAL file").abandon_write();
+    /// Handles a WAL write that has found the disk full. The flush makes its appends durable instead, and those of
+    /// all later writes.
+    pub(in crate::partition) fn abandon_write(&mut self, position: u64, replicas: &mut Replicas, out: &mut Outbox) {
+        self.in_flight.remove(&position);
+        self.file.as_mut().expect("a WAL write needs a WAL file").abandon_write(position);
         self.retire(replicas, out);
         self.maybe_remove_marker(replicas, out);
     }
