@@ -71,6 +71,7 @@ impl Shard {
             replica_lag_max: config.replica_lag_time_max,
             space: config.space,
             write_ahead_bytes: config.log_write_ahead_bytes,
+            write_ahead_bulk_bytes_per_s: config.log_write_ahead_bulk_bytes_per_s,
             direct_io: config.direct_io.filter(|_| disk.has_direct_io()),
         };
         let peers = PeersConfig {

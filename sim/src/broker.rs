@@ -170,6 +170,10 @@ pub struct Hosted {
     pub syncs_to_crash: u32,
     /// What the last sync has left undone for lack of space.
     pub postponed: Option<SyncScope>,
+    /// The tail sync in flight.
+    pub tail_sync: Option<SyncScope>,
+    /// What a postponed tail sync has left undone.
+    pub postponed_tails: Option<SyncScope>,
     /// The WAL writes in flight, by position.
     pub wal_writes: BTreeMap<u64, SyncScope>,
     /// Its outbox, held back until its blocking disk calls return, and when they do.
@@ -319,7 +323,10 @@ impl Process {
     /// The node times each call separately, so a shard that is busy with many short calls does not count as waiting.
     pub fn disk_wait(&mut self, now: SimTime, calls_hang: bool) -> (Duration, Duration) {
         let is_held = calls_hang && self.hosted.iter().any(|shard| shard.held.is_some());
-        let is_syncing = self.hosted.iter().any(|shard| !shard.lane.is_empty() || !shard.wal_writes.is_empty());
+        let is_syncing = self
+            .hosted
+            .iter()
+            .any(|shard| !shard.lane.is_empty() || shard.tail_sync.is_some() || !shard.wal_writes.is_empty());
         let (any, held) = self.disk_waits;
         let since = |is_waiting: bool, since: Option<SimTime>| is_waiting.then(|| since.unwrap_or(now));
         self.disk_waits = (since(is_held || is_syncing, any), since(is_held, held));
@@ -380,6 +387,8 @@ impl Hosted {
             lane: VecDeque::new(),
             syncs_to_crash: 0,
             postponed: None,
+            tail_sync: None,
+            postponed_tails: None,
             wal_writes: BTreeMap::new(),
             held: None,
         }

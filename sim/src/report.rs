@@ -192,6 +192,7 @@ const EXPECTED: &[&str] = &[
     "limit reached: disk space",
     "sync postponed for lack of space",
     "WAL write overtook another",
+    "tail sync overtook a full sync",
     "WAL removed for lack of space",
     "limit reached: requests of a connection",
     "overload without faults completed",

@@ -10,7 +10,7 @@ use super::replica::Counting;
 use super::replicas::Replicas;
 use super::requests::{Produces, Watches};
 use crate::ids::PartitionId;
-use crate::limits::{CHECKPOINT_BYTES, SYNC_AT_ONCE_BYTES};
+use crate::limits::CHECKPOINT_BYTES;
 use crate::outbox::Outbox;
 use crate::time::Now;
 
@@ -43,12 +43,9 @@ impl<'a> CommitPath<'a> {
         if leader.replica.bytes_since_checkpoint >= CHECKPOINT_BYTES {
             replicas.checkpoint(now, id, out);
         }
-        let replica = &replicas.leaders[&id].replica;
-        let (counting, is_direct) = (replica.counting(), replica.log.depends_on_sync());
+        let counting = replicas.leaders[&id].replica.counting();
         match counting {
-            Counting::Synced if self.wal.maybe_append(id, replicas) => {}
-            Counting::Synced if is_direct && bytes >= SYNC_AT_ONCE_BYTES => replicas.lane.mark_awaited(id),
-            Counting::Synced => replicas.lane.mark_appended(id, bytes),
+            Counting::Synced => self.wal.schedule_produced(now.mono, id, bytes, replicas),
             Counting::Written => self.advance(now, id, replicas, out),
         }
         counting == Counting::Written

@@ -103,6 +103,8 @@ pub struct PartitionsConfig {
     pub replica_lag_max: Duration,
     /// The size of the shard's WAL; 0 turns it off (`log.write.ahead.bytes`).
     pub write_ahead_bytes: u64,
+    /// The broker's rate up to which large appends may use the WAL (`log.write.ahead.bulk.bytes.per.second`).
+    pub write_ahead_bulk_bytes_per_s: u64,
     /// The threshold of free disk space, and the reserve.
     pub space: SpaceConfig,
     /// The settings of direct I/O, if it is enabled and the disk has it.

@@ -159,7 +159,7 @@ pub const WAL_WRITE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Bytes of a shard's WAL, which startup reads into memory.
 pub const WAL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// Bytes of the WAL that a sync preallocates for each other file that it covers: such a sync is slow anyway.
+/// Bytes of the WAL that are preallocated for each append that would have used it.
 pub const WAL_FILL_BYTES: u64 = 128 * 1024;
 
 /// Bytes of one log in the WAL at which its segment is flushed.

@@ -7,6 +7,7 @@
 //! * The highest descriptors are given only to files that can be closed again, so an open always finds one.
 //! * A file is [kept reachable](Descriptor::keep) before its path becomes invalid.
 //! * Closing a file with unsynced writes loses no writeback error: its next sync reports it.
+//! * After a failed sync, no other sync of the file succeeds. The kernel reports the error to only one of them.
 //!
 //! Sources: PostgreSQL's virtual file descriptors.
 
@@ -51,6 +52,8 @@ pub(super) struct Descriptor {
     state: Mutex<State>,
     /// Whether something was written that no sync has begun to cover.
     is_written: AtomicBool,
+    /// What a sync has failed with. Locked during each call that may consume a writeback error.
+    failure: Mutex<Option<String>>,
 }
 
 #[derive(Debug, Default)]
@@ -86,7 +89,8 @@ impl Descriptor {
         limit.maybe_evict(&file);
         let state = Mutex::new(State { file: Some(Arc::new(file)), path: Some(path), ..State::default() });
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        let descriptor = Arc::new(Self { id, limit, state, is_written: AtomicBool::new(false) });
+        let descriptor =
+            Arc::new(Self { id, limit, state, is_written: AtomicBool::new(false), failure: Mutex::default() });
         descriptor.enter_cache();
         descriptor
     }
@@ -118,12 +122,36 @@ impl Descriptor {
     }
 
     /// Whether the file has changes that no sync has begun to cover.
-    pub fn is_written(&self) -> bool {
+    fn is_written(&self) -> bool {
         self.is_written.load(Ordering::Acquire)
+    }
+
+    /// Whether all changes through the page cache are durable. Waits for another thread's sync.
+    pub fn is_synced(&self) -> bool {
+        let failure = lock(&self.failure);
+        failure.is_none() && !self.is_written()
+    }
+
+    /// Runs a step of a sync, unless one has failed before.
+    pub fn sync_step(&self, step: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        let mut failure = lock(&self.failure);
+        match &*failure {
+            Some(earlier) => Err(io::Error::other(earlier.clone())),
+            None => step().inspect_err(|error| *failure = Some(error.to_string())),
+        }
+    }
+
+    /// Makes all later syncs fail.
+    pub fn mark_failed(&self, error: &io::Error) {
+        *lock(&self.failure) = Some(error.to_string());
     }
 
     /// Makes durable what was written before.
     pub fn sync(self: &Arc<Self>) -> io::Result<()> {
+        self.sync_step(|| self.sync_data())
+    }
+
+    fn sync_data(self: &Arc<Self>) -> io::Result<()> {
         let file = self.file()?;
         // A plain store could erase the mark of a write that this thread, and so the fsync, does not see yet.
         self.is_written.swap(false, Ordering::AcqRel);

@@ -128,7 +128,7 @@ impl OpenFile {
 
     /// Whether a sync needs more than its direct writes.
     pub(super) fn needs_fsync(&self) -> bool {
-        self.tail().is_none() || self.descriptor.is_written()
+        self.tail().is_none() || !self.descriptor.is_synced()
     }
 
     /// Keeps `len` bytes from `at` on in memory for existing pins. Returns the live file, which may then be

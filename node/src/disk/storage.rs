@@ -35,6 +35,8 @@ pub struct ShardStorage<D, S, O> {
     pub disk: D,
     /// For its fsync thread.
     pub syncer: S,
+    /// For the thread of its tail syncs.
+    pub tail_syncer: S,
     /// For its WAL threads: one for each write that may be in flight, or fewer.
     pub overwriters: Vec<O>,
 }
@@ -102,12 +104,12 @@ impl Storage for DataDirectory {
             .with_usage(self.usage.clone())
             .with_direct_io(self.slabs.clone())
             .watched_by(waits.waiter(Thread::Shard));
-        let syncer = disk.syncer().watched_by(waits.waiter(Thread::Sync));
+        let [syncer, tail_syncer] = [(); 2].map(|()| disk.syncer().watched_by(waits.waiter(Thread::Sync)));
         let overwriter = |_| Overwriter::new(self.root.clone(), waits.waiter(Thread::Wal));
         // Their descriptors stay open, so they may take only a small part of the limit.
         let overwriters =
             (0..WRITES_IN_FLIGHT_MAX.min(1 + disk.descriptors.spare_per_shard())).map(overwriter).collect();
-        ShardStorage { disk, syncer, overwriters }
+        ShardStorage { disk, syncer, tail_syncer, overwriters }
     }
 }
 

@@ -50,6 +50,11 @@ impl Syncer {
 
         let files: Vec<_> = files.iter().filter(|pin| OpenFile::of(pin).needs_fsync()).cloned().collect();
         sync_files(&files, window, threads)?;
+        // Another syncer may hold the lock of the replacements.
+        if directories.is_empty() {
+            return Ok(());
+        }
+
         self.replacements.commit(&self.root, directories, threads)?;
         let directories: Vec<_> = directories.iter().map(|directory| absolute(&self.root, directory)).collect();
         threads.sync(&directories, |directory| sync_directory(directory))
@@ -83,7 +88,7 @@ fn write_excess(file: &OpenFile, window: &mut Window, waiter: &Waiter) -> io::Re
         let _waits = waiter.wait();
         let step = dirty.start..dirty.start + window.bytes();
         dirty.start = step.end;
-        window.measure(window.bytes(), || writeback::complete(&*file.file()?, step))?;
+        window.measure(window.bytes(), || file.descriptor.sync_step(|| writeback::complete(&*file.file()?, step)))?;
     }
     Ok(dirty.end - dirty.start)
 }

@@ -39,7 +39,7 @@ pub use self::in_process::InProcessLink;
 use self::in_process::{Delivery, InProcessConnections};
 pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
 pub use self::peers::PeerConnections;
-use self::sync_worker::SyncWorker;
+use self::sync_worker::SyncWorkers;
 use self::wal_worker::WalWorkers;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
 use crate::events;
@@ -110,17 +110,20 @@ pub async fn run<M: Machine, D>(
         Err(halt) => return report(Report::Halted(id, halt)),
     };
     report(Report::Opened(id));
-    report(Report::Halted(id, drive(machine, storage.syncer, storage.overwriters, context).await));
+    report(Report::Halted(
+        id,
+        drive(machine, [storage.syncer, storage.tail_syncer], storage.overwriters, context).await,
+    ));
 }
 
 async fn drive<M: Machine>(
     machine: M,
-    syncer: impl MakeDurable,
+    syncers: [impl MakeDurable; 2],
     overwriters: Vec<impl OverwriteDurably>,
     context: ShardContext,
 ) -> Halt {
     let inbox = || context.peers[usize::from(context.id.0)].clone();
-    let workers = SyncWorker::start(context.id, syncer, inbox())
+    let workers = SyncWorkers::start(context.id, syncers, inbox())
         .and_then(|syncs| Ok((syncs, WalWorkers::start(context.id, overwriters, inbox())?)));
     let workers = match workers {
         Ok(workers) => workers,
@@ -139,7 +142,7 @@ async fn drive<M: Machine>(
 struct Shard<M, O> {
     machine: M,
     context: ShardContext,
-    syncs: SyncWorker,
+    syncs: SyncWorkers,
     overwrites: WalWorkers<O>,
     connections: Connections,
     in_process: InProcessConnections,
@@ -153,7 +156,7 @@ struct Shard<M, O> {
 }
 
 impl<M: Machine, O: OverwriteDurably> Shard<M, O> {
-    fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorker, WalWorkers<O>)) -> Self {
+    fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorkers, WalWorkers<O>)) -> Self {
         let connections = Connections::new(context.connections.clone(), context.clock, context.log.clone());
         let peers = PeerConnections::new(context.connections.tls.connector().clone(), context.log.clone());
         Self {

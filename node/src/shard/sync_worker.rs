@@ -1,6 +1,7 @@
-//! A shard's fsync thread. Each shard has its own, so that bulk data never delays another shard's fsyncs.
+//! A shard's fsync threads, one for tail syncs and one for all others. Each shard has its own, so that bulk data never
+//! delays another shard's fsyncs.
 //!
-//! Invariants:
+//! Invariants of each thread:
 //! * Results are returned in request order.
 //! * Requests that queue up during an fsync are served by one group commit that fsyncs each file once. Each request was
 //!   made after its bytes were written, so a later fsync covers it.
@@ -25,28 +26,37 @@ use crate::host;
 /// Maximum requests per group commit.
 const REQUESTS_PER_COMMIT: usize = 1024;
 
-/// A handle to a shard's fsync thread, which ends when this is dropped.
+/// A handle to a shard's fsync threads, which end when this is dropped.
 #[derive(Debug)]
-pub struct SyncWorker {
-    requests: UnboundedSender<SyncRequest>,
+pub struct SyncWorkers {
+    full: UnboundedSender<SyncRequest>,
+    tails: UnboundedSender<SyncRequest>,
 }
 
-impl SyncWorker {
-    /// Starts the fsync thread of one shard.
+impl SyncWorkers {
+    /// Starts the fsync threads of one shard.
     ///
     /// # Errors
     /// A thread cannot be spawned.
-    pub fn start(shard: ShardId, syncer: impl MakeDurable, inbox: InboxSender) -> io::Result<Self> {
-        let (requests, received) = mpsc::unbounded_channel();
-        host::start_worker(&format!("sync-{shard}"), move || run(syncer, received, inbox))?;
-        Ok(Self { requests })
+    pub fn start(shard: ShardId, [full, tails]: [impl MakeDurable; 2], inbox: InboxSender) -> io::Result<Self> {
+        Ok(Self {
+            full: start(&format!("sync-{shard}"), full, inbox.clone())?,
+            tails: start(&format!("tail-sync-{shard}"), tails, inbox)?,
+        })
     }
 
     /// Hands a request over.
     pub fn request(&self, request: SyncRequest) {
+        let thread = if request.token == SyncRequest::TAILS { &self.tails } else { &self.full };
         // The thread ends early only after a failed fsync, which halts the broker.
-        let _ = self.requests.send(request);
+        let _ = thread.send(request);
     }
+}
+
+fn start(name: &str, syncer: impl MakeDurable, inbox: InboxSender) -> io::Result<UnboundedSender<SyncRequest>> {
+    let (requests, received) = mpsc::unbounded_channel();
+    host::start_worker(name, move || run(syncer, received, inbox))?;
+    Ok(requests)
 }
 
 async fn run(syncer: impl MakeDurable, mut requests: UnboundedReceiver<SyncRequest>, inbox: InboxSender) {

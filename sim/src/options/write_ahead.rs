@@ -18,6 +18,11 @@ impl Options {
             let kib = if writes_ahead { *rng.pick(&[16, 32, 64, 256]) } else { 0 };
             broker.configs.push(("log.write.ahead.bytes", (kib * 1024).to_string()));
         }
+        // At the lower rates, the policy changes with the load.
+        for broker in &mut self.brokers {
+            let rate = *rng.pick(&[0, 0, 8 << 10, 64 << 10, 1 << 30]);
+            broker.configs.push(("log.write.ahead.bulk.bytes.per.second", rate.to_string()));
+        }
         self.with_hard_restarts(seed, variation)
     }
 }

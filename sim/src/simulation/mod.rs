@@ -167,6 +167,8 @@ enum Inside {
     PortionWritten { bytes_left: u64, then: Box<Self> },
     /// The first sync of the lane ends.
     SyncEnds,
+    /// The tail sync ends.
+    TailSyncEnds,
     /// A WAL write completes.
     WalWriteEnds { position: u64 },
     /// A job ends.

@@ -1,4 +1,6 @@
-//! The I/O threads: each shard has one for its syncs and one for its WAL writes.
+//! The I/O threads: a shard's full syncs, its tail syncs and each of its WAL writes complete independently.
+
+use std::io;
 
 use highwater_core::Input;
 use highwater_core::disk::SyncPostponed;
@@ -14,13 +16,19 @@ fn wal_token(position: u64) -> SyncToken {
 }
 
 impl Simulation {
-    /// Puts a sync at the end of its shard's lane.
+    /// Puts a sync at the end of its shard's lane, or begins a tail sync.
     pub(super) fn submit_sync(&mut self, index: usize, shard: ShardId, request: &SyncRequest) {
         let broker = &mut self.brokers[index];
         self.trace.event(self.queue.now(), "sync", request.token.0);
         let Some(process) = &mut broker.process else { return };
         self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, request.token)));
-        if process.shard(shard).submit(&broker.disk, request) {
+        let hosted = process.shard(shard);
+        if request.token == SyncRequest::TAILS {
+            let scope = hosted.postponed_tails.take().unwrap_or_else(|| broker.disk.submit(&request.files, &[]));
+            let bytes = broker.disk.bytes_to_write(&scope);
+            assert!(hosted.tail_sync.replace(scope).is_none(), "a shard has one tail sync at a time");
+            self.transfer(index, shard, bytes, Inside::TailSyncEnds);
+        } else if hosted.submit(&broker.disk, request) {
             self.begin_sync(index, shard);
         }
         self.maybe_trigger_in_recovery(index);
@@ -41,15 +49,41 @@ impl Simulation {
         let result = broker.disk.reserve_for_sync(&scope).and_then(|()| broker.disk.complete(&scope));
         if SyncPostponed::matches(&result) {
             process.shard(shard).postponed = Some(scope);
+        }
+        self.report_sync(index, shard, token, result);
+        if next {
+            self.begin_sync(index, shard);
+        }
+    }
+
+    /// A tail sync ends, unless the disk hangs.
+    pub(super) fn tail_sync_ends(&mut self, index: usize, shard: ShardId) {
+        if self.maybe_hang(index, shard, Inside::TailSyncEnds) {
+            return;
+        }
+        self.crash_copies(index, shard);
+        let broker = &mut self.brokers[index];
+        let Some(process) = &mut broker.process else { return };
+        process.note_disk_progress();
+        let hosted = process.shard(shard);
+        if !hosted.lane.is_empty() {
+            self.outcome.branch("tail sync overtook a full sync");
+        }
+
+        let scope = hosted.tail_sync.take().expect("a sync that ends has begun");
+        let result = broker.disk.reserve_for_sync(&scope).and_then(|()| broker.disk.complete(&scope));
+        hosted.postponed_tails = SyncPostponed::matches(&result).then_some(scope);
+        self.report_sync(index, shard, SyncRequest::TAILS, result);
+    }
+
+    fn report_sync(&mut self, index: usize, shard: ShardId, token: SyncToken, result: io::Result<()>) {
+        if SyncPostponed::matches(&result) {
             self.outcome.branch("sync postponed for lack of space");
         }
         let is_ok = result.is_ok();
         self.trace.event(self.queue.now(), if is_ok { "synced" } else { "sync failed" }, token.0);
         self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, token), is_ok));
         self.push_input(index, shard, Input::Synced { token, result });
-        if next {
-            self.begin_sync(index, shard);
-        }
     }
 
     /// A shard writes ahead.

@@ -225,7 +225,12 @@ impl Storage for Below {
 
     fn of_shard(&self, _: &DiskWaits) -> ShardStorage<SimDisk, Lane, Lane> {
         let lane = || Lane(self.0.clone());
-        ShardStorage { disk: self.0.clone(), syncer: lane(), overwriters: vec![lane(), lane(), lane()] }
+        ShardStorage {
+            disk: self.0.clone(),
+            syncer: lane(),
+            tail_syncer: lane(),
+            overwriters: vec![lane(), lane(), lane()],
+        }
     }
 }
 

@@ -337,6 +337,16 @@ pub const LOG_KEYS: &[Key] = &[
     )
     .ignored(),
     Key::new(
+        "log.write.ahead.bulk.bytes.per.second",
+        Kind::Long,
+        Some("50331648"),
+        Check::AtLeast(0),
+        "The broker's write rate up to which large batches use the WAL too, if syncs take 2 ms or more. They are then \
+         acknowledged sooner, but written twice, so keep it below half of the disk's bandwidth. Each shard gets an \
+         equal share. With 0, only small batches use the WAL. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
         "log.write.ahead.bytes",
         Kind::Long,
         Some("33554432"),

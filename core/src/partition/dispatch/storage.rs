@@ -8,7 +8,7 @@ use crate::event::Event;
 use crate::group::GroupCoordinator;
 use crate::ids::{JobId, Offset, PartitionId, SyncToken};
 use crate::log::Log;
-use crate::outbox::{JobOutput, Outbox};
+use crate::outbox::{JobOutput, Outbox, SyncRequest};
 use crate::partition::durability::Removal;
 use crate::partition::{Partitions, Readiness, cannot_reserve, halt_of};
 use crate::time::Now;
@@ -28,8 +28,10 @@ impl Partitions {
         if let Err(error) = result {
             return self.halt_on_write_failure("cannot sync", "the data directory", error, out);
         }
-        self.replicas.disk.end_sync();
-        let done = self.replicas.lane.complete(now.mono, token);
+        if token == SyncRequest::TAILS {
+            return self.handle_tails_synced(now, out);
+        }
+        let done = self.durability.complete_sync(now.mono, token, &mut self.replicas);
         for (id, offset) in done.reached {
             self.durability.mark_synced(id, offset, &mut self.replicas);
             if self.replicas.leaders.contains_key(&id) {
@@ -43,6 +45,19 @@ impl Partitions {
         self.respond_to_deletions(now, out);
         let is_ready = self.readiness == Readiness::Ready;
         self.compaction().handle_synced(now, is_ready, out);
+        self.maybe_become_ready(out);
+        self.maybe_finish_stop(now, out);
+        self.respond_to_changed_watches(now, out);
+    }
+
+    fn handle_tails_synced(&mut self, now: Now, out: &mut Outbox) {
+        for id in self.durability.complete_tail_sync(now.mono, &mut self.replicas) {
+            if self.replicas.leaders.contains_key(&id) {
+                self.advance_leader(now, id, out);
+            }
+        }
+        self.open_next_portion(now, out);
+        self.respond_to_deletions(now, out);
         self.maybe_become_ready(out);
         self.maybe_finish_stop(now, out);
         self.respond_to_changed_watches(now, out);

@@ -10,8 +10,11 @@ mod fsync;
 mod portions;
 mod recovery;
 mod spares;
+mod tails;
 mod truncations;
 mod wal;
+
+use std::collections::BTreeSet;
 
 use checkpoints::CheckpointSchedule;
 pub(super) use fsync::SyncLane;
@@ -28,8 +31,8 @@ use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::SpaceLevel;
 use crate::ids::{Offset, PartitionId, SyncToken};
-use crate::log::{RecoveryPoints, SyncContext};
-use crate::outbox::{Halt, Outbox};
+use crate::log::{RecoveryPoints, SyncContext, SyncNeed};
+use crate::outbox::{Halt, Outbox, SyncRequest};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
 
@@ -58,7 +61,12 @@ impl Durability {
         let recovery_points =
             RecoveryPoints::open(disk, config.shard).map_err(|error| Halt::Damaged(error.to_string()))?;
         Ok(Self {
-            wal: Wal::new(config.shard, config.write_ahead_bytes, wal_salts),
+            wal: Wal::new(
+                config.shard,
+                config.write_ahead_bytes,
+                config.write_ahead_bulk_bytes_per_s.div_ceil(config.shards.into()),
+                wal_salts,
+            ),
             truncations: Truncations::default(),
             recovery_points,
             checkpoints: CheckpointSchedule::new(now),
@@ -103,8 +111,9 @@ impl Durability {
 
     pub(super) fn poll_timeout(&self, lane: &SyncLane) -> Option<(Instant, Reason)> {
         let sync = lane.due().map(|due| (due, "sync"));
+        let tail_sync = lane.tails.due().map(|due| (due, "sync"));
         let checkpoint = Some((self.checkpoints.due(), "checkpoint"));
-        earliest(&[self.wal.poll_timeout(), self.truncations.poll_timeout(), sync, checkpoint])
+        earliest(&[self.wal.poll_timeout(), self.truncations.poll_timeout(), sync, tail_sync, checkpoint])
     }
 
     /// Whether [`Self::checkpoint_next`] is due. If so, the one after it is scheduled.
@@ -125,7 +134,7 @@ impl Durability {
         self.checkpoints.take_turn(&logs).iter().for_each(|id| replicas.checkpoint(now, *id, out));
     }
 
-    /// Submits the WAL write and the fsync that are due.
+    /// Submits the WAL write and the syncs that are due.
     pub(super) fn submit_due(&mut self, now: Instant, replicas: &mut Replicas, out: &mut Outbox) {
         out.syncs.extend(replicas.disk.take_sync_retry(now));
         self.truncations.maybe_retry(now, replicas, out);
@@ -133,9 +142,67 @@ impl Durability {
             replicas.lane.mark_directory(reserve);
         }
         self.wal.maybe_submit_write(now, replicas, out);
+
+        // The full sync goes first, because it cannot begin during the tail sync.
+        let mut tails = replicas.lane.tails.take_due(now);
+        self.retain_tails(&mut tails, replicas);
         if replicas.lane.due().is_some_and(|due| due <= now) {
             self.submit_sync(now, replicas, out);
+            self.retain_tails(&mut tails, replicas);
         }
+        if !tails.is_empty() && out.halt.is_none() {
+            Self::submit_tail_sync(now, tails, replicas, out);
+        }
+    }
+
+    /// Keeps the logs for which a tail sync suffices, and leaves the others to the full syncs.
+    fn retain_tails(&self, logs: &mut BTreeSet<PartitionId>, replicas: &mut Replicas) {
+        logs.retain(|&id| {
+            match replicas.get_mut(id).map_or(SyncNeed::Nothing, |replica| replica.log.sync_need()) {
+                SyncNeed::Tail if !self.truncations.contains(id) => return true,
+                SyncNeed::Tail | SyncNeed::Full => replicas.lane.mark_dirty(id),
+                SyncNeed::Undecided => replicas.lane.tails.defer(id),
+                // A start or a shutdown that waits for the lane to be idle continues only after a sync.
+                SyncNeed::Nothing if !self.wal.is_enabled() => replicas.lane.mark_dirty(id),
+                SyncNeed::Nothing => {}
+            }
+            false
+        });
+    }
+
+    fn submit_tail_sync(now: Instant, logs: BTreeSet<PartitionId>, replicas: &mut Replicas, out: &mut Outbox) {
+        let mut files = Vec::new();
+        for id in logs {
+            let (replica, disk) = replicas.on_disk(id).expect("it needs a tail sync");
+            if let Err(error) = replica.log.begin_tail_sync(disk, now, &mut files) {
+                return out.halt(halt_of("cannot prepare a sync of", replica.log.dir().as_str(), error));
+            }
+            replicas.lane.tails.mark_submitted(id);
+        }
+        out.syncs.push(SyncRequest { token: SyncRequest::TAILS, files, directories: Vec::new() });
+    }
+
+    /// Completes the tail sync in flight, and returns its logs.
+    pub(super) fn complete_tail_sync(&mut self, now: Instant, replicas: &mut Replicas) -> Vec<PartitionId> {
+        replicas.disk.end_tail_sync();
+        let (logs, latency) = replicas.lane.complete_tails(now);
+        self.wal.note_sync(latency);
+        for id in &logs {
+            if let Some(replica) = replicas.get_mut(*id) {
+                replica.log.mark_tail_synced();
+            }
+        }
+        logs
+    }
+
+    /// Completes the full sync in flight. Each of its logs must be passed to [`Self::mark_synced`].
+    pub(super) fn complete_sync(&mut self, now: Instant, token: SyncToken, replicas: &mut Replicas) -> fsync::InFlight {
+        replicas.disk.end_sync();
+        let done = replicas.lane.complete(now, token);
+        if let Some(submitted_at) = done.timed_from {
+            self.wal.note_sync(now - submitted_at);
+        }
+        done
     }
 
     fn submit_sync(&mut self, now: Instant, replicas: &mut Replicas, out: &mut Outbox) {
@@ -144,7 +211,7 @@ impl Durability {
         let mut reached = Vec::new();
         let mut points = Vec::new();
         let releases_space = replicas.take_release_due() || self.is_stopping;
-        for id in replicas.lane.take_dirty() {
+        for id in replicas.lane.take_dirty(now) {
             let Some((replica, disk)) = replicas.on_disk(id) else { continue };
             if !self.truncations.contains(id) {
                 points.push((id, replica.log.flushed_offset()));

@@ -129,7 +129,7 @@ impl Truncations {
         follower.scanned_in = None;
         let end = follower.replica.log.prepare_truncation(&mut replicas.disk, offset)?;
         self.truncations.insert(id, Truncation { offset, end, preparation: Preparation::Written });
-        replicas.lane.mark_awaited(id);
+        replicas.lane.mark_dirty(id);
         Ok(())
     }
 
@@ -180,7 +180,7 @@ impl Truncations {
     ) {
         self.truncations.remove(&id);
         self.removals.insert(id, Removal { assignment, directories, ..Removal::default() });
-        lane.mark_awaited(id);
+        lane.mark_dirty(id);
     }
 
     /// Requests an empty log that starts at `start`, once the pending removal is finished.
@@ -232,7 +232,7 @@ impl Truncations {
             return;
         }
         for id in self.truncations.keys().chain(self.removals.keys()) {
-            replicas.lane.mark_awaited(*id);
+            replicas.lane.mark_dirty(*id);
         }
         for removal in self.removals.values_mut() {
             if !removal.rename_directory(replicas, out) {
@@ -293,7 +293,7 @@ impl Truncation {
         replica.truncate_damage();
         let (to, topic) = (replica.log.end_offset(), replica.state.topic.to_string());
         out.events.push(Event::ReplicaTruncated { partition: id, topic, from, to });
-        replicas.lane.mark_awaited(id);
+        replicas.lane.mark_dirty(id);
         true
     }
 }

@@ -1,8 +1,8 @@
 //! Which appends go through the shard's write-ahead log ([`crate::wal`]), and how WAL space is reclaimed.
 //!
 //! WAL writes and fsyncs run independently, so an acknowledgement never waits for a checkpoint or for another log's new
-//! segment. An append that cannot use the WAL is fsynced in its segment (see `fsync`): a large append, the first append
-//! to a segment, or one that finds the WAL full.
+//! segment. An append that cannot use the WAL is fsynced in its segment (see `tails`): a large append, unless
+//! `policy` decides otherwise, the first append to a segment, or one that finds the WAL full.
 //!
 //! When the WAL is half full, and once in every checkpoint interval, the shard flushes the logs that have data in it:
 //! 1. Their segments are fsynced.
@@ -13,12 +13,14 @@
 //! A WAL write completes only after the device has written everything submitted before it, so segments are flushed in
 //! small portions: each fsync of step 1 covers a few logs, and a log with much data in the WAL is fsynced on its own.
 
+mod policy;
 mod retirement;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
+use policy::PolicyChooser;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng as _;
 use retirement::Retirement;
@@ -29,8 +31,10 @@ use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::Purpose;
 use crate::event::Event;
 use crate::ids::{PartitionId, ShardId, SyncToken};
-use crate::limits::{FLUSH_FILE_COST_BYTES, FLUSH_LOG_BYTES, FLUSH_PORTION_BYTES, WAL_TAIL_BYTES_MAX};
-use crate::log::Tail;
+use crate::limits::{
+    FLUSH_FILE_COST_BYTES, FLUSH_LOG_BYTES, FLUSH_PORTION_BYTES, SYNC_AT_ONCE_BYTES, WAL_TAIL_BYTES_MAX,
+};
+use crate::log::{Tail, WritePolicy};
 use crate::measure::Histogram;
 use crate::outbox::{Outbox, SyncRequest};
 use crate::partition::halt_of;
@@ -42,6 +46,10 @@ use crate::wal::{DIRECTORY, Place, PreallocatingWal, WRITES_IN_FLIGHT_MAX, WalFi
 /// The duration of a WAL write from which the next ones overlap. On a faster device that would only cost CPU time.
 const OVERLAP_LATENCY_MIN: Duration = Duration::from_micros(500);
 
+/// Under [`WritePolicy::Wal`], tails and the portions of a flush are this many times as large: the device takes longer
+/// for a round trip than for the bytes.
+const BULK_FACTOR: u64 = 32;
+
 /// A shard's WAL, and the appends that wait for it.
 #[derive(Default)]
 pub(in crate::partition) struct Wal {
@@ -51,8 +59,11 @@ pub(in crate::partition) struct Wal {
     template: Option<Template>,
     /// The file while it is being preallocated. `None` afterwards, and if the WAL is configured off.
     unfilled: Option<PreallocatingWal>,
-    /// Whether an append since the last fsync would have used the WAL, had the file been ready.
-    is_wanted: bool,
+    /// How many appends since the last fsync would have used the WAL, had the file been ready.
+    missed_appends: u64,
+    /// Whether the last step of the preallocation lacked space, so that the next gets no fsync of its own.
+    is_fill_stalled: bool,
+    chooser: PolicyChooser,
     file: Option<WalFile>,
     /// The logs that wait for the next WAL write.
     appended: BTreeSet<PartitionId>,
@@ -94,8 +105,12 @@ struct FlushStep {
 
 impl Wal {
     /// A WAL of `size` bytes; 0 turns it off.
-    pub(super) fn new(shard: ShardId, size: u64, salts: ChaCha12Rng) -> Self {
-        let mut wal = Self { template: (size > 0).then_some(Template { shard, size, salts }), ..Self::default() };
+    pub(super) fn new(shard: ShardId, size: u64, bulk_bytes_per_s: u64, salts: ChaCha12Rng) -> Self {
+        let mut wal = Self {
+            template: (size > 0).then_some(Template { shard, size, salts }),
+            chooser: PolicyChooser::new(bulk_bytes_per_s),
+            ..Self::default()
+        };
         wal.plan_next_file();
         wal
     }
@@ -109,6 +124,10 @@ impl Wal {
     /// Allows or forbids new appends to use the WAL.
     pub(in crate::partition) fn set_enabled(&mut self, is_enabled: bool) {
         self.is_enabled = is_enabled;
+    }
+
+    pub(super) fn is_enabled(&self) -> bool {
+        self.is_enabled
     }
 
     /// The durations of WAL writes.
@@ -154,17 +173,67 @@ impl Wal {
         self.file.iter().for_each(WalFile::check);
     }
 
-    /// Adds a log's new data to the next WAL write. Returns false if an fsync must make it durable instead.
-    pub(in crate::partition) fn maybe_append(&mut self, id: PartitionId, replicas: &mut Replicas) -> bool {
-        let len = replicas.get_mut(id).and_then(|replica| replica.log.tail_len());
-        if !self.is_enabled || self.retirement.is_some() || len.is_none_or(|len| len > WAL_TAIL_BYTES_MAX) {
-            return false;
+    /// Schedules the WAL write or the sync that makes a leader's append of `bytes` durable.
+    pub(in crate::partition) fn schedule_produced(
+        &mut self,
+        now: Instant,
+        id: PartitionId,
+        bytes: u64,
+        replicas: &mut Replicas,
+    ) {
+        if self.maybe_append(now, id, bytes, replicas) {
+            return;
         }
-        self.is_wanted = self.file.is_none();
-        if !self.is_wanted {
+        if bytes >= SYNC_AT_ONCE_BYTES && replicas.leaders[&id].replica.log.depends_on_sync() {
+            replicas.lane.tails.mark_awaited(id);
+        } else {
+            replicas.lane.tails.mark_appended(id, bytes);
+        }
+    }
+
+    /// The same for a follower, whose sync never lingers.
+    pub(in crate::partition) fn schedule_fetched(
+        &mut self,
+        now: Instant,
+        id: PartitionId,
+        bytes: u64,
+        replicas: &mut Replicas,
+    ) {
+        if !self.maybe_append(now, id, bytes, replicas) {
+            replicas.lane.tails.mark_awaited(id);
+        }
+    }
+
+    /// Notes the duration of a sync.
+    pub(super) fn note_sync(&mut self, latency: Duration) {
+        self.chooser.note_sync(latency);
+    }
+
+    /// Adds a log's new data to the next WAL write. Returns false if a sync must make it durable instead.
+    fn maybe_append(&mut self, now: Instant, id: PartitionId, bytes: u64, replicas: &mut Replicas) -> bool {
+        self.chooser.note_append(now, bytes);
+        let takes_bulk = self.chooser.policy() == WritePolicy::Wal;
+        let is_usable = self.is_enabled && self.file.is_some() && self.retirement.is_none();
+        let log = &mut replicas.get_mut(id).expect("it has just appended").log;
+        log.set_write_policy(if takes_bulk && !is_usable { WritePolicy::PerLog } else { self.chooser.policy() });
+
+        let fits = log.tail_len().is_some_and(|len| len <= self.scaled(WAL_TAIL_BYTES_MAX));
+        if fits && is_usable {
             self.appended.insert(id);
+            return true;
         }
-        !self.is_wanted
+        if (fits || takes_bulk) && self.is_enabled && self.unfilled.is_some() {
+            self.missed_appends += 1;
+            if !self.is_fill_stalled {
+                replicas.lane.await_next();
+            }
+        }
+        false
+    }
+
+    /// A limit in bytes under the current policy.
+    fn scaled(&self, bytes: u64) -> u64 {
+        if self.chooser.policy() == WritePolicy::Wal { bytes * BULK_FACTOR } else { bytes }
     }
 
     /// Handles a disk error of an append. A segment stays open until it is fsynced, so a flush frees file descriptors
@@ -192,7 +261,7 @@ impl Wal {
         for id in std::mem::take(&mut self.appended) {
             match replicas.get_mut(id).and_then(|replica| replica.log.tail()) {
                 Some(tail) => tails.extend((tail.len > 0).then_some((id, tail))),
-                None => replicas.lane.mark_awaited(id),
+                None => replicas.lane.tails.mark_awaited(id),
             }
         }
         match file.begin_write(&replicas.disk, &mut tails) {
@@ -208,7 +277,7 @@ impl Wal {
             Err(error) if is_resource_exhausted(&error) => {}
             Err(error) => return out.halt(halt_of("cannot read the appended data for", DIRECTORY, error)),
         }
-        tails.into_iter().for_each(|(id, _)| replicas.lane.mark_awaited(id));
+        tails.into_iter().for_each(|(id, _)| replicas.lane.tails.mark_awaited(id));
         if file.is_filling_up() {
             self.maybe_begin_flush(&mut replicas.lane);
         }
@@ -226,9 +295,10 @@ impl Wal {
     pub(in crate::partition) fn mark_written(&mut self, id: PartitionId, tail: &Tail, replicas: &mut Replicas) {
         let Some(replica) = replicas.get_mut(id) else { return };
         replica.log.mark_durable_in_wal(tail);
+        let unflushed_max = self.scaled(FLUSH_LOG_BYTES);
         let unflushed = self.unflushed_bytes.entry(id).or_default();
         *unflushed += u64::from(tail.len);
-        if *unflushed >= FLUSH_LOG_BYTES {
+        if *unflushed >= unflushed_max {
             self.unflushed_bytes.remove(&id);
             replicas.lane.mark_dirty(id);
         }
@@ -254,7 +324,7 @@ impl Wal {
     /// Makes the next fsync cover another portion of the logs, and the recovery points of the previous portion.
     pub(super) fn continue_flush(&mut self, mut rest: Flush, lane: &mut SyncLane) {
         let (mut synced, mut bytes) = (Vec::new(), 0);
-        while let Some(id) = rest.unsynced.pop_if(|_| bytes < FLUSH_PORTION_BYTES) {
+        while let Some(id) = rest.unsynced.pop_if(|_| bytes < self.scaled(FLUSH_PORTION_BYTES)) {
             bytes += FLUSH_FILE_COST_BYTES + self.unflushed_bytes.remove(&id).unwrap_or(0);
             lane.mark_dirty(id);
             synced.push(id);
@@ -264,12 +334,14 @@ impl Wal {
 
     /// Preallocates another piece of the WAL file as part of `sync`, if an append wanted the WAL.
     pub(super) fn maybe_preallocate(&mut self, sync: &mut SyncRequest, disk: &mut DiskWithReserve, out: &mut Outbox) {
-        let is_wanted = std::mem::take(&mut self.is_wanted);
-        let Some(unfilled) = self.unfilled.as_mut().filter(|_| is_wanted) else { return };
-        match disk.for_purpose(Purpose::Optional, |disk| unfilled.fill(disk, sync)) {
+        let appends = std::mem::take(&mut self.missed_appends);
+        let Some(unfilled) = self.unfilled.as_mut().filter(|_| appends > 0) else { return };
+        let files_before = sync.files.len();
+        match disk.for_purpose(Purpose::Optional, |disk| unfilled.fill(disk, appends, sync)) {
             Err(error) if !is_resource_exhausted(&error) => out.halt(halt_of("cannot write to", DIRECTORY, error)),
             Ok(()) | Err(_) => {}
         }
+        self.is_fill_stalled = sync.files.len() == files_before && !unfilled.is_whole();
     }
 
     /// Handles a completed fsync. If it flushed a portion of the logs, returns them and the rest of the flush: the

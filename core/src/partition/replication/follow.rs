@@ -160,12 +160,12 @@ impl FetchApplier<'_> {
         {
             Ok(false) => None,
             Ok(true) => {
-                self.replicas.lane.mark_awaited(id);
+                self.replicas.lane.mark_dirty(id);
                 Some(FollowUp::DeleteSegments)
             }
             Err(error) => {
                 // The log start offset may have advanced anyway, and fetching waits until that is durable.
-                self.replicas.lane.mark_awaited(id);
+                self.replicas.lane.mark_dirty(id);
                 self.fetchers.back_off(now.mono, id);
                 self.replicas.handle_io_error(id, "cannot delete records of", error, out);
                 None
@@ -192,7 +192,7 @@ impl FetchApplier<'_> {
                 self.replicas.handle_io_error(id, "cannot record the dropped tombstones of", error, out);
             }
         }
-        self.replicas.lane.mark_awaited(id);
+        self.replicas.lane.mark_dirty(id);
         false
     }
 
@@ -211,8 +211,8 @@ impl FetchApplier<'_> {
         let purpose = purpose_of(records, &follower.replica.state, self.broker);
         let appended = self.replicas.disk.for_purpose(purpose, |disk| follower.append(disk, records, history));
         let needs_sync = follower.replica.log.end_offset() > before && follower.replica.counting() == Counting::Synced;
-        if needs_sync && !self.wal.maybe_append(id, self.replicas) {
-            self.replicas.lane.mark_awaited(id);
+        if needs_sync {
+            self.wal.schedule_fetched(now.mono, id, records.len() as u64, self.replicas);
         }
         match appended {
             Ok(appended) => {

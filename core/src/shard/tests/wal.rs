@@ -67,6 +67,41 @@ fn a_large_batch_is_synced_in_its_own_file_and_keeps_no_small_one_waiting() {
 }
 
 #[test]
+fn a_large_batch_uses_the_wal_once_syncs_are_slow() {
+    let mut world = World::with(MemoryDisk::new(), &[("log.write.ahead.bytes", "262144")]);
+    world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
+    world.start();
+    world.create_topic("t", 1);
+    let mut uses_wal = |sync_ms| {
+        world.send(produce(-1, "t", 0, batch(&[&"large".repeat(10_000)])), 12);
+        while !world.out.syncs.is_empty() {
+            let token = world.out.syncs.remove(0).token;
+            world.advance(Duration::from_millis(sync_ms));
+            world.handle(Input::Synced { token, result: Ok(()) });
+        }
+        !world.out.overwrites.is_empty()
+    };
+    assert!(!(0..15).any(|_| uses_wal(1)));
+    assert!((0..15).any(|_| uses_wal(25)));
+}
+
+#[test]
+fn a_large_batch_waits_for_its_own_tail_sync_and_not_for_a_checkpoint() {
+    let mut world = world();
+    world.advance(crate::limits::CHECKPOINT_INTERVAL);
+    assert_eq!(world.out.syncs.len(), 1);
+    for _ in 0..2 {
+        world.send(produce(-1, "t", 0, batch(&[&"large".repeat(10_000)])), 12);
+    }
+    for _ in 0..2 {
+        let sync = world.out.syncs.remove(1);
+        assert_eq!((sync.files.len(), sync.directories.len()), (1, 0));
+        world.handle(Input::Synced { token: sync.token, result: Ok(()) });
+        assert_eq!(world.produced().len(), 1);
+    }
+}
+
+#[test]
 fn a_full_wal_falls_back_to_segment_syncs_until_it_has_space() {
     let mut world = world();
     let send = |world: &mut World| world.send(produce(-1, "t", 0, batch(&["a"])), 12);

@@ -19,6 +19,12 @@ pub struct SyncRequest {
     pub directories: Vec<LogPath>,
 }
 
+impl SyncRequest {
+    /// The token of every *tail sync*, which covers only bytes that acknowledgements wait for. A shard has one at a
+    /// time. It need not wait for earlier syncs, but must not succeed for a file for which one of them has failed.
+    pub const TAILS: SyncToken = SyncToken(u64::MAX);
+}
+
 /// A request to overwrite part of a file durably. The file's name, length and previous bytes are durable already.
 #[derive(Debug)]
 pub struct Overwrite {
@@ -31,7 +37,7 @@ pub struct Overwrite {
 }
 
 /// The error of a sync whose deferred work, such as a rename, has found the disk full. Unlike a failed fsync it has lost
-/// nothing: the driver keeps the request, and completes it together with the shard's next one.
+/// nothing: the driver keeps the request, and completes it when the shard repeats its token.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct SyncPostponed(io::Error);

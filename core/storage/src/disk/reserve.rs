@@ -13,7 +13,7 @@
 //! Deliberately absent: a guarantee. Other processes may take the released space first.
 
 use std::any::Any;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use highwater_base::ids::{FileId, ShardId, SyncToken};
@@ -52,10 +52,8 @@ struct Unsynced {
     replacements: u64,
     /// Those of them that the sync in flight covers.
     submitted: u64,
-    /// Whether that sync has been postponed.
-    is_postponed: bool,
-    /// When to submit it again.
-    retry: Option<(Instant, SyncToken)>,
+    /// The syncs that have been postponed, and when to submit each again unless that is done.
+    postponed: BTreeMap<SyncToken, Option<Instant>>,
 }
 
 impl DiskWithReserve {
@@ -141,35 +139,40 @@ impl DiskWithReserve {
 
     /// That sync has completed.
     pub fn end_sync(&mut self) {
-        let replacements = self.unsynced.replacements - self.unsynced.submitted;
-        self.unsynced = Unsynced { replacements, ..Unsynced::default() };
+        self.unsynced.replacements -= std::mem::take(&mut self.unsynced.submitted);
+        self.unsynced.postponed.retain(|token, _| *token == SyncRequest::TAILS);
     }
 
-    /// That sync was [postponed](super::SyncPostponed). Releases space for it, and schedules its retry.
+    /// A tail sync has completed.
+    pub fn end_tail_sync(&mut self) {
+        self.unsynced.postponed.remove(&SyncRequest::TAILS);
+    }
+
+    /// A sync was [postponed](super::SyncPostponed). Releases space for it, and schedules its retry.
     ///
     /// # Errors
     /// An I/O error.
     pub fn postpone_sync(&mut self, now: Instant, token: SyncToken) -> io::Result<()> {
         let retry_at = if self.release_file(0)? { now } else { now + FULL_DISK_RETRY };
-        self.unsynced.is_postponed = true;
-        self.unsynced.retry = Some((retry_at, token));
+        self.unsynced.postponed.insert(token, Some(retry_at));
         self.measure();
         Ok(())
     }
 
     /// Whether a postponed sync has used up the reserve.
     pub fn is_sync_blocked(&self) -> bool {
-        self.unsynced.is_postponed && self.missing.len() == self.files
+        !self.unsynced.postponed.is_empty() && self.missing.len() == self.files
     }
 
     /// When [`Self::take_sync_retry`] returns a request.
     pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        self.unsynced.retry.map(|(at, _)| (at, "sync on a full disk"))
+        self.unsynced.postponed.values().flatten().min().map(|at| (*at, "sync on a full disk"))
     }
 
     /// The request that completes a postponed sync, if it is due.
     pub fn take_sync_retry(&mut self, now: Instant) -> Option<SyncRequest> {
-        let (_, token) = self.unsynced.retry.take_if(|(at, _)| *at <= now)?;
+        let (&token, retry_at) = self.unsynced.postponed.iter_mut().find(|(_, at)| at.is_some_and(|at| at <= now))?;
+        *retry_at = None;
         Some(SyncRequest { token, files: Vec::new(), directories: Vec::new() })
     }
 
@@ -215,7 +218,7 @@ impl DiskWithReserve {
     }
 
     fn try_refill(&mut self) -> io::Result<()> {
-        if self.unsynced.is_postponed {
+        if !self.unsynced.postponed.is_empty() {
             return Err(io::ErrorKind::StorageFull.into());
         }
         if self.is_short() {
@@ -279,7 +282,7 @@ impl DiskWithReserve {
         let reserved = (kept.min(self.files - self.missing.len()) * RESERVE_FILE_BYTES) as u64;
         let fits = needed <= reserved
             || self.gauge.measure(self.disk.as_ref()).is_none_or(|space| space.usable >= needed - reserved);
-        if fits && !self.unsynced.is_postponed { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
+        if fits && self.unsynced.postponed.is_empty() { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
     }
 }
 

@@ -41,6 +41,18 @@ impl WritePath {
     }
 }
 
+/// How a shard makes the large appends of all its logs durable. Small ones always go to the WAL.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WritePolicy {
+    /// Each log decides by its own pending bytes.
+    #[default]
+    PerLog,
+    /// In the WAL, so none is direct.
+    Wal,
+    /// In the segments. Half of the threshold suffices for direct appends, so that logs near it take the same path.
+    Segments,
+}
+
 /// What a log's owner knows when it submits a sync.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncContext {
@@ -55,6 +67,7 @@ pub struct SyncContext {
 /// A log's recent direct appends.
 #[derive(Debug, Default)]
 pub(super) struct DirectAppends {
+    policy: WritePolicy,
     /// The moving average of the unsynced bytes after each append.
     pending_bytes: u64,
     /// The offset after the last direct append.
@@ -69,7 +82,21 @@ pub(super) struct DirectAppends {
     bulk_at: Option<Instant>,
 }
 
+impl DirectAppends {
+    /// A sync is submitted.
+    pub fn note_sync(&mut self, now: Instant) {
+        if std::mem::take(&mut self.is_bulk) {
+            self.bulk_at = Some(now);
+        }
+    }
+}
+
 impl Log {
+    /// Applies its shard's policy to the next appends.
+    pub fn set_write_policy(&mut self, policy: WritePolicy) {
+        self.direct.policy = policy;
+    }
+
     /// Whether a killed process could lose the records that are not synced. If it undid a lazy truncation, a
     /// segment created since would no longer continue the log.
     pub fn depends_on_sync(&self) -> bool {
@@ -92,9 +119,7 @@ impl Log {
     /// If a sync is under way.
     pub fn prepare_sync(&mut self, disk: &mut dyn Disk, context: SyncContext) -> io::Result<()> {
         assert!(!self.durability.is_syncing(), "a log that appends directly has one sync at a time");
-        if std::mem::take(&mut self.direct.is_bulk) {
-            self.direct.bulk_at = Some(context.now);
-        }
+        self.direct.note_sync(context.now);
         let is_bulk = self.direct.bulk_at.is_some_and(|at| context.now - at < BULK_PAUSE_MAX)
             && self.config.direct_bytes_min.is_some()
             && !context.releases_space;
@@ -107,6 +132,13 @@ impl Log {
     /// Decides how a batch of `len` bytes is appended.
     pub(super) fn choose_write_path(&mut self, len: u64) -> WritePath {
         let Some(threshold) = self.config.direct_bytes_min else { return WritePath::PageCache };
+        let threshold = match self.direct.policy {
+            WritePolicy::PerLog => threshold,
+            WritePolicy::Segments => threshold.div_ceil(2),
+            WritePolicy::Wal if self.is_recycling() => return self.choose_direct(),
+            WritePolicy::Wal => return WritePath::PageCache,
+        };
+
         let unsynced = self.durability.tail_start().map_or(0, |(position, _)| self.active().size - position);
         let pending = (unsynced + len).min(SMOOTHING * threshold);
         let average = ((SMOOTHING - 1) * self.direct.pending_bytes + pending).div_ceil(SMOOTHING);
@@ -117,6 +149,10 @@ impl Log {
         if average < threshold && !joins && !self.is_recycling() {
             return WritePath::PageCache;
         }
+        self.choose_direct()
+    }
+
+    fn choose_direct(&mut self) -> WritePath {
         self.direct.is_padded = true;
         WritePath::Direct
     }

@@ -68,6 +68,8 @@ pub(super) struct Durability {
     changes: u64,
     changes_synced: u64,
     submitted: VecDeque<Submitted>,
+    /// The tail sync in flight.
+    submitted_tail: Option<Submitted>,
 }
 
 #[derive(Debug)]
@@ -95,6 +97,7 @@ impl Durability {
             changes: 0,
             changes_synced: 0,
             submitted: VecDeque::new(),
+            submitted_tail: None,
         }
     }
 
@@ -176,7 +179,7 @@ impl Durability {
         change <= self.changes_synced
     }
 
-    /// Whether a sync is under way.
+    /// Whether a sync other than a tail sync is under way.
     pub fn is_syncing(&self) -> bool {
         !self.submitted.is_empty()
     }
@@ -190,13 +193,14 @@ impl Durability {
     /// The log was truncated to `end`.
     pub fn truncate(&mut self, end: Offset) {
         (self.flushed, self.in_wal) = (self.flushed.min(end), self.in_wal.min(end));
-        for submitted in &mut self.submitted {
+        for submitted in self.submitted.iter_mut().chain(&mut self.submitted_tail) {
             submitted.counts = submitted.counts.min(end);
         }
     }
 
     /// Hands out what a sync must cover now, once. The last segment has `len` bytes, and reaches to `end`.
     pub fn submit(&mut self, disk: &dyn Disk, dir: &LogPath, end: Offset, len: u64) -> Option<Dirty> {
+        assert!(self.submitted_tail.is_none(), "a full sync relies on the earlier tail syncs");
         if self.files.is_empty() && !self.directory {
             return None;
         }
@@ -218,6 +222,22 @@ impl Durability {
         self.flushed = self.flushed.max(submitted.counts);
         self.changes_synced = submitted.changes;
         if self.is_change_synced(self.relied_on) {
+            self.durable_len = self.durable_len.max(Some(submitted.len));
+        }
+    }
+
+    /// A tail sync covers the last segment, which has `len` bytes and reaches to `end`.
+    pub fn submit_tail(&mut self, file: FileId, end: Offset, len: u64) {
+        self.files.remove(&file);
+        let earlier = self.submitted_tail.replace(Submitted { upto: end, counts: end, changes: self.changes, len });
+        assert!(earlier.is_none(), "a log has one tail sync at a time");
+    }
+
+    /// That sync has ended.
+    pub fn mark_tail_synced(&mut self) {
+        let submitted = self.submitted_tail.take().expect("only what was submitted is reported as synced");
+        self.flushed = self.flushed.max(submitted.counts);
+        if self.relied_on <= submitted.changes {
             self.durable_len = self.durable_len.max(Some(submitted.len));
         }
     }

@@ -2,7 +2,8 @@
 //!
 //! A log knows nothing of replication. Its end offset is what was written and [`Log::synced_offset`] what is durable;
 //! the owner decides what readers may see. [`Log::dirty`] returns what a sync must cover, and [`Log::mark_synced`]
-//! reports its completion. Alternatively the owner writes the [`Log::tail`] to the WAL.
+//! reports its completion. Alternatively the owner writes the [`Log::tail`] to the WAL, or syncs only that
+//! (`tail_sync`).
 //!
 //! Files in a log's directory, where `N` is an offset in 20 digits:
 //! * `N.log`: batches as received, or encrypted (`encryption`). The first is at `N`, or later after a gap.
@@ -47,6 +48,7 @@ mod scrub;
 mod search;
 mod segment;
 pub mod small_file;
+mod tail_sync;
 mod tombstones;
 mod transactions;
 mod truncation;
@@ -61,7 +63,7 @@ use compaction::Compaction;
 pub use compaction::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
 pub use config::{CompressionPolicy, LogConfig};
 use direct::DirectAppends;
-pub use direct::SyncContext;
+pub use direct::{SyncContext, WritePolicy};
 use durability::Durability;
 pub use durability::{Dirty, Tail};
 use highwater_base::ids::{LeaderEpoch, Offset};
@@ -81,6 +83,7 @@ pub use rollback::{RollbackPoint, RollbackScan};
 pub use scrub::{Corruption, Scrub, ScrubStep, ScrubStepDone};
 pub use search::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use segment::Segment;
+pub use tail_sync::SyncNeed;
 use transactions::EndedTransactions;
 pub use transactions::{ProducerTxnStatus, TransactionEnd};
 pub use validate::{AppendError, RecordError, Rejection};

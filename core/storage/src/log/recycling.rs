@@ -112,6 +112,11 @@ impl Log {
         limiting.map_or(self.end_offset(), |recycling| recycling.end_file.recorded_end())
     }
 
+    /// Whether the log has no end file, or a tail sync may write its next entry.
+    pub(super) fn end_file_allows_tail_sync(&self) -> bool {
+        self.phase().is_none_or(|phase| phase == Phase::Active && !self.durability.is_syncing())
+    }
+
     /// Makes the changes that the next sync must cover.
     pub(super) fn advance_recycling(
         &mut self,

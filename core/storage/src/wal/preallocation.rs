@@ -1,7 +1,7 @@
 //! Preallocation of a WAL file.
 //!
 //! The first write to a block updates file system metadata; only a later overwrite avoids that. The file is therefore
-//! filled with zeros first, one piece with each sync that a WAL would have saved. A shard with few writes never pays
+//! filled with zeros first, one piece for each append that would have used it. A shard with few writes never pays
 //! for a whole file.
 //!
 //! The ballast grows along with the WAL to the same size, because a replay may have to copy all of the WAL to the
@@ -18,7 +18,7 @@ use super::{BLOCK_BYTES, WalFile};
 use crate::disk::SyncRequest;
 use crate::disk::{Disk, LogPath, OpenMode};
 
-/// A WAL file that is still being filled with zeros, one piece with each sync that a WAL would have saved.
+/// A WAL file that is still being filled with zeros.
 #[derive(Debug)]
 pub struct PreallocatingWal {
     name: WalName,
@@ -56,18 +56,18 @@ impl PreallocatingWal {
     }
 
     /// Takes the next step if the disk has enough free space, and adds it to `sync`. The sync of the previous step must
-    /// have completed.
+    /// have completed, and so many `appends` have wanted the WAL since.
     ///
     /// # Errors
     /// An I/O error, including a full disk.
-    pub fn fill(&mut self, disk: &mut dyn Disk, sync: &mut SyncRequest) -> io::Result<()> {
+    pub fn fill(&mut self, disk: &mut dyn Disk, appends: u64, sync: &mut SyncRequest) -> io::Result<()> {
         if self.wal.len == self.size {
             return self.marker.open(disk, sync).map(drop);
         }
         if disk.space()?.usable < self.size * WAL_FREE_SPACE_FACTOR {
             return Ok(());
         }
-        let piece = (WAL_FILL_BYTES * (1 + sync.files.len() as u64)).min(WAL_WRITE_BYTES_MAX);
+        let piece = (WAL_FILL_BYTES * (1 + appends)).min(WAL_WRITE_BYTES_MAX);
         let len = (self.wal.len + piece).min(self.size);
         if !planted::is(Bug::ReplayWithoutBallast) {
             self.ballast.extend_to(len, disk, sync)?;

@@ -30,7 +30,7 @@ impl Shard {
         let mut preallocating = PreallocatingWal::new(ShardId(1), SALT, blocks * BLOCK_BYTES);
         let mut sync = SyncRequest { token: SyncToken(0), files: Vec::new(), directories: Vec::new() };
         while !preallocating.is_whole() {
-            preallocating.fill(&mut disk, &mut sync).unwrap();
+            preallocating.fill(&mut disk, 1, &mut sync).unwrap();
         }
         disk.create_dir(&segment().parent().unwrap()).unwrap();
         Self { file: disk.open(&segment(), OpenMode::New).unwrap(), wal: preallocating.into_wal(&mut disk), disk }

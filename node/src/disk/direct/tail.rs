@@ -262,6 +262,13 @@ impl Flush<'_> {
         self.finish()
     }
 
+    /// The write may have failed. It can be repeated only if it lacked space.
+    pub(super) fn fail(self, error: &io::Error) {
+        if error.kind() != io::ErrorKind::StorageFull {
+            self.owner.descriptor.mark_failed(error);
+        }
+    }
+
     /// The write has completed. Trims the file if that was due, which then needs an fsync.
     pub(super) fn finish(self) -> io::Result<()> {
         if self.is_trim_due {

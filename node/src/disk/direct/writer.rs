@@ -19,7 +19,7 @@ use rustix::io::Errno;
 use super::BLOCK;
 use crate::disk::pool::Pool;
 use crate::disk::window::Window;
-use crate::disk::{OpenFile, PARTS_PER_WRITE, Waiter, is_unsupported, write_all_at};
+use crate::disk::{OpenFile, PARTS_PER_WRITE, Waiter, is_unsupported, storage_full_or, write_all_at};
 
 /// Writes of one shard that are in flight together.
 const IN_FLIGHT_MAX: u32 = 256;
@@ -75,7 +75,13 @@ impl DirectWriter {
                 }
             }
 
-            self.write(flushes.iter().filter_map(|flush| flush.write.clone()).collect(), window, waiter)?;
+            let writes = flushes.iter().filter_map(|flush| flush.write.clone()).collect();
+            if let Err(error) = self.write(writes, window, waiter).map_err(storage_full_or) {
+                for flush in flushes {
+                    flush.fail(&error);
+                }
+                return Err(error);
+            }
             for flush in flushes {
                 let _waits = waiter.wait();
                 flush.finish()?;

@@ -41,7 +41,7 @@ impl Wal {
         }
 
         for id in std::mem::take(&mut self.appended) {
-            replicas.lane.mark_awaited(id);
+            replicas.lane.mark_dirty(id);
         }
         // A running flush does not cover the newest writes.
         self.flushing = None;
