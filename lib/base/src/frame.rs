@@ -66,7 +66,9 @@ impl FrameReader {
             return Ok(None);
         }
         let missing = self.missing().min(input.len());
-        self.reserve(missing);
+        if self.body.capacity() - self.body.len() < missing {
+            self.grow_to((self.body.len() + missing) * GROWTH);
+        }
         self.body.extend_from_slice(&input[..missing]);
         *input = &input[missing..];
         Ok(self.take_whole())
@@ -91,8 +93,7 @@ impl FrameReader {
     /// most [`missing`](Self::missing) bytes, then call [`take_whole`](Self::take_whole).
     pub fn body_mut(&mut self) -> &mut BytesMut {
         if self.body.capacity() == self.body.len() {
-            let step = (self.body.len() * (GROWTH - 1)).max(FIRST_RESERVE_BYTES).min(self.missing());
-            self.reserve(step);
+            self.grow_to((self.body.len() * GROWTH).max(FIRST_RESERVE_BYTES));
         }
         &mut self.body
     }
@@ -127,13 +128,8 @@ impl FrameReader {
         Ok(true)
     }
 
-    fn reserve(&mut self, additional: usize) {
-        let whole = self.body_len.unwrap_or(0);
-        if self.body.capacity() - self.body.len() >= additional {
-            return;
-        }
-        let target = (self.body.len() + additional).max(self.body.capacity() * 2).min(whole);
-        self.body.reserve_exact_to(target);
+    fn grow_to(&mut self, capacity: usize) {
+        self.body.reserve_exact_to(capacity.min(self.frame_len()));
     }
 }
 

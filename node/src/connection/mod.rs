@@ -52,6 +52,8 @@ const UNSENT_BYTES_MAX: u64 = 4 * 1024 * 1024;
 const DIRECT_BYTES_MIN: usize = 32 * 1024;
 /// The buffer that all connections of a shard read into.
 const SCRATCH_BYTES: usize = 64 * 1024;
+/// After a large frame, one part in so many of the next is copied from that buffer. The rest is read in place.
+const COPIED_ONE_IN: usize = 12;
 /// The length prefix and the API key of a frame, which determine its budget.
 const HEAD_BYTES: usize = 6;
 
@@ -106,6 +108,8 @@ pub struct Connection {
     pub is_from_node: bool,
     /// Whether its latest frame is a produce request.
     pub is_producing: bool,
+    /// The length of its latest whole frame.
+    pub last_frame_len: usize,
     /// When the first byte of the frame in progress was read.
     pub frame_since: Option<highwater_core::time::Instant>,
     /// The clock and the send latency histograms.
@@ -207,6 +211,8 @@ impl Connection {
             HEAD_BYTES
         } else if self.is_paused() || self.budgets.produce.is_scarce() && !self.is_from_node {
             (missing + HEAD_BYTES).min(SCRATCH_BYTES)
+        } else if missing == 0 && self.last_frame_len >= SCRATCH_BYTES {
+            (self.last_frame_len / COPIED_ONE_IN).min(SCRATCH_BYTES)
         } else {
             SCRATCH_BYTES
         }
@@ -242,6 +248,7 @@ impl Connection {
     }
 
     fn pass_on(&mut self, frame: Bytes) {
+        self.last_frame_len = frame.len();
         self.is_producing = is_produce(&frame) == Some(true);
         if self.is_producing {
             self.budgets.produce.add_queued(frame.len());

@@ -1,8 +1,8 @@
 //! Starts the writeback of dirty pages before their fsync. Nothing here makes them durable. Only [`complete`] consumes
 //! the error of a failed write; otherwise that is left to the fsync.
 //!
-//! A topic with `flush=page-cache` is fsynced only at its checkpoints. A shard has one fsync at a time, so all its
-//! other topics would wait while that writes tens of megabytes. Instead, a thread follows the appends in small steps.
+//! A topic with `flush=page-cache` is fsynced only at its checkpoints. A shard has one full sync at a time, so its
+//! other topics may wait while that writes tens of megabytes. Instead, a thread follows the appends in small steps.
 //!
 //! Sources: RocksDB's `bytes_per_sync`, PostgreSQL's `checkpoint_flush_after`.
 

@@ -155,6 +155,7 @@ impl Connections {
             budgets: self.budgets.clone(),
             is_from_node: self.config.is_internal[listener],
             is_producing: false,
+            last_frame_len: 0,
             frame_since: None,
             times: Rc::clone(&self.times),
         };

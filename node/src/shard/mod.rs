@@ -7,6 +7,7 @@
 //! * A shard never blocks on another shard, a client or a healthy disk.
 //! * After a halt the machine receives no more input.
 
+mod alarm;
 mod connections;
 mod frames;
 mod in_process;
@@ -16,6 +17,8 @@ mod sync_worker;
 mod wal_worker;
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +35,7 @@ use slog::Logger;
 use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::sync::{oneshot, watch};
 
+use self::alarm::Alarm;
 pub use self::connections::ConnectionConfig;
 use self::connections::Connections;
 pub use self::frames::FrameQueue;
@@ -153,6 +157,7 @@ struct Shard<M, O> {
     /// Pending requests for the machine's counters, in order.
     measuring: VecDeque<oneshot::Sender<Measures>>,
     repeats: Repeats,
+    alarm: Alarm,
 }
 
 impl<M: Machine, O: OverwriteDurably> Shard<M, O> {
@@ -172,20 +177,20 @@ impl<M: Machine, O: OverwriteDurably> Shard<M, O> {
             out: Outbox::default(),
             measuring: VecDeque::new(),
             repeats: Repeats::default(),
+            alarm: Alarm::default(),
         }
     }
 
     async fn serve(&mut self) -> Halt {
         loop {
-            self.wait().await;
+            // Connections read and write between two batches.
+            yield_at_least_once(self.wait()).await;
             self.collect();
             self.handle_batch();
             if let Some(halt) = self.deliver() {
                 return halt;
             }
             self.connections.set_queued_request_bytes(self.machine.queued_request_bytes());
-            // Connections read and write between two batches.
-            tokio::task::yield_now().await;
         }
     }
 
@@ -204,7 +209,7 @@ impl<M: Machine, O: OverwriteDurably> Shard<M, O> {
             (connection, input) = self.peers.next() => self.batch.push(Input::Peer(connection, input)),
             () = frames.filled(), if !congested => {}
             () = tokio::time::sleep(CONGESTION_POLL), if congested => {}
-            () = sleep_until(deadline) => {}
+            () = self.alarm.wait(deadline) => {}
         }
     }
 
@@ -332,6 +337,22 @@ impl<M: Machine, O: OverwriteDurably> Shard<M, O> {
             _ => return,
         };
         let _ = self.context.reports.send(report);
+    }
+}
+
+/// Awaits `future`, and lets other tasks run even if it is ready at once. A needless yield costs a system call.
+async fn yield_at_least_once(future: impl Future<Output = ()>) {
+    let mut future = pin!(future);
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        let polled = future.as_mut().poll(cx);
+        has_yielded |= polled.is_pending();
+        polled
+    })
+    .await;
+
+    if !has_yielded {
+        tokio::task::yield_now().await;
     }
 }
 
