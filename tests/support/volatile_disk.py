@@ -13,6 +13,7 @@ import errno
 import functools
 import os
 import random
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from multiprocessing.connection import Connection
@@ -64,9 +65,9 @@ class VolatileDisk:
 
 
 @contextlib.contextmanager
-def attach(image: Path, sector_bytes: int = 512) -> Iterator[VolatileDisk]:
+def attach(image: Path, sector_bytes: int = 512, flush_s: float = 0) -> Iterator[VolatileDisk]:
     """Serves an image as a block device. The image receives only durable writes, and must be unmounted at the end."""
-    medium = functools.partial(_VolatileMedium, sector_bytes)
+    medium = functools.partial(_VolatileMedium, sector_bytes, flush_s)
     with fuse_disk.attach(image, medium, f"--sector-size={sector_bytes}") as (path, control):
         yield VolatileDisk(path, control)
 
@@ -122,7 +123,8 @@ class _WriteCache:
 
 
 class _VolatileMedium(fuse_disk.Medium):
-    def __init__(self, sector_bytes: int, image: int, control: Connection) -> None:
+    def __init__(self, sector_bytes: int, flush_s: float, image: int, control: Connection) -> None:
+        self._flush_s = flush_s
         self._cache = _WriteCache(image, sector_bytes)
         self._control = control
         self._flushes = 0
@@ -151,6 +153,7 @@ class _VolatileMedium(fuse_disk.Medium):
         self._require_power()
         self._flushes += 1
         self._cache.flush()
+        time.sleep(self._flush_s)
 
     def _require_power(self) -> None:
         if not self._has_power:

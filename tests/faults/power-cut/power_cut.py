@@ -24,6 +24,7 @@ IMAGE, MOUNT, LOG = WORK / "image", WORK / "mount", WORK / "log"
 SIZES = [[30_000], [200], [30_000] * 20 + [200] * 40]
 CLIENT = {"bootstrap.servers": ADDRESS, "log_level": 0}
 IN_FLIGHT_MAX = 4 * len(SIZES)
+SLOW_FLUSH_S = 0.003
 
 
 class RecordsLost(AssertionError):
@@ -36,6 +37,7 @@ class Setup:
     sector_bytes: int
     is_direct: bool
     flush: str = "sync"
+    is_slow: bool = False
 
 
 class Load:
@@ -97,9 +99,14 @@ def unmount() -> None:
 def broker(setup: Setup) -> Iterator[VolatileDisk]:
     """Powers the device on, mounts it and starts a broker."""
     settings = [f"log.direct.io.enable={str(setup.is_direct).lower()}", "log.retention.check.interval.ms=20"]
-    settings += ["log.write.ahead.bytes=1048576", "log.direct.io.cache.bytes=0", "metrics.listener=", "http.listeners="]
+    settings += ["log.direct.io.cache.bytes=0", "metrics.listener=", "http.listeners="]
+    if setup.is_slow:
+        settings += ["log.write.ahead.bytes=4194304"]
+    else:
+        settings += ["log.write.ahead.bytes=1048576", "log.write.ahead.bulk.bytes.per.second=0"]
+    flush_s = SLOW_FLUSH_S if setup.is_slow else 0
     command = [BINARY, "serve", "--data", MOUNT / "data", "--listen", ADDRESS, *(f"--set={it}" for it in settings)]
-    with attach(IMAGE, setup.sector_bytes) as disk, LOG.open("w") as log, contextlib.ExitStack() as cleanup:
+    with attach(IMAGE, setup.sector_bytes, flush_s) as disk, LOG.open("w") as log, contextlib.ExitStack() as cleanup:
         run("mount", disk.path, MOUNT)
         cleanup.callback(unmount)
         process = cleanup.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
@@ -153,24 +160,36 @@ def random_cut() -> PowerCut:
     )
 
 
+def has_overlapping_bulk_writes() -> bool:
+    """Whether a WAL has a write that overlaps another, and records of the partition that has only large ones."""
+    wals = (path.read_bytes() for path in MOUNT.glob("data/write-ahead/*"))
+    return any(b"overlaps/" in wal and b"partitions/t-0." in wal for wal in wals)
+
+
 def test(setup: Setup, cuts: int) -> None:
     prepare(setup)
     acknowledged = [0] * len(SIZES)
     damages = []
     recycling = 0
+    overlapping = 0
     for _ in range(cuts):
         with broker(setup) as disk:
             load = Load(disk, verify(acknowledged))
             for _ in range(random.randrange(100, 800)):
                 load.produce()
             recycling += any(MOUNT.glob("data/partitions/*/log-end"))
+            overlapping += has_overlapping_bulk_writes()
             damages.append(load.produce_until(random_cut()))
             acknowledged = load.acknowledged
     with broker(setup):
         verify(acknowledged)
 
-    assert bool(recycling) == setup.is_direct, LOG.read_text()
-    path = f"direct I/O, {recycling} of them while recycling" if setup.is_direct else "the page cache"
+    if setup.is_slow:
+        assert overlapping, LOG.read_text()
+        path = f"slow flushes, {overlapping} of them with large batches in overlapping WAL writes"
+    else:
+        assert bool(recycling) == setup.is_direct, LOG.read_text()
+        path = f"direct I/O, {recycling} of them while recycling" if setup.is_direct else "the page cache"
     lost = sum(damage.lost for damage in damages)
     torn = sum(damage.torn for damage in damages)
     print(f"{setup.file_system}: {sum(acknowledged)} records, none lost in {cuts} cuts with {path}")
@@ -194,6 +213,7 @@ def main() -> None:
     for file_system in ("ext4", "xfs"):
         for is_direct, sector_bytes in [(True, 512), (True, 4096), (False, 512)]:
             test(Setup(file_system, sector_bytes, is_direct), int(sys.argv[4]))
+        test(Setup(file_system, 512, is_direct=True, is_slow=True), int(sys.argv[4]))
 
 
 if __name__ == "__main__":
