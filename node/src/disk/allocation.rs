@@ -27,6 +27,10 @@ const KEEP_SIZE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// The headroom for direct appends is half of the file's length up to this, unless the demand calls for more.
 const PADDING_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
+/// Padding of several huge folios ends with a whole one: ext4 reads a folio that spans two extents block by block.
+const FOLIO_BYTES: u64 = 2 * 1024 * 1024;
+const ALIGNED_FROM_BYTES: u64 = 4 * FOLIO_BYTES;
+
 /// Less headroom is not worth a system call.
 const HEADROOM_BYTES_MIN: u64 = 256 * 1024;
 
@@ -308,7 +312,9 @@ impl State {
             Headroom::KeepSize => (0, (self.len / 4).min(KEEP_SIZE_BYTES_MAX)),
             Headroom::Padding => {
                 let by_length = (self.len / 2).min(PADDING_BYTES_MAX);
-                (DEMANDS_MIN * self.demand(), by_length.max(DEMANDS_MAX * self.demand()))
+                let most = by_length.max(DEMANDS_MAX * self.demand());
+                let excess = if most >= ALIGNED_FROM_BYTES { (self.used_end() + most) % FOLIO_BYTES } else { 0 };
+                (DEMANDS_MIN * self.demand(), most - excess)
             }
         };
         least.max(HEADROOM_BYTES_MIN)..=most.max(HEADROOM_BYTES_MIN)
