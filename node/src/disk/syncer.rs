@@ -103,7 +103,22 @@ pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use highwater_core::disk::{Disk as _, OpenMode};
+
     use super::*;
+    use crate::disk::{DirectoryDisk, FileIds};
+
+    #[test]
+    fn a_writeback_error_that_one_syncer_has_consumed_fails_the_other() {
+        let root = tempfile::tempdir().unwrap();
+        let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
+        let file = disk.open(&LogPath::root().join("segment"), OpenMode::New).unwrap();
+        let pin = disk.pin(file);
+        OpenFile::of(&pin).tail_or_new(0);
+
+        OpenFile::of(&pin).descriptor.sync_step(|| Err(io::Error::other("lost"))).unwrap_err();
+        assert_eq!(disk.syncer().sync(&[pin], &BTreeSet::new()).unwrap_err().to_string(), "lost");
+    }
 
     /// A topic was deleted while a sync that named its directory was on its way: the broker took the missing directory
     /// for a failed sync and halted.
