@@ -15,6 +15,17 @@ pub struct BatchBuilder {
     bytes: Vec<u8>,
 }
 
+/// The contents of a record, borrowed from wherever they are.
+#[derive(Clone, Copy, Debug)]
+pub struct RecordParts<'a> {
+    /// The key.
+    pub key: Option<&'a [u8]>,
+    /// The value.
+    pub value: Option<&'a [u8]>,
+    /// The headers, in their order.
+    pub headers: &'a [(String, Option<Bytes>)],
+}
+
 impl BatchBuilder {
     /// An empty batch at base offset 0, without a producer.
     pub fn new(compression: Compression) -> Self {
@@ -88,13 +99,19 @@ impl BatchBuilder {
 
     /// Appends a record. Its offset follows from its position; `record.offset` is ignored.
     pub fn push(&mut self, record: &Record) {
+        let Record { timestamp, key, value, headers, .. } = record;
+        self.push_parts(*timestamp, &RecordParts { key: key.as_deref(), value: value.as_deref(), headers });
+    }
+
+    /// Like [`push`](Self::push), without the need for a [`Record`].
+    pub fn push_parts(&mut self, timestamp: i64, record: &RecordParts<'_>) {
         if self.header.record_count == 0 {
-            (self.header.base_timestamp, self.header.max_timestamp) = (record.timestamp, record.timestamp);
+            (self.header.base_timestamp, self.header.max_timestamp) = (timestamp, timestamp);
         }
-        self.header.max_timestamp = self.header.max_timestamp.max(record.timestamp);
+        self.header.max_timestamp = self.header.max_timestamp.max(timestamp);
         let offset_delta = self.header.record_count;
         (self.header.last_offset_delta, self.header.record_count) = (offset_delta, offset_delta + 1);
-        let timestamp_delta = record.timestamp.wrapping_sub(self.header.base_timestamp);
+        let timestamp_delta = timestamp.wrapping_sub(self.header.base_timestamp);
         let len = record_len(record, timestamp_delta, offset_delta);
         put_varint(&mut self.bytes, len as i64);
         let end = self.bytes.len() + len;
@@ -102,15 +119,15 @@ impl BatchBuilder {
         assert_eq!(self.bytes.len(), end, "a record is as long as it says");
     }
 
-    fn put_record(&mut self, record: &Record, timestamp_delta: i64, offset_delta: i32) {
+    fn put_record(&mut self, record: &RecordParts<'_>, timestamp_delta: i64, offset_delta: i32) {
         let out = &mut self.bytes;
         out.push(0);
         put_varint(out, timestamp_delta);
         put_varint(out, i64::from(offset_delta));
-        put_bytes(out, record.key.as_deref());
-        put_bytes(out, record.value.as_deref());
+        put_bytes(out, record.key);
+        put_bytes(out, record.value);
         put_varint(out, record.headers.len() as i64);
-        for (name, value) in &record.headers {
+        for (name, value) in record.headers {
             put_bytes(out, Some(name.as_bytes()));
             put_bytes(out, value.as_deref());
         }
@@ -146,13 +163,13 @@ impl BatchBuilder {
     }
 }
 
-fn record_len(record: &Record, timestamp_delta: i64, offset_delta: i32) -> usize {
+fn record_len(record: &RecordParts<'_>, timestamp_delta: i64, offset_delta: i32) -> usize {
     let headers: usize =
         record.headers.iter().map(|(name, value)| bytes_len(Some(name.as_bytes())) + bytes_len(value.as_deref())).sum();
     1 + varint_len(timestamp_delta)
         + varint_len(i64::from(offset_delta))
-        + bytes_len(record.key.as_deref())
-        + bytes_len(record.value.as_deref())
+        + bytes_len(record.key)
+        + bytes_len(record.value)
         + varint_len(record.headers.len() as i64)
         + headers
 }
@@ -170,6 +187,7 @@ fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
+#[inline]
 pub(super) fn put_varint(out: &mut Vec<u8>, value: i64) {
     let mut rest = zigzag(value);
     while rest >= 0x80 {
@@ -179,6 +197,7 @@ pub(super) fn put_varint(out: &mut Vec<u8>, value: i64) {
     out.push(rest as u8);
 }
 
+#[inline]
 fn put_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     put_varint(out, bytes.map_or(-1, |bytes| bytes.len() as i64));
     out.extend_from_slice(bytes.unwrap_or_default());

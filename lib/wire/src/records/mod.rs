@@ -21,7 +21,7 @@ mod record;
 mod retain;
 
 pub use batch::{BatchError, BatchHeader, Batches, SoundBatches, TimestampType, crc32c, verify_crc};
-pub use builder::BatchBuilder;
+pub use builder::{BatchBuilder, RecordParts};
 pub use compression::{Codecs, Compression, recompress};
 pub use marker::Marker;
 pub use record::{ControlType, Record, RecordIter, RecordSummary, RecordView, records, records_with, walk};

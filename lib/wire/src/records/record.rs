@@ -170,6 +170,7 @@ pub struct RecordIter {
 impl Iterator for RecordIter {
     type Item = Result<Record, BatchError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.index >= self.header.record_count {
             return None;
@@ -282,23 +283,25 @@ impl RecordIter {
         Ok(StoredRecord { offset, key, has_value, timestamp_delta, bytes, tail_at })
     }
 
+    #[inline]
     fn take_record(&mut self) -> Result<Record, Fault> {
-        let whole = self.rest.clone();
+        let whole = &self.rest;
         let mut source = &whole[..];
         let mut fields = Fields::of_record(&mut source)?;
         fields.skip(1)?;
         let timestamp = self.header.timestamp(fields.varlong()?);
         let offset = self.header.base_offset.saturating_add(i64::from(fields.varint()?));
-        let key = fields.take_bytes(&whole)?;
-        let value = fields.take_bytes(&whole)?;
+        let key = fields.take_bytes(whole)?;
+        let value = fields.take_bytes(whole)?;
         let count = fields.header_count()?;
         let mut headers = Vec::with_capacity(count.min(whole.len() / 2));
         for _ in 0..count {
-            let name = fields.take_bytes(&whole)?.ok_or(Fault::Reason("a header has no name"))?;
-            headers.push((String::from_utf8_lossy(&name).into_owned(), fields.take_bytes(&whole)?));
+            let name = fields.take_bytes(whole)?.ok_or(Fault::Reason("a header has no name"))?;
+            headers.push((String::from_utf8_lossy(&name).into_owned(), fields.take_bytes(whole)?));
         }
         fields.end()?;
-        self.rest = whole.slice_ref(source);
+        let len = whole.len() - source.len();
+        bytes::Buf::advance(&mut self.rest, len);
         Ok(Record { offset, timestamp, key, value, headers })
     }
 }
@@ -423,6 +426,7 @@ impl<'a, R: BufRead> Fields<'a, R> {
 
 impl Fields<'_, &[u8]> {
     /// Takes a nullable field, as a share of `whole`, in which the source lies.
+    #[inline(always)]
     fn take_bytes(&mut self, whole: &Bytes) -> Result<Option<Bytes>, Fault> {
         let Some(length) = self.length()? else { return Ok(None) };
         self.claim(length)?;
