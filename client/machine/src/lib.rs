@@ -28,6 +28,7 @@ mod member;
 mod metadata;
 mod network;
 mod operation;
+mod packed;
 mod partitioner;
 mod producer;
 mod purpose;
@@ -62,6 +63,8 @@ use self::network::Lane;
 pub use self::network::{Arrival, Network, NetworkConfig};
 use self::operation::Events;
 pub use self::operation::{Event, GroupConfig, Operation, OutgoingRecord, Output, ProducerHandle, Topics};
+#[doc(hidden)]
+pub use self::packed::{PackedRecord, PackedRecords};
 pub use self::partitioner::{Partitioner, partition_of_key};
 use self::purpose::Purpose;
 pub use self::transaction::{GroupOffsets, TransactionError, TransactionStep};
@@ -339,6 +342,13 @@ impl Client {
                 }
                 None => self.events.push(writer::no_producer(id), out),
             },
+            Operation::ProducePacked { producer, id, records } => match self.writers.get_mut(producer) {
+                Some(writer) => {
+                    writer.produce_packed(now, id, records, &mut self.metadata);
+                    writer.report(&mut self.events, out);
+                }
+                None => self.events.push(writer::no_producer(id), out),
+            },
             Operation::Transact { producer, step } => match self.writers.get_mut(producer) {
                 Some(writer) => writer.transact(now.mono, step, &mut self.events, out),
                 None => {
@@ -354,6 +364,8 @@ impl Client {
             Operation::Pause(partitions) => self.consumer.pause(partitions),
             Operation::Resume(partitions) => self.consumer.resume(&partitions),
             Operation::SuspendFetching(is_paused) => self.consumer.is_paused = is_paused,
+            Operation::AllowFetch => self.consumer.allow_fetch(),
+            Operation::LimitFetchWait(limit) => self.consumer.wait_limit = limit,
             Operation::Join { group, protocol_type, protocol_name, metadata } => {
                 member.join(group, protocol_type, protocol_name, metadata);
             }

@@ -13,6 +13,7 @@ use highwater_base::time::WallMs;
 use super::boundary::{Command, Completion, Effect, Outbox, ProduceError, TopicPartition};
 use super::config::ProducerConfig;
 use super::member::{Assignor, MemberError};
+use super::packed::PackedRecords;
 use super::partitioner::Partitioner;
 use super::transaction::{GroupOffsets, TransactionError, TransactionStep};
 
@@ -47,6 +48,9 @@ pub enum Operation {
         /// Any number of records.
         records: Vec<OutgoingRecord>,
     },
+    /// Like [`Produce`](Self::Produce), and cheaper for small records that name their partitions.
+    #[doc(hidden)]
+    ProducePacked { producer: ProducerHandle, id: CommandId, records: PackedRecords },
     /// Start, commit or abort; ends in [`Event::Transacted`]. A commit waits for the records before it.
     Transact {
         /// A producer with a transactional id.
@@ -69,6 +73,13 @@ pub enum Operation {
     Resume(Vec<TopicPartition>),
     /// Stop or resume sending fetches. Those in flight still deliver their records.
     SuspendFetching(bool),
+    /// Send fetches until one delivers records, and then none before the next `AllowFetch`. The application can thus
+    /// pause a partition whose buffer has become full before it is fetched again.
+    #[doc(hidden)]
+    AllowFetch,
+    /// Let the brokers hold the next fetches for at most this long, if `fetch_wait_max` is longer.
+    #[doc(hidden)]
+    LimitFetchWait(Option<Duration>),
     /// Join a group with the application's own protocol and assignor. A client is in one group at a time.
     Join {
         /// The group.

@@ -17,6 +17,7 @@ use super::config::{ClientConfig, ProducerConfig};
 use super::metadata::Metadata;
 use super::network::Network;
 use super::operation::{Event, Events, OutgoingRecord, ProducerHandle};
+use super::packed::PackedRecords;
 use super::partitioner::Partitioner;
 use super::producer::{Producer, Settled};
 use super::purpose::{ProducerPurpose, Purpose};
@@ -90,13 +91,14 @@ impl Writer {
     }
 
     pub fn produce_all(&mut self, now: Now, id: CommandId, records: Vec<OutgoingRecord>, metadata: &mut Metadata) {
-        if records.is_empty() {
-            return self.empty.push(id);
-        }
-        let tally = Tally { unsettled: records.len(), ..Tally::default() };
-        assert!(self.tallies.insert(id, tally).is_none(), "command {id} names two lists of records");
-        if !self.maybe_refuse(id, records.len()) {
+        if self.begin_tally(id, records.len()) {
             self.producer.add_all(now, id, records, metadata);
+        }
+    }
+
+    pub fn produce_packed(&mut self, now: Now, id: CommandId, records: PackedRecords, metadata: &mut Metadata) {
+        if self.begin_tally(id, records.len()) {
+            self.producer.add_packed(now, id, records, metadata);
         }
     }
 
@@ -199,6 +201,17 @@ impl Writer {
         self.producer.check();
         assert!(self.producer.settled.is_empty(), "every outcome is reported at once");
         assert!(self.tallies.is_empty() || self.buffered_bytes() > 0, "a tally waits for records");
+    }
+
+    /// Expects the outcomes of a command's records. Returns false if the command ends at once.
+    fn begin_tally(&mut self, id: CommandId, count: usize) -> bool {
+        if count == 0 {
+            self.empty.push(id);
+            return false;
+        }
+        let tally = Tally { unsettled: count, ..Tally::default() };
+        assert!(self.tallies.insert(id, tally).is_none(), "command {id} names two lists of records");
+        !self.maybe_refuse(id, count)
     }
 
     /// Refuses records, and returns true, if they would be outside a transaction.

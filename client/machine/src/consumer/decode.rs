@@ -11,6 +11,9 @@ use highwater_wire::records::{BatchError, BatchHeader, Batches, ControlType, Rec
 
 use crate::boundary::ConsumeError;
 
+/// The size of an uncompressed record without contents.
+const RECORD_BYTES_MIN: usize = 7;
+
 /// One partition's part of a fetch response.
 #[derive(Debug, PartialEq)]
 pub struct Decoded {
@@ -34,12 +37,16 @@ pub fn decode(
     aborted: &[AbortedTransaction],
 ) -> Result<Decoded, ConsumeError> {
     let mut transactions = Transactions::new(isolation, aborted);
+    let expected = expected_records(&bytes);
     collect_batches(bytes, from, |header, batch, visible| {
         verify_crc(&batch)?;
         if transactions.hides(header, &batch)? || header.next_offset() <= from.0 {
             return Ok(());
         }
 
+        if visible.is_empty() {
+            visible.reserve_exact(expected);
+        }
         for record in records(&batch, DECOMPRESSED_BATCH_BYTES_MAX)? {
             let record = record?;
             if record.offset >= from.0 {
@@ -69,6 +76,14 @@ pub(crate) fn split(
         visible.push(Record { offset, value: Some(batch), ..Record::default() });
         Ok(())
     })
+}
+
+/// The sum of the batches' record counts. They are not checked yet, so the bytes bound each.
+fn expected_records(bytes: &Bytes) -> usize {
+    let count = |(header, batch): (BatchHeader, Bytes)| {
+        usize::try_from(header.record_count).unwrap_or(0).min(batch.len() / RECORD_BYTES_MIN)
+    };
+    Batches(bytes.clone()).map_while(Result::ok).map(count).sum()
 }
 
 /// Passes each whole batch to `add_visible`, which appends its records. An error names the offset that was reached.

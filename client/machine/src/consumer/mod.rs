@@ -14,6 +14,7 @@ mod lookup;
 mod session;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, Offset, TopicId};
 use highwater_base::time::Instant;
@@ -46,8 +47,19 @@ pub(super) struct Consumer {
     pub is_paused: bool,
     /// The partitions that are not fetched.
     paused: BTreeSet<TopicPartition>,
+    permit: Permit,
+    /// Shortens the configured wait of a fetch.
+    pub wait_limit: Option<Duration>,
     pub lane: Lane,
     pub decode: decode::Decode,
+}
+
+/// See [`Operation::AllowFetch`](crate::Operation::AllowFetch).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Permit {
+    NotNeeded,
+    Granted,
+    Used,
 }
 
 /// A partition that is read.
@@ -95,6 +107,8 @@ impl Consumer {
             next_assignment: 0,
             is_paused: false,
             paused: BTreeSet::new(),
+            permit: Permit::NotNeeded,
+            wait_limit: None,
             lane: Lane::Main,
             decode: decode::decode,
         }
@@ -139,6 +153,10 @@ impl Consumer {
 
     pub fn resume(&mut self, partitions: &[TopicPartition]) {
         partitions.iter().for_each(|partition| _ = self.paused.remove(partition));
+    }
+
+    pub fn allow_fetch(&mut self) {
+        self.permit = Permit::Granted;
     }
 
     pub fn topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
@@ -227,8 +245,14 @@ impl Consumer {
             return self.on_fetch_rejected(now, broker, code, metadata);
         }
         fetching.session.on_answer(response.session_id);
+        let first_completion = out.completions.len();
         for (partition, want, row) in self.rows(broker, response) {
             self.on_row(now, &partition, (broker, want), row, metadata, out);
+        }
+
+        let has_records = |completion: &Completion| matches!(completion, Completion::Fetched { .. });
+        if self.permit == Permit::Granted && out.completions[first_completion..].iter().any(has_records) {
+            self.permit = Permit::Used;
         }
     }
 
@@ -254,7 +278,7 @@ impl Consumer {
         out: &mut Outbox,
     ) {
         let fetching = self.brokers.entry(broker).or_default();
-        if fetching.in_flight || self.is_paused {
+        if fetching.in_flight || self.is_paused || self.permit == Permit::Used {
             return;
         }
         let Some(connection) = network.ready_on(now, broker, self.lane, out) else { return };
@@ -267,8 +291,9 @@ impl Consumer {
         };
         let by_name = wanted.values().any(|want| want.topic_id.0 == 0);
         let version = if by_name { version.min(FETCH_BY_NAME_VERSION_MAX) } else { version };
+        let wait = self.config.fetch_wait_max.min(self.wait_limit.unwrap_or(Duration::MAX));
         let mut request = FetchRequest {
-            max_wait_ms: i32::try_from(self.config.fetch_wait_max.as_millis()).unwrap_or(i32::MAX),
+            max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
             min_bytes: self.config.fetch_bytes_min,
             max_bytes: self.config.fetch_bytes_max,
             isolation_level: self.config.isolation.code(),

@@ -11,11 +11,13 @@
 //! KIP-126 (splitting a batch that the broker finds too large).
 
 mod partition;
+mod records;
 mod request;
 mod topic;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::Included;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +29,8 @@ use highwater_wire::produce::ProduceRequest;
 use highwater_wire::records::Record;
 use highwater_wire::{AnyRequest, ErrorCode};
 
-use self::partition::{PartitionQueue, Pending, record_size};
+use self::partition::PartitionQueue;
+use self::records::{Pending, PendingList, record_size};
 use self::topic::TopicQueue;
 use super::answer::Answer;
 use super::boundary::{
@@ -38,6 +41,7 @@ use super::error_of;
 use super::metadata::{Metadata, may_pass};
 use super::network::{Backoff, Network};
 use super::operation::{OutgoingRecord, ProducerHandle};
+use super::packed::{PackedRecord, PackedRecords};
 use super::partitioner::Partitioner;
 use super::purpose::{ProducerPurpose, Purpose, SentBatch};
 use super::random::Random;
@@ -154,11 +158,10 @@ impl Producer {
         if !records.iter().all(|record| is_topic_name(&record.topic)) {
             return self.refuse(id, records.len(), invalid_topic());
         }
-        let size: usize = records.iter().map(|record| record_size(&record.key, &record.value, &record.headers)).sum();
-        if self.buffered_bytes > 0 && self.buffered_bytes + size > self.config.buffer_bytes_max {
+        let size = records.iter().map(|record| record_size(PackedRecord::from(record).parts)).sum();
+        if !self.admit(size) {
             return self.refuse(id, records.len(), ProduceErrorReason::BufferFull);
         }
-        self.buffered_bytes += size;
         let mut watched: Option<Arc<str>> = None;
         for OutgoingRecord { topic, partition, timestamp, key, value, headers } in records {
             if watched.as_ref() != Some(&topic) {
@@ -169,6 +172,25 @@ impl Producer {
             let pending = Pending::new(id, now.mono, Record { offset: 0, timestamp, key, value, headers });
             self.enqueue(&topic, partition, pending);
             watched = Some(topic);
+        }
+    }
+
+    /// Like [`add_all`](Self::add_all).
+    pub fn add_packed(&mut self, now: Now, id: CommandId, mut records: PackedRecords, metadata: &mut Metadata) {
+        if !records.topic_runs().all(|(topic, _)| is_topic_name(topic)) {
+            return self.refuse(id, records.len(), invalid_topic());
+        }
+        let size = (0..records.len()).map(|index| record_size(records.at(index).parts)).sum();
+        if !self.admit(size) {
+            return self.refuse(id, records.len(), ProduceErrorReason::BufferFull);
+        }
+
+        records.trim();
+        let list = Arc::new(PendingList { id, created_at: now, records });
+        for (topic, indexes) in list.records.topic_runs() {
+            self.watch(topic, metadata);
+            self.queue_mut(topic).grow(metadata.partition_count(topic));
+            self.enqueue_listed(topic, &list, indexes);
         }
     }
 
@@ -296,6 +318,15 @@ impl Producer {
         assert_eq!(buffered, self.buffered_bytes, "every waiting record is counted once");
     }
 
+    /// Counts the size of a command's records, if the buffer has room for them or is empty.
+    fn admit(&mut self, size: usize) -> bool {
+        let has_room = self.buffered_bytes == 0 || self.buffered_bytes + size <= self.config.buffer_bytes_max;
+        if has_room {
+            self.buffered_bytes += size;
+        }
+        has_room
+    }
+
     fn watch(&mut self, topic: &str, metadata: &mut Metadata) {
         metadata.watch(topic, self.create_topics);
         if !self.topics.contains_key(topic) {
@@ -321,6 +352,20 @@ impl Producer {
             self.refuse(id, 1, reason);
             false
         })
+    }
+
+    /// Enqueues records of a list that have one topic. Those whose partition is not settled yet are copied.
+    fn enqueue_listed(&mut self, topic: &str, list: &Arc<PendingList>, indexes: Range<usize>) {
+        let mut queues = self.topics.get_mut(topic).expect("a record is placed in a known topic");
+        for index in indexes {
+            let record = list.records.at(index);
+            if let Some(queue) = queues.ready_queue(record.partition) {
+                queue.push_listed(list, index, record_size(record.parts), &self.config, &mut self.next_batch);
+            } else {
+                self.enqueue(topic, record.partition, list.unpack(index));
+                queues = self.topics.get_mut(topic).expect("topics are never forgotten");
+            }
+        }
     }
 
     /// Partitions or expires the records that waited for metadata.

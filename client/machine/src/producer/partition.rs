@@ -14,12 +14,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_base::ids::{CommandId, PartitionIndex};
+use highwater_base::ids::PartitionIndex;
 use highwater_base::limits::PRODUCER_BATCHES_REMEMBERED;
 use highwater_base::time::Instant;
 use highwater_wire::ErrorCode;
-use highwater_wire::records::{BatchBuilder, Record};
+use highwater_wire::records::BatchBuilder;
 
+use super::records::{BatchRecords, Pending, PendingList};
 use super::request::PartitionResult;
 use super::{Identity, Settled};
 use crate::boundary::{ProduceError, ProduceErrorReason, Produced};
@@ -27,36 +28,10 @@ use crate::config::ProducerConfig;
 use crate::network::Backoff;
 use crate::wake::Wake;
 
-/// What a record may take in a batch beyond its key, value and headers.
-const RECORD_OVERHEAD_BYTES: usize = 32;
-
-/// A record that is not acknowledged yet.
-#[derive(Debug)]
-pub(super) struct Pending {
-    pub id: CommandId,
-    pub created_at: Instant,
-    pub size: usize,
-    pub record: Record,
-}
-
-impl Pending {
-    pub fn new(id: CommandId, created_at: Instant, record: Record) -> Self {
-        let size = record_size(&record.key, &record.value, &record.headers);
-        Self { id, created_at, size, record }
-    }
-}
-
-/// The most that a record takes in a batch.
-pub(super) fn record_size(key: &Option<Bytes>, value: &Option<Bytes>, headers: &[(String, Option<Bytes>)]) -> usize {
-    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    let headers: usize = headers.iter().map(|(name, value)| name.len() + len(value) + RECORD_OVERHEAD_BYTES).sum();
-    len(key) + len(value) + headers + RECORD_OVERHEAD_BYTES
-}
-
 #[derive(Debug)]
 struct Batch {
     number: u64,
-    records: Vec<Pending>,
+    records: BatchRecords,
     size: usize,
     /// No more records are added.
     sealed: bool,
@@ -110,25 +85,31 @@ impl PartitionQueue {
         self.batches.iter().map(|batch| batch.size).sum()
     }
 
-    /// Whether a record would join others that wait already.
-    pub fn has_open_batch_for(&self, pending: &Pending, config: &ProducerConfig) -> bool {
+    /// Whether a record of this size would join others that wait already.
+    #[inline]
+    pub fn has_open_batch_for(&self, size: usize, config: &ProducerConfig) -> bool {
         let bytes_max = self.batch_bytes_max.unwrap_or(config.batch_bytes);
-        self.batches.back().is_some_and(|batch| batch.has_room_for(pending, bytes_max))
+        self.batches.back().is_some_and(|batch| batch.has_room_for(size, bytes_max))
     }
 
     /// Adds a record; returns whether that opened or filled a batch.
     pub fn push(&mut self, pending: Pending, config: &ProducerConfig, next_batch: &mut u64) -> bool {
-        let opens = !self.has_open_batch_for(&pending, config);
-        if opens {
-            self.batches.iter_mut().for_each(|batch| batch.sealed = true);
-            self.batches.push_back(Batch::new(*next_batch));
-            *next_batch += 1;
-        }
-        let batch = self.batches.back_mut().expect("there is an open batch now");
-        batch.size += pending.size;
-        batch.sealed = batch.size >= config.batch_bytes;
+        let batch = self.reserve(pending.size, config, next_batch);
         batch.records.push(pending);
-        opens || batch.sealed
+        batch.records.len() == 1 || batch.sealed
+    }
+
+    /// Adds a record of a list, without copying it.
+    #[inline]
+    pub fn push_listed(
+        &mut self,
+        list: &Arc<PendingList>,
+        index: usize,
+        size: usize,
+        config: &ProducerConfig,
+        next_batch: &mut u64,
+    ) {
+        self.reserve(size, config, next_batch).records.push_listed(list, index);
     }
 
     /// Writes under a new identity from now on, if nothing is left that was written under the old one.
@@ -298,6 +279,27 @@ impl PartitionQueue {
         }
     }
 
+    /// Counts a record's size in the last batch or a new one, to which the caller must add the record.
+    #[inline]
+    fn reserve(&mut self, size: usize, config: &ProducerConfig, next_batch: &mut u64) -> &mut Batch {
+        if !self.has_open_batch_for(size, config) {
+            self.open_batch(next_batch);
+        }
+        let batch = self.batches.back_mut().expect("there is an open batch now");
+        batch.size += size;
+        batch.sealed = batch.size >= config.batch_bytes;
+        batch
+    }
+
+    #[cold]
+    fn open_batch(&mut self, next_batch: &mut u64) {
+        if let Some(last) = self.batches.back_mut() {
+            last.sealed = true;
+        }
+        self.batches.push_back(Batch::new(*next_batch));
+        *next_batch += 1;
+    }
+
     /// The batch is not in flight any more; returns where it stands.
     fn land(&mut self, number: u64) -> usize {
         let position = self.batches.iter().position(|batch| batch.number == number).expect("what is in flight is kept");
@@ -322,7 +324,7 @@ impl PartitionQueue {
         let base_offset = result.and_then(|result| result.base_offset);
         let log_append_time = result.and_then(|result| result.log_append_time);
         let mut offset = base_offset;
-        for (id, count) in batch.runs() {
+        for (id, count) in batch.records.runs() {
             let first = Produced { partition: context.index, offset, log_append_time };
             out.push(Settled { id, count, outcome: Ok((context.topic.clone(), first)) });
             offset = offset.map(|offset| offset.advanced(count as i64));
@@ -339,8 +341,7 @@ impl PartitionQueue {
         first.attempts -= 1;
         first.is_part = true;
 
-        let records = first.records.split_off(first.records.len() / 2);
-        let size = records.iter().map(|pending| pending.size).sum();
+        let (records, size) = first.records.split_off_half();
         first.size -= size;
 
         let sequence = first.sequence.map(|sequence| sequence_after(sequence, first.records.len() as i32));
@@ -420,7 +421,7 @@ impl Batch {
     fn new(number: u64) -> Self {
         Self {
             number,
-            records: Vec::new(),
+            records: BatchRecords::default(),
             size: 0,
             sealed: false,
             in_flight: false,
@@ -434,11 +435,11 @@ impl Batch {
     }
 
     fn created_at(&self) -> Instant {
-        self.records.first().expect("a batch has records").created_at
+        self.records.created_at()
     }
 
-    fn has_room_for(&self, pending: &Pending, bytes_max: usize) -> bool {
-        !self.sealed && (self.records.is_empty() || self.size + pending.size <= bytes_max)
+    fn has_room_for(&self, size: usize, bytes_max: usize) -> bool {
+        !self.sealed && (self.records.is_empty() || self.size + size <= bytes_max)
     }
 
     fn encode(&self, config: &ProducerConfig, identity: Option<Identity>) -> Bytes {
@@ -449,20 +450,13 @@ impl Batch {
         if config.transactional.is_some() {
             builder = builder.transactional();
         }
-        for pending in &self.records {
-            builder.push(&pending.record);
-        }
+        self.records.encode(&mut builder);
         builder.build()
-    }
-
-    /// The id and length of each run of records from one command.
-    fn runs(&self) -> impl Iterator<Item = (CommandId, usize)> {
-        self.records.chunk_by(|a, b| a.id == b.id).map(|run| (run[0].id, run.len()))
     }
 
     /// Fails every record of the batch; returns the bytes freed.
     fn fail(self, reason: &ProduceErrorReason, out: &mut Vec<Settled>) -> usize {
-        for (id, count) in self.runs() {
+        for (id, count) in self.records.runs() {
             let error = ProduceError { reason: reason.clone(), maybe_written: self.maybe_written };
             out.push(Settled { id, count, outcome: Err(error) });
         }

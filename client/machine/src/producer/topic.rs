@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use highwater_base::ids::{CommandId, PartitionIndex};
 use highwater_wire::ErrorCode;
 
-use super::partition::{PartitionQueue, Pending};
+use super::partition::PartitionQueue;
+use super::records::Pending;
 use super::{Settled, fail};
 use crate::boundary::ProduceErrorReason;
 use crate::config::ProducerConfig;
@@ -41,6 +42,13 @@ impl TopicQueue {
     /// Whether a record needs a partition beyond the known ones.
     pub fn lacks(&self, wish: Option<PartitionIndex>) -> bool {
         usize::try_from(wish.unwrap_or_default().0).is_ok_and(|index| index >= self.partitions.len())
+    }
+
+    /// The queue of the partition that a record names, unless that is unknown or earlier records wait for metadata.
+    #[inline]
+    pub fn ready_queue(&mut self, wish: Option<PartitionIndex>) -> Option<&mut PartitionQueue> {
+        let index = usize::try_from(wish?.0).ok()?;
+        self.partitions.get_mut(index).filter(|_| self.unplaced.is_empty())
     }
 
     /// Puts a record into its partition's queue; returns whether that opened or filled a batch.
@@ -82,7 +90,7 @@ impl TopicQueue {
 
     /// Stays with one partition until its batch is full or gone, so that batches become large.
     fn sticky_partition(&mut self, pending: &Pending, config: &ProducerConfig, random: &mut Random) -> usize {
-        let current = self.sticky.filter(|index| self.partitions[*index].has_open_batch_for(pending, config));
+        let current = self.sticky.filter(|index| self.partitions[*index].has_open_batch_for(pending.size, config));
         let chosen = current.unwrap_or_else(|| random.below(self.partitions.len()));
         self.sticky = Some(chosen);
         chosen

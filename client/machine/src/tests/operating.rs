@@ -27,14 +27,13 @@ impl Script {
     }
 
     fn write(&mut self, number: u64, id: u64, topic: &str, values: &[&'static str]) -> Vec<String> {
-        let record = |value: &&'static str| OutgoingRecord {
-            topic: topic.into(),
-            partition: Some(PartitionIndex(0)),
-            value: Some(Bytes::from_static(value.as_bytes())),
-            ..Default::default()
-        };
-        let records = values.iter().map(record).collect();
+        let records = records_of(topic, values).collect();
         self.operate(Operation::Produce { producer: ProducerHandle(number), id: CommandId(id), records })
+    }
+
+    fn write_packed(&mut self, number: u64, id: u64, records: impl Iterator<Item = OutgoingRecord>) -> Vec<String> {
+        let records = records.collect();
+        self.operate(Operation::ProducePacked { producer: ProducerHandle(number), id: CommandId(id), records })
     }
 
     /// The transactional id of the EndTxn that waits, its producer id, and whether it commits.
@@ -42,6 +41,15 @@ impl Script {
         let AnyRequest::EndTxn(request) = self.request(0) else { panic!("{:?}", self.request(0)) };
         (&request.transactional_id, request.producer_id, request.committed)
     }
+}
+
+fn records_of(topic: &str, values: &[&'static str]) -> impl Iterator<Item = OutgoingRecord> {
+    values.iter().map(move |value| OutgoingRecord {
+        topic: topic.into(),
+        partition: Some(PartitionIndex(0)),
+        value: Some(Bytes::from_static(value.as_bytes())),
+        ..Default::default()
+    })
 }
 
 fn added() -> AddPartitionsToTxnResponse {
@@ -129,6 +137,31 @@ fn a_transaction_coordinator_that_is_not_in_the_metadata_is_looked_up_again() {
 }
 
 #[test]
+fn packed_records_keep_their_order_with_and_without_a_partition() {
+    let mut script = with_two_transactions();
+    script.answer(0, produced(0, Ok(0)));
+    script.answer(0, produced(0, Ok(2)));
+
+    let mut records: Vec<_> = records_of("t", &["d", "e", "f", "g"]).collect();
+    records[1].partition = None;
+    assert_eq!(script.write_packed(1, 11, records.into_iter()), ["send 0 Produce v11 0:d,e,f,g#0/2"]);
+    assert_eq!(script.answer(0, produced(0, Ok(3))), ["produced 11 t-0@7"]);
+}
+
+#[test]
+fn an_allowed_fetch_is_repeated_only_until_it_has_records() {
+    let mut script = Script::with_topic(&config(), 1);
+    script.operate(Operation::AllowFetch);
+    script.assign(0, Position::Offset(Offset(3)));
+    assert_eq!(script.answer(0, FetchResponse { session_id: 9, ..Default::default() }).len(), 1);
+    assert_eq!(script.answer(0, fetched(9, 0, None, batch(3, &["a"]), 9)), ["fetched t-0 3:a"]);
+
+    assert_eq!(script.operate(Operation::LimitFetchWait(Some(Duration::from_millis(7)))), [""; 0]);
+    assert_eq!(script.operate(Operation::AllowFetch), ["send 0 Fetch v18 session 9/2 0@4"]);
+    assert!(matches!(script.request(0), AnyRequest::Fetch(request) if request.max_wait_ms == 7));
+}
+
+#[test]
 fn a_pause_drops_the_fetch_in_flight_and_a_resume_repeats_it() {
     let mut script = Script::with_topic(&config(), 1);
     script.assign(0, Position::Offset(Offset(3)));
@@ -172,7 +205,7 @@ fn a_batch_that_is_too_large_is_split_within_its_transaction() {
     script.answer(0, produced(0, Ok(0)));
     script.answer(0, produced(0, Ok(2)));
     script.operate(Operation::ReportOffsets(ProducerHandle(1)));
-    assert_eq!(script.write(1, 11, "t", &["d", "e", "f"]), ["send 0 Produce v11 0:d,e,f#0/2"]);
+    assert_eq!(script.write_packed(1, 11, records_of("t", &["d", "e", "f"])), ["send 0 Produce v11 0:d,e,f#0/2"]);
     assert_eq!(script.write(1, 12, "t", &["g", "h"]), ["send 0 Produce v11 0:g,h#0/5"]);
     script.transact(1, TransactionStep::Commit(None));
 
