@@ -73,7 +73,9 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, SerdeError> {
     }
 
     let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-    serde_json::from_slice(text).or_else(|error| {
+    // One check of the whole text is faster than one of each name and string.
+    let standard = str::from_utf8(text).map_or_else(|_| serde_json::from_slice(text), serde_json::from_str);
+    standard.or_else(|error| {
         Reader::read(text, Dialect::Typed)
             .or_else(|_| Reader::read(text, Dialect::Untyped))
             .map_err(|_| SerdeError::new(error))
