@@ -41,6 +41,21 @@ fn decimals_keep_their_digits_in_text_and_in_bytes() {
 }
 
 #[test]
+fn a_decimal_has_one_form_on_both_sides_of_every_power_of_two() {
+    for bits in 0..140 {
+        for (sign, step) in [(1, -1), (1, 0), (-1, 0), (-1, -1)] {
+            let unscaled: num_bigint::BigInt = (num_bigint::BigInt::from(sign) << bits) + step;
+            let number = Decimal::from_be_bytes(&unscaled.to_signed_bytes_be(), 3).unwrap();
+
+            assert_eq!(number.to_be_bytes(), unscaled.to_signed_bytes_be());
+            assert_eq!(number, decimal(&format!("{unscaled}e-3")));
+            assert_eq!(number, decimal(&number.to_string()));
+            assert_eq!(number, number.fit(None, 30).unwrap().fit(None, 3).unwrap());
+        }
+    }
+}
+
+#[test]
 fn malformed_and_huge_decimals_are_refused() {
     for text in ["", "-", ".", "1_0", "--1", "1.-2", "1e", "1.2.3", "NaN", "1e1001", "1e-2147483648", &"9".repeat(1001)]
     {

@@ -8,6 +8,17 @@ use crate::Value;
 /// A quotient has this many digits after the point, unless its dividend has more.
 const QUOTIENT_SCALE_MAX: u8 = 12;
 
+/// All that fit 128 bits.
+static POWERS_OF_TEN: [i128; 39] = {
+    let mut powers = [1; 39];
+    let mut exponent = 1;
+    while exponent < powers.len() {
+        powers[exponent] = 10 * powers[exponent - 1];
+        exponent += 1;
+    }
+    powers
+};
+
 /// The precision and scale that hold every value of an exact type.
 pub(crate) fn digits(ty: &Type) -> Option<(u8, u8)> {
     match ty {
@@ -40,6 +51,7 @@ pub(crate) fn result_type(
 }
 
 /// The unscaled value and the scale of an exact number.
+#[inline]
 pub(crate) fn parts(value: &Value) -> Result<(i128, i32)> {
     match value {
         Value::Decimal(number) => number.unscaled().map(|unscaled| (unscaled, number.scale())),
@@ -52,14 +64,14 @@ pub(crate) fn parts(value: &Value) -> Result<(i128, i32)> {
 pub(crate) fn fit((unscaled, scale): (i128, i32), ty: &Type) -> Result<Value> {
     let (precision, wanted) = digits(ty).ok_or_else(overflow)?;
     let unscaled = shift(unscaled, i32::from(wanted) - scale)?;
-    if unscaled.unsigned_abs() >= 10_u128.pow(precision.into()) {
+    if unscaled.unsigned_abs() >= POWERS_OF_TEN[usize::from(precision)].unsigned_abs() {
         return Err(Error::new(format_args!("the number does not fit {ty}")));
     }
     Ok(new(unscaled, wanted.into()))
 }
 
 pub(crate) fn new(unscaled: i128, scale: i32) -> Value {
-    Value::Decimal(Decimal::from_be_bytes(&unscaled.to_be_bytes(), scale).expect("both are within its limits"))
+    Value::Decimal(Decimal::from_unscaled(unscaled, scale).expect("both are within its limits"))
 }
 
 /// Reads a number with any count of digits after the point.
@@ -96,7 +108,8 @@ pub(crate) fn calculate(operator: char, one: &Value, other: &Value, ty: &Type) -
 
 /// Multiplies by a power of ten, and rounds.
 pub(crate) fn shift(number: i128, places: i32) -> Result<i128> {
-    match 10_i128.checked_pow(places.unsigned_abs()) {
+    match POWERS_OF_TEN.get(places.unsigned_abs() as usize).copied() {
+        _ if places == 0 => Ok(number),
         factor if places < 0 || number == 0 => Ok(factor.map_or(0, |factor| divide(number, factor))),
         factor => factor.and_then(|factor| number.checked_mul(factor)).ok_or_else(overflow),
     }
