@@ -10,12 +10,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
 use highwater_base::time::WallMs;
-use highwater_client_machine::{OutgoingRecord, partition_of_key};
+use highwater_client_machine::{OutgoingRecord, PackedRecord, partition_of_key};
 use highwater_serdes::{Data, Form, Topic, Writable};
-use highwater_wire::records::Record as Fetched;
+use highwater_wire::records::{Record as Fetched, RecordParts};
 
 pub(crate) use self::failure::catching;
 pub use self::failure::{DropReason, Dropped};
+use self::output::parts_bytes;
 pub(crate) use self::output::{Drops, Output, payload_bytes};
 use crate::error::fail;
 use crate::layout::Layout;
@@ -82,19 +83,20 @@ impl<K, V> Record<K, V> {
 
 impl Context<'_> {
     /// Passes a record to each child of an operator.
+    #[inline]
     pub fn forward<K: Clone + 'static, V: Clone + 'static>(
         &mut self,
         from: NodeId,
         record: Record<K, V>,
     ) -> Result<()> {
         let graph = self.shared.graph;
-        let Some((last, others)) = graph.nodes[from].children.split_last() else { return Ok(()) };
-        for child in others {
-            self.send(*child, record.clone())?;
+        match graph.nodes[from].children[..] {
+            [only] => self.send(only, record),
+            ref children => self.send_to_all(children, record),
         }
-        self.send(*last, record)
     }
 
+    #[inline]
     pub fn send<K: 'static, V: 'static>(&mut self, to: NodeId, record: Record<K, V>) -> Result<()> {
         let graph = self.shared.graph;
         let handler = graph.nodes[to].handler.downcast_ref::<Handler<K, V>>();
@@ -108,42 +110,37 @@ impl Context<'_> {
         topic: &Topic<K, V>,
         record: &Record<K, V>,
     ) -> Result<()> {
-        let mut outgoing = self.outgoing(&self.shared.layout.names[id], topic, record)?;
-        let count = self.shared.layout.partitions[id];
-        let partition = outgoing.key.as_ref().map_or(self.partition % count, |key| {
-            let ignored = if topic.has_key_serde() { 0 } else { K::UNPARTITIONED_SUFFIX };
-            partition_of_key(&key[..key.len().saturating_sub(ignored)], count as usize) as i32
-        });
-        outgoing.partition = Some(PartitionIndex(partition));
-        self.out.push(outgoing);
-        Ok(())
+        let layout = self.shared.layout;
+        let count = layout.partitions[id];
+        let own = self.partition;
+        let ignored = if topic.has_key_serde() { 0 } else { K::UNPARTITIONED_SUFFIX };
+
+        self.emit_to(&layout.names[id], topic, record, |key| match key {
+            Some(key) => Some(partition_of_key(&key[..key.len().saturating_sub(ignored)], count as usize) as i32),
+            None => Some(own % count),
+        })
     }
 
-    /// A record for a topic, without its partition.
-    pub fn outgoing<K: Writable, V: Writable>(
+    /// Writes a record to any topic. `partition` gets the key's bytes, and may leave the choice to the producer.
+    pub fn emit_to<K: Writable, V: Writable>(
         &mut self,
         name: &Arc<str>,
         topic: &Topic<K, V>,
         record: &Record<K, V>,
-    ) -> Result<OutgoingRecord> {
-        let outgoing = OutgoingRecord {
-            topic: Arc::clone(name),
-            partition: None,
-            timestamp: Some(WallMs(record.timestamp)),
-            key: self.out.write(|out| Ok(topic.encode_key(&record.key, out)?))?,
-            value: self.out.write(|out| Ok(topic.encode_value(&record.value, out)?))?,
-            headers: self.headers.clone(),
-        };
-        self.check_size(payload_bytes(&outgoing), name)?;
+        partition: impl FnOnce(Option<&[u8]>) -> Option<i32>,
+    ) -> Result<()> {
+        let mut key_bytes = std::mem::take(&mut self.out.key_scratch);
+        let mut value_bytes = std::mem::take(&mut self.out.scratch);
+        key_bytes.clear();
+        value_bytes.clear();
 
-        if self.out.rejections.is_active() {
-            let origin = self.origin.map(|(topic, record)| (topic, self.partition, record.offset));
-            if let Some(why) = self.out.rejections.screen(&outgoing, origin) {
-                self.failure = DropReason::Rejected;
-                fail!(Record, "the brokers reject its result for topic {name}: {why}");
-            }
-        }
-        Ok(outgoing)
+        let key = topic.encode_key(&record.key, &mut key_bytes)?.then_some(&key_bytes[..]);
+        let value = topic.encode_value(&record.value, &mut value_bytes)?.then_some(&value_bytes[..]);
+        self.emit_bytes(name, partition(key), Record::new(key, value, record.timestamp))?;
+
+        self.out.key_scratch = key_bytes;
+        self.out.scratch = value_bytes;
+        Ok(())
     }
 
     /// Drops a record whose key or value is null, and returns whether it has.
@@ -198,6 +195,41 @@ impl Context<'_> {
             self.failure = DropReason::Rejected;
             fail!(Record, "an entry of {bytes} bytes exceeds max.message.bytes of topic {changelog}");
         }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn send_to_all<K: Clone + 'static, V: Clone + 'static>(
+        &mut self,
+        nodes: &[NodeId],
+        record: Record<K, V>,
+    ) -> Result<()> {
+        let Some((last, others)) = nodes.split_last() else { return Ok(()) };
+        for node in others {
+            self.send(*node, record.clone())?;
+        }
+        self.send(*last, record)
+    }
+
+    fn emit_bytes(
+        &mut self,
+        topic: &Arc<str>,
+        partition: Option<i32>,
+        Record { key, value, timestamp }: Record<Option<&[u8]>, Option<&[u8]>>,
+    ) -> Result<()> {
+        let parts = RecordParts { key, value, headers: &self.headers };
+        self.check_size(parts_bytes(parts), topic)?;
+        let record =
+            PackedRecord { topic, partition: partition.map(PartitionIndex), timestamp: Some(WallMs(timestamp)), parts };
+
+        if self.out.rejections.is_active() {
+            let origin = self.origin.map(|(input, fetched)| (input, self.partition, fetched.offset));
+            if let Some(why) = self.out.rejections.screen(&OutgoingRecord::from(record), origin) {
+                self.failure = DropReason::Rejected;
+                fail!(Record, "the brokers reject its result for topic {topic}: {why}");
+            }
+        }
+        self.out.push_copy(record);
         Ok(())
     }
 

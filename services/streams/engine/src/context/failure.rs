@@ -201,7 +201,8 @@ impl Context<'_> {
                 return Err(why);
             }
         }
-        self.out.push_to_destination(letter);
+        self.out.note_destination(topic);
+        self.out.push(letter);
         Ok(())
     }
 

@@ -8,24 +8,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use highwater_client_machine::OutgoingRecord;
+use bytes::Bytes;
+use highwater_client_machine::{OutgoingRecord, PackedRecord, PackedRecords};
+use highwater_wire::records::RecordParts;
 
+use crate::DropReason;
 use crate::progress::Authors;
 use crate::rejections::Rejections;
 use crate::state::Blob;
 use crate::topology::NodeId;
-use crate::{DropReason, Result};
-
-/// Outgoing keys and values are cut from buffers of this size.
-const ARENA_BYTES: usize = 64 << 10;
 
 /// Numbers of dropped records, by operator and reason.
 pub(crate) type Drops = BTreeMap<(NodeId, DropReason), u64>;
 
 #[derive(Default)]
 pub(crate) struct Output {
-    pub records: Vec<OutgoingRecord>,
+    pub records: PackedRecords,
     /// Roughly the memory of `records`.
     pub bytes: usize,
     /// The lanes of those `records` that go to a channel.
@@ -44,7 +42,9 @@ pub(crate) struct Output {
     /// What the current step has dropped.
     pub(super) step_drops: Vec<(NodeId, DropReason)>,
     pub(super) scratch: Vec<u8>,
-    arena: BytesMut,
+    pub(super) key_scratch: Vec<u8>,
+    /// The number and the payload bytes of the records that were last taken. The next ones are likely to be as many.
+    last_taken: (usize, usize),
 }
 
 /// The size of an [`Output`] at some point of a step.
@@ -58,21 +58,35 @@ pub(super) struct Extent {
 }
 
 impl Output {
-    #[inline]
     pub fn push(&mut self, record: OutgoingRecord) {
-        self.bytes += size_of::<OutgoingRecord>() + payload_bytes(&record);
+        self.push_copy((&record).into());
+    }
+
+    #[inline]
+    pub fn push_copy(&mut self, record: PackedRecord<'_>) {
+        if self.records.is_empty() {
+            let (records, bytes) = self.last_taken;
+            self.records.reserve(records, bytes + bytes / 8);
+        }
+        self.bytes += PackedRecords::ENTRY_BYTES + parts_bytes(record.parts);
         self.records.push(record);
     }
 
-    /// Adds a record for a topic that the topology does not name, and that may not exist.
-    pub fn push_to_destination(&mut self, record: OutgoingRecord) {
-        if !self.destinations.contains(&record.topic) {
-            self.destinations.insert(Arc::clone(&record.topic));
+    /// Notes a topic that the topology does not name, and that may not exist.
+    pub fn note_destination(&mut self, topic: &Arc<str>) {
+        if !self.destinations.contains(topic) {
+            self.destinations.insert(Arc::clone(topic));
         }
-        self.push(record);
     }
 
     pub fn take(&mut self) -> Vec<OutgoingRecord> {
+        self.take_packed().unpack().collect()
+    }
+
+    pub fn take_packed(&mut self) -> PackedRecords {
+        if !self.records.is_empty() {
+            self.last_taken = (self.records.len(), self.records.payload_bytes());
+        }
         self.bytes = 0;
         self.authors = Authors::default();
         self.overtaken.clear();
@@ -82,7 +96,7 @@ impl Output {
 
     /// Forgets work that will be repeated.
     pub fn discard(&mut self) {
-        self.take();
+        self.take_packed();
         self.calls.clear();
         self.step_drops.clear();
         self.dropped.clear();
@@ -95,29 +109,6 @@ impl Output {
             *self.dropped.entry(drop).or_default() += 1;
         }
         self.rejections.end_step();
-    }
-
-    #[inline]
-    pub fn copy(&mut self, parts: &[&[u8]]) -> Bytes {
-        let len = parts.iter().map(|part| part.len()).sum::<usize>();
-        if self.arena.capacity() < len {
-            self.arena = BytesMut::with_capacity(len.max(ARENA_BYTES));
-        }
-
-        for part in parts {
-            self.arena.extend_from_slice(part);
-        }
-        self.arena.split().freeze()
-    }
-
-    /// Encodes a key or a value into the arena. The closure returns false for null, which gives `None`.
-    #[inline]
-    pub(super) fn write(&mut self, write: impl FnOnce(&mut Vec<u8>) -> Result<bool>) -> Result<Option<Bytes>> {
-        let mut scratch = std::mem::take(&mut self.scratch);
-        scratch.clear();
-        let bytes = write(&mut scratch)?.then(|| self.copy(&[&scratch]));
-        self.scratch = scratch;
-        Ok(bytes)
     }
 
     #[inline]
@@ -143,9 +134,12 @@ impl Output {
     }
 }
 
-#[inline]
 pub(crate) fn payload_bytes(record: &OutgoingRecord) -> usize {
-    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    let headers: usize = record.headers.iter().map(|(name, value)| name.len() + len(value)).sum();
-    len(&record.key) + len(&record.value) + headers
+    parts_bytes(PackedRecord::from(record).parts)
+}
+
+#[inline]
+pub(crate) fn parts_bytes(RecordParts { key, value, headers }: RecordParts<'_>) -> usize {
+    let headers: usize = headers.iter().map(|(name, value)| name.len() + value.as_ref().map_or(0, Bytes::len)).sum();
+    key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len) + headers
 }

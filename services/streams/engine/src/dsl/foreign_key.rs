@@ -11,7 +11,6 @@ mod tests;
 
 use std::sync::Arc;
 
-use highwater_base::ids::PartitionIndex;
 use highwater_serdes::{Data, Form, Topic};
 
 use self::messages::{Instruction, Response, RowHash, Subscription};
@@ -206,10 +205,8 @@ impl<F: Data, R: Data> Responder<F, R> {
     fn send(&self, cx: &mut Context<'_>, to: Subscription, right: Option<R>, timestamp: i64) -> Result<()> {
         let layout = cx.shared.layout;
         let record = Record::new(to.key, Response { hash: to.hash, right }, timestamp);
-        let mut outgoing = cx.outgoing(&layout.names[self.topic], &self.format, &record)?;
-        outgoing.partition = Some(PartitionIndex(to.partition.rem_euclid(layout.partitions[self.topic])));
-        cx.out.push(outgoing);
-        Ok(())
+        let partition = to.partition.rem_euclid(layout.partitions[self.topic]);
+        cx.emit_to(&layout.names[self.topic], &self.format, &record, |_| Some(partition))
     }
 }
 

@@ -251,8 +251,8 @@ impl<K: Writable + Clone + 'static, V: Writable + Clone + 'static> Stream<K, V> 
                 fail!(Record, "{name:.300?} is no valid name for a topic");
             }
 
-            let outgoing = cx.outgoing(&name, &topic, &record)?;
-            cx.out.push_to_destination(outgoing);
+            cx.emit_to(&name, &topic, &record, |_| None)?;
+            cx.out.note_destination(&name);
             Ok(())
         });
     }

@@ -9,14 +9,14 @@
 //! *search* for a record that the brokers reject, transactions are only trials and never commit.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use highwater_base::ids::{CommandId, Offset, PartitionIndex};
 use highwater_base::time::{Now, WallMs};
 use highwater_client_machine::{
-    Operation, OutgoingRecord, ProduceError, ProduceErrorReason, ProducerHandle, TopicPartition, TransactionError,
+    Operation, PackedRecord, ProduceError, ProduceErrorReason, ProducerHandle, TopicPartition, TransactionError,
 };
 use highwater_wire::ErrorCode;
+use highwater_wire::records::RecordParts;
 
 use super::diagnosis::is_searchable;
 use super::replica::Role;
@@ -25,7 +25,7 @@ use super::{GLOBALS, Member, Outbox, RETRY_PAUSE};
 use crate::checkpoint::{Checkpoint, LoggedCommit};
 use crate::context::{Output, Shared};
 use crate::error::fail;
-use crate::state::{State, split_stamp};
+use crate::state::{State, join, split_stamp};
 use crate::task::Task;
 use crate::{Bug, Result};
 
@@ -38,6 +38,9 @@ const FATAL_CODES: [ErrorCode; 6] = [
     ErrorCode::InvalidTransactionTimeout,
     ErrorCode::OffsetMetadataTooLarge,
 ];
+
+/// While tasks have work, their output is collected up to this, so that small slices do not make small requests.
+const SEND_BYTES: usize = 256 << 10;
 
 impl Member {
     pub(super) fn review_transaction(&mut self, now: Now) {
@@ -53,7 +56,7 @@ impl Member {
         }
         if self.is_commit_due(now) {
             self.begin_commit(now);
-        } else if matches!(self.writer.phase, Phase::Open) && !self.is_slow(now.mono) {
+        } else if matches!(self.writer.phase, Phase::Open) && self.is_send_due(now) {
             self.writer.send(&mut self.output, &mut self.requests);
         }
 
@@ -189,6 +192,12 @@ impl Member {
         }
     }
 
+    fn is_send_due(&self, now: Now) -> bool {
+        let has_work = self.work_at.is_some_and(|at| at.max(self.pacing.paused_until) <= now.mono);
+        let has_enough = self.output.bytes >= SEND_BYTES.min(self.settings.memory_bytes / 64);
+        !self.is_slow(now.mono) && (has_enough || !has_work)
+    }
+
     fn is_commit_due(&self, now: Now) -> bool {
         let Some(due) = self.writer.due_at(&self.settings) else { return false };
         let bytes_max = self.settings.memory_bytes / 16;
@@ -312,15 +321,12 @@ pub(crate) fn log_changes(shared: Shared<'_>, task: &Task, state: &mut State, ou
         }
         changed.insert(store);
         let (timestamp, value) = value.map(split_stamp).unzip();
-        let record = OutgoingRecord {
-            topic: Arc::clone(&shared.layout.names[shared.graph.stores[store].topic]),
+        out.push_copy(PackedRecord {
+            topic: &shared.layout.names[shared.graph.stores[store].topic],
             partition: Some(PartitionIndex(task.id.partition)),
             timestamp: Some(WallMs(timestamp.unwrap_or(task.stream_time).max(0))),
-            key: Some(out.copy(key)),
-            value: value.map(|value| out.copy(&[value])),
-            headers: Vec::new(),
-        };
-        out.push(record);
+            parts: RecordParts { key: Some(&join(key)), value, headers: &[] },
+        });
     });
     changed
 }

@@ -13,7 +13,8 @@ use std::sync::Arc;
 use highwater_base::ids::{CommandId, Offset};
 use highwater_base::time::Instant;
 use highwater_client_machine::{
-    Operation, OutgoingRecord, ProducerConfig, ProducerHandle, TopicPartition, TransactionStep, TransactionalConfig,
+    Operation, OutgoingRecord, PackedRecords, ProducerConfig, ProducerHandle, TopicPartition, TransactionStep,
+    TransactionalConfig,
 };
 
 use super::Requests;
@@ -140,20 +141,24 @@ impl Writer {
         self.transaction.ledger.note_sent(std::mem::take(&mut output.authors));
         self.transaction.destinations.append(&mut output.destinations);
         if output.rejections.is_tracing {
-            self.transaction.copies.extend_from_slice(&output.records);
+            self.transaction.copies.extend(output.records.unpack());
             self.transaction.copied_bytes += output.bytes;
         }
-        self.produce(output.take(), requests);
+        self.produce_packed(output.take_packed(), requests);
     }
 
     pub fn produce(&mut self, records: Vec<OutgoingRecord>, requests: &mut Requests) {
+        self.produce_packed(records.into_iter().collect(), requests);
+    }
+
+    fn produce_packed(&mut self, records: PackedRecords, requests: &mut Requests) {
         if records.is_empty() {
             return;
         }
         let id = requests.next_id();
         self.transaction.in_flight.insert(id);
         self.transaction.has_records = true;
-        requests.operations.push(Operation::Produce { producer: self.handle, id, records });
+        requests.operations.push(Operation::ProducePacked { producer: self.handle, id, records });
     }
 
     /// Drops the producer. Its successor has the same transactional id, so its start ends the open transaction.

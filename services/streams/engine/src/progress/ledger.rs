@@ -20,7 +20,9 @@ use crate::context::Shared;
 
 /// The lanes of a list of outgoing records: by channel and partition, each lane with its number of consecutive records.
 #[derive(Default)]
-pub(crate) struct Authors(BTreeMap<(ChannelId, i32), Vec<(LaneId, u32)>>);
+pub(crate) struct Authors(Vec<Vec<Counts>>);
+
+type Counts = Vec<(LaneId, u32)>;
 
 /// The open transaction's writes to channels.
 #[derive(Default)]
@@ -31,19 +33,34 @@ pub(crate) struct Ledger {
 }
 
 impl Authors {
+    #[inline]
     pub(super) fn add(&mut self, channel: ChannelId, partition: i32, lane: LaneId) {
-        let counts = self.0.entry((channel, partition)).or_default();
+        let counts = self.counts_mut(channel, partition as usize);
         match counts.last_mut() {
             Some((last, count)) if *last == lane => *count += 1,
             _ => counts.push((lane, 1)),
         }
     }
+
+    #[inline]
+    fn counts_mut(&mut self, channel: ChannelId, partition: usize) -> &mut Counts {
+        if self.0.len() <= channel {
+            self.0.resize_with(channel + 1, Vec::new);
+        }
+        let partitions = &mut self.0[channel];
+        if partitions.len() <= partition {
+            partitions.resize_with(partition + 1, Vec::new);
+        }
+        &mut partitions[partition]
+    }
 }
 
 impl Ledger {
     pub fn note_sent(&mut self, authors: Authors) {
-        for (partition, counts) in authors.0 {
-            self.authors.0.entry(partition).or_default().extend(counts);
+        for (channel, partitions) in authors.0.into_iter().enumerate() {
+            for (partition, counts) in partitions.into_iter().enumerate() {
+                self.authors.counts_mut(channel, partition).extend(counts);
+            }
         }
     }
 
@@ -61,9 +78,9 @@ impl Ledger {
         for (id, reports) in &self.reports {
             let channel = &shared.graph.channels[*id];
             for partition in 0..shared.layout.partitions[channel.topic] {
-                let counts = self.authors.0.remove(&(*id, partition)).unwrap_or_default();
+                let counts = self.authors.counts_mut(*id, partition as usize);
                 let offsets = self.acknowledged.remove(&shared.layout.partition(channel.topic, partition));
-                let mut runs = assign_offsets(&counts, offsets.unwrap_or_default())?;
+                let mut runs = assign_offsets(counts, offsets.unwrap_or_default())?;
 
                 let with_runs = |report: &Report| (report.clone(), runs.remove(&report.lane).unwrap_or_default());
                 let entry = Entry {

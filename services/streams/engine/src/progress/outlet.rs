@@ -58,16 +58,18 @@ impl Outlet {
     pub fn note_records(&mut self, first: usize, shared: Shared<'_>, out: &mut Output, now: Instant) -> usize {
         let topic = &shared.layout.names[shared.graph.channels[self.channel].topic];
         let mut bytes = 0;
-        for (index, record) in out.records.iter().enumerate().skip(first) {
-            let Some(partition) = record.partition.filter(|_| Arc::ptr_eq(&record.topic, topic)) else { continue };
+        for index in first..out.records.len() {
+            let record = out.records.at(index);
+            let Some(partition) = record.partition.filter(|_| Arc::ptr_eq(record.topic, topic)) else { continue };
             let is_overtaken = self.has_overtaken_lane && out.overtaken.iter().any(|range| range.contains(&index));
             out.authors.add(self.channel, partition.0, LaneId { task: self.task, is_overtaken });
 
             self.written_time = self.written_time.max(record.timestamp.map_or(-1, |time| time.0));
             self.written_at = now;
             self.has_unreported_records = true;
-            bytes +=
-                RECORD_OVERHEAD_BYTES + record.key.iter().chain(&record.value).map(|part| part.len()).sum::<usize>();
+            bytes += RECORD_OVERHEAD_BYTES
+                + record.parts.key.map_or(0, <[u8]>::len)
+                + record.parts.value.map_or(0, <[u8]>::len);
         }
         bytes
     }

@@ -62,7 +62,11 @@ impl EventTime {
     }
 
     /// Notes what a step has added to the output, from the index `first` on.
+    #[inline]
     pub fn note_records(&mut self, first: usize, shared: Shared<'_>, out: &mut Output, now: Instant) {
+        if first == out.records.len() {
+            return out.overtaken.clear();
+        }
         for outlet in &mut self.outlets {
             let bytes = outlet.note_records(first, shared, out, now);
             if let Some(throttle) = &mut self.throttle {
