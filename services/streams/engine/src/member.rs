@@ -252,6 +252,8 @@ impl Member {
         else {
             return Ok(());
         };
+        self.fetching.is_allowed &= !matches!(completion, Completion::Fetched { .. });
+
         if self.log_reader.as_ref().is_some_and(|reader| reader.reads(partition)) {
             return self.handle_log_fetch(now.mono, completion);
         }

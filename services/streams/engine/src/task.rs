@@ -13,6 +13,7 @@ mod calls;
 mod event_time;
 mod input;
 mod order;
+mod queue;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -21,17 +22,19 @@ use std::collections::BTreeMap;
 
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::Client;
+use highwater_wire::records::Record as Fetched;
 
 use self::calls::Calls;
 use self::event_time::EventTime;
-pub(crate) use self::input::{Input, memory_of};
+pub(crate) use self::input::Input;
 use self::order::Choice;
+pub(crate) use self::queue::memory_of;
 use self::timers::{Tick, parse_tick};
 use crate::context::{Context, Output, Shared, TIME_MAX};
 use crate::layout::TaskId;
 use crate::progress::{Candidate, Merge};
 use crate::state::State;
-use crate::topology::{Graph, NodeId, TopicId};
+use crate::topology::{Decoded, Graph, NodeId, TopicId};
 use crate::{DropReason, Result, Schedule};
 
 pub(crate) struct Task {
@@ -60,6 +63,8 @@ pub(crate) struct Task {
     active_at: Instant,
     /// When each operator with a schedule by the wall clock is due.
     punctuations: Vec<(NodeId, Instant)>,
+    /// Whether any operator has a schedule, by either clock.
+    has_schedules: bool,
 }
 
 impl Task {
@@ -87,6 +92,7 @@ impl Task {
             waiting_since: None,
             active_at: now.mono,
             punctuations: part.nodes.iter().filter_map(scheduled).collect(),
+            has_schedules: part.nodes.iter().any(|node| graph.nodes[*node].punctuation.is_some()),
         }
     }
 
@@ -151,6 +157,15 @@ impl Task {
         unread + self.held_records() + self.records_in_calls()
     }
 
+    /// The memory of the fetched records that it is likely to get through before it needs another fetch.
+    pub fn ready_bytes(&self) -> usize {
+        if self.event_time.held.is_some() || self.event_time.is_throttled() {
+            return 0;
+        }
+        let unfinished = self.inputs.iter().filter(|input| input.source.is_some() && !input.is_drained());
+        unfinished.map(Input::bytes).min().unwrap_or(0)
+    }
+
     /// The records in its asynchronous operators.
     pub fn records_in_calls(&self) -> u64 {
         self.calls.len() as u64
@@ -197,7 +212,7 @@ impl Task {
             }
             self.apply_tick(&mut cx, time)?;
         } else {
-            return self.take_input(cx, now);
+            return self.take_input(&mut cx, now);
         }
         Ok(true)
     }
@@ -216,7 +231,7 @@ impl Task {
         Ok(true)
     }
 
-    fn take_input(&mut self, mut cx: Context<'_>, now: Now) -> Result<bool> {
+    fn take_input(&mut self, cx: &mut Context<'_>, now: Now) -> Result<bool> {
         if self.event_time.is_throttled() {
             return Ok(false);
         }
@@ -225,17 +240,17 @@ impl Task {
             Choice::Tick if !self.calls.is_empty() => return Ok(false),
             Choice::Record(chosen) => {
                 self.active_at = now.mono;
-                self.process(chosen, cx, now)?;
+                self.take_record(chosen, cx, now)?;
                 self.has_advanced = true;
             }
             Choice::Tick => {
                 self.active_at = now.mono;
-                self.read_tick(&mut cx)?;
+                self.read_tick(cx)?;
             }
             Choice::Buffered => cx.state.unmark(),
             Choice::Wait => match self.take_due_clock(cx.shared, cx.state)? {
-                Some((node, time)) => self.follow_clock(node, &mut cx, time)?,
-                None => return self.maybe_tick(&mut cx, now),
+                Some((node, time)) => self.follow_clock(node, cx, time)?,
+                None => return self.maybe_tick(cx, now),
             },
         }
         Ok(true)
@@ -250,18 +265,39 @@ impl Task {
             || self.due_punctuations(graph, chosen.time).next().is_some()
     }
 
-    fn process(&mut self, chosen: Candidate, cx: Context<'_>, now: Now) -> Result<()> {
-        let (record, decoded) = self.take(chosen, cx.shared, cx.state, now)?;
+    /// Removes the chosen record from its input or its lane, and processes it.
+    fn take_record(&mut self, chosen: Candidate, cx: &mut Context<'_>, now: Now) -> Result<()> {
         let input = &mut self.inputs[chosen.input];
+        let Some(lane) = chosen.lane else {
+            let decoded = input.take_decoded();
+            let record = input.pop();
+            return self.process(chosen.input, &record, decoded, cx);
+        };
+
+        let merge = self.merges.iter_mut().find(|merge| merge.input == chosen.input).expect("it has lanes");
+        let record = merge.pop(lane, cx.state)?;
+        let decoded = input.decode(&record, cx.shared, now.wall);
+        self.process(chosen.input, &record, decoded, cx)
+    }
+
+    fn process(
+        &mut self,
+        input: usize,
+        record: &Fetched,
+        decoded: Result<Decoded>,
+        cx: &mut Context<'_>,
+    ) -> Result<()> {
+        let mut cx = self.context(cx.shared, cx.state, cx.out);
+        let input = &mut self.inputs[input];
         let source = input.source.expect("only a source has candidates");
-        let mut cx = Context { origin: Some((input.topic, &record)), ..cx };
+        cx.origin = Some((input.topic, record));
         cx.out.processed += 1;
 
         let (time, decoded) = match decoded {
             Ok(decoded) => decoded,
             Err(error) => {
                 cx.failure = DropReason::Unreadable;
-                return cx.skip(source, &record, error);
+                return cx.skip(source, record, error);
             }
         };
 
@@ -272,7 +308,7 @@ impl Task {
         if let Err(error) = cx.attempt(|cx| (cx.shared.graph.source(source).forward)(cx, source, decoded)) {
             // No clock moves, since the timestamp may be what is wrong with the record.
             cx.stream_time = self.stream_time;
-            return cx.skip(source, &record, error);
+            return cx.skip(source, record, error);
         }
 
         input.time = input.time.max(time);

@@ -123,7 +123,7 @@ impl Replica {
 
     /// The memory of the fetched records that its task has yet to process.
     pub fn buffered_bytes(&self) -> usize {
-        self.task().map_or(0, |task| task.inputs.iter().map(|input| input.bytes).sum())
+        self.task().map_or(0, |task| task.inputs.iter().map(|input| input.bytes()).sum())
     }
 
     pub fn take_role(&mut self, role: Role, now: Instant, requests: &mut Requests) {

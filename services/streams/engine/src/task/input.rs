@@ -1,22 +1,15 @@
 //! One partition that a task reads: its fetched records, and its positions.
 
-use std::collections::VecDeque;
-
-use bytes::{Bytes, BytesMut};
 use highwater_base::time::WallMs;
 use highwater_client_machine::TopicPartition;
 use highwater_wire::records::Record as Fetched;
 
+use super::queue::Queue;
 use crate::Result;
 use crate::context::{Shared, TIME_MAX, catching};
 use crate::error::fail;
 use crate::layout::TaskId;
 use crate::topology::{Decoded, Graph, NodeId, TopicId, TopicRole};
-
-/// Roughly the memory of a header besides its name and value.
-const HEADER_BYTES: usize = 64;
-/// Records that total fewer bytes are copied, since they would keep their whole fetch response in memory.
-const SHARED_BYTES_MIN: usize = 512 << 10;
 
 pub(crate) struct Input {
     pub topic: TopicId,
@@ -29,11 +22,7 @@ pub(crate) struct Input {
     pub(super) is_feedback: bool,
     /// Whether its records lead to such an input.
     pub(super) feeds_cycle: bool,
-    queue: VecDeque<Fetched>,
-    /// Roughly the memory of `queue`.
-    pub bytes: usize,
-    /// `bytes` plus the records already taken, whose fetch stays in memory until its last record goes.
-    pub pinned_bytes: usize,
+    queue: Queue,
     /// The first record of `queue`, once it was read.
     head: Option<Result<Decoded>>,
     /// The highest timestamp that was processed since the task has started, or -1.
@@ -65,9 +54,7 @@ impl Input {
             is_progress: part.progress.contains(&topic),
             is_feedback: graph.is_feedback(task.part, topic),
             feeds_cycle: graph.feeds_cycle(task.part, topic),
-            queue: VecDeque::new(),
-            bytes: 0,
-            pinned_bytes: 0,
+            queue: Queue::default(),
             head: None,
             time: -1,
             processed: 0,
@@ -80,22 +67,11 @@ impl Input {
         }
     }
 
-    pub fn extend(&mut self, mut records: Vec<Fetched>) {
+    pub fn extend(&mut self, records: Vec<Fetched>) {
         self.position = self.position.or(records.first().map(|record| record.offset));
         self.fetched = records.last().map(|record| record.offset + 1).or(self.fetched);
-        let added: usize = records.iter().map(memory_of).sum();
-        if added < SHARED_BYTES_MIN {
-            detach(&mut records);
-        }
-        self.bytes += added;
-        self.pinned_bytes += added;
         self.is_at_end = false;
-
-        if self.queue.is_empty() {
-            self.queue = records.into();
-        } else {
-            self.queue.extend(records);
-        }
+        self.queue.extend(records);
     }
 
     /// Returns whether the position has moved, over transaction markers.
@@ -124,6 +100,16 @@ impl Input {
         self.queue.len()
     }
 
+    /// Roughly the memory of the buffered records.
+    pub fn bytes(&self) -> usize {
+        self.queue.bytes()
+    }
+
+    /// That, plus the records already taken of a fetch that is still in memory.
+    pub fn pinned_bytes(&self) -> usize {
+        self.queue.pinned_bytes()
+    }
+
     pub fn is_drained(&self) -> bool {
         self.queue.is_empty() && self.is_at_end && self.lag.is_some()
     }
@@ -139,46 +125,28 @@ impl Input {
 
     #[inline]
     pub fn pop(&mut self) -> Fetched {
-        let record = self.queue.pop_front().expect("it was chosen for its first record");
-        self.bytes -= memory_of(&record);
         self.head = None;
-        self.position = Some(record.offset + 1);
-        if self.queue.is_empty() {
-            self.position = self.fetched;
-            self.queue = VecDeque::new();
-            self.pinned_bytes = 0;
-        }
-        record
+        self.position = if self.queue.len() == 1 { self.fetched } else { Some(self.next_offset() + 1) };
+        self.queue.pop().expect("it was chosen for its first record")
     }
 
     /// Keeps copies of its first records, at least one and otherwise `bytes_max`. If it gives any up, it returns the
     /// offset to fetch from again.
     pub fn truncate(&mut self, bytes_max: usize) -> Option<i64> {
-        let mut rest = std::mem::take(&mut self.queue);
-        self.bytes = 0;
-        while let Some(record) = rest.pop_front_if(|next| self.bytes == 0 || self.bytes + memory_of(next) <= bytes_max)
-        {
-            self.bytes += memory_of(&record);
-            self.queue.push_back(record);
-        }
-        self.queue.shrink_to_fit();
-        detach(self.queue.make_contiguous());
-        self.pinned_bytes = self.bytes;
-
-        self.fetched = Some(rest.front()?.offset);
+        self.fetched = Some(self.queue.truncate(bytes_max)?);
         self.is_at_end = false;
         self.has_overflowed = true;
         self.fetched
     }
 
-    /// Takes the first record, after [`first_time`](Self::first_time) has read it.
+    /// Takes what [`first_time`](Self::first_time) has read of the first record.
     #[inline]
-    pub(super) fn pop_decoded(&mut self) -> (Fetched, Result<Decoded>) {
-        let decoded = self.head.take().expect("its time was read");
-        (self.pop(), decoded)
+    pub(super) fn take_decoded(&mut self) -> Result<Decoded> {
+        self.head.take().expect("its time was read")
     }
 
     /// The time of the first record. An unreadable one comes before all others.
+    #[inline]
     pub fn first_time(&mut self, shared: Shared<'_>, wall: WallMs) -> Option<i64> {
         let record = self.queue.front().filter(|_| self.source.is_some())?;
         if self.head.is_none() {
@@ -196,7 +164,7 @@ impl Input {
     }
 
     pub(super) fn check(&self) {
-        assert_eq!(self.queue.is_empty(), self.bytes == 0, "only queued records take memory");
+        self.queue.check();
         assert!(self.head.is_none() || !self.queue.is_empty(), "the decoded record is the first of the queue");
     }
 
@@ -213,24 +181,4 @@ impl Input {
         }
         Ok((time, decoded))
     }
-}
-
-/// Copies the bytes of records out of their fetch.
-fn detach(records: &mut [Fetched]) {
-    fn parts(record: &mut Fetched) -> impl Iterator<Item = &mut Bytes> {
-        let headers = record.headers.iter_mut().map(|(_, value)| value);
-        [&mut record.key, &mut record.value].into_iter().chain(headers).flatten()
-    }
-
-    let mut copy = BytesMut::with_capacity(records.iter_mut().flat_map(parts).map(|part| part.len()).sum());
-    for part in records.iter_mut().flat_map(parts) {
-        copy.extend_from_slice(part);
-        *part = copy.split().freeze();
-    }
-}
-
-pub(crate) fn memory_of(record: &Fetched) -> usize {
-    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    let headers: usize = record.headers.iter().map(|(name, value)| HEADER_BYTES + name.len() + len(value)).sum();
-    size_of::<Fetched>() + len(&record.key) + len(&record.value) + headers
 }

@@ -8,13 +8,11 @@
 //! advance by one record for each round trip.
 
 use highwater_base::time::{Instant, Now};
-use highwater_wire::records::Record as Fetched;
 
 use super::{Task, Tick, parse_tick};
 use crate::context::Shared;
 use crate::progress::Candidate;
 use crate::state::State;
-use crate::topology::Decoded;
 use crate::{Bug, Result};
 
 /// What a task does next with its inputs.
@@ -89,23 +87,6 @@ impl Task {
             self.event_time.held = Some((candidate, input));
         }
         Ok(Choice::Wait)
-    }
-
-    /// Removes the chosen record from its input.
-    pub(super) fn take(
-        &mut self,
-        chosen: Candidate,
-        shared: Shared<'_>,
-        state: &mut State,
-        now: Now,
-    ) -> Result<(Fetched, Result<Decoded>)> {
-        let input = &mut self.inputs[chosen.input];
-        let Some(lane) = chosen.lane else { return Ok(input.pop_decoded()) };
-
-        let merge = self.merges.iter_mut().find(|merge| merge.input == chosen.input).expect("it has lanes");
-        let record = merge.pop(lane, state)?;
-        let decoded = input.decode(&record, shared, now.wall);
-        Ok((record, decoded))
     }
 
     /// Looks at the inputs that have records left before the next tick.

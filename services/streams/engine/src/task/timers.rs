@@ -94,8 +94,10 @@ impl Task {
     }
 
     /// Moves stream time to at least `time`, and calls the punctuations that this makes due.
+    #[inline]
     pub(super) fn move_stream_time(&mut self, cx: &mut Context<'_>, time: i64) -> Result<()> {
-        if time <= self.stream_time {
+        if time <= self.stream_time || !self.has_schedules {
+            self.stream_time = self.stream_time.max(time);
             return Ok(());
         }
         let due = self.due_punctuations(cx.shared.graph, time);

@@ -69,7 +69,7 @@ impl Replica {
             Role::Running(task) => {
                 for input in &mut task.inputs {
                     reading.maybe_assign(&input.partition, input_position(input, shared));
-                    let is_full = input.bytes > buffer_bytes;
+                    let is_full = input.bytes() > buffer_bytes;
                     input.has_overflowed |= is_full;
                     reading.set_paused(&input.partition, is_full);
                 }
