@@ -28,16 +28,24 @@ const WORK_PER_COMMIT: u32 = 4;
 const COMMIT_DEFERRAL_MAX: Duration = Duration::from_secs(2);
 /// The number of steps between two looks at the memory of the state.
 const MEMORY_CHECK_STEPS: usize = 16;
+/// The slices in a row of a task that reads a repartition. It may have several tasks' records to keep up with.
+const DOWNSTREAM_SLICES_MAX: u32 = 8;
 
 #[derive(Default)]
 pub(super) struct Pacing {
     /// No task takes a step before.
     pub paused_until: Instant,
     slow_until: Instant,
-    /// The task that has used up the last slice, and so goes last in the next.
-    last_task: Option<TaskId>,
+    turn: Turn,
     /// Whether a task waits for an asynchronous call, whose end arrives as a timeout.
     awaits_calls: bool,
+}
+
+/// The task that has used up the last slice. It goes first in the next one if it has slices left, and else last.
+#[derive(Default)]
+struct Turn {
+    task: Option<TaskId>,
+    slices_left: u32,
 }
 
 /// What is left of a slice.
@@ -130,7 +138,7 @@ impl Member {
         let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals };
 
         let mut turns: Vec<_> = self.replicas.iter_mut().filter(|(_, replica)| !replica.is_revoked).collect();
-        let served = turns.partition_point(|(id, _)| Some(**id) <= self.pacing.last_task);
+        let served = turns.partition_point(|(id, _)| self.pacing.turn.has_passed(**id));
         turns.rotate_left(served);
 
         for (id, replica) in turns {
@@ -139,7 +147,9 @@ impl Member {
             self.settings.driver.enter_task(&self.settings.application, id);
 
             if budget.spend_on(task, shared, &mut replica.state, &mut self.output, now)? {
-                self.pacing.last_task = Some(*id);
+                let is_downstream = task.inputs.iter().any(|input| shared.graph.is_repartition(input.topic));
+                let is_quick = !self.settings.is_slice_over(budget.start);
+                self.pacing.turn.note_slice(*id, is_downstream && is_quick);
                 self.pacing.paused_until = now.mono + self.settings.slice.1;
                 self.work_at = Some(now.mono);
                 return Ok(());
@@ -155,6 +165,18 @@ impl Member {
         if duration > timeout / SLICES_PER_TIMEOUT_MIN && !self.settings.has(Bug::UnboundedSlice) {
             self.pacing.slow_until = self.pacing.slow_until.max(start + duration + duration * SLOW_PERIOD_FACTOR);
         }
+    }
+}
+
+impl Turn {
+    fn has_passed(&self, task: TaskId) -> bool {
+        if self.slices_left > 0 { Some(task) < self.task } else { Some(task) <= self.task }
+    }
+
+    fn note_slice(&mut self, task: TaskId, may_continue: bool) {
+        let is_new_turn = self.task.replace(task) != Some(task) || self.slices_left == 0;
+        let slices = if is_new_turn { DOWNSTREAM_SLICES_MAX } else { self.slices_left };
+        self.slices_left = if may_continue { slices - 1 } else { 0 };
     }
 }
 
@@ -181,5 +203,24 @@ impl Budget {
             }
         }
         Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_downstream_task_gets_more_slices_and_starves_no_other() {
+        let tasks = [0, 1, 2].map(|part| TaskId { part, partition: 0 });
+        let mut turn = Turn::default();
+
+        let mut order = String::new();
+        for _ in 0..20 {
+            let next = tasks[tasks.partition_point(|task| turn.has_passed(*task)) % tasks.len()];
+            turn.note_slice(next, next.part == 1);
+            order += &next.part.to_string();
+        }
+        assert_eq!(order, "0111111112".repeat(2));
     }
 }
