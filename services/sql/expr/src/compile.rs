@@ -1,6 +1,8 @@
 //! Evaluation. An expression is compiled once for a query: its functions are looked up, and constant patterns are
 //! prepared.
 
+mod integers;
+
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::sync::Arc;
@@ -8,6 +10,7 @@ use std::sync::Arc;
 use highwater_sql_syntax::{Error, Result, Type, fail};
 use smallvec::SmallVec;
 
+use self::integers::Shortcut;
 use crate::functions::{Body, Function};
 use crate::value::{self, is_null, weight};
 use crate::{Expr, Op, TimePattern, Value};
@@ -52,6 +55,7 @@ struct Call {
     /// Whether a NULL argument makes the result NULL.
     is_strict: bool,
     evaluate: Evaluate,
+    shortcut: Option<Shortcut>,
 }
 
 /// The parts of a call that are the same for every row.
@@ -125,23 +129,47 @@ impl Compiled {
     ///
     /// # Errors
     /// A function fails.
+    #[inline]
     pub fn holds(&self, row: &[Value]) -> Result<bool> {
+        if let Node::Eager(call) = &self.0
+            && let Some(holds) = call.shortcut.as_ref().and_then(|shortcut| shortcut.holds(row))
+        {
+            return Ok(holds);
+        }
         Ok(matches!(*self.eval(row)?, Value::Boolean(true)))
     }
 
+    #[inline]
     pub(crate) fn value<'a>(&'a self, frame: Frame<'a>) -> Result<Cow<'a, Value>> {
-        let computed = match &self.0 {
-            Node::Column(position) => return Ok(Cow::Borrowed(frame.row.get(*position).unwrap_or(&Value::Null))),
-            Node::Constant(value) => return Ok(Cow::Borrowed(value)),
-            Node::Variable(index) => return Ok(Cow::Borrowed(frame.variables.get(*index).unwrap_or(&&Value::Null))),
-            Node::Lazy(evaluate, args) => evaluate(args, frame)?,
-            Node::Eager(call) => call.value(frame)?,
-        };
-        frame.charge(weight(&computed)).map(|()| Cow::Owned(computed))
+        match self.leaf(&frame) {
+            Some(value) => Ok(Cow::Borrowed(value)),
+            None => self.owned(frame).map(Cow::Owned),
+        }
     }
 
     pub(crate) fn owned(&self, frame: Frame<'_>) -> Result<Value> {
-        self.value(frame).map(Cow::into_owned)
+        let computed = match &self.0 {
+            Node::Lazy(evaluate, args) => evaluate(args, frame),
+            Node::Eager(call) => call.value(frame),
+            Node::Column(_) | Node::Constant(_) | Node::Variable(_) => {
+                return Ok(self.leaf(&frame).expect("it is no call").clone());
+            }
+        };
+        if let Ok(value) = &computed {
+            frame.charge(weight(value))?;
+        }
+        computed
+    }
+
+    /// Its value, unless it is a call.
+    #[inline]
+    fn leaf<'a>(&'a self, frame: &Frame<'a>) -> Option<&'a Value> {
+        match &self.0 {
+            Node::Column(position) => Some(frame.row.get(*position).unwrap_or(&Value::Null)),
+            Node::Constant(value) => Some(value),
+            Node::Variable(index) => Some(frame.variables.get(*index).unwrap_or(&&Value::Null)),
+            Node::Lazy(..) | Node::Eager(_) => None,
+        }
     }
 
     /// The value of a lambda's body.
@@ -153,7 +181,7 @@ impl Compiled {
 }
 
 fn compile_call(function: &'static Function, expr: &Expr, context: &Context) -> Result<Node> {
-    let args = Compiled::all(&expr.args, context)?;
+    let mut args = Compiled::all(&expr.args, context)?;
     let arg_types = expr.args.iter().map(|arg| arg.ty.clone()).collect();
     let about =
         About { name: function.name, ty: expr.ty.clone(), arg_types, environment: Arc::clone(&context.environment) };
@@ -169,7 +197,9 @@ fn compile_call(function: &'static Function, expr: &Expr, context: &Context) -> 
             prepared(expr, &about, &[1, 2], prepare, evaluate)?
         }
     };
-    Ok(Node::Eager(Call { about, args, is_strict: !matches!(function.body, Body::Lenient(_)), evaluate }.into()))
+    let is_strict = !matches!(function.body, Body::Lenient(_));
+    let shortcut = Shortcut::of(function.name, expr, &mut args);
+    Ok(Node::Eager(Call { about, args, is_strict, evaluate, shortcut }.into()))
 }
 
 /// Calls `prepare` now if the arguments at `inputs` are literals, and else for each row.
@@ -190,6 +220,29 @@ fn prepared<T: Send + Sync + 'static>(
 
 impl Call {
     fn value(&self, frame: Frame<'_>) -> Result<Value> {
+        // Inside a lambda every intermediate result is charged, which bounds its time.
+        let shortcut = self.shortcut.as_ref().filter(|_| frame.variables.is_empty());
+        if let Some(value) = shortcut.and_then(|shortcut| shortcut.value(frame.row)) {
+            return Ok(value);
+        }
+
+        match &self.args[..] {
+            [left, right] if self.is_strict && frame.variables.is_empty() => self.value_of_pair(left, right, frame),
+            _ => self.value_of_list(frame),
+        }
+    }
+
+    /// The case of most operators, which needs no list of arguments.
+    fn value_of_pair(&self, left: &Compiled, right: &Compiled, frame: Frame<'_>) -> Result<Value> {
+        let left = left.value(frame)?;
+        if is_null(&left) {
+            return Ok(Value::Null);
+        }
+        let values = [left, right.value(frame)?];
+        if is_null(&values[1]) { Ok(Value::Null) } else { self.apply(&values) }
+    }
+
+    fn value_of_list(&self, frame: Frame<'_>) -> Result<Value> {
         let mut values = SmallVec::<[_; 3]>::new();
         for arg in &self.args {
             let value = arg.value(frame)?;
@@ -202,7 +255,12 @@ impl Call {
             }
             values.push(value);
         }
-        (self.evaluate)(&Args { values: &values, about: &self.about })
+        self.apply(&values)
+    }
+
+    #[inline]
+    fn apply(&self, values: &[Cow<'_, Value>]) -> Result<Value> {
+        (self.evaluate)(&Args { values, about: &self.about })
             .map_err(|error| Error::new(format_args!("{}: {error}", self.about.name)))
     }
 }

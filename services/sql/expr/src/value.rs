@@ -71,6 +71,7 @@ pub fn weight(value: &Value) -> usize {
 }
 
 /// The number in an integer, a date or a time.
+#[inline]
 pub fn integer(value: &Value) -> Option<i64> {
     match value {
         Value::Int32(number) | Value::Date(number) | Value::Time(number) => Some((*number).into()),
@@ -138,7 +139,8 @@ pub fn encode_key(value: &Value, out: &mut Vec<u8>) {
 /// # Errors
 /// The bytes are something else.
 pub fn decode_all(mut bytes: &[u8]) -> Result<Vec<Value>> {
-    let mut values = Vec::new();
+    // Few rows have more columns. A value takes at least a byte.
+    let mut values = Vec::with_capacity(bytes.len().min(6));
     while !bytes.is_empty() {
         values.push(take(&mut bytes, 0).ok_or_else(|| Error::new("it is not a row of a query"))?);
     }
@@ -146,6 +148,7 @@ pub fn decode_all(mut bytes: &[u8]) -> Result<Vec<Value>> {
 }
 
 /// Appends a tag, and a number as a zigzag varint.
+#[inline]
 fn put(tag: u8, number: i64, out: &mut Vec<u8>) {
     out.push(tag);
     let mut rest = ((number << 1) ^ (number >> 63)).cast_unsigned();
@@ -161,6 +164,13 @@ fn put_bytes(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(bytes);
 }
 
+/// Keeps the recursion out of [`take`], so that a row's own values are decoded in place.
+#[inline(never)]
+fn take_part(bytes: &mut &[u8], depth: usize) -> Option<Value> {
+    take(bytes, depth)
+}
+
+#[inline(always)]
 fn take(bytes: &mut &[u8], depth: usize) -> Option<Value> {
     let tag = *bytes.split_off_first().filter(|_| depth <= 2 * DEPTH_MAX)?;
     if tag < 3 {
@@ -175,7 +185,7 @@ fn take(bytes: &mut &[u8], depth: usize) -> Option<Value> {
     let small = i32::try_from(number).ok();
     let len = usize::try_from(number).ok().filter(|len| *len <= bytes.len());
 
-    let mut part = || take(bytes, depth + 1);
+    let mut part = || take_part(bytes, depth + 1);
     Some(match tag {
         3 => Value::Int32(small?),
         4 => Value::Int64(number),
