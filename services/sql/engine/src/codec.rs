@@ -16,12 +16,12 @@ use highwater_formats::delimited::DelimitedCodec;
 use highwater_formats::model::Codec as _;
 use highwater_serdes::{Data, SerdeError};
 use highwater_sql_expr::Value;
-use highwater_sql_expr::json::{self, Times, Typed};
+use highwater_sql_expr::json::{self, FlatReader, ObjectWriter, Times, Typed};
 use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::{Error, Type, fail};
 
-use self::envelope::Envelopes;
 pub(crate) use self::envelope::schema_of_envelope;
+use self::envelope::{Envelopes, may_be_envelope};
 pub(crate) use self::model::columns_of;
 pub use self::schemas::Registry;
 use self::schemas::Schemas;
@@ -33,6 +33,8 @@ type Result<T> = std::result::Result<T, SerdeError>;
 
 /// The magic byte and the id before a payload with a registered schema.
 const FRAME_BYTES: usize = 5;
+/// The first capacity for an encoded column, so that few records need more.
+const COLUMN_BYTES: usize = 48;
 
 /// Reads and writes the keys or the values of a source.
 pub(crate) struct Codec {
@@ -49,6 +51,9 @@ pub(crate) struct Codec {
     delimited: Option<DelimitedCodec>,
     schemas: Schemas,
     envelopes: Envelopes,
+    /// The fast paths for wrapped JSON.
+    flat_reader: Option<FlatReader>,
+    object_writer: Option<ObjectWriter>,
 }
 
 impl Codec {
@@ -71,6 +76,7 @@ impl Codec {
 
         let delimited = if columns.is_empty() { Ok(None) } else { check_format(format, &written) };
         let about = |error| Error::new(format_args!("the {} of {}: {error}", part.name(), source.name));
+        let is_json_object = is_wrapped && format.encoding == Encoding::Json;
         Ok(Self {
             encoding: format.encoding,
             width: used.map_or(columns.len(), <[usize]>::len),
@@ -79,16 +85,26 @@ impl Codec {
             delimited: delimited.map_err(about)?,
             schemas: Schemas::new(format, &written, &read, source.subject(part), registry),
             envelopes: Envelopes::default(),
+            flat_reader: FlatReader::new(&read, format.inferred.is_some()).filter(|_| is_json_object),
+            object_writer: is_json_object.then(|| ObjectWriter::new(&columns)),
             written,
             read,
         })
     }
 
     /// The columns in use. A source that uses none takes any bytes.
+    #[inline]
     pub fn decode(&self, bytes: &[u8]) -> Result<Vec<Value>> {
         if self.width == 0 {
             return Ok(Vec::new());
         }
+        if let Some(reader) = &self.flat_reader
+            && !may_be_envelope(bytes)
+            && let Some(columns) = reader.read(bytes)
+        {
+            return Ok(columns);
+        }
+
         Ok(match self.decode_value(bytes)? {
             Value::Struct(mut columns) if self.is_wrapped => {
                 columns.truncate(self.width);
@@ -110,12 +126,17 @@ impl Codec {
 
     /// The bytes of all columns, or null for a single NULL that is not wrapped.
     pub fn encode(&self, mut columns: Vec<Value>) -> Result<Option<Vec<u8>>> {
+        let mut out = Vec::with_capacity(COLUMN_BYTES * columns.len());
+        if let Some(writer) = &self.object_writer {
+            writer.write(&columns, &mut out);
+            return Ok(Some(out));
+        }
+
         let value = if self.is_wrapped { Value::Struct(columns) } else { columns.swap_remove(0) };
         if is_null(&value) {
             return Ok(None);
         }
 
-        let mut out = Vec::with_capacity(64);
         match (self.encoding, &self.delimited) {
             (_, Some(codec)) => codec.encode(&value, &mut out).map_err(SerdeError::new)?,
             (Encoding::Kafka | Encoding::None | Encoding::Delimited, None) => write_native(&value, &mut out),
@@ -132,6 +153,7 @@ impl Codec {
         if self.encoding.language().is_some() && self.width > 0 { self.schemas.register() } else { Ok(()) }
     }
 
+    #[inline(never)]
     fn decode_value(&self, bytes: &[u8]) -> Result<Value> {
         let typed = Typed { ty: &self.read, schema: None, is_exact: self.is_inferred };
         match self.encoding {

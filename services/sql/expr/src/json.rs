@@ -3,14 +3,18 @@
 //! Names match in any case, numbers may be quoted, and anything can be read as a string. Fields that the type lacks are
 //! skipped without being built. The codec of `highwater-formats` checks a document against its schema instead.
 
+mod flat;
+
 use std::borrow::Cow;
 use std::fmt;
+use std::io::Write as _;
 
 use highwater_sql_syntax::{Error, Result, Type};
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use smallvec::SmallVec;
 
+pub use self::flat::FlatReader;
 use crate::logical::ConnectSchema;
 use crate::value::{self, Text};
 use crate::{Value, cast};
@@ -35,6 +39,12 @@ pub struct Typed<'a> {
     pub is_exact: bool,
 }
 
+/// Writes many objects with the same fields, as topics have them.
+pub struct ObjectWriter {
+    /// The text before each field's value, and its type.
+    fields: Vec<(Vec<u8>, Type)>,
+}
+
 #[derive(serde::Deserialize)]
 struct FieldName<'a>(#[serde(borrow)] Cow<'a, str>);
 
@@ -52,7 +62,7 @@ pub fn write(value: &Value, ty: &Type, times: Times, out: &mut Vec<u8>) {
         (Value::Null, _) => out.extend(b"null"),
         (Value::String(text), _) => write_string(text, out),
         (Value::Float64(number), _) if number.is_finite() => _ = serde_json::to_writer(out, number),
-        (Value::Boolean(_) | Value::Decimal(_), _) => out.extend(Text(value, ty).to_string().bytes()),
+        (Value::Boolean(_) | Value::Decimal(_), _) => _ = write!(out, "{}", Text(value, ty)),
         (Value::Array(parts), Type::Array(ty)) => {
             write_list(*b"[]", parts, out, |part, out| write(part, ty, times, out))
         }
@@ -116,7 +126,12 @@ pub(crate) fn compact(text: &str) -> Cow<'_, str> {
 }
 
 fn write_string(text: &str, out: &mut Vec<u8>) {
-    serde_json::to_writer(out, text).expect("a vector takes all bytes");
+    if !flat::is_verbatim(text) {
+        return serde_json::to_writer(out, text).expect("a vector takes all bytes");
+    }
+    out.push(b'"');
+    out.extend_from_slice(text.as_bytes());
+    out.push(b'"');
 }
 
 fn write_list<T>(
@@ -131,6 +146,33 @@ fn write_list<T>(
         write(part, out);
     }
     out.push(ends[1]);
+}
+
+impl ObjectWriter {
+    /// Prepares the names of the fields.
+    pub fn new(fields: &[(String, Type)]) -> Self {
+        let mut prepared = Vec::new();
+        for (name, ty) in fields {
+            let mut label = if prepared.is_empty() { Vec::new() } else { vec![b','] };
+            write_string(name, &mut label);
+            label.push(b':');
+            prepared.push((label, ty.clone()));
+        }
+        Self { fields: prepared }
+    }
+
+    /// Appends an object.
+    pub fn write(&self, values: &[Value], out: &mut Vec<u8>) {
+        out.push(b'{');
+        for ((label, ty), value) in self.fields.iter().zip(values) {
+            out.extend_from_slice(label);
+            match value {
+                Value::Int64(number) => out.extend_from_slice(itoa::Buffer::new().format(*number).as_bytes()),
+                other => write(other, ty, Times::Numbers, out),
+            }
+        }
+        out.push(b'}');
+    }
 }
 
 impl<'a> Typed<'a> {

@@ -61,13 +61,8 @@ impl Envelopes {
 }
 
 impl<'a> Envelope<'a> {
-    /// Other documents are ruled out by their first field, so they are not parsed twice.
     fn parse(bytes: &'a [u8]) -> Option<Self> {
-        let fields = bytes.trim_ascii_start().strip_prefix(b"{")?.trim_ascii_start();
-        if !fields.starts_with(br#""schema""#) && !fields.starts_with(br#""payload""#) {
-            return None;
-        }
-        serde_json::from_slice(bytes).ok()
+        if may_be_envelope(bytes) { serde_json::from_slice(bytes).ok() } else { None }
     }
 
     /// A struct whose only field is the payload.
@@ -79,6 +74,13 @@ impl<'a> Envelope<'a> {
         payload.field = "payload".to_owned();
         Some(ConnectSchema { fields: vec![payload], ..ConnectSchema::default() })
     }
+}
+
+/// Rules other documents out by their first field, so that they are not parsed twice.
+#[inline]
+pub(super) fn may_be_envelope(bytes: &[u8]) -> bool {
+    let Some(fields) = bytes.trim_ascii_start().strip_prefix(b"{").map(<[u8]>::trim_ascii_start) else { return false };
+    fields.starts_with(br#""schema""#) || fields.starts_with(br#""payload""#)
 }
 
 /// The schema of a whole document, if that is an envelope.
