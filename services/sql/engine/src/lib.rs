@@ -28,6 +28,7 @@ mod push;
 mod records;
 mod reservation;
 mod sandbox;
+mod selection;
 mod session;
 mod source;
 pub mod testing;

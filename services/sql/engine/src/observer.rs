@@ -134,10 +134,11 @@ impl Observer {
         StepObserver { observer: Arc::clone(self), step }
     }
 
-    /// Counts a row that leaves a step.
+    /// Counts a row that leaves a step. Each thread has an observer of its own, so this needs no locked instruction.
     #[inline]
     pub(crate) fn count(&self, step: usize) {
-        self.steps[step].rows.fetch_add(1, Relaxed);
+        let rows = &self.steps[step].rows;
+        rows.store(rows.load(Relaxed) + 1, Relaxed);
     }
 
     pub(crate) fn report(&self, step: usize, stage: Stage, error: &dyn Display) {

@@ -13,6 +13,7 @@ use highwater_sql_syntax::{Error, fail};
 use highwater_streams_engine::RawRecord;
 
 use crate::codec::Codec;
+use crate::selection::Selection;
 use crate::source::{KeyWindow, Part, Slot};
 use crate::{Registry, Source};
 
@@ -38,6 +39,8 @@ pub(crate) struct Reader {
     window: Option<KeyWindow>,
     value: Codec,
     fields: Vec<Field>,
+    /// Stands for `fields` if all of them are in the value.
+    selection: Option<Selection>,
     time: Option<(Field, Option<TimePattern>)>,
 }
 
@@ -94,18 +97,25 @@ impl Reader {
         used.sort_unstable();
         used.dedup();
 
+        let fields: Vec<_> = slots.into_iter().map(|slot| Field::of(slot, &used)).collect();
+        let in_value = |field: &Field| if let Field::Value(at) = field { Some(*at) } else { None };
+        let positions: Option<Vec<_>> = fields.iter().map(in_value).collect();
+
         Ok(Self {
             key: Codec::new(source, Part::Key, None, registry)?,
             key_width: source.columns_in(&Role::Key).len(),
             window: source.window,
             value: Codec::new(source, Part::Value, Some(&used), registry)?,
-            fields: slots.into_iter().map(|slot| Field::of(slot, &used)).collect(),
+            fields,
+            selection: positions.as_deref().and_then(Selection::new),
             time: time.map(|(at, pattern)| (Field::of(layout[at].2, &used), pattern)),
         })
     }
 
+    #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Decoded> {
-        let key = self.key(record.key.as_deref())?;
+        let has_key = self.key_width > 0 || self.window.is_some();
+        let key = if has_key { self.key(record.key.as_deref())? } else { Vec::new() };
         let Some(bytes) = &record.value else { return Ok(Decoded { key, row: None, timestamp: record.timestamp }) };
         let mut values = decode(&self.value, Part::Value, bytes)?;
 
@@ -114,6 +124,11 @@ impl Reader {
             Some((Field::Value(at), pattern)) => time_of(&values[*at], pattern.as_ref())?,
             _ => record.timestamp,
         };
+
+        if let Some(selection) = &self.selection {
+            selection.apply(&mut values);
+            return Ok(Decoded { row: Some(values), key, timestamp });
+        }
 
         let row = self.fields.iter().map(|field| match field {
             Field::Key(at) => key[*at].clone(),
@@ -267,6 +282,7 @@ impl From<RecordError> for SerdeError {
     }
 }
 
+#[inline]
 fn decode(codec: &Codec, part: Part, bytes: &[u8]) -> Result<Vec<Value>> {
     codec.decode(bytes).map_err(|cause| RecordError {
         part: Some(part),
@@ -284,6 +300,7 @@ fn split_off_time(key: &mut &[u8]) -> Result<i64> {
     Ok(i64::from_be_bytes(*time))
 }
 
+#[inline]
 fn time_of(value: &Value, pattern: Option<&TimePattern>) -> Result<i64> {
     let invalid = |why: &str| RecordError::new(None, SerdeError::new(why));
     let time = match (value, pattern) {

@@ -9,6 +9,7 @@ mod collection;
 mod evaluator;
 mod flow;
 mod join;
+mod projection;
 mod rows;
 mod scan;
 mod sink;
@@ -25,6 +26,7 @@ use highwater_streams_engine::{Builder, Topology};
 pub(crate) use self::accumulators::Accumulators;
 use self::evaluator::Evaluator;
 use self::flow::{Changes, Flow};
+use self::projection::Projection;
 pub(crate) use self::rows::{Key, KeyEncoding, Row, explode, parts_of};
 pub(crate) use self::scan::Scanner;
 pub(crate) use self::sink::{RESULT_STORE, RESULT_TOPIC};
@@ -115,8 +117,10 @@ impl Assembly<'_> {
         let counted = |flow: Flow| flow.counted(self.observer_of(step));
         match (&step.operation, &step.inputs[..]) {
             (Operation::Scan(source, columns), []) => self.scan(step, source, columns),
-            (Operation::Project(columns), [input]) => Ok(self.step(input)?.project(self.evaluator(step, columns)?)),
-            (Operation::Filter(test), [input]) => self.filter(step, test, input).map(counted),
+            (Operation::Project(columns), [input]) => {
+                Ok(self.step(input)?.project(self.projection(step, columns, input.width)?))
+            }
+            (Operation::Filter(test), [input]) => self.filter(step, test, input),
             (Operation::Explode { arrays, kept }, [input]) => self.explode(step, arrays, kept, input).map(counted),
             (Operation::Rekey { key, keeps_nulls }, [input]) => self.rekey(step, key, *keeps_nulls, input),
             (Operation::Repartition, [input]) => self.repartition(step, input),

@@ -5,7 +5,7 @@ use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Result, Type, fail};
 use highwater_streams_engine::{Session, Stream, Table, Windowed};
 
-use super::{Evaluator, Key, KeyEncoding, Row, parts_of};
+use super::{Evaluator, Key, KeyEncoding, Projection, Row, parts_of};
 use crate::observer::StepObserver;
 
 /// `None` is a null value, which deletes the row of a table.
@@ -24,8 +24,12 @@ impl Flow {
         Self::Changes(changes, SourceKind::Stream)
     }
 
-    pub fn project(self, columns: Evaluator) -> Self {
-        let project = move |row: Row| Row(columns.values(&row));
+    pub fn project(self, projection: Projection) -> Self {
+        if projection.is_identity && matches!(self, Self::Changes(_, SourceKind::Stream)) {
+            return self;
+        }
+
+        let project = move |row: Row| projection.apply(row);
         match self {
             Self::Changes(changes, kind) => Self::Changes(changes.map_values(move |_, row| row.map(&project)), kind),
             Self::Table(table) => Self::Table(table.map_values(move |_, row| project(row))),
@@ -34,15 +38,23 @@ impl Flow {
         }
     }
 
+    /// The rows that pass are counted.
     pub fn filter(self, test: Evaluator) -> Self {
+        let observer = test.observer.clone();
         match self {
             Self::Changes(changes, kind) => {
                 assert_eq!(kind, SourceKind::Stream, "a table needs a store, to delete the rows that pass no longer");
-                Self::stream(changes.filter(move |_, row| row.as_ref().is_some_and(|row| test.holds(row))))
+                Self::stream(changes.filter(move |_, row| {
+                    let passes = row.as_ref().is_some_and(|row| test.holds(row));
+                    if passes {
+                        observer.count();
+                    }
+                    passes
+                }))
             }
-            Self::Table(table) => Self::Table(table.filter(move |_, row| test.holds(row))),
-            Self::Windows(table) => Self::Windows(table.filter(move |_, row| test.holds(row))),
-            Self::Sessions(table) => Self::Sessions(table.filter(move |_, row| test.holds(row))),
+            Self::Table(table) => Self::Table(table.filter(move |_, row| test.holds(row))).counted(observer),
+            Self::Windows(table) => Self::Windows(table.filter(move |_, row| test.holds(row))).counted(observer),
+            Self::Sessions(table) => Self::Sessions(table.filter(move |_, row| test.holds(row))).counted(observer),
         }
     }
 

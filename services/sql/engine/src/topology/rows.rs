@@ -55,7 +55,7 @@ impl KeyEncoding {
             return None;
         }
 
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(16 * parts.len());
         match parts {
             [Value::Float64(number)] => {
                 // Adding zero turns -0.0 into 0.0.

@@ -41,6 +41,7 @@ impl Scanner {
     }
 
     /// Decodes a record. The row is `None` for a null value, which in a table is a deletion.
+    #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
         let decoded = self.reader.read(partition, record).inspect_err(|error| {
             if error.is_skippable() {
@@ -52,7 +53,7 @@ impl Scanner {
 
         // A key of several columns is null only if all of them are.
         let keeps_nulls = true;
-        let key = self.key_encoding.key_of(&decoded.key, keeps_nulls);
+        let key = if decoded.key.is_empty() { None } else { self.key_encoding.key_of(&decoded.key, keeps_nulls) };
         Ok(Record::new(key, decoded.row.map(Row), decoded.timestamp))
     }
 }

@@ -1,14 +1,14 @@
 //! The end of a topology: the records of a persistent query's topic, or the rows of a push query.
 
 use highwater_serdes::{Data, SerdeError, Topic};
-use highwater_sql_expr::Value;
-use highwater_sql_syntax::{Result, Type};
+use highwater_sql_syntax::{Result, Type, fail};
 use highwater_streams_engine::{Processor, ProcessorContext, Record};
 
 use super::{Assembly, Changes, Flow, Key, Row, parts_of};
 use crate::observer::{Stage, StepObserver};
 use crate::plan::Sink;
 use crate::records::Writer;
+use crate::selection::Selection;
 
 /// Where a push query's rows go, with their internal keys. It never leaves the process.
 pub(crate) const RESULT_TOPIC: &str = "__push_query_result";
@@ -22,10 +22,14 @@ struct Written<const WINDOW: usize>(Vec<u8>);
 struct Encoder {
     writer: Writer,
     key: Vec<Type>,
-    values: Vec<usize>,
+    /// The columns of a row that go into the record's value.
+    values: Selection,
     topic: String,
     observer: StepObserver,
 }
+
+/// An [`Encoder`] as an operator, whose keys are [`Written`].
+struct Encoding<const WINDOW: usize>(Encoder);
 
 impl Assembly<'_> {
     pub(super) fn sink(&self, flow: Flow) -> Result<()> {
@@ -47,7 +51,8 @@ impl Assembly<'_> {
         // A sink that Streams created again would lack its configuration and its rows.
         self.builder.require_outputs();
         let writer = Writer::new(source, &self.services.registry)?;
-        let encoder = Encoder { writer, key, values: values.clone(), topic: source.topic.clone(), observer };
+        let Some(values) = Selection::new(values) else { fail!("the plan writes a column twice") };
+        let encoder = Encoder { writer, key, values, topic: source.topic.clone(), observer };
         // A key ends in 8 bytes for a time window and 16 for a session. Streams takes that length from the key's type.
         match encoder.writer.window_bytes() {
             0 => write::<0>(&changes, encoder),
@@ -60,18 +65,11 @@ impl Assembly<'_> {
 
 fn write<const WINDOW: usize>(changes: &Changes, encoder: Encoder) {
     let topic = Topic::new(&encoder.topic);
-    changes.process("sink", &[], encoder).map(|key, value| (key.map(Written::<WINDOW>), value)).to(topic);
+    changes.process("sink", &[], Encoding::<WINDOW>(encoder)).to(topic);
 }
 
-impl Encoder {
-    /// The columns of a row that go into the record's value.
-    fn values_of(&self, mut row: Row) -> Vec<Value> {
-        self.values.iter().map(|at| std::mem::replace(&mut row.0[*at], Value::Null)).collect()
-    }
-}
-
-impl Processor<Key, Option<Row>> for Encoder {
-    type Key = Option<Vec<u8>>;
+impl<const WINDOW: usize> Processor<Key, Option<Row>> for Encoding<WINDOW> {
+    type Key = Option<Written<WINDOW>>;
     type Value = Option<Vec<u8>>;
 
     fn process(
@@ -79,18 +77,22 @@ impl Processor<Key, Option<Row>> for Encoder {
         context: &mut ProcessorContext<'_, '_, Self::Key, Self::Value>,
         record: Record<Key, Option<Row>>,
     ) -> highwater_streams_engine::Result<()> {
-        let key = parts_of(&record.key, &self.key);
-        let values = record.value.map(|row| self.values_of(row));
+        let Self(encoder) = self;
+        let key = if encoder.key.is_empty() { Vec::new() } else { parts_of(&record.key, &encoder.key) };
+        let mut values = record.value.map(|row| row.0);
+        if let Some(values) = &mut values {
+            encoder.values.apply(values);
+        }
 
-        let (key, value, timestamp) = self.writer.write(key, values, record.timestamp).map_err(|error| {
-            self.observer.report(Stage::Writing(self.topic.clone(), error.part), &error);
+        let (key, value, timestamp) = encoder.writer.write(key, values, record.timestamp).map_err(|error| {
+            encoder.observer.report(Stage::Writing(encoder.topic.clone(), error.part), &error);
             SerdeError::from(error)
         })?;
 
-        let sent = context.forward(Record::new(key, value, timestamp));
+        let sent = context.forward(Record::new(key.map(Written), value, timestamp));
         match &sent {
-            Ok(()) => self.observer.count(),
-            Err(error) => self.observer.report(Stage::Writing(self.topic.clone(), None), error),
+            Ok(()) => encoder.observer.count(),
+            Err(error) => encoder.observer.report(Stage::Writing(encoder.topic.clone(), None), error),
         }
         sent
     }
