@@ -34,10 +34,10 @@ mod watchdog;
 
 pub use highwater_client::{AsJson, Config, Data, Json, Serde, SerdeError, Topic, Writable};
 pub use highwater_streams_engine::{
-    Builder, Description, DropReason, Dropped, Either, Error, ErrorKind, Fault, GlobalTable, Grouped, GroupedTable,
-    JoinWindow, KeyValueStore, Processor, ProcessorContext, Record, Remedy, Result, Schedule, Session, SessionGrouped,
-    SessionStore, Sessions, Store, Stream, Table, TestDriver, Topology, VersionedStore, WindowGrouped, WindowStore,
-    Windowed, Windows,
+    Builder, Combined, Description, DropReason, Dropped, Either, Error, ErrorKind, Fault, GlobalTable, Grouped,
+    GroupedTable, JoinWindow, KeyValueStore, Processor, ProcessorContext, Record, Remedy, Result, Schedule, Session,
+    SessionGrouped, SessionStore, Sessions, Store, Stream, Table, TestDriver, Topology, VersionedStore, WindowGrouped,
+    WindowStore, Windowed, Windows,
 };
 
 pub use self::calls::Calls;

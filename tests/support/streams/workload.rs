@@ -86,13 +86,13 @@ fn topology(application: &str, config: &Config) -> Result<Topology> {
             .count(config.keys().get("store").map_or("counts", String::as_str))
             .map_values(|_, count| count.to_string())
             .to(output),
-        "windows" => builder
-            .stream::<String, View>(input)
-            .filter(|_, view| view.millis > 0)
-            .group_by_key()
-            .windowed_by(Windows::tumbling(std::time::Duration::from_mins(1)))
-            .count("counts")
-            .to(output),
+        "windows" | "combined-windows" => {
+            let views = builder.stream::<String, View>(input).filter(|_, view| view.millis > 0);
+            let minutes = views.group_by_key().windowed_by(Windows::tumbling(std::time::Duration::from_mins(1)));
+            let counts =
+                if application == "windows" { minutes.count("counts") } else { minutes.combined().count("counts") };
+            counts.to(output);
+        }
         "join" => {
             let enrich = |View { page, millis, .. }, user: User| Enriched { page, millis, country: user.country };
             builder.stream(input).join_table("join", &builder.table::<String, User>(users.as_str()), enrich).to(output);

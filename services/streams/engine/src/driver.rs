@@ -250,7 +250,14 @@ impl TestDriver {
     /// Processes all that was appended, with a commit after each step.
     #[doc(hidden)]
     pub fn run(&mut self) -> Result<()> {
-        while self.step()? {
+        self.run_with_flush_interval(1)
+    }
+
+    /// Like [`run`](Self::run), and flushes a task's caches only at every so many steps, and at the end.
+    pub(crate) fn run_with_flush_interval(&mut self, interval: usize) -> Result<()> {
+        let mut steps = 1_usize;
+        while self.step(steps.is_multiple_of(interval))? || interval > 1 && self.step(true)? {
+            steps += 1;
             for OutgoingRecord { topic, partition, timestamp, key, value, headers } in self.out.take() {
                 let record =
                     RawRecord { offset: 0, timestamp: timestamp.unwrap_or(self.now.wall).0, key, value, headers };
@@ -296,7 +303,7 @@ impl TestDriver {
     }
 
     /// Lets one task take a step, writes its changelog records and commits. Returns false if no task has work.
-    fn step(&mut self) -> Result<bool> {
+    fn step(&mut self, flushes: bool) -> Result<bool> {
         let globals = Some(&self.globals);
         let shared = Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals };
 
@@ -304,7 +311,12 @@ impl TestDriver {
         let earliest = earliest_task(&mut self.tasks, shared, self.now);
         for index in earliest.into_iter().chain(0..self.tasks.len()) {
             let (task, state) = &mut self.tasks[index];
-            if task.step(shared, state, &mut self.out, self.now)? {
+            let has_stepped = task.step(shared, state, &mut self.out, self.now)?;
+            let needs_flush = flushes && !state.caches.is_empty();
+            if needs_flush {
+                task.flush(shared, state, &mut self.out, self.now)?;
+            }
+            if has_stepped || needs_flush {
                 crate::member::log_changes(shared, task, state, &mut self.out);
                 state.commit_without_disk();
                 return Ok(true);

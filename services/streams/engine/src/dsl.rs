@@ -5,6 +5,8 @@
 
 mod asynchronous;
 mod closing;
+mod coalesced;
+mod combined;
 mod elements;
 mod foreign_key;
 mod grouped;
@@ -28,6 +30,7 @@ use highwater_wire::records::Record as Fetched;
 
 pub(crate) use self::asynchronous::{AsyncOperator, Queued};
 pub use self::asynchronous::{Call, CallOutcome, Executor, RunningCall};
+pub use self::combined::Combined;
 pub use self::elements::{CollectionId, ElementAggregate, Elements};
 pub use self::grouped::{Either, Grouped, GroupedTable};
 pub use self::processor::{Processor, ProcessorContext, Schedule};

@@ -9,6 +9,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod cache;
 mod checkpoint;
 mod context;
 mod description;
@@ -33,9 +34,9 @@ pub use self::context::{DropReason, Dropped, Record};
 pub use self::description::Description;
 pub use self::driver::{RawRecord, TestDriver};
 pub use self::dsl::{
-    Builder, Either, GlobalTable, Grouped, GroupedTable, JoinWindow, KeyValueStore, Processor, ProcessorContext,
-    Schedule, Session, SessionGrouped, SessionStore, Sessions, Store, Stream, Table, VersionedStore, WindowGrouped,
-    WindowStore, Windowed, Windows,
+    Builder, Combined, Either, GlobalTable, Grouped, GroupedTable, JoinWindow, KeyValueStore, Processor,
+    ProcessorContext, Schedule, Session, SessionGrouped, SessionStore, Sessions, Store, Stream, Table, VersionedStore,
+    WindowGrouped, WindowStore, Windowed, Windows,
 };
 pub use self::dsl::{Call, CallOutcome, Executor, RunningCall};
 #[doc(hidden)]

@@ -311,7 +311,7 @@ impl Member {
             self.review_replicas(now, out)?;
             self.review_progress(now)?;
             self.review_diagnosis(now);
-            self.review_transaction(now);
+            self.review_transaction(now, out)?;
             self.review_destinations(now.mono);
             self.review_group(now.mono);
             self.review_offsets(now);

@@ -39,4 +39,6 @@ pub enum Bug {
     NoProgress,
     /// A writer that has once caught up counts as idle, although its sources have grown.
     IdleUnverified,
+    /// A partial aggregate advances stream time to its last record, ahead of the records in between.
+    PartialsOvertake,
 }

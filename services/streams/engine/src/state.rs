@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 pub use self::checksums::{Directory, File};
 pub(crate) use self::disk::{Disk, DiskError, Marks};
 pub(crate) use self::timed::{Entry, Slot, key_prefix};
+use crate::cache::Caches;
 use crate::error::fail;
 use crate::topology::{Graph, StoreId, StoreSpec};
 use crate::{Error, ErrorKind, Result};
@@ -62,6 +63,7 @@ pub(crate) struct State {
     /// By [`StoreId`]; `None` for the stores of other sub-topologies.
     stores: Vec<Option<Store>>,
     pub clocks: Vec<Clock>,
+    pub caches: Caches,
     journal: Option<Journal>,
     /// Whether a read has found the local disk damaged.
     pub is_damaged: Cell<bool>,
@@ -131,7 +133,13 @@ impl State {
     pub fn new(graph: &Graph, own: &[StoreId]) -> Self {
         let stores =
             (0..graph.stores.len()).map(|id| own.contains(&id).then(|| Store::new(&graph.stores[id]))).collect();
-        Self { stores, clocks: vec![Clock::NEW; graph.stores.len()], journal: None, is_damaged: Cell::new(false) }
+        Self {
+            stores,
+            clocks: vec![Clock::NEW; graph.stores.len()],
+            caches: Caches::default(),
+            journal: None,
+            is_damaged: Cell::new(false),
+        }
     }
 
     pub fn get(&self, id: StoreId, key: &[u8]) -> Result<Option<Blob>> {
@@ -271,6 +279,7 @@ impl State {
 
     /// Drops all changes that are not committed.
     pub fn roll_back(&mut self) {
+        self.caches = Caches::default();
         for (_, store) in self.own_mut() {
             store.open = Layer::default();
             store.committing = Layer::default();
@@ -318,7 +327,7 @@ impl State {
 
     /// The memory of each layer, from the newest on.
     pub fn bytes(&self) -> [usize; 4] {
-        let mut sums = [0; 4];
+        let mut sums = [self.caches.bytes(), 0, 0, 0];
         for store in self.stores.iter().flatten() {
             for (sum, layer) in sums.iter_mut().zip(store.layers()) {
                 *sum += layer.bytes;

@@ -5,8 +5,9 @@
 //! the records of one input partition by time across the tasks that wrote them.
 //!
 //! Invariants:
-//! * Between two steps, the positions, the stream time and the state are a whole, and can be committed.
-//! * Given the same records in its inputs, a task takes the same steps wherever it was interrupted.
+//! * Between two steps, the positions, the stream time and the state are a whole, and can be committed once the
+//!   caches are flushed.
+//! * Given the same records in its inputs, a task takes the same steps wherever it was interrupted, apart from flushes.
 //! * A record that is skipped leaves no change in the state and no output.
 
 mod calls;
@@ -105,6 +106,7 @@ impl Task {
 
         let first_output = out.records.len();
         let has_stepped = self.take_step(shared, state, out, now)?;
+        state.caches.clear_journal();
         self.event_time.note_records(first_output, shared, out, now.mono);
         if !out.calls.is_empty() {
             self.calls.enqueue(state, out)?;
@@ -114,6 +116,15 @@ impl Task {
         self.is_dirty |= has_stepped;
         self.is_waiting = !has_stepped;
         Ok(has_stepped)
+    }
+
+    /// Flushes its caches, which it must before a commit.
+    pub fn flush(&mut self, shared: Shared<'_>, state: &mut State, out: &mut Output, now: Now) -> Result<()> {
+        let first_output = out.records.len();
+        self.flush_caches(&mut self.context(shared, state, out))?;
+        self.event_time.note_records(first_output, shared, out, now.mono);
+        out.end_step();
+        Ok(())
     }
 
     /// When a step becomes possible without new records.
@@ -192,6 +203,10 @@ impl Task {
 
     /// Work that has begun comes before new input.
     fn take_step(&mut self, shared: Shared<'_>, state: &mut State, out: &mut Output, now: Now) -> Result<bool> {
+        if state.caches.is_flush_due() && !self.has_backlog {
+            self.flush_caches(&mut self.context(shared, state, out))?;
+            return Ok(true);
+        }
         if !self.calls.is_empty() {
             if self.finish_call(self.context(shared, state, out), now.mono)? {
                 return Ok(true);
@@ -238,6 +253,15 @@ impl Task {
         match self.choose(cx.shared, cx.state, now)? {
             Choice::Record(chosen) if self.would_overtake_calls(chosen, cx.shared.graph) => return Ok(false),
             Choice::Tick if !self.calls.is_empty() => return Ok(false),
+            // Cached records would be late if time passed them.
+            Choice::Tick if !cx.state.caches.is_empty() => self.flush_caches(cx)?,
+            Choice::Wait if !cx.state.caches.is_empty() => {
+                let is_tick_due = self.tick_at(cx.shared).is_some_and(|at| at <= now.mono);
+                if !is_tick_due && self.due_clock(cx.shared, cx.state)?.is_none() {
+                    return Ok(false);
+                }
+                self.flush_caches(cx)?;
+            }
             Choice::Record(chosen) => {
                 self.active_at = now.mono;
                 self.take_record(chosen, cx, now)?;
@@ -254,6 +278,13 @@ impl Task {
             },
         }
         Ok(true)
+    }
+
+    fn flush_caches(&mut self, cx: &mut Context<'_>) -> Result<()> {
+        cx.has_backlog = self.has_backlog;
+        cx.flush_caches()?;
+        self.has_backlog = cx.has_backlog;
+        Ok(())
     }
 
     /// Whether a record, or a punctuation that it causes, could reach an operator before an earlier record's result.

@@ -180,6 +180,7 @@ impl Graph {
             self.plan_ticks();
         }
         self.plan_progress(&Links::default());
+        self.plan_caches();
         self.plan_checkpoint_log();
         Ok(Topology(Arc::new(self)))
     }

@@ -101,6 +101,7 @@ impl Context<'_> {
     pub fn attempt(&mut self, work: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         let may_skip = !matches!(self.shared.settings.on_failure, Policy::Fail);
         let extent = self.out.extent();
+        let cached = self.state.caches.mark();
         if may_skip {
             self.state.mark();
         }
@@ -108,6 +109,7 @@ impl Context<'_> {
         let outcome = catching(|| work(self));
         if outcome.is_err() && may_skip {
             self.state.undo();
+            self.state.caches.undo_to(cached);
             self.out.truncate(extent);
         }
         outcome
@@ -133,12 +135,14 @@ impl Context<'_> {
         let extent = self.out.extent();
         let headers = self.headers.clone();
         let savepoint = self.state.savepoint();
+        let cached = self.state.caches.mark();
 
         let Err(error) = catching(|| emit(self)) else {
             self.state.release(savepoint);
             return Ok(());
         };
         self.state.undo_to(savepoint);
+        self.state.caches.undo_to(cached);
         self.out.truncate(extent);
 
         let (key, value) = bytes().unzip();

@@ -41,7 +41,7 @@ pub(crate) struct Output {
     pub skipped: Option<String>,
     /// What the current step has dropped.
     pub(super) step_drops: Vec<(NodeId, DropReason)>,
-    pub(super) scratch: Vec<u8>,
+    pub scratch: Vec<u8>,
     pub(super) key_scratch: Vec<u8>,
     /// The number and the payload bytes of the records that were last taken. The next ones are likely to be as many.
     last_taken: (usize, usize),

@@ -40,6 +40,8 @@ pub struct Grouped<K, V> {
     pub(super) builder: Builder,
     /// The records in their keys' partitions, given the name of the state.
     pub(super) keyed: Keyed<K, V>,
+    /// The records before their repartition, if they need one and are not cogrouped.
+    pub(super) unplaced: Option<Stream<K, V>>,
     is_null: Arc<dyn Fn(&V) -> bool + Send + Sync>,
     /// How many streams are cogrouped. Their numbers are in the names of their repartitions.
     streams: usize,
@@ -57,6 +59,7 @@ pub enum Either<L, R> {
 impl<K: Data, V: Data> Grouped<K, V> {
     pub(super) fn of(stream: &Stream<K, V>) -> Self {
         let builder = stream.builder.clone();
+        let unplaced = stream.is_key_changed.then(|| stream.clone());
         let stream = stream.clone();
         let keyed = move |name: &str| {
             if !stream.is_key_changed {
@@ -67,7 +70,7 @@ impl<K: Data, V: Data> Grouped<K, V> {
             });
             with_keys.repartition(name, None)
         };
-        Self { builder, keyed: Rc::new(keyed), is_null: Arc::new(V::is_null), streams: 1 }
+        Self { builder, keyed: Rc::new(keyed), unplaced, is_null: Arc::new(V::is_null), streams: 1 }
     }
 
     /// Combines each key's values. Null values are dropped.
@@ -140,7 +143,13 @@ impl<K: Data, V: Clone + 'static> Grouped<K, V> {
             Either::Left(value) => is_left_null(value),
             Either::Right(value) => is_right_null(value),
         };
-        Grouped { builder: self.builder.clone(), keyed: Rc::new(keyed), is_null: Arc::new(is_null), streams: number }
+        Grouped {
+            builder: self.builder.clone(),
+            keyed: Rc::new(keyed),
+            unplaced: None,
+            is_null: Arc::new(is_null),
+            streams: number,
+        }
     }
 
     /// Aggregates in tumbling, hopping or sliding windows.

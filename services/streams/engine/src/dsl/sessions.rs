@@ -8,6 +8,7 @@ use std::time::Duration;
 use highwater_serdes::{Data, SerdeError};
 
 use super::closing::Closing;
+use super::combined::Partial;
 use super::elements::Folding;
 use super::grouped::{aggregating, counting, reducing};
 use super::stores::{expire, find_sessions, put_timed};
@@ -16,7 +17,7 @@ use super::{Grouped, Stream, Table, millis};
 use crate::context::Context;
 use crate::state::{Entry, Shape, Slot};
 use crate::topology::{NodeId, StoreId};
-use crate::{DropReason, Record, Result};
+use crate::{Record, Result};
 
 /// Sessions: a key's records with at most a gap between them. One is closed and forgotten once stream time is more than the
 /// gap and the grace period past its end.
@@ -40,7 +41,7 @@ use crate::{DropReason, Record, Result};
 #[derive(Clone, Copy, Debug)]
 #[must_use]
 pub struct Sessions {
-    gap: i64,
+    pub(super) gap: i64,
     grace: i64,
 }
 
@@ -102,6 +103,11 @@ impl Sessions {
     pub fn grace(self, grace: Duration) -> Self {
         Self { grace: millis(grace), ..self }
     }
+
+    /// At this stream time, the sessions that end before the result are closed.
+    pub(super) fn first_open(self, time: i64) -> i64 {
+        time - self.gap - self.grace
+    }
 }
 
 impl<K: Data> Data for Session<K> {
@@ -150,26 +156,65 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
     }
 
     pub(super) fn fold<A: Data>(&self, name: &str, operator: &str, fold: Folding<K, V, A>) -> Table<Session<K>, A> {
-        let store = self.grouped.builder.typed_store::<K, A>(name, Shape::Session, "sessions");
-        let aggregation = Arc::new(Aggregation { sessions: self.sessions, store, is_final: self.is_final, fold });
-        let closing = Arc::clone(&aggregation);
-        let changes: Stream<_, _> =
-            (self.grouped.keyed)(name).then(&format!("{operator} {name}"), &[store], move |cx, node, record| {
-                if cx.drops_null(node, record.key.is_null(), false)? {
-                    return Ok(());
-                }
+        let aggregation = self.aggregation(name, fold);
+        let input = (self.grouped.keyed)(name);
+        aggregation.attach(&format!("{operator} {name}"), &input, |aggregation, cx, node, record| {
+            let Record { key, value, timestamp } = record;
+            if cx.drops_null(node, key.is_null(), false)? {
+                return Ok(());
+            }
+            aggregation.add(cx, node, Record::new(key, Partial::of_record(value, timestamp), timestamp))?;
+            aggregation.close(cx, node, timestamp)
+        })
+    }
+
+    /// Like [`fold`](Self::fold), for partial aggregates.
+    pub(super) fn merge_partials<A: Data>(
+        &self,
+        name: &str,
+        operator: &str,
+        partials: &Stream<K, Partial<A>>,
+        merge: Folding<K, A, A>,
+    ) -> Table<Session<K>, A> {
+        self.aggregation(name, merge).attach(
+            &format!("{operator} {name}"),
+            partials,
+            |aggregation, cx, node, record| {
                 let time = record.timestamp;
                 aggregation.add(cx, node, record)?;
-                aggregation.close(cx, node, time)
-            });
-        if self.is_final {
-            self.grouped.builder.edit(changes.node, |node| {
+                if cx.has_backlog { Ok(()) } else { aggregation.close(cx, node, time) }
+            },
+        )
+    }
+
+    fn aggregation<W, A: Data>(&self, name: &str, fold: Folding<K, W, A>) -> Aggregation<K, W, A> {
+        let store = self.grouped.builder.typed_store::<K, A>(name, Shape::Session, "sessions");
+        Aggregation { sessions: self.sessions, store, is_final: self.is_final, fold }
+    }
+}
+
+impl<K: Data, V: 'static, A: Data> Aggregation<K, V, A> {
+    /// Adds the operator, which passes the records of `input` to `handle`.
+    fn attach<I: Clone + 'static>(
+        self,
+        name: &str,
+        input: &Stream<K, I>,
+        handle: impl Fn(&Self, &mut Context<'_>, NodeId, Record<K, I>) -> Result<()> + Send + Sync + 'static,
+    ) -> Table<Session<K>, A> {
+        let Self { sessions, store, is_final, .. } = self;
+        let aggregation = Arc::new(self);
+        let closing = Arc::clone(&aggregation);
+
+        let changes: Stream<_, _> =
+            input.then(name, &[store], move |cx, node, record| handle(&aggregation, cx, node, record));
+        if is_final {
+            input.builder.edit(changes.node, |node| {
                 node.timing.holds = Some(store);
-                node.timing.delay = self.sessions.gap + self.sessions.grace;
-                node.timing.grace = self.sessions.grace;
+                node.timing.delay = sessions.gap + sessions.grace;
+                node.timing.grace = sessions.grace;
             });
         }
-        self.grouped.builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
+        input.builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
 
         let lookup: Lookup<Session<K>, A> = Arc::new(move |cx, session, _| {
             let key = cx.bytes(&session.key)?;
@@ -177,23 +222,19 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
         });
         Table::of_store(changes, store, lookup, OldValues::default())
     }
-}
 
-impl<K: Data, V, A: Data> Aggregation<K, V, A> {
-    fn add(
-        &self,
-        cx: &mut Context<'_>,
-        node: NodeId,
-        Record { key, value, timestamp: time }: Record<K, V>,
-    ) -> Result<()> {
+    fn add(&self, cx: &mut Context<'_>, node: NodeId, record: Record<K, Partial<V>>) -> Result<()> {
+        let Record { key, value: mut partial, timestamp } = record;
+        let first_open = self.first_open(cx, timestamp);
+        let Some(value) = partial.aggregate.take() else { return Ok(()) };
+
         let bytes = cx.bytes(&key)?;
-        let first_open = self.first_open(cx, time);
         let gap = self.sessions.gap;
-        let near = find_sessions(cx, self.store, &bytes, first_open.max(time - gap), time + gap)?;
-        let start = near.iter().map(|session| session.extra).fold(time, i64::min);
-        let end = near.iter().map(|session| session.time).fold(time, i64::max);
+        let near = find_sessions(cx, self.store, &bytes, first_open.max(partial.first - gap), partial.last + gap)?;
+        let start = near.iter().map(|session| session.extra).fold(partial.first, i64::min);
+        let end = near.iter().map(|session| session.time).fold(partial.last, i64::max);
         if end < first_open {
-            return cx.drop_record(node, DropReason::Late);
+            return partial.drop_as_late(cx, node);
         }
 
         let mut merged = None;
@@ -234,7 +275,7 @@ impl<K: Data, V, A: Data> Aggregation<K, V, A> {
 
     /// The sessions that end before this are closed.
     fn first_open(&self, cx: &mut Context<'_>, time: i64) -> i64 {
-        cx.state.observe(self.store, time) - self.sessions.gap - self.sessions.grace
+        self.sessions.first_open(cx.state.observe(self.store, time))
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use highwater_serdes::{Data, SerdeError};
 
 use super::closing::Closing;
+use super::combined::Partial;
 use super::elements::Folding;
 use super::grouped::{aggregating, counting, reducing};
 use super::stores::{expire, put_timed};
@@ -43,10 +44,10 @@ const OVERLAP_MAX: i64 = 10_000;
 #[derive(Clone, Copy, Debug)]
 #[must_use]
 pub struct Windows {
-    size: i64,
+    pub(super) size: i64,
     /// `None` for sliding windows.
-    advance: Option<i64>,
-    grace: i64,
+    pub(super) advance: Option<i64>,
+    pub(super) grace: i64,
     retention: i64,
 }
 
@@ -253,6 +254,49 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
     }
 
     pub(super) fn fold<A: Data>(&self, name: &str, operator: &str, fold: Folding<K, V, A>) -> Table<Windowed<K>, A> {
+        let aggregation = self.aggregation(name, fold);
+        let is_sliding = self.windows.advance.is_none();
+        let is_null = Arc::clone(&self.is_null);
+
+        let input = (self.grouped.keyed)(name);
+        aggregation.attach(&format!("{operator} {name}"), &input, move |aggregation, cx, node, record| {
+            if cx.drops_null(node, record.key.is_null(), is_sliding && is_null(&record.value))? {
+                return Ok(());
+            }
+            let stream_time = cx.state.observe(aggregation.store, record.timestamp);
+            if aggregation.add(cx, node, &record, stream_time)? {
+                cx.drop_record(node, DropReason::Late)?;
+            }
+            aggregation.close(cx, node, stream_time)
+        })
+    }
+
+    /// Like [`fold`](Self::fold), for the partial aggregates of panes.
+    pub(super) fn merge_partials<A: Data>(
+        &self,
+        name: &str,
+        operator: &str,
+        partials: &Stream<K, Partial<A>>,
+        merge: Folding<K, A, A>,
+    ) -> Table<Windowed<K>, A> {
+        self.aggregation(name, merge).attach(
+            &format!("{operator} {name}"),
+            partials,
+            |aggregation, cx, node, record| {
+                let Record { key, value: mut partial, timestamp } = record;
+                let stream_time = cx.state.observe(aggregation.store, timestamp);
+                if let Some(aggregate) = partial.aggregate.take()
+                    && aggregation.add(cx, node, &Record::new(key, aggregate, partial.last), stream_time)?
+                {
+                    partial.drop_as_late(cx, node)?;
+                }
+                if cx.has_backlog { Ok(()) } else { aggregation.close(cx, node, stream_time) }
+            },
+        )
+    }
+
+    /// Checks the windows, and adds their stores.
+    fn aggregation<W, A: Data>(&self, name: &str, fold: Folding<K, W, A>) -> Aggregation<K, W, A> {
         let builder = &self.grouped.builder;
         let mut windows = self.windows;
         builder.require(windows.is_valid(), || {
@@ -266,20 +310,27 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
         let pending =
             || if keeps_closed { builder.store(&format!("{name}-open"), Shape::Window, &signature) } else { store };
         let pending = self.is_final.then(pending);
+        Aggregation { windows, store, pending, fold, old_values: OldValues::default() }
+    }
+}
 
-        let old_values = OldValues::default();
-        let aggregation = Arc::new(Aggregation { windows, store, pending, fold, old_values: old_values.clone() });
+impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
+    /// Adds the operator, which passes the records of `input` to `handle`.
+    fn attach<I: Clone + 'static>(
+        self,
+        name: &str,
+        input: &Stream<K, I>,
+        handle: impl Fn(&Self, &mut Context<'_>, NodeId, Record<K, I>) -> Result<()> + Send + Sync + 'static,
+    ) -> Table<Windowed<K>, A> {
+        let Self { windows, store, pending, .. } = self;
+        let old_values = self.old_values.clone();
+        let stores: Vec<_> = self.stores().collect();
+        let aggregation = Arc::new(self);
         let closing = Arc::clone(&aggregation);
-        let is_null = Arc::clone(&self.is_null);
-        let stores: Vec<_> = aggregation.stores().collect();
+
+        let builder = &input.builder;
         let changes: Stream<_, _> =
-            (self.grouped.keyed)(name).then(&format!("{operator} {name}"), &stores, move |cx, node, record| {
-                if cx.drops_null(node, record.key.is_null(), windows.advance.is_none() && is_null(&record.value))? {
-                    return Ok(());
-                }
-                aggregation.add(cx, node, &record)?;
-                aggregation.close(cx, node, record.timestamp)
-            });
+            input.then(name, &stores, move |cx, node, record| handle(&aggregation, cx, node, record));
         builder.edit(changes.node, |node| {
             node.timing.holds = pending;
             node.timing.delay = pending.map_or(0, |_| windows.size + windows.grace);
@@ -293,17 +344,16 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
         });
         Table::of_store(changes, store, lookup, old_values)
     }
-}
 
-impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
     fn stores(&self) -> impl Iterator<Item = StoreId> {
         [self.store].into_iter().chain(self.pending.filter(|pending| *pending != self.store))
     }
 
-    fn add(&self, cx: &mut Context<'_>, node: NodeId, record: &Record<K, V>) -> Result<()> {
+    /// Adds a record to its open windows. Returns whether it is late for any.
+    fn add(&self, cx: &mut Context<'_>, node: NodeId, record: &Record<K, V>, stream_time: i64) -> Result<bool> {
         let key = cx.bytes(&record.key)?;
         let time = record.timestamp;
-        let first_open = self.windows.first_open(cx.state.observe(self.store, time));
+        let first_open = self.windows.first_open(stream_time);
         let Some(advance) = self.windows.advance else { return self.add_sliding(cx, node, &key, record, first_open) };
 
         let first = (time - self.windows.size + advance).max(0) / advance * advance;
@@ -311,7 +361,7 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
             let base = cx.get(self.store, &Slot { key: &key, time: start, extra: 0 }.key())?;
             self.apply(cx, node, &key, record, Update { start, is_new: base.is_none(), base, has_record: true })?;
         }
-        if first < first_open { cx.drop_record(node, DropReason::Late) } else { Ok(()) }
+        Ok(first < first_open)
     }
 
     fn add_sliding(
@@ -321,10 +371,10 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
         key: &[u8],
         record: &Record<K, V>,
         first_open: i64,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let time = record.timestamp;
         if time < first_open {
-            return cx.drop_record(node, DropReason::Late);
+            return Ok(true);
         }
 
         let mut stored = Vec::new();
@@ -340,7 +390,7 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
                 self.apply(cx, node, key, record, update)?;
             }
         }
-        if is_late { cx.drop_record(node, DropReason::Late) } else { Ok(()) }
+        Ok(is_late)
     }
 
     fn apply(

@@ -43,19 +43,21 @@ const FATAL_CODES: [ErrorCode; 6] = [
 const SEND_BYTES: usize = 256 << 10;
 
 impl Member {
-    pub(super) fn review_transaction(&mut self, now: Now) {
+    pub(super) fn review_transaction(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
         if matches!(self.writer.phase, Phase::Absent(until) if until <= now.mono) {
             self.writer.start(&mut self.requests);
         }
         if self.diagnosis.is_searching() {
-            return;
+            return Ok(());
         }
 
         if self.replicas.values().any(|replica| is_dirty(&replica.role)) {
             self.writer.dirty_since.get_or_insert(now.mono);
         }
         if self.is_commit_due(now) {
-            self.begin_commit(now);
+            if self.flush_caches(now, out)? {
+                self.begin_commit(now);
+            }
         } else if matches!(self.writer.phase, Phase::Open) && self.is_send_due(now) {
             self.writer.send(&mut self.output, &mut self.requests);
         }
@@ -64,6 +66,7 @@ impl Member {
             self.roll_back(now);
         }
         self.release(now);
+        Ok(())
     }
 
     pub(super) fn handle_produced(
@@ -232,6 +235,7 @@ impl Member {
             if !std::mem::take(&mut task.is_dirty) {
                 continue;
             }
+            assert!(replica.state.caches.is_empty(), "a commit has the effects of all records before its offsets");
             let has_advanced = std::mem::take(&mut task.has_advanced);
             let pace = task.seal_progress(shared, &mut replica.state, &mut self.writer.transaction.ledger, now.mono)?;
             let changed = log_changes(shared, task, &mut replica.state, &mut self.output);

@@ -94,18 +94,24 @@ impl Member {
         self.replicas.extend(globals.map(|replica| (GLOBALS, replica)));
 
         self.writer.steps += steps - budget.steps;
-        self.note_duration(now.mono, self.settings.driver.elapsed().saturating_sub(budget.start));
-        self.stats.note_output(now.mono, &mut self.output, out);
+        self.finish_slice(now, budget.start, outcome, out).map(drop)
+    }
 
-        match outcome {
-            Err(error) if error.kind() == ErrorKind::Unavailable => {
-                self.stats.note_retry(now.mono, "step", &error, out);
-                self.roll_back(now);
-                self.pause_until(now.mono + RETRY_PAUSE);
-                Ok(())
-            }
-            outcome => outcome,
+    /// Flushes the caches of all tasks for a commit. Returns false if it had to roll back instead.
+    pub(super) fn flush_caches(&mut self, now: Now, out: &mut Outbox) -> Result<bool> {
+        if self.replicas.values().all(|replica| replica.state.caches.is_empty()) {
+            return Ok(true);
         }
+        if !self.has_globals() {
+            self.roll_back(now);
+            return Ok(false);
+        }
+
+        let start = self.settings.driver.elapsed();
+        let globals = self.replicas.remove(&GLOBALS);
+        let outcome = self.flush_tasks(now, globals.as_ref());
+        self.replicas.extend(globals.map(|replica| (GLOBALS, replica)));
+        self.finish_slice(now, start, outcome, out)
     }
 
     /// Follows a commit. A slow member takes no step during one, so distant brokers would leave it no time to work.
@@ -158,6 +164,35 @@ impl Member {
             self.work_at = self.work_at.into_iter().chain(task.poll_timeout(shared)).min();
         }
         Ok(())
+    }
+
+    fn flush_tasks(&mut self, now: Now, globals: Option<&Replica>) -> Result<()> {
+        let layout = self.layout.as_ref().expect("it has tasks");
+        let globals = globals.map(|replica| &replica.state);
+        let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals };
+
+        for (id, replica) in self.replicas.iter_mut().filter(|(_, replica)| !replica.state.caches.is_empty()) {
+            let Role::Running(task) = &mut replica.role else { unreachable!("a task ends with a commit or an abort") };
+            self.settings.driver.enter_task(&self.settings.application, id);
+            task.flush(shared, &mut replica.state, &mut self.output, now)?;
+        }
+        Ok(())
+    }
+
+    /// Accounts for the work since `start`. Returns false if it was rolled back, to be tried again.
+    fn finish_slice(&mut self, now: Now, start: Duration, outcome: Result<()>, out: &mut Outbox) -> Result<bool> {
+        self.note_duration(now.mono, self.settings.driver.elapsed().saturating_sub(start));
+        self.stats.note_output(now.mono, &mut self.output, out);
+
+        match outcome {
+            Err(error) if error.kind() == ErrorKind::Unavailable => {
+                self.stats.note_retry(now.mono, "step", &error, out);
+                self.roll_back(now);
+                self.pause_until(now.mono + RETRY_PAUSE);
+                Ok(false)
+            }
+            outcome => outcome.map(|()| true),
+        }
     }
 
     fn note_duration(&mut self, start: Instant, duration: Duration) {

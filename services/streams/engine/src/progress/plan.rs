@@ -40,6 +40,8 @@ pub(crate) struct Timing {
     pub overtakes: bool,
     /// It may forward records with timestamps of its own choice.
     pub retimes: bool,
+    /// It keeps records in a cache, at most until the next commit.
+    pub caches: bool,
     /// It holds its records while asynchronous calls run.
     pub calls: Option<crate::dsl::AsyncOperator>,
 }

@@ -181,7 +181,7 @@ impl Task {
     }
 
     /// The place of a clock that is behind the progress of its inputs, and that progress.
-    fn due_clock(&self, shared: Shared<'_>, state: &mut State) -> Result<Option<(usize, i64)>> {
+    pub(super) fn due_clock(&self, shared: Shared<'_>, state: &mut State) -> Result<Option<(usize, i64)>> {
         for (place, (node, given)) in self.event_time.clocks.iter().enumerate() {
             let time = self.time_behind(&shared.graph.lineages[*node], state)?;
             if time > *given {
