@@ -10,11 +10,10 @@ use highwater_sql_syntax::{DEPTH_MAX, Error, Result, Type, did_you_mean, fail, p
 use serde::{Deserialize, Serialize};
 
 use crate::observer::LOG_COLUMNS;
+use crate::plan::PLAN_VERSIONS;
 use crate::source::Column;
 use crate::{Owner, Plan, Source};
 
-/// The version of the plans that this program writes, and the only one that it reads.
-pub(crate) const PLAN_VERSION: u32 = 1;
 /// The most parts of a type. Named types could otherwise double in size with each statement.
 pub(crate) const TYPE_PARTS_MAX: usize = 4000;
 
@@ -216,10 +215,11 @@ impl PersistentQuery {
     /// # Errors
     /// Another version has written it, or it is damaged.
     pub fn plan(&self) -> Result<Plan> {
-        if self.plan_version != PLAN_VERSION {
+        if !PLAN_VERSIONS.contains(&self.plan_version) {
             fail!(
-                "its plan has version {}, and this server reads version {PLAN_VERSION}: upgrade the server",
-                self.plan_version
+                "its plan has version {}, and this server reads up to version {}: upgrade the server",
+                self.plan_version,
+                PLAN_VERSIONS.end()
             );
         }
 

@@ -33,7 +33,8 @@ impl Catalog {
         for query in self.queries.values() {
             for source in self.followed_sources(query) {
                 readers.entry(&source.topic).or_default().push(query);
-                if query.plan().is_ok_and(|plan| plan.root.steps().into_iter().any(needs_order)) {
+                // A newer server may run a plan that this one cannot read.
+                if query.plan().ok().is_none_or(|plan| plan.root.steps().into_iter().any(needs_order)) {
                     ordered.insert(query.id.as_str());
                 }
             }

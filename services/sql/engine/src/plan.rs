@@ -4,8 +4,9 @@ mod check;
 mod prune;
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
-use highwater_sql_expr::Expr;
+use highwater_sql_expr::{Aggregate, Expr};
 use highwater_sql_syntax::Type;
 use highwater_sql_syntax::ast::{JoinKind, Window, Within};
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,11 @@ use serde::{Deserialize, Serialize};
 use crate::partitioning::Partitioning;
 use crate::topology::KeyEncoding;
 use crate::{Columns, Source};
+
+const FIRST_VERSION: u32 = 1;
+const VERSION_WITH_PARTIALS: u32 = 2;
+/// The versions of the plans that this program reads.
+pub(crate) const PLAN_VERSIONS: RangeInclusive<u32> = FIRST_VERSION..=VERSION_WITH_PARTIALS;
 
 /// A streaming query.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,6 +31,9 @@ pub struct Plan {
     pub(crate) sink: Option<Sink>,
     #[serde(default)]
     pub(crate) layout: Layout,
+    /// Whether an aggregation may leave out an update that another one replaces before the commit.
+    #[serde(default)]
+    pub(crate) coalesces_updates: bool,
 }
 
 /// The planner's decisions that a query's state depends on. `CREATE OR REPLACE` takes them from the old plan.
@@ -35,6 +44,9 @@ pub(crate) struct Layout {
     pub partitionings: BTreeMap<String, Partitioning>,
     #[serde(default)]
     pub column_rules: ColumnRules,
+    /// Whether the rows for final results are combined where they can be. A repartition then has partial aggregates.
+    #[serde(default)]
+    pub combines_rows: bool,
 }
 
 /// How computed columns get their types and names.
@@ -131,6 +143,29 @@ pub(crate) struct Join {
     pub within: Option<Within>,
     /// Whether the left input is a table that has another key.
     pub is_foreign: bool,
+}
+
+impl Plan {
+    /// Whether an aggregation combines its rows into partial aggregates before they reach their windows.
+    pub(crate) fn combines(&self, aggregation: &Aggregation) -> bool {
+        let is_enabled = if aggregation.is_final { self.layout.combines_rows } else { self.coalesces_updates };
+        is_enabled && aggregation.window.is_some() && aggregation.calls.iter().all(Call::merges_exactly)
+    }
+
+    /// The lowest version that has all that its state depends on. An older server would ignore a field of the layout.
+    pub(crate) fn version(&self) -> u32 {
+        let has_partials = |step: &&Step| {
+            let Operation::Aggregate(aggregation) = &step.operation else { return false };
+            aggregation.is_final && self.combines(aggregation)
+        };
+        if self.root.steps().iter().any(has_partials) { VERSION_WITH_PARTIALS } else { FIRST_VERSION }
+    }
+}
+
+impl Call {
+    fn merges_exactly(&self) -> bool {
+        !self.is_distinct && Aggregate::named(&self.name).is_some_and(|aggregate| aggregate.merges_exactly(&self.ty))
+    }
 }
 
 impl Aggregation {

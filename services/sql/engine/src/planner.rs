@@ -142,6 +142,7 @@ impl<'a> Planner<'a> {
             root: relation.step.finish(&mut 0),
             sink: None,
             layout: self.layout,
+            coalesces_updates: false,
         };
         Ok(StreamingPlan {
             plan,

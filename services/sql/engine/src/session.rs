@@ -34,7 +34,7 @@ use crate::push::{self, Extent};
 use crate::{Catalog, Columns, Entity, Output, Platform};
 
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
-pub const PROPERTIES: [&str; 7] = [
+pub const PROPERTIES: [&str; 9] = [
     "auto.offset.reset",
     "commit.interval.ms",
     "max.task.idle.ms",
@@ -42,7 +42,13 @@ pub const PROPERTIES: [&str; 7] = [
     "partition.idle.ms",
     IDLE_PROPERTY,
     REPARTITION_PROPERTY,
+    COMBINE_PROPERTY,
+    COALESCE_PROPERTY,
 ];
+/// Whether a new query combines the rows for its final results.
+const COMBINE_PROPERTY: &str = "highwater.combine.rows";
+/// Whether a query's aggregations emit only the last update of a key before each commit.
+const COALESCE_PROPERTY: &str = "highwater.coalesce.updates";
 /// After how long without a record the windows of a persistent query close by the wall clock.
 pub const IDLE_PROPERTY: &str = "highwater.idle.advance.ms";
 const HEADLESS: &str = "this server is headless, so only its queries file can change anything";
@@ -301,7 +307,7 @@ fn check_property(key: &str, value: &str) -> Result<()> {
     if key == IDLE_PROPERTY && value.parse::<u32>().is_err() {
         fail!("{key} must be a number of milliseconds");
     }
-    if key == REPARTITION_PROPERTY && value.parse::<bool>().is_err() {
+    if [REPARTITION_PROPERTY, COMBINE_PROPERTY, COALESCE_PROPERTY].contains(&key) && value.parse::<bool>().is_err() {
         fail!("{key} must be true or false");
     }
 

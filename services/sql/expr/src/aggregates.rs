@@ -159,6 +159,37 @@ impl Aggregate {
         )
     }
 
+    /// Whether a call with a result of this type has a state of a fixed size, and the same result however its rows are
+    /// ordered and divided among states that merge. Stored plans rely on the answer, so it must not change.
+    pub fn merges_exactly(&self, ty: &Type) -> bool {
+        match self.kind {
+            Kind::Count => true,
+            // Doubles are rounded at each step. An INT soon overflows, and the order decides which rows it then lacks.
+            Kind::Sum => matches!(ty, Type::BigInt | Type::Decimal(..)),
+            // Of the doubles 0.0 and -0.0, the first one wins.
+            Kind::Extreme(_) => matches!(
+                ty,
+                Type::Boolean
+                    | Type::Int
+                    | Type::BigInt
+                    | Type::Decimal(..)
+                    | Type::Date
+                    | Type::Time
+                    | Type::Timestamp
+            ),
+            Kind::CountDistinct
+            | Kind::Average
+            | Kind::List
+            | Kind::Set
+            | Kind::Histogram
+            | Kind::Earliest
+            | Kind::Latest
+            | Kind::Top { .. }
+            | Kind::Deviation
+            | Kind::Correlation => false,
+        }
+    }
+
     /// How the state of a call grows, and the most elements that it gets. `None` if it has a fixed size.
     pub fn growth(&self, args: &[Expr]) -> Option<(Growth, i64)> {
         let limit = args.get(1).and_then(Expr::value).as_ref().and_then(value::integer);
@@ -243,7 +274,7 @@ impl Aggregate {
         Ok(())
     }
 
-    /// Adds the state of a later session.
+    /// Adds the state of later rows, such as those of another session.
     ///
     /// # Errors
     /// A sum overflows.

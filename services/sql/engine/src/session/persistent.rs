@@ -7,8 +7,7 @@ use highwater_sql_syntax::ast::{Create, Name, Properties, Query, Role, SourceKin
 use highwater_sql_syntax::{Error, Quoted, Result, fail};
 
 use super::define::Definition;
-use super::{Execution, PROPERTIES, Venue, replace};
-use crate::catalog::PLAN_VERSION;
+use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, Execution, PROPERTIES, Venue, replace};
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
@@ -111,7 +110,7 @@ impl<'a> Execution<'a> {
         // A queries file is planned at every start and on every server, and must always find the same state.
         let layout = old.map(|old| old.layout.clone()).or_else(|| self.is_queries_file().then(Layout::default));
 
-        let evidence = match self.session.property(REPARTITION_PROPERTY).and_then(|value| value.parse().ok()) {
+        let evidence = match self.flag(REPARTITION_PROPERTY) {
             Some(true) => Evidence::Given(Partitioning::Scattered),
             Some(false) => Evidence::Given(Partitioning::Trusted),
             None if layout.is_some() => Evidence::Layout,
@@ -128,9 +127,19 @@ impl<'a> Execution<'a> {
             self.check_query_share()?;
         }
 
-        let planned = self.persistent_planner(Mode::Persistent, old).streaming(query)?;
+        let mut planned = self.persistent_planner(Mode::Persistent, old).streaming(query)?;
         self.authorize_sources(&planned.plan)?;
+
+        planned.plan.coalesces_updates = self.flag(COALESCE_PROPERTY).unwrap_or(false);
+        if old.is_none() {
+            // A query of a queries file may have rows in its repartition already.
+            planned.plan.layout.combines_rows = self.flag(COMBINE_PROPERTY).unwrap_or(!self.is_queries_file());
+        }
         Ok(planned)
+    }
+
+    fn flag(&self, property: &str) -> Option<bool> {
+        self.session.property(property)?.parse().ok()
     }
 
     fn is_queries_file(&self) -> bool {
@@ -218,7 +227,7 @@ impl<'a> Execution<'a> {
             owns_sink,
             is_paused: false,
             properties: properties.collect(),
-            plan_version: PLAN_VERSION,
+            plan_version: plan.version(),
             plan: serde_json::to_value(plan).map_err(Error::new)?,
         })
     }

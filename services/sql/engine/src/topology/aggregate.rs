@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use highwater_serdes::Data;
 use highwater_sql_syntax::ast::{Shape, Window};
 use highwater_sql_syntax::{Result, Type};
 use highwater_streams_engine::{DropReason, Grouped, Sessions, Table, Windows};
@@ -17,6 +18,9 @@ struct Aggregator {
     store: String,
     group_types: Vec<Type>,
     stored: Arc<StoredAccumulators>,
+    /// Whether rows are combined before they reach their windows. That coalesces updates too.
+    combines: bool,
+    coalesces: bool,
 }
 
 impl Assembly<'_> {
@@ -32,6 +36,8 @@ impl Assembly<'_> {
             store: step.store_name(&self.plan.root),
             group_types: types_of(&aggregation.group),
             stored: Arc::new(stored),
+            combines: self.plan.combines(aggregation),
+            coalesces: self.plan.coalesces_updates && !aggregation.is_final,
         };
 
         Ok(match (rows, aggregation.window) {
@@ -62,7 +68,7 @@ impl Aggregator {
         } else {
             grouped.aggregate(&self.store, self.initial(), self.updater(1), self.updater(-1))
         };
-        Flow::Table(states.map_values(move |key, states| self.finish(key, None, &states)))
+        Flow::Table(self.maybe_coalesced(states).map_values(move |key, states| self.finish(key, None, &states)))
     }
 
     fn over_stream(self, grouped: &Grouped<Key, Option<Row>>) -> Flow {
@@ -71,7 +77,7 @@ impl Aggregator {
         } else {
             grouped.aggregate(&self.store, self.initial(), self.updater(1))
         };
-        Flow::Table(states.map_values(move |key, states| self.finish(key, None, &states)))
+        Flow::Table(self.maybe_coalesced(states).map_values(move |key, states| self.finish(key, None, &states)))
     }
 
     fn windowed(self, grouped: &Grouped<Key, Option<Row>>, window: Window) -> Flow {
@@ -97,10 +103,12 @@ impl Aggregator {
 
         let states = if self.stored.calls.can_grow() {
             grouped.aggregate_elements(&self.store, self.stored.clone())
+        } else if self.combines {
+            grouped.combined().aggregate(&self.store, self.initial(), self.updater(1), self.merger())
         } else {
             grouped.aggregate(&self.store, self.initial(), self.updater(1))
         };
-        Flow::Windows(states.map_values(move |window, states| {
+        Flow::Windows(self.maybe_coalesced(states).map_values(move |window, states| {
             let bounds = [window.start, window.start + size];
             self.finish(&window.key, Some(bounds), &states)
         }))
@@ -112,17 +120,21 @@ impl Aggregator {
             grouped = grouped.final_results();
         }
 
-        let stored = Arc::clone(&self.stored);
-        let states = if stored.calls.can_grow() {
-            grouped.aggregate_elements(&self.store, stored)
+        let states = if self.stored.calls.can_grow() {
+            grouped.aggregate_elements(&self.store, self.stored.clone())
+        } else if self.combines {
+            grouped.combined().aggregate(&self.store, self.initial(), self.updater(1), self.merger())
         } else {
-            let merge = move |earlier, later| stored.merge_inline(earlier, later);
-            grouped.aggregate(&self.store, self.initial(), self.updater(1), merge)
+            grouped.aggregate(&self.store, self.initial(), self.updater(1), self.merger())
         };
-        Flow::Sessions(states.map_values(move |session, states| {
+        Flow::Sessions(self.maybe_coalesced(states).map_values(move |session, states| {
             let bounds = [session.start, session.end];
             self.finish(&session.key, Some(bounds), &states)
         }))
+    }
+
+    fn maybe_coalesced<K: Data>(&self, states: Table<K, Row>) -> Table<K, Row> {
+        if self.coalesces && !self.combines { states.coalesced() } else { states }
     }
 
     fn initial(&self) -> Row {
@@ -134,7 +146,93 @@ impl Aggregator {
         move |_, row, states| stored.update_inline(states, row, sign)
     }
 
+    fn merger(&self) -> impl Fn(Row, Row) -> Row + use<> {
+        let stored = Arc::clone(&self.stored);
+        move |earlier, later| stored.merge_inline(earlier, later)
+    }
+
     fn finish(&self, key: &Key, bounds: Option<[i64; 2]>, states: &Row) -> Row {
         Row(self.stored.calls.finish(parts_of(key, &self.group_types), bounds, &states.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::Fixture;
+    use crate::{PersistentQuery, Platform as _, Venue};
+
+    fn fixture(venue: Venue) -> Fixture {
+        let mut fixture = Fixture::at(venue);
+        fixture.run("CREATE STREAM s (g INT, n BIGINT, x DOUBLE) WITH (VALUE_FORMAT='JSON', PARTITIONS=2);");
+        fixture
+    }
+
+    fn create(fixture: &mut Fixture, calls: &str, emit: &str) -> PersistentQuery {
+        let select = format!("SELECT g, {calls} FROM s WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY g EMIT {emit}");
+        fixture.run(&format!("CREATE OR REPLACE TABLE t AS {select};"));
+        fixture.query_of("T")
+    }
+
+    fn operators(fixture: &Fixture, query: &PersistentQuery) -> String {
+        query.plan().unwrap().topology("T", fixture.sandbox.services(), None).unwrap().0.to_string()
+    }
+
+    /// Whether a query repartitions partial aggregates. Only then must servers that read version 1 reject it.
+    #[track_caller]
+    fn has_partials(fixture: &mut Fixture, calls: &str, emit: &str) -> bool {
+        let query = create(fixture, calls, emit);
+        let has_partials = operators(fixture, &query).contains("aggregate-1-partials-repartition");
+        assert_eq!(query.plan_version, if has_partials { 2 } else { 1 });
+        has_partials
+    }
+
+    #[test]
+    fn a_new_query_combines_the_rows_of_final_results_that_merge_exactly() {
+        for (calls, emit, expected) in [
+            ("COUNT(*), COUNT(x), SUM(n), MIN(n), MAX(g)", "FINAL", true),
+            ("COUNT(*)", "CHANGES", false),
+            ("COUNT(*), SUM(x)", "FINAL", false),
+            ("SUM(g)", "FINAL", false),
+            ("LATEST_BY_OFFSET(n)", "FINAL", false),
+            ("COUNT(DISTINCT n)", "FINAL", false),
+        ] {
+            assert_eq!(has_partials(&mut fixture(Venue::Interactive), calls, emit), expected, "{calls}");
+        }
+    }
+
+    #[test]
+    fn a_replacement_keeps_the_layout() {
+        for combines in [false, true] {
+            let mut fixture = fixture(Venue::Interactive);
+            for wanted in [combines, !combines] {
+                fixture.run(&format!("SET 'highwater.combine.rows' = '{wanted}';"));
+                assert_eq!(has_partials(&mut fixture, "COUNT(*)", "FINAL"), combines);
+            }
+        }
+    }
+
+    #[test]
+    fn queries_files_and_older_plans_repartition_their_rows() {
+        assert!(!has_partials(&mut fixture(Venue::QueriesFile), "COUNT(*)", "FINAL"));
+
+        let mut fixture = fixture(Venue::Interactive);
+        let mut query = create(&mut fixture, "COUNT(*)", "FINAL");
+        query.plan["layout"].as_object_mut().unwrap().remove("combines_rows").unwrap();
+        assert!(operators(&fixture, &query).contains("aggregate-1-repartition"));
+    }
+
+    #[test]
+    fn a_replacement_can_coalesce_updates_on_the_same_state() {
+        for calls in ["COUNT(*)", "COUNT_DISTINCT(n)"] {
+            let mut fixture = fixture(Venue::Interactive);
+            for (count, coalesces) in [(1, false), (2, true)] {
+                fixture.run(&format!("SET 'highwater.coalesce.updates' = '{coalesces}';"));
+                assert!(!has_partials(&mut fixture, &format!("{calls} AS c"), "CHANGES"));
+                assert_eq!(operators(&fixture, &fixture.query_of("T")).contains("coalesce"), coalesces);
+
+                fixture.produce_values("S", [format!(r#"{{"g":7,"n":{count}}}"#)]);
+                assert_eq!(fixture.rows("SELECT c FROM t WHERE g = 7;"), [count.to_string()]);
+            }
+        }
     }
 }
