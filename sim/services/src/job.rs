@@ -8,7 +8,7 @@ mod input;
 
 use std::time::Duration;
 
-use highwater_sim::rng::Stream;
+use highwater_sim::rng::{Concern, Stream};
 use highwater_streams_engine::RawRecord;
 use highwater_streams_sim::internal::{Change, Comparison, InputRecord, Intervention, Scenario};
 
@@ -17,6 +17,8 @@ use crate::Service;
 
 /// The topic of the query's result.
 pub(crate) const OUTPUT: &str = "out";
+/// The random stream that decides about caches.
+const CACHES_STREAM: u64 = 63_900;
 
 /// One query with its circumstances.
 #[derive(Clone, Debug)]
@@ -39,6 +41,10 @@ pub(crate) struct Job {
     pub replay: Option<Replay>,
     /// Whether SQL repartitions the sources of a join although they have its key.
     pub repartitions_sources: bool,
+    /// Whether the records of final results are combined into partial aggregates.
+    pub combines: bool,
+    /// Whether the updates of an aggregation are coalesced.
+    pub coalesces: bool,
     pub partitions: i32,
     is_live: bool,
     intervention: Option<Intervention>,
@@ -110,6 +116,8 @@ impl Job {
             concurrency: None,
             replay: None,
             repartitions_sources: false,
+            combines: false,
+            coalesces: false,
             partitions: *rng.pick(&[1, 2, 2, 2, 3, 3, 3, 4]),
             is_live: rng.chance(500),
             intervention: None,
@@ -139,9 +147,14 @@ impl Job {
             job.concurrency = rng.chance(200).then(|| rng.skewed(1, 16) as usize);
         }
 
-        let needs_own_order = job.comparison() == Comparison::Records;
-        job.repartitions_sources = service == Service::Sql && !needs_own_order && rng.chance(300);
+        job.repartitions_sources = service == Service::Sql && !job.is_direct() && rng.chance(300);
         job
+    }
+
+    /// Draws whether it combines and coalesces, from a stream of its own, so that a regression's seed keeps its input.
+    pub fn with_caches(self, seed: u64) -> Self {
+        let mut rng = Stream::new(seed, Concern::Client, CACHES_STREAM);
+        Self { combines: rng.chance(600), coalesces: rng.chance(250), ..self }
     }
 
     /// Draws the input.
@@ -151,7 +164,7 @@ impl Job {
         let backlog = live.drain(..backlog_bursts).flat_map(|burst| burst.records).collect();
 
         // All records that wait behind a repartition may be in one entry of a changelog, which must fit a segment.
-        let is_direct = self.comparison() == Comparison::Records;
+        let is_direct = self.is_direct();
         let keys = [
             ("processing.exception.handler", "skip".to_owned()),
             ("partition.idle.ms", rng.skewed(100, 1_000).to_string()),
@@ -179,9 +192,15 @@ impl Job {
         }
     }
 
+    /// Whether one task reads each key's records in their own order.
+    fn is_direct(&self) -> bool {
+        self.by == By::Key && matches!(self.query, Query::Totals | Query::Lookup | Query::Windows { .. })
+    }
+
     fn comparison(&self) -> Comparison {
         match self.query {
-            Query::Totals | Query::Lookup | Query::Windows { .. } if self.by == By::Key => Comparison::Records,
+            Query::Totals | Query::Windows { is_final: false, .. } if self.coalesces => Comparison::Table,
+            _ if self.is_direct() => Comparison::Records,
             Query::Windows { is_final: true, .. }
             | Query::Sessions { is_final: true }
             | Query::Pairs(_)

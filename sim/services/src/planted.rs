@@ -76,6 +76,8 @@ pub enum Bug {
     UnboundedSlice,
     /// Streams: a final result that fails undoes the record that has closed its window.
     SkipSwallows,
+    /// Streams: a partial aggregate advances stream time to its last record, ahead of the records in between.
+    PartialsOvertake,
     /// SQL: a command takes effect although it was planned on an older catalog.
     UnconditionalCommand,
     /// SQL: a statement counts as done when it is sent.
@@ -115,6 +117,7 @@ const IN_STREAMS: &[(Bug, streams::Bug)] = &[
     (Bug::IdleUnverified, streams::Bug::IdleUnverified),
     (Bug::UnboundedSlice, streams::Bug::UnboundedSlice),
     (Bug::SkipSwallows, streams::Bug::SkipSwallows),
+    (Bug::PartialsOvertake, streams::Bug::PartialsOvertake),
 ];
 const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::UnconditionalCommand, sql::Bug::UnconditionalCommand),

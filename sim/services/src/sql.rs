@@ -78,7 +78,7 @@ struct SlowEnvironment(Duration);
 
 pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tenant> {
     let mut rng = Stream::new(seed, Concern::Client, STREAM);
-    let job = Job::draw(Service::Sql, &mut rng);
+    let job = Job::draw(Service::Sql, &mut rng).with_caches(seed);
     let mut scenario = job.scenario(&mut rng);
 
     // The administrator needs to know which queries read an input.
@@ -123,9 +123,13 @@ pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tena
 fn plan(job: &Job, catalog: &Catalog, text: &str) -> Vec<Change> {
     let sandbox = Sandbox::with_catalog(Arc::new(catalog.clone())).expect("its queries start");
     let mut session = Session::new(Default::default());
-    session
-        .set("highwater.repartition.sources", Some(&job.repartitions_sources.to_string()))
-        .expect("the property is valid");
+    for (property, value) in [
+        ("highwater.repartition.sources", job.repartitions_sources),
+        ("highwater.combine.rows", job.combines),
+        ("highwater.coalesce.updates", job.coalesces),
+    ] {
+        session.set(property, Some(&value.to_string())).expect("the property is valid");
+    }
 
     let outcome = session.execute(&sandbox, Piece { text, line: 1 }, &[], &mut Discard(None));
     outcome.map(|_| sandbox.submitted()).expect("a statement without its effect is valid")

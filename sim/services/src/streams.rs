@@ -9,7 +9,7 @@ use highwater_sim::rng::{self, Concern};
 use highwater_sim::tenant::Tenant;
 use highwater_streams_engine::{
     Bug, Builder, Error, ErrorKind, JoinWindow, KeyValueStore, Processor, ProcessorContext, Record, Result, Schedule,
-    Sessions, Stream, Windowed, Windows,
+    Sessions, Stream, Table, WindowGrouped, Windowed, Windows,
 };
 use highwater_streams_sim::internal::{Application, Judge, Run, Written, spend, without_faults};
 
@@ -31,7 +31,7 @@ struct Tumbling {
 
 pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tenant> {
     let mut rng = rng::Stream::new(seed, Concern::Client, STREAM);
-    let job = Job::draw(Service::Streams, &mut rng);
+    let job = Job::draw(Service::Streams, &mut rng).with_caches(seed);
     let mut scenario = job.scenario(&mut rng);
 
     let builder = Builder::new();
@@ -60,10 +60,12 @@ fn define(job: &Job, builder: &Builder, input: Option<&Stream<String, Option<Str
     let facts = || numbers(job, "a", input.expect("the query reads the stream"));
     let table = |topic: &str| builder.table::<String, String>(topic);
     match job.query {
-        Query::Totals => facts().group_by_key().aggregate("totals", (0, 0), add).map_values(print).to(OUTPUT),
+        Query::Totals => {
+            updates(job, facts().group_by_key().aggregate("totals", (0, 0), add)).map_values(print).to(OUTPUT)
+        }
         Query::Windows { overlap, is_final: false } => {
             let grouped = facts().group_by_key().windowed_by(windows(job, overlap));
-            grouped.aggregate("windows", (0, 0), add).map_values(print).to(OUTPUT);
+            in_windows("windows", grouped, job.coalesces).map_values(print).to(OUTPUT);
         }
         Query::Windows { overlap, is_final: true } => {
             final_windows(job, &facts(), overlap).map_values(print).to(OUTPUT)
@@ -84,7 +86,7 @@ fn define(job: &Job, builder: &Builder, input: Option<&Stream<String, Option<Str
         Query::Regrouped => {
             let grouped = table("t").group_by(|_, row| (reference(&row), number(&row).expect("tables are readable")));
             let totals = grouped.aggregate("totals", (0, 0), add, |_, number, (count, sum)| (count - 1, sum - number));
-            totals.filter(|_, (count, _)| *count > 0).map_values(print).to(OUTPUT);
+            updates(job, totals).filter(|_, (count, _)| *count > 0).map_values(print).to(OUTPUT);
         }
         Query::Punctuated => {
             let store = builder.key_value_store("windows");
@@ -95,7 +97,7 @@ fn define(job: &Job, builder: &Builder, input: Option<&Stream<String, Option<Str
         Query::Rollup => {
             let sums = final_windows(job, &facts(), 1).map(|_, (_, sum)| ("all".to_owned(), sum));
             let grouped = sums.group_by_key().windowed_by(Windows::tumbling(ms(2 * job.size_ms)));
-            grouped.aggregate("rollup", (0, 0), add).map_values(print).to(OUTPUT);
+            in_windows("rollup", grouped, job.coalesces).map_values(print).to(OUTPUT);
         }
     }
 }
@@ -126,19 +128,32 @@ fn windows(job: &Job, overlap: i64) -> Windows {
     Windows::hopping(ms(job.size_ms), ms(job.size_ms / overlap)).grace(ms(job.grace_ms))
 }
 
+fn updates(job: &Job, table: Table<String, Aggregate>) -> Table<String, Aggregate> {
+    if job.coalesces { table.coalesced() } else { table }
+}
+
+fn in_windows(name: &str, grouped: WindowGrouped<String, i64>, combines: bool) -> Table<Windowed<String>, Aggregate> {
+    if combines { grouped.combined().aggregate(name, (0, 0), add, merge) } else { grouped.aggregate(name, (0, 0), add) }
+}
+
 fn final_windows(job: &Job, facts: &Stream<String, i64>, overlap: i64) -> Stream<Windowed<String>, Aggregate> {
     let grouped = facts.group_by_key().windowed_by(windows(job, overlap)).final_results();
-    grouped.aggregate("windows", (0, 0), add).to_stream().try_map_values(checked(job))
+    in_windows("windows", grouped, job.combines).to_stream().try_map_values(checked(job))
 }
 
 fn sessions(job: &Job, facts: &Stream<String, i64>, is_final: bool) {
     let grouped = facts.group_by_key().sessions(Sessions::with_gap(ms(job.size_ms)).grace(ms(job.grace_ms)));
-    let merge = |one: Aggregate, other: Aggregate| (one.0 + other.0, one.1 + other.1);
+    let (grouped, combines) = if is_final { (grouped.final_results(), job.combines) } else { (grouped, job.coalesces) };
+    let results = if combines {
+        grouped.combined().aggregate("sessions", (0, 0), add, merge)
+    } else {
+        grouped.aggregate("sessions", (0, 0), add, merge)
+    };
+
     if is_final {
-        let results = grouped.final_results().aggregate("sessions", (0, 0), add, merge);
         results.to_stream().try_map_values(checked(job)).map_values(print).to(OUTPUT);
     } else {
-        grouped.aggregate("sessions", (0, 0), add, merge).map_values(print).to(OUTPUT);
+        results.map_values(print).to(OUTPUT);
     }
 }
 
@@ -210,6 +225,10 @@ fn checked<K>(job: &Job) -> impl Fn(&K, Option<Aggregate>) -> Result<Aggregate> 
 
 fn add<K>(_: &K, number: i64, (count, sum): Aggregate) -> Aggregate {
     (count + 1, sum + number)
+}
+
+fn merge(one: Aggregate, other: Aggregate) -> Aggregate {
+    (one.0 + other.0, one.1 + other.1)
 }
 
 fn print<K>(_: &K, (count, sum): Aggregate) -> String {
