@@ -145,7 +145,7 @@ impl Handle {
     }
 }
 
-/// Streams reads and writes whole sectors.
+/// Streams writes whole sectors.
 impl File for Handle {
     fn size(&self) -> io::Result<u64> {
         self.with(false, |file| Ok(file.size))
@@ -156,9 +156,12 @@ impl File for Handle {
             if offset + out.len() as u64 > file.size {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            for (number, part) in (first_sector(offset, out.len())..).zip(out.as_chunks_mut().0) {
+            let skipped = offset as usize % SECTOR;
+            let mut sectors = vec![[0; SECTOR]; (skipped + out.len()).div_ceil(SECTOR)];
+            for (number, part) in (offset / SECTOR as u64..).zip(&mut sectors) {
                 *part = file.sectors.get(&number).map_or([0; SECTOR], |sector| **sector);
             }
+            out.copy_from_slice(&sectors.as_flattened()[skipped..][..out.len()]);
             Ok(())
         })
     }

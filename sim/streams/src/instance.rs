@@ -202,7 +202,7 @@ impl<W: Workload> Instance<W> {
         self.start_at = start_at;
         let Some(mut process) = self.process.take() else { return };
         if let Some((_, flush)) = process.flushes.pop_front() {
-            self.disk.die_after(self.rng.below(30));
+            self.disk.die_after(self.rng.skewed(1, 30) - 1);
             flush.run();
             host.count("streams: a flush is interrupted");
         }
@@ -213,6 +213,9 @@ impl<W: Workload> Instance<W> {
         for stats in W::stats(&process.program).values() {
             for _ in 0..stats.rebuilds {
                 host.count("streams: local state is rebuilt");
+            }
+            for _ in 0..stats.partial_compactions {
+                host.count("streams: a compaction spans flushes");
             }
             for _ in 0..stats.aborts {
                 host.count("streams: a transaction is given up");

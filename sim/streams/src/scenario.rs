@@ -85,6 +85,10 @@ impl Scenario {
             // Below what the key allows, so that a few records fill it.
             settings.memory_bytes = rng.between(8_000, 60_000) as usize * records.div_ceil(1_000).max(1);
         }
+        if rng.chance(700) {
+            // So small that a compaction has several tables, and spans several flushes.
+            settings.table_bytes = rng.skewed(32, 4_000) as usize * records.div_ceil(1_000).max(1);
+        }
         (keys, settings)
     }
 }

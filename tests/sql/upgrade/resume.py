@@ -25,7 +25,8 @@ def check(has_local_state: bool) -> None:
         for instance in (words, windows):
             assert (instance.metric("restored_records_total") == 0) == has_local_state
         assert "rebuilt" not in server.log() and "query has failed" not in server.log()
-        assert all((broker.dir / member.name).exists() for member in members if member.name.endswith(".redb"))
+        for old in (broker.dir / member.name for member in members if member.name.endswith(".redb")):
+            assert old.with_suffix(".state").exists() and not old.exists()
 
         server.run("CREATE TABLE later AS SELECT page, COUNT(*) AS n FROM copies GROUP BY page;")
         server.wait_for_rows("SELECT SUM(n) FROM later;", [[scenario.AFTER_UPGRADE.stop]])

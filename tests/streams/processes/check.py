@@ -140,11 +140,11 @@ def changed_topology(stack):
 
 def lost_state(stack):
     def damage(state):
-        for file in state.glob("**/*.redb"):
+        for file in state.glob("**/*.state"):
             file.write_bytes(file.read_bytes().replace(b"w1", b"w2"))
 
     def truncate(state):
-        for file in state.glob("**/*.redb"):
+        for file in state.glob("**/*.state"):
             os.truncate(file, 10_000)
 
     words = Words(stack, "lost")

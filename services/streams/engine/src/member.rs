@@ -54,8 +54,8 @@ use self::leftovers::Leftovers;
 use self::prefetch::Fetching;
 use self::progress::Inquiries;
 pub use self::protocol::{Endpoint, Routes};
+use self::replica::{Converting, Replica, Role};
 pub use self::replica::{Flush, Flushed};
-use self::replica::{Replica, Role};
 use self::slice::Pacing;
 pub use self::stalls::Stall;
 use self::stalls::Stalls;
@@ -91,6 +91,7 @@ pub struct Member {
     topics: Topics,
     /// `None` until the topics are ready.
     layout: Option<Layout>,
+    converting: Option<Converting>,
     group: Group,
     writer: Writer,
     destinations: Destinations,
@@ -149,6 +150,7 @@ impl Member {
             leftovers: Leftovers::Due(Instant(0)),
             log_reader: None,
             layout: None,
+            converting: None,
             replicas: BTreeMap::new(),
             output: Output::default(),
             stats: Stats::default(),
@@ -281,6 +283,9 @@ impl Member {
 
     /// Takes the layout that the topics have: the first, or one in which a topic without state has grown.
     fn adopt(&mut self, now: Now, layout: Layout, out: &mut Outbox) -> Result<()> {
+        if self.layout.is_none() && self.maybe_convert(&layout, out)? {
+            return Ok(());
+        }
         if self.layout.replace(layout).is_some() {
             self.roll_back(now);
             self.group.wants_rejoin = true;
@@ -372,7 +377,7 @@ impl Machine for Member {
         match input {
             Input::Connection(id, input) => self.client.receive(client_now, input.on(id), &mut received),
             Input::Flushed(flushed) => {
-                let outcome = self.handle_flushed(flushed, out);
+                let outcome = self.handle_flushed(now, flushed, out);
                 self.stop_on_error(now, outcome);
             }
             Input::Stop => self.stop(now, Ok(())),

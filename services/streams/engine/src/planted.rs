@@ -19,8 +19,10 @@ pub enum Bug {
     ReadUncommitted,
     /// Deletions are not written to changelogs.
     NoTombstones,
-    /// Pages of the local state are read without their checksums.
+    /// Blocks of the local state are read without their checksums.
     NoChecksums,
+    /// A compaction of the local state drops tombstones although older runs remain.
+    CompactionDropsTombstones,
     /// A task gets its new owner while the old one still runs it.
     TwoOwners,
     /// A task does not wait for an input that has records on the way.

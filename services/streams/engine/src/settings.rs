@@ -67,6 +67,8 @@ pub struct Settings {
     /// One thread's share of `state.memory.bytes`.
     pub memory_bytes: usize,
     pub flush_interval: Duration,
+    /// The size of a table in a state file. The simulator lowers it, so that a few records fill several.
+    pub table_bytes: usize,
     pub cleanup_delay: Duration,
     pub commit_interval: Duration,
     pub transaction_timeout: Duration,
@@ -130,6 +132,7 @@ impl Settings {
             state_dir: keys.text("state.dir").to_owned(),
             memory_bytes: (integer("state.memory.bytes", threads << 20..=1 << 46)? / threads) as usize,
             flush_interval: ms("state.flush.interval.ms", 1)?,
+            table_bytes: crate::state::TABLE_BYTES,
             cleanup_delay: ms("state.cleanup.delay.ms", 0)?,
             commit_interval: ms("commit.interval.ms", 0)?,
             transaction_timeout: ms("transaction.timeout.ms", 1)?,

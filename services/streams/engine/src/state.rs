@@ -7,20 +7,27 @@
 //! * The two upper layers are all that is not committed. An abort drops them, and queries do not read them.
 //! * Every change is in the changelog, also the deletion of an expired entry. A store is a function of its changelog.
 
-mod checksums;
 mod disk;
+mod expiry;
+mod file;
+mod key;
+mod layer;
 mod savepoint;
 mod timed;
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
-use std::ops::{Bound, ControlFlow};
+use std::cmp::Ordering;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::checksums::{Directory, File};
-pub(crate) use self::disk::{Disk, DiskError, Marks};
+pub(crate) use self::disk::{Changes, Conversion, Disk, DiskError, DiskOptions, Marks, TABLE_BYTES};
+use self::disk::{MergeCursor, Reader};
+use self::expiry::ExpiryQueue;
+pub use self::file::{Directory, File};
+use self::key::{Key, compare};
+use self::layer::Layer;
 pub(crate) use self::timed::{Entry, Slot, key_prefix};
 use crate::cache::Caches;
 use crate::error::fail;
@@ -30,8 +37,6 @@ use crate::{Error, ErrorKind, Result};
 /// A key or a value. Most are short enough to need no allocation.
 pub(crate) type Blob = smallvec::SmallVec<[u8; 32]>;
 
-/// What an entry takes in a layer besides long keys and values, at the usual fill of a B-tree's nodes.
-const ENTRY_BYTES: usize = 150;
 /// The open layer and the committing one.
 const UNCOMMITTED_LAYERS: usize = 2;
 
@@ -52,16 +57,11 @@ pub(crate) enum Shape {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Clock(pub i64, pub i32);
 
-/// Changes. `None` is a deletion.
-#[derive(Default)]
-pub(crate) struct Layer {
-    pub entries: BTreeMap<Blob, Option<Blob>>,
-    bytes: usize,
-}
-
 pub(crate) struct State {
     /// By [`StoreId`]; `None` for the stores of other sub-topologies.
     stores: Vec<Option<Store>>,
+    /// `None` without a disk.
+    reader: Option<Reader>,
     pub clocks: Vec<Clock>,
     pub caches: Caches,
     journal: Option<Journal>,
@@ -76,16 +76,17 @@ struct Store {
     committing: Layer,
     committed: Layer,
     flushing: Arc<Layer>,
-    table: Option<disk::Table>,
-    /// No entry is older. It spares the search for expired entries a walk over deleted ones.
-    earliest: i64,
+    /// Its number in the reader; `None` while the disk has nothing of it.
+    tree: Option<usize>,
+    /// Only used by window and session stores.
+    expiry: ExpiryQueue,
 }
 
 /// What undoes the current record.
 #[derive(Default)]
 struct Journal {
     clocks: Vec<Clock>,
-    entries: Vec<(StoreId, Blob, Option<Option<Blob>>)>,
+    entries: Vec<(StoreId, Key, Option<Option<Blob>>)>,
 }
 
 impl Shape {
@@ -99,35 +100,6 @@ impl Clock {
     pub const NEW: Self = Self(-1, 0);
 }
 
-impl Layer {
-    fn insert(&mut self, key: Blob, value: Option<Blob>) -> Option<Option<Blob>> {
-        let key_bytes = ENTRY_BYTES + heap_bytes(&key);
-        self.bytes += value.as_ref().map_or(0, heap_bytes);
-        let old = self.entries.insert(key, value);
-        match &old {
-            Some(old) => self.bytes -= old.as_ref().map_or(0, heap_bytes),
-            None => self.bytes += key_bytes,
-        }
-        old
-    }
-
-    fn remove(&mut self, key: &[u8]) -> Option<Option<Blob>> {
-        let (key, value) = self.entries.remove_entry(key)?;
-        self.bytes -= ENTRY_BYTES + heap_bytes(&key) + value.as_ref().map_or(0, heap_bytes);
-        Some(value)
-    }
-
-    fn absorb(&mut self, newer: Self) {
-        if self.entries.is_empty() {
-            *self = newer;
-        } else {
-            for (key, value) in newer.entries {
-                self.insert(key, value);
-            }
-        }
-    }
-}
-
 impl State {
     /// Empty stores without a disk.
     pub fn new(graph: &Graph, own: &[StoreId]) -> Self {
@@ -135,6 +107,7 @@ impl State {
             (0..graph.stores.len()).map(|id| own.contains(&id).then(|| Store::new(&graph.stores[id]))).collect();
         Self {
             stores,
+            reader: None,
             clocks: vec![Clock::NEW; graph.stores.len()],
             caches: Caches::default(),
             journal: None,
@@ -143,10 +116,10 @@ impl State {
     }
 
     pub fn get(&self, id: StoreId, key: &[u8]) -> Result<Option<Blob>> {
-        self.get_below(id, key, 0)
+        self.get_below(id, &Key::new(key), 0)
     }
 
-    /// Visits the entries from `from` up to `end` in order, also deleted ones that a layer still has.
+    /// Visits the entries from `from` up to `end` in order, also deleted ones that still have a tombstone.
     pub fn visit(
         &self,
         id: StoreId,
@@ -154,38 +127,41 @@ impl State {
         is_committed: bool,
         mut visit: impl FnMut(&[u8], Option<&[u8]>) -> ControlFlow<()>,
     ) -> Result<()> {
-        if end.is_some_and(|end| end <= from) {
+        let is_in_range = |key: &[u8]| end.is_none_or(|end| compare(key, end).is_lt());
+        if !is_in_range(from) {
             return Ok(());
         }
 
         let store = self.store(id);
-        let range = (Bound::Included(from), end.map_or(Bound::Unbounded, Bound::Excluded));
-        let mut layers = store.layers().map(|layer| layer.entries.range::<[u8], _>(range).peekable());
+        let first = Key::new(from);
+        let mut layers = store.layers().map(|layer| layer.iter_from(&first).peekable());
         let layers = &mut layers[if is_committed { UNCOMMITTED_LAYERS } else { 0 }..];
-
-        let damaged = |error: redb::StorageError| self.damaged(store, &error);
-        let rows = store.table.as_ref().map(|table| redb::ReadableTable::range(table, range)).transpose();
-        let mut rows = rows.map_err(damaged)?.into_iter().flatten();
-        let mut row = rows.next().transpose().map_err(damaged)?;
+        let mut on_disk = match self.reader.as_ref().zip(store.tree) {
+            Some((reader, tree)) => reader.seek(tree, from, end).map_err(|error| self.damaged(store, &error))?,
+            None => MergeCursor::default(),
+        };
 
         loop {
             // Among equal keys, `min_by_key` returns the first, which is of the newest layer.
             let changed = layers.iter_mut().filter_map(|layer| layer.peek().copied()).min_by_key(|(key, _)| *key);
-            let on_disk = row.as_ref().map(|(key, value)| (key.value(), Some(value.value())));
-            let changed = changed.map(|(key, value)| (&key[..], value.as_deref()));
-            let Some((key, value)) = changed.into_iter().chain(on_disk).min_by_key(|(key, _)| *key) else {
-                return Ok(());
-            };
-            if visit(key, value).is_break() {
-                return Ok(());
+
+            // The disk's entries up to that change, which hides one with the same key.
+            while let Some((key, value)) = on_disk.entry() {
+                match changed.map_or(Ordering::Less, |(next, _)| compare(key, next)) {
+                    Ordering::Less if !is_in_range(key) || visit(key, value).is_break() => return Ok(()),
+                    Ordering::Less | Ordering::Equal => {
+                        on_disk.advance().map_err(|error| self.damaged(store, &error))?
+                    }
+                    Ordering::Greater => break,
+                }
             }
 
-            // The older versions of this key are hidden.
-            for layer in layers.iter_mut() {
-                layer.next_if(|(next, _)| next[..] == *key);
+            let Some((key, value)) = changed.filter(|(key, _)| is_in_range(key)) else { return Ok(()) };
+            if visit(key, value.as_deref()).is_break() {
+                return Ok(());
             }
-            if on_disk.is_some_and(|(next, _)| next == key) {
-                row = rows.next().transpose().map_err(damaged)?;
+            for layer in layers.iter_mut() {
+                layer.next_if(|(next, _)| *next == key);
             }
         }
     }
@@ -201,15 +177,22 @@ impl State {
     }
 
     pub fn put(&mut self, id: StoreId, key: Blob, value: Option<Blob>) -> Result<()> {
-        // An entry that comes and goes within a transaction leaves no tombstone for scans and the changelog.
-        let is_void =
-            value.is_none() && self.store(id).open.entries.contains_key(&key) && self.get_below(id, &key, 1)?.is_none();
-        let noted = self.journal.is_some().then(|| key.clone());
+        let key = Key::new(&key);
+        let is_deletion = value.is_none();
+        let store = self.store_mut(id);
+        if store.shape.is_timed() {
+            store.expiry.note_change(&key, !is_deletion);
+        }
 
-        let open = &mut self.store_mut(id).open;
-        let old = if is_void { open.remove(&key) } else { open.insert(key, value) };
-        if let Some((journal, key)) = self.journal.as_mut().zip(noted) {
-            journal.entries.push((id, key, old));
+        let old = store.open.insert(key.clone(), value);
+        let was_changed = old.is_some();
+        if let Some(journal) = &mut self.journal {
+            journal.entries.push((id, key.clone(), old));
+        }
+
+        // An entry that comes and goes within a transaction leaves no tombstone for scans and the changelog.
+        if is_deletion && was_changed && self.get_below(id, &key, 1)?.is_none() {
+            self.store_mut(id).open.remove(&key);
         }
         Ok(())
     }
@@ -238,10 +221,10 @@ impl State {
         self.clocks = journal.clocks;
         for (id, key, old) in journal.entries.into_iter().rev() {
             let store = self.store_mut(id);
-            store.earliest = 0;
+            store.expiry.rewind(&key);
             match old {
                 Some(value) => _ = store.open.insert(key, value),
-                None => _ = store.open.remove(&key),
+                None => store.open.remove(&key),
             }
         }
     }
@@ -249,11 +232,11 @@ impl State {
     /// Begins a commit. `log` gets the parts of each changelog key, and the stored value.
     pub fn seal(&mut self, mut log: impl FnMut(StoreId, &[&[u8]], Option<&[u8]>)) {
         for (id, store) in self.own_mut() {
-            assert!(store.committing.entries.is_empty(), "one transaction commits at a time");
+            assert!(store.committing.is_empty(), "one transaction commits at a time");
             store.committing = std::mem::take(&mut store.open);
-            for (key, value) in &store.committing.entries {
+            for (key, value) in store.committing.iter() {
                 if let Some(key) = timed::changelog_key(store.shape, key) {
-                    log(id, &key, value.as_deref());
+                    log(id, &key, value);
                 }
             }
         }
@@ -268,12 +251,7 @@ impl State {
     /// Commits a state that has no disk. Nothing lies below its committed layer, so that keeps no deletions.
     pub fn commit_without_disk(&mut self) {
         for (_, store) in self.own_mut() {
-            for (key, value) in std::mem::take(&mut store.committing).entries {
-                match value {
-                    Some(value) => _ = store.committed.insert(key, Some(value)),
-                    None => _ = store.committed.remove(&key),
-                }
-            }
+            store.committed.apply(std::mem::take(&mut store.committing));
         }
     }
 
@@ -283,7 +261,7 @@ impl State {
         for (_, store) in self.own_mut() {
             store.open = Layer::default();
             store.committing = Layer::default();
-            store.earliest = 0;
+            store.expiry = ExpiryQueue::new();
         }
     }
 
@@ -292,37 +270,44 @@ impl State {
         let store = self.store_mut(id);
         let value = value.map(|bytes| join(&[&timestamp.to_be_bytes(), bytes]));
         if matches!(store.shape, Shape::Plain | Shape::Global) {
-            store.committed.insert(Blob::from_slice(key), value);
+            store.committed.insert(Key::new(key), value);
             return Ok(());
         }
 
         let Some(slot) = Slot::of_changelog(store.shape, key) else {
             fail!(State, "the changelog of store {} has a key without a window", store.name)
         };
-        store.earliest = 0;
-        store.committed.insert(slot.index_key(), value.as_ref().map(|_| Blob::new()));
-        store.committed.insert(slot.key(), value);
+        store.expiry = ExpiryQueue::new();
+        store.committed.insert(Key::new(&slot.index_key()), value.as_ref().map(|_| Blob::new()));
+        store.committed.insert(Key::new(&slot.key()), value);
         Ok(())
     }
 
     /// The committed changes of each store, which stay readable until [`read_from`](Self::read_from).
-    pub fn begin_flush(&mut self) -> Vec<(String, Arc<Layer>)> {
-        let mut layers = Vec::new();
+    pub fn begin_flush(&mut self) -> Vec<Changes> {
+        let mut changes = Vec::new();
         for (_, store) in self.own_mut() {
-            assert!(store.flushing.entries.is_empty(), "one flush runs at a time, or its changes would be unreadable");
+            assert!(store.flushing.is_empty(), "one flush runs at a time, or its changes would be unreadable");
             store.flushing = Arc::new(std::mem::take(&mut store.committed));
-            layers.push((store.name.clone(), Arc::clone(&store.flushing)));
+            changes.push(Changes { store: store.name.clone(), shape: store.shape, layer: Arc::clone(&store.flushing) });
         }
-        layers
+        changes
     }
 
-    /// Reads from what the disk has now.
-    pub fn read_from(&mut self, disk: &Disk) -> Result<(), DiskError> {
-        for (_, store) in self.own_mut() {
-            store.table = disk.table(&store.name)?;
+    /// Puts a file below the layers.
+    pub fn attach(&mut self, disk: &Disk, cache_bytes: usize) {
+        self.reader = Some(Reader::new(disk.clone(), cache_bytes));
+        self.read_from(disk);
+    }
+
+    /// Reads from the version of the file that a flush has written.
+    pub fn read_from(&mut self, disk: &Disk) {
+        let reader = self.reader.as_mut().expect("the file was attached");
+        reader.switch_to(disk.clone());
+        for store in self.stores.iter_mut().flatten() {
+            store.tree = reader.tree_of(&store.name);
             store.flushing = Arc::default();
         }
-        Ok(())
     }
 
     /// The memory of each layer, from the newest on.
@@ -336,17 +321,16 @@ impl State {
         sums
     }
 
-    fn get_below(&self, id: StoreId, key: &[u8], skipped_layers: usize) -> Result<Option<Blob>> {
+    fn get_below(&self, id: StoreId, key: &Key, skipped_layers: usize) -> Result<Option<Blob>> {
         let store = self.store(id);
-        if let Some(value) = store.layers()[skipped_layers..].iter().find_map(|layer| layer.entries.get(key)) {
+        if let Some(value) = store.layers()[skipped_layers..].iter().find_map(|layer| layer.get(key)) {
             return Ok(value.as_deref().map(Blob::from_slice));
         }
-        let Some(table) = &store.table else { return Ok(None) };
-        let found = redb::ReadableTable::get(table, key).map_err(|error| self.damaged(store, &error))?;
-        Ok(found.map(|value| Blob::from_slice(value.value())))
+        let Some((reader, tree)) = self.reader.as_ref().zip(store.tree) else { return Ok(None) };
+        reader.get(tree, key).map_err(|error| self.damaged(store, &error))
     }
 
-    fn damaged(&self, store: &Store, error: &redb::StorageError) -> Error {
+    fn damaged(&self, store: &Store, error: &DiskError) -> Error {
         self.is_damaged.set(true);
         Error::new(
             ErrorKind::Unavailable,
@@ -376,18 +360,14 @@ impl Store {
             committing: Layer::default(),
             committed: Layer::default(),
             flushing: Arc::default(),
-            table: None,
-            earliest: 0,
+            tree: None,
+            expiry: ExpiryQueue::new(),
         }
     }
 
     fn layers(&self) -> [&Layer; 4] {
         [&self.open, &self.committing, &self.committed, &self.flushing]
     }
-}
-
-fn heap_bytes(blob: &Blob) -> usize {
-    if blob.spilled() { blob.len() } else { 0 }
 }
 
 #[inline]

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use highwater_serdes::Data;
 
-pub(super) use self::timed::{expire, find_sessions, put_timed};
+pub(super) use self::timed::{discard_expired, expire, find_sessions, put_timed};
 pub(super) use self::versions::{Version, Versions};
 use super::processor::check_time;
 use super::{Builder, ProcessorContext, Session, millis};
@@ -209,7 +209,7 @@ impl Store {
     /// Removes entries that have expired at `time`.
     pub(super) fn expire(self, cx: &mut Context<'_>, time: i64) -> Result<()> {
         let first_kept = self.first_kept(cx, time);
-        expire(cx, self.id, first_kept).map(drop)
+        discard_expired(cx, self.id, first_kept)
     }
 
     /// Advances the store's clock to `time`, and returns the earliest time that has not expired.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use highwater_serdes::Data;
 
 use super::closing::Closing;
-use super::stores::{expire, put_timed};
+use super::stores::{discard_expired, put_timed};
 use super::{Either, Stream, millis};
 use crate::context::Context;
 use crate::state::{Entry, Shape, Slot, join};
@@ -318,7 +318,7 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
 
     fn expire(&self, cx: &mut Context<'_>, store: StoreId, time: i64) -> Result<()> {
         let first_kept = self.window.first_kept(cx.state.observe(store, time));
-        expire(cx, store, first_kept).map(drop)
+        discard_expired(cx, store, first_kept)
     }
 
     fn emit(&self, cx: &mut Context<'_>, node: NodeId, record: Record<K, Pair<L, R>>) -> Result<()> {

@@ -10,6 +10,7 @@
 //! * A dormant replica reads nothing.
 //! * A running task has every changelog record up to its checkpoint.
 
+mod conversion;
 mod fetch;
 mod local;
 mod upkeep;
@@ -20,6 +21,7 @@ use std::time::Duration;
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{Client, TopicPartition};
 
+pub(super) use self::conversion::Converting;
 use self::local::LocalFile;
 pub use self::local::{Flush, Flushed};
 use super::offsets::Lookup;

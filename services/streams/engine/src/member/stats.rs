@@ -32,6 +32,8 @@ pub struct Stats {
     pub restored: u64,
     /// Local copies that were deleted because they were damaged or outdated.
     pub rebuilds: u64,
+    /// Flushes that have left a compaction for the next one to continue.
+    pub partial_compactions: u64,
     /// Rebalances.
     pub rebalances: u64,
     /// The tasks that it runs, as `SUBTOPOLOGY_PARTITION`.

@@ -5,6 +5,7 @@
 
 use std::ops::ControlFlow;
 
+use super::key::Key;
 use super::{Blob, Clock, Shape, State, join, split_stamp};
 use crate::Result;
 use crate::topology::StoreId;
@@ -47,6 +48,12 @@ impl<'a> Slot<'a> {
         join(&[&[INDEX], &self.time.to_be_bytes(), self.key, &self.extra.to_be_bytes()])
     }
 
+    pub(super) fn of_index_key(indexed: &'a [u8]) -> Self {
+        let (time, rest) = split_stamp(&indexed[1..]);
+        let (key, extra) = split_number(rest);
+        Self { key, time, extra }
+    }
+
     pub(super) fn of_changelog(shape: Shape, logged: &'a [u8]) -> Option<Self> {
         let (rest, extra) = match shape {
             Shape::Window => logged.split_last_chunk().map(|(rest, it)| (rest, u32::from_be_bytes(*it).into()))?,
@@ -67,8 +74,6 @@ impl Entry {
 impl State {
     /// Adds the index entry of a new entry.
     pub fn index(&mut self, id: StoreId, slot: Slot<'_>) -> Result<()> {
-        let earliest = &mut self.store_mut(id).earliest;
-        *earliest = slot.time.min(*earliest);
         self.put(id, slot.index_key(), Some(Blob::new()))
     }
 
@@ -80,29 +85,14 @@ impl State {
     /// A key's entries with a time from `first` to `last`.
     pub fn fetch(&self, id: StoreId, key: &[u8], first: i64, last: i64) -> Result<Vec<Entry>> {
         let [from, end] = [first, last.saturating_add(1)].map(|time| Slot { key, time: time.max(0), extra: 0 }.key());
-        let entry = |(stored, value): (Blob, Blob)| {
-            let Slot { key, time, extra } = Slot::of_key(&stored);
-            Entry { key: Blob::from_slice(key), time, extra, value }
-        };
-        Ok(self.scan(id, (&from, Some(&end)), usize::MAX)?.into_iter().map(entry).collect())
-    }
-
-    /// The first `limit` entries with a time below `end`, by time and key. The caller removes them, or some of them.
-    pub fn oldest(&mut self, id: StoreId, end: i64, limit: usize) -> Result<Vec<Entry>> {
-        let earliest = self.store(id).earliest;
-        if earliest >= end {
-            return Ok(Vec::new());
-        }
-
-        let [from, to] = [earliest, end].map(|time| join(&[&[INDEX], &time.to_be_bytes()]));
-        let entry = |(indexed, _): (Blob, Blob)| {
-            let (time, rest) = split_stamp(&indexed[1..]);
-            let (key, extra) = split_number(rest);
-            let value = self.get(id, &Slot { key, time, extra }.key())?.expect("an index entry has its entry");
-            Ok(Entry { key: Blob::from_slice(key), time, extra, value })
-        };
-        let entries = self.scan(id, (&from, Some(&to)), limit)?.into_iter().map(entry).collect::<Result<Vec<_>>>()?;
-        self.store_mut(id).earliest = entries.first().map_or(end, |entry| entry.time);
+        let mut entries = Vec::new();
+        self.visit(id, (&from, Some(&end)), false, |stored, value| {
+            if let Some(value) = value {
+                let Slot { time, extra, .. } = Slot::of_key(stored);
+                entries.push(Entry { key: Blob::from_slice(key), time, extra, value: Blob::from_slice(value) });
+            }
+            ControlFlow::Continue(())
+        })?;
         Ok(entries)
     }
 
@@ -132,7 +122,7 @@ impl State {
             let Some(store) = store.as_ref().filter(|store| store.shape.is_timed()) else {
                 continue;
             };
-            if !self.scan(id, (&join(&[&[INDEX], &store.earliest.to_be_bytes()]), None), 1)?.is_empty() {
+            if !self.scan(id, (store.expiry.lowest(), None), 1)?.is_empty() {
                 return Ok(true);
             }
         }
@@ -145,11 +135,20 @@ pub(crate) fn key_prefix(key: &[u8]) -> Blob {
     join(&[&(key.len() as u32).to_be_bytes(), key])
 }
 
+/// The lowest possible index key of a time.
+pub(super) fn first_index_key(time: i64) -> Key {
+    Key::new(&Slot { key: &[], time, extra: 0 }.index_key())
+}
+
+pub(super) fn is_index_key(stored: &[u8]) -> bool {
+    stored.first() == Some(&INDEX)
+}
+
 /// The parts of a stored key's key in the changelog. `None` for an index entry.
 pub(super) fn changelog_key(shape: Shape, stored: &[u8]) -> Option<[&[u8]; 2]> {
     match shape {
         Shape::Plain | Shape::Global => Some([stored, &[]]),
-        Shape::Window | Shape::Session if stored[0] == INDEX => None,
+        Shape::Window | Shape::Session if is_index_key(stored) => None,
         Shape::Window => Some([&stored[5..stored.len() - 8], &stored[stored.len() - 4..]]),
         Shape::Session => Some([&stored[5..], &[]]),
     }

@@ -37,6 +37,12 @@ pub(in crate::dsl) fn expire(cx: &mut Context<'_>, store: StoreId, end: i64) -> 
     Ok(entries)
 }
 
+/// Like [`expire`], for an operator that does not need the entries.
+pub(in crate::dsl) fn discard_expired(cx: &mut Context<'_>, store: StoreId, end: i64) -> Result<()> {
+    cx.has_backlog |= cx.state.remove_oldest(store, end, CLOSE_MAX)? == CLOSE_MAX;
+    Ok(())
+}
+
 /// The sessions that end at `first` or later and start at `last` or earlier. A key's sessions must not overlap.
 pub(in crate::dsl) fn find_sessions(
     cx: &Context<'_>,

@@ -4,7 +4,6 @@
 //! its entries correspond to.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use highwater_base::ids::CommandId;
 use highwater_base::time::{Instant, Now};
@@ -12,11 +11,11 @@ use highwater_base::time::{Instant, Now};
 use super::{Replica, stores_of};
 use crate::layout::TaskId;
 use crate::member::{GLOBALS, Level, Member, Outbox};
-use crate::state::{Disk, DiskError, Layer, Marks};
+use crate::state::{Changes, Conversion, Disk, DiskError, DiskOptions, Marks};
 use crate::topology::Graph;
-use crate::{Bug, Error, ErrorKind, Result, Settings};
+use crate::{Error, ErrorKind, Result, Settings};
 
-const FILE_SUFFIX: &str = ".redb";
+pub(super) const FILE_SUFFIX: &str = ".state";
 
 pub(super) struct LocalFile {
     pub name: String,
@@ -33,9 +32,12 @@ pub struct Flush {
     /// For whoever has several members. It comes back in [`Flushed`].
     pub owner: u64,
     id: CommandId,
-    disk: Disk,
-    stores: Vec<(String, Arc<Layer>)>,
-    marks: Marks,
+    work: Work,
+}
+
+pub(super) enum Work {
+    Write { disk: Disk, changes: Vec<Changes>, marks: Marks },
+    Convert(Conversion),
 }
 
 /// The outcome of a [`Flush`].
@@ -43,13 +45,21 @@ pub struct Flushed {
     /// The `owner` of the [`Flush`].
     pub owner: u64,
     id: CommandId,
-    outcome: Result<(), DiskError>,
+    outcome: Result<Disk, DiskError>,
 }
 
 impl Flush {
+    pub(super) fn new(id: CommandId, work: Work) -> Self {
+        Self { owner: 0, id, work }
+    }
+
     /// Blocks until it is done.
     pub fn run(self) -> Flushed {
-        Flushed { owner: self.owner, id: self.id, outcome: self.disk.write(&self.stores, &self.marks) }
+        let outcome = match self.work {
+            Work::Write { disk, changes, marks } => disk.write(&changes, marks),
+            Work::Convert(conversion) => conversion.run(),
+        };
+        Flushed { owner: self.owner, id: self.id, outcome }
     }
 }
 
@@ -64,7 +74,8 @@ impl Replica {
             return;
         }
         let [_, _, committed_bytes, _] = self.state.bytes();
-        if committed_bytes == 0 {
+        let is_compaction_due = !is_urgent && local.disk.is_compacting();
+        if committed_bytes == 0 && !is_compaction_due {
             return;
         }
 
@@ -73,14 +84,9 @@ impl Replica {
         local.is_flushing = true;
         local.flush_at = now + settings.flush_interval;
 
-        let stores = self.state.begin_flush();
-        out.flushes.push(Flush {
-            owner: 0,
-            id: local.id,
-            disk: local.disk.clone(),
-            stores,
-            marks: local.marks.clone(),
-        });
+        let changes = self.state.begin_flush();
+        let work = Work::Write { disk: local.disk.clone(), changes, marks: local.marks.clone() };
+        out.flushes.push(Flush::new(local.id, work));
     }
 }
 
@@ -118,15 +124,25 @@ impl Member {
         Ok(())
     }
 
-    pub(in crate::member) fn handle_flushed(&mut self, flushed: Flushed, out: &mut Outbox) -> Result<()> {
+    pub(in crate::member) fn handle_flushed(&mut self, now: Now, flushed: Flushed, out: &mut Outbox) -> Result<()> {
+        // No replica exists during a conversion, and so no other flush.
+        if let Some(converted) = self.converting.take() {
+            return self.handle_converted(now, converted, flushed.outcome.err(), out);
+        }
+
         let has_file = |replica: &&mut Replica| replica.local.as_ref().is_some_and(|local| local.id == flushed.id);
         let Some(replica) = self.replicas.values_mut().find(has_file) else { return Ok(()) };
         let local = replica.local.as_mut().expect("the replica was found by its file");
 
         // The tasks may have waited for the memory.
         self.work_at = Some(Instant(0));
-        match flushed.outcome.and_then(|()| replica.state.read_from(&local.disk)) {
-            Ok(()) => local.is_flushing = false,
+        match flushed.outcome {
+            Ok(disk) => {
+                replica.state.read_from(&disk);
+                self.stats.partial_compactions += u64::from(disk.is_compacting());
+                local.disk = disk;
+                local.is_flushing = false;
+            }
             Err(DiskError::Damaged(reason)) => {
                 out.lines.push((Level::Warn, format!("cannot write the local state: {reason}")));
                 replica.state.is_damaged.set(true);
@@ -139,17 +155,21 @@ impl Member {
         Ok(())
     }
 
+    pub(super) fn note_rebuild(&mut self, name: &str, reason: &str, out: &mut Outbox) {
+        self.stats.rebuilds += 1;
+        out.lines.push((Level::Warn, format!("the local state in {name} is rebuilt from its changelog: {reason}")));
+    }
+
     /// Adds a replica with what a file has. A file that does not fit the task is replaced by an empty one.
     fn open_file(&mut self, now: Now, task: TaskId, name: &str, out: &mut Outbox) -> Result<()> {
         let loaded = self.load(now, task, name);
         if let Err(DiskError::Damaged(reason)) = &loaded {
-            self.stats.rebuilds += 1;
-            out.lines.push((Level::Warn, format!("the local state in {name} is rebuilt from its changelog: {reason}")));
+            self.note_rebuild(name, reason, out);
             self.directory.remove(name).map_err(unusable)?;
         }
 
         let loaded = loaded.or_else(|_| self.load(now, task, name));
-        let replica = loaded.map_err(|(DiskError::Damaged(reason) | DiskError::Failed(reason))| unusable(reason))?;
+        let replica = loaded.map_err(unusable)?;
         self.replicas.insert(task, replica);
         Ok(())
     }
@@ -162,8 +182,8 @@ impl Member {
         let files = layout.tasks(graph).chain([GLOBALS]).filter(|task| !stores_of(graph, *task).is_empty()).count();
         let cache_bytes = self.settings.memory_bytes / 4 / files;
         let file = self.directory.open(name).map_err(|error| DiskError::Failed(error.to_string()))?;
-        let (disk, marks) = Disk::open(file, cache_bytes, !self.settings.has(Bug::NoChecksums))?;
-        let mut marks = marks.unwrap_or(Marks { current_at: now.wall.0, ..Marks::default() });
+        let disk = Disk::open(file, DiskOptions::new(&self.settings))?;
+        let mut marks = disk.marks().cloned().unwrap_or(Marks { current_at: now.wall.0, ..Marks::default() });
 
         // A store that the task has gained starts empty in the same file.
         let specs = stores_of(graph, task).into_iter().map(|store| &graph.stores[store]);
@@ -174,7 +194,7 @@ impl Member {
         marks.topics = topics;
 
         let mut replica = Replica::new(graph, layout, task, now);
-        replica.state.read_from(&disk)?;
+        replica.state.attach(&disk, cache_bytes);
         replica.current_at = marks.current_at;
         for feed in &mut replica.feeds {
             feed.position = marks.offsets.get(&feed.partition.to_string()).copied().unwrap_or(0);

@@ -49,8 +49,7 @@ impl Member {
         let layout = self.layout.as_ref().expect("it was adopted");
         let shared = Shared { graph, layout, settings: &self.settings, globals: None };
         let share = self.settings.memory_bytes / 8;
-        let committed_bytes: usize = self.replicas.values().map(|replica| replica.state.bytes()[2]).sum();
-        let must_flush = committed_bytes > share || self.ending.is_some();
+        let must_flush = self.has_much_to_flush() || self.ending.is_some();
 
         // Progress topics are small. A share for them would pause the others early.
         let inputs = self.replicas.values().filter_map(Replica::task).flat_map(|task| &task.inputs);
@@ -73,6 +72,14 @@ impl Member {
             }
         }
         Ok(())
+    }
+
+    /// Larger flushes need less compaction. Changes may take half of the budget: an eighth for two transactions, and
+    /// the rest for one flush under way and the next.
+    fn has_much_to_flush(&self) -> bool {
+        let ready = self.replicas.values().filter(|replica| !replica.is_flushing());
+        let committed_bytes: usize = ready.map(|replica| replica.state.bytes()[2]).sum();
+        committed_bytes > self.settings.memory_bytes / 16 * 3
     }
 
     fn start_restored(&mut self, now: Now, out: &mut Outbox) -> Result<()> {

@@ -1,4 +1,4 @@
-//! Files, and the checksums that redb does not verify when it reads.
+//! The page checksums of a redb file. It is also written, since redb repairs a file when it opens it.
 //!
 //! A file has one page of checksums before each 1,024 pages of data. They are kept in memory, and written before each
 //! fsync. redb overwrites no page of its last commit, so a crash can only separate an unused page from its checksum.
@@ -6,7 +6,7 @@
 //! The exception is its header. That lies in the first sector, together with its own checksum, so that the disk writes
 //! both or neither.
 
-#![expect(clippy::disallowed_types, reason = "redb shares its backend between a task and its flush")]
+#![expect(clippy::disallowed_types, reason = "redb's backend must be `Sync`")]
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -14,43 +14,18 @@ use std::{fmt, io};
 
 use redb::{BackendError, StorageBackend};
 
+use crate::File;
+
 const PAGE: usize = 4096;
 const SUMS_PER_PAGE: usize = PAGE / 4;
 /// Where the first page has its checksum. redb's header ends before.
 const HEADER_SUM: std::ops::Range<usize> = 508..512;
-
-/// A folder for the state of one thread.
-#[expect(clippy::missing_errors_doc, reason = "the errors are the file system's")]
-pub trait Directory {
-    /// Opens a file, which is created if it is missing.
-    fn open(&self, name: &str) -> io::Result<Arc<dyn File>>;
-    /// Removes a file. Whoever has it open can still use it.
-    fn remove(&self, name: &str) -> io::Result<()>;
-    /// The names of the files.
-    fn list(&self) -> io::Result<Vec<String>>;
-}
-
-/// A file, as Linux has it.
-#[expect(clippy::missing_errors_doc, reason = "the errors are the file system's")]
-pub trait File: Send + Sync {
-    /// Its length.
-    fn size(&self) -> io::Result<u64>;
-    /// Fills `out`, or fails.
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
-    /// Writes all of `data`.
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()>;
-    /// Truncates it, or extends it with zeros.
-    fn resize(&self, size: u64) -> io::Result<()>;
-    /// `fdatasync`.
-    fn sync(&self) -> io::Result<()>;
-}
 
 pub(super) struct Checksummed {
     file: Arc<dyn File>,
     sums: Mutex<Sums>,
     /// Every checksum is relative to this one, so the zeros of a sparse file are valid.
     sum_of_zeros: u32,
-    verifies: bool,
 }
 
 struct Sums {
@@ -60,7 +35,7 @@ struct Sums {
 }
 
 impl Checksummed {
-    pub fn open(file: Arc<dyn File>, verifies: bool) -> io::Result<Self> {
+    pub fn open(file: Arc<dyn File>) -> io::Result<Self> {
         let total = usize::try_from(file.size()?).map_err(io::Error::other)? / PAGE;
         let groups = total.div_ceil(SUMS_PER_PAGE + 1);
 
@@ -73,7 +48,7 @@ impl Checksummed {
         of_pages.truncate(total - groups);
 
         let sums = Mutex::new(Sums { of_pages, dirty: BTreeSet::new() });
-        Ok(Self { file, sums, sum_of_zeros: crc32fast::hash(&[0; PAGE]), verifies })
+        Ok(Self { file, sums, sum_of_zeros: crc32fast::hash(&[0; PAGE]) })
     }
 
     fn sums(&self) -> MutexGuard<'_, Sums> {
@@ -87,7 +62,7 @@ impl Checksummed {
             expected = u32::from_le_bytes(page[HEADER_SUM].try_into().expect("it has four bytes"));
             page[HEADER_SUM].fill(0);
         }
-        if self.verifies && crc32fast::hash(page) ^ self.sum_of_zeros != expected {
+        if crc32fast::hash(page) ^ self.sum_of_zeros != expected {
             return Err(io::Error::new(io::ErrorKind::InvalidData, format!("page {number} has a wrong checksum")));
         }
         Ok(())
