@@ -236,8 +236,8 @@ impl DiskOptions {
     pub fn new(settings: &Settings) -> Self {
         Self {
             table_bytes: settings.table_bytes,
-            verifies_checksums: !settings.has(Bug::NoChecksums) && std::env::var("PC").is_err(),
-            keeps_tombstones: !settings.has(Bug::CompactionDropsTombstones) && std::env::var("PT").is_err(),
+            verifies_checksums: !settings.has(Bug::NoChecksums),
+            keeps_tombstones: !settings.has(Bug::CompactionDropsTombstones),
         }
     }
 }
