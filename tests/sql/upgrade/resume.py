@@ -12,6 +12,10 @@ def check(has_local_state: bool) -> None:
         members = [member for member in fixture if has_local_state or member.name.startswith("data")]
         fixture.extractall(broker.dir, members)
 
+    old_files = list(broker.dir.rglob("*.redb"))
+    for old in old_files[::2]:
+        old.with_suffix(".state").write_text("what an interrupted conversion has left")
+
     with (broker, scenario.sql_server(broker) as server, scenario.application(broker, "words") as words,
           scenario.application(broker, "windows") as windows):
         # Unread repartition records are processed both without new input, and together with it.
@@ -25,8 +29,7 @@ def check(has_local_state: bool) -> None:
         for instance in (words, windows):
             assert (instance.metric("restored_records_total") == 0) == has_local_state
         assert "rebuilt" not in server.log() and "query has failed" not in server.log()
-        for old in (broker.dir / member.name for member in members if member.name.endswith(".redb")):
-            assert old.with_suffix(".state").exists() and not old.exists()
+        assert all(old.with_suffix(".state").exists() and not old.exists() for old in old_files)
 
         server.run("CREATE TABLE later AS SELECT page, COUNT(*) AS n FROM copies GROUP BY page;")
         server.wait_for_rows("SELECT SUM(n) FROM later;", [[scenario.AFTER_UPGRADE.stop]])

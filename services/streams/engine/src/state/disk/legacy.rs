@@ -84,3 +84,52 @@ fn classify(error: impl Into<redb::Error>) -> DiskError {
         error => DiskError::damaged(error),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::disk::test_file::TestFile;
+    use crate::state::disk::{Reader, TABLE_BYTES};
+
+    const VALUE: &[u8] = b"high water";
+
+    fn old_file() -> Arc<TestFile> {
+        let file = Arc::new(TestFile::default());
+        let database = Database::builder().create_with_backend(Checksummed::open(file.clone()).unwrap()).unwrap();
+        let transaction = database.begin_write().unwrap();
+        let marks = br#"{"topics":{},"offsets":{"words-0":7},"current_at":1}"#;
+        for (name, value) in [("words", VALUE), (MARKS, &marks[..])] {
+            let mut table = transaction.open_table(TableDefinition::<&[u8], &[u8]>::new(name)).unwrap();
+            table.insert(&b""[..], value).unwrap();
+        }
+        transaction.commit().unwrap();
+        file
+    }
+
+    fn convert(old: Arc<TestFile>, new: Arc<TestFile>) -> Result<Disk, DiskError> {
+        let shapes = ["added", "words"].map(|name| (name.to_owned(), Shape::Global)).into();
+        let options = DiskOptions { table_bytes: TABLE_BYTES, verifies_checksums: true, keeps_tombstones: true };
+        Conversion { old, new, shapes, options }.run()
+    }
+
+    #[test]
+    fn a_conversion_succeeds_after_a_full_disk() {
+        let old = old_file();
+        let full = Arc::new(TestFile::default());
+        full.content().changes_left = Some(2);
+        assert!(matches!(convert(old.clone(), full), Err(DiskError::Failed(_))));
+
+        let disk = convert(old, Arc::default()).unwrap();
+        assert_eq!(disk.marks().unwrap().offsets["words-0"], 7);
+        let reader = Reader::new(disk, 0);
+        assert_eq!(reader.get(reader.tree_of("words").unwrap(), b"").unwrap().as_deref(), Some(VALUE));
+    }
+
+    #[test]
+    fn a_damaged_value_is_not_converted() {
+        let old = old_file();
+        let at = old.content().bytes.windows(VALUE.len()).position(|bytes| bytes == VALUE).unwrap();
+        old.content().bytes[at] ^= 1;
+        assert!(matches!(convert(old, Arc::default()), Err(DiskError::Damaged(_))));
+    }
+}
