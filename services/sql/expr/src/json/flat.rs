@@ -314,7 +314,8 @@ mod tests {
     fn a_document_with_any_one_change_is_declined_or_read_as_usual() {
         for (document, is_exact) in DOCUMENTS.iter().flat_map(|document| [(document, false), (document, true)]) {
             let reader = FlatReader::new(&columns(), is_exact).unwrap();
-            assert!(check(&reader, document.as_bytes()), "{document}");
+            let is_valid = Typed { ty: &columns(), schema: None, is_exact }.read(document.as_bytes()).is_ok();
+            assert_eq!(check(&reader, document.as_bytes()), is_valid, "{document}");
 
             for at in 0..document.len() {
                 let (before, rest) = document.as_bytes().split_at(at);
