@@ -47,6 +47,9 @@ pub(crate) struct Layout {
     /// Whether the rows for final results are combined where they can be. A repartition then has partial aggregates.
     #[serde(default)]
     pub combines_rows: bool,
+    /// Whether sums are combined too, which changes the result of one that overflows.
+    #[serde(default)]
+    pub combines_sums: bool,
 }
 
 /// How computed columns get their types and names.
@@ -149,7 +152,7 @@ impl Plan {
     /// Whether an aggregation combines its rows into partial aggregates before they reach their windows.
     pub(crate) fn combines(&self, aggregation: &Aggregation) -> bool {
         let is_enabled = if aggregation.is_final { self.layout.combines_rows } else { self.coalesces_updates };
-        is_enabled && aggregation.window.is_some() && aggregation.calls.iter().all(Call::merges_exactly)
+        is_enabled && aggregation.window.is_some() && aggregation.calls.iter().all(|call| call.merges(&self.layout))
     }
 
     /// The lowest version that has all that its state depends on. An older server would ignore a field of the layout.
@@ -163,8 +166,9 @@ impl Plan {
 }
 
 impl Call {
-    fn merges_exactly(&self) -> bool {
-        !self.is_distinct && Aggregate::named(&self.name).is_some_and(|aggregate| aggregate.merges_exactly(&self.ty))
+    fn merges(&self, layout: &Layout) -> bool {
+        let Some(aggregate) = Aggregate::named(&self.name).filter(|_| !self.is_distinct) else { return false };
+        aggregate.merges_exactly(&self.ty) || layout.combines_sums && aggregate.merges_unless_it_overflows(&self.ty)
     }
 }
 

@@ -164,8 +164,6 @@ impl Aggregate {
     pub fn merges_exactly(&self, ty: &Type) -> bool {
         match self.kind {
             Kind::Count => true,
-            // Doubles are rounded at each step. An INT soon overflows, and the order decides which rows it then lacks.
-            Kind::Sum => matches!(ty, Type::BigInt | Type::Decimal(..)),
             // Of the doubles 0.0 and -0.0, the first one wins.
             Kind::Extreme(_) => matches!(
                 ty,
@@ -178,6 +176,7 @@ impl Aggregate {
                     | Type::Timestamp
             ),
             Kind::CountDistinct
+            | Kind::Sum
             | Kind::Average
             | Kind::List
             | Kind::Set
@@ -188,6 +187,12 @@ impl Aggregate {
             | Kind::Deviation
             | Kind::Correlation => false,
         }
+    }
+
+    /// Whether a call would [merge exactly](Self::merges_exactly), except that the order of its rows decides which of
+    /// them overflow. Stored plans rely on this answer too.
+    pub fn merges_unless_it_overflows(&self, ty: &Type) -> bool {
+        self.kind == Kind::Sum && matches!(ty, Type::Int | Type::BigInt | Type::Decimal(..))
     }
 
     /// How the state of a call grows, and the most elements that it gets. `None` if it has a fixed size.

@@ -134,6 +134,7 @@ impl<'a> Execution<'a> {
         if old.is_none() {
             // A query of a queries file may have rows in its repartition already.
             planned.plan.layout.combines_rows = self.flag(COMBINE_PROPERTY).unwrap_or(!self.is_queries_file());
+            planned.plan.layout.combines_sums = self.flag(COMBINE_PROPERTY).unwrap_or(false);
         }
         Ok(planned)
     }

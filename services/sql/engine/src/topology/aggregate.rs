@@ -189,14 +189,23 @@ mod tests {
     #[test]
     fn a_new_query_combines_the_rows_of_final_results_that_merge_exactly() {
         for (calls, emit, expected) in [
-            ("COUNT(*), COUNT(x), SUM(n), MIN(n), MAX(g)", "FINAL", true),
+            ("COUNT(*), COUNT(x), MIN(n), MAX(g)", "FINAL", true),
             ("COUNT(*)", "CHANGES", false),
             ("COUNT(*), SUM(x)", "FINAL", false),
-            ("SUM(g)", "FINAL", false),
+            ("SUM(n)", "FINAL", false),
             ("LATEST_BY_OFFSET(n)", "FINAL", false),
             ("COUNT(DISTINCT n)", "FINAL", false),
         ] {
             assert_eq!(has_partials(&mut fixture(Venue::Interactive), calls, emit), expected, "{calls}");
+        }
+    }
+
+    #[test]
+    fn sums_of_integers_are_combined_on_request() {
+        for (calls, expected) in [("SUM(g), SUM(n)", true), ("SUM(x)", false)] {
+            let mut fixture = fixture(Venue::Interactive);
+            fixture.run("SET 'highwater.combine.rows' = 'true';");
+            assert_eq!(has_partials(&mut fixture, calls, "FINAL"), expected, "{calls}");
         }
     }
 
