@@ -1,6 +1,6 @@
 """The persistent queries, each with a batch query for DuckDB. All columns of a result are integers."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 
 @dataclass
@@ -106,6 +106,12 @@ def window_behind_join() -> Case:
                 hopping(joined, 500, 500))
 
 
+def combined(case: Case) -> Case:
+    """The same queries with partial aggregates, and with coalesced updates."""
+    properties = "SET 'highwater.combine.rows' = 'true'; SET 'highwater.coalesce.updates' = 'true';"
+    return replace(case, statements=properties + case.statements)
+
+
 CASES = {
     "tumbling": windows(TUMBLING, "CHANGES", hopping("clicks", 10_000, 10_000)),
     "tumbling-final": windows(TUMBLING, "FINAL", hopping(CLOSED, 10_000, 10_000)),
@@ -126,3 +132,4 @@ CASES = {
     "chain": chain(),
     "window-behind-join": window_behind_join(),
 }
+CASES |= {f"{name}-combined": combined(CASES[name]) for name in ("hopping-final", "session", "session-final", "chain")}
