@@ -26,6 +26,12 @@ LARGE_KEYS = 1_000_000
 WINDOW_MS = 60_000
 RECORDS_PER_WINDOW = 10 * WINDOW_MS
 
+# Each application of the peer, and ours that are compared with it, by label. Java's cache coalesces updates by default.
+COMPARISONS = {
+    "windows": {"Windowed count": "windows", "Windowed count, coalesced": "combined-windows"},
+    "join": {"Stream-table join": "join"},
+}
+
 Record = tuple[bytes, bytes]
 
 
@@ -136,7 +142,7 @@ class Bench:
         with subprocess.Popen(self.command(application, name, examples), stderr=subprocess.DEVNULL) as process:
             try:
                 result = self.measure(name, process.pid, records)
-                self.verify(application, name, records, is_fatal=is_ours)
+                self.verify(application.removeprefix("combined-"), name, records, is_fatal=is_ours)
                 return result
             finally:
                 process.kill()
@@ -148,14 +154,17 @@ class Bench:
         other_examples = other_build / "examples" if other_build else None
 
         print(f"| Workload | Highwater | {other_build or 'Java'} | Ratio |\n|---|---|---|---|")
-        for label, application in (("Windowed count", "windows"), ("Stream-table join", "join")):
-            ours = []
+        for application, variants in COMPARISONS.items():
+            ours: dict[str, list[Any]] = {label: [] for label in variants}
             others = []
             for number in range(rounds):
-                name = f"{application}-{number}"
-                ours.append(self.run(application, f"{name}-ours", our_examples, records, is_ours=True))
-                others.append(self.run(application, f"{name}-other", other_examples, records, is_ours=False))
-            footprint.print_comparison(label, "record", ours, others)
+                for label, variant in variants.items():
+                    name = f"{variant}-{number}-ours"
+                    ours[label].append(self.run(variant, name, our_examples, records, is_ours=True))
+                name = f"{application}-{number}-other"
+                others.append(self.run(application, name, other_examples, records, is_ours=False))
+            for label, results in ours.items():
+                footprint.print_comparison(label, "record", results, others)
 
     def large(self) -> None:
         """Every key gets 1 kB, and then a second value, in an order that has no locality."""
