@@ -58,8 +58,6 @@ pub enum Bug {
     NoTombstones,
     /// Streams: blocks of the local state are read without their checksums.
     NoChecksums,
-    /// Streams: a compaction of the local state drops tombstones although older runs remain.
-    CompactionDropsTombstones,
     /// Streams: a task gets its new owner while the old one still runs it.
     TwoOwners,
     /// Streams: a task does not wait for an input that has records on the way.
@@ -110,7 +108,6 @@ const IN_STREAMS: &[(Bug, streams::Bug)] = &[
     (Bug::ReadUncommitted, streams::Bug::ReadUncommitted),
     (Bug::NoTombstones, streams::Bug::NoTombstones),
     (Bug::NoChecksums, streams::Bug::NoChecksums),
-    (Bug::CompactionDropsTombstones, streams::Bug::CompactionDropsTombstones),
     (Bug::TwoOwners, streams::Bug::TwoOwners),
     (Bug::NoIdling, streams::Bug::NoIdling),
     (Bug::OffsetsByName, streams::Bug::OffsetsByName),

@@ -21,8 +21,6 @@ pub enum Bug {
     NoTombstones,
     /// Blocks of the local state are read without their checksums.
     NoChecksums,
-    /// A compaction of the local state drops tombstones although older runs remain.
-    CompactionDropsTombstones,
     /// A task gets its new owner while the old one still runs it.
     TwoOwners,
     /// A task does not wait for an input that has records on the way.

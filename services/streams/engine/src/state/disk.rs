@@ -68,7 +68,6 @@ pub(crate) struct Disk {
 pub(crate) struct DiskOptions {
     table_bytes: usize,
     verifies_checksums: bool,
-    keeps_tombstones: bool,
 }
 
 /// What the entries are complete up to.
@@ -234,11 +233,7 @@ impl<'a> Transaction<'a> {
 
 impl DiskOptions {
     pub fn new(settings: &Settings) -> Self {
-        Self {
-            table_bytes: settings.table_bytes,
-            verifies_checksums: !settings.has(Bug::NoChecksums),
-            keeps_tombstones: !settings.has(Bug::CompactionDropsTombstones),
-        }
+        Self { table_bytes: settings.table_bytes, verifies_checksums: !settings.has(Bug::NoChecksums) }
     }
 }
 

@@ -90,7 +90,7 @@ impl Tree {
             cursor.push_older(RunCursor::seek(&run.tables, &[], Source::sequential(disk))?);
         }
 
-        let mut builder = RunBuilder::new(transaction, self.prefixes, output > 0 && disk.options.keeps_tombstones);
+        let mut builder = RunBuilder::new(transaction, self.prefixes, output > 0);
         while cursor.passed_bytes < step_bytes
             && let Some((key, value)) = cursor.entry()
         {

@@ -108,7 +108,7 @@ mod tests {
 
     fn convert(old: Arc<TestFile>, new: Arc<TestFile>) -> Result<Disk, DiskError> {
         let shapes = ["added", "words"].map(|name| (name.to_owned(), Shape::Global)).into();
-        let options = DiskOptions { table_bytes: TABLE_BYTES, verifies_checksums: true, keeps_tombstones: true };
+        let options = DiskOptions { table_bytes: TABLE_BYTES, verifies_checksums: true };
         Conversion { old, new, shapes, options }.run()
     }
 

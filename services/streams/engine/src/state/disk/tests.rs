@@ -35,7 +35,7 @@ struct ModelRun {
 
 impl Subject {
     fn open(file: Arc<TestFile>, table_bytes: usize) -> Result<Self, DiskError> {
-        let options = DiskOptions { table_bytes, verifies_checksums: true, keeps_tombstones: true };
+        let options = DiskOptions { table_bytes, verifies_checksums: true };
         let disk = Disk::open(file.clone(), options)?;
 
         let builder = Builder::new();
