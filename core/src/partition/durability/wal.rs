@@ -50,6 +50,12 @@ const OVERLAP_LATENCY_MIN: Duration = Duration::from_micros(500);
 /// for a round trip than for the bytes.
 const BULK_FACTOR: u64 = 32;
 
+/// The pieces that one step of the preallocation adds. The shard writes them to the page cache itself.
+const FILL_PIECES_MAX: u64 = 32;
+
+/// A step is this many times as large on a slow device, where each takes a dozen round trips.
+const SLOW_FILL_FACTOR: u64 = 4;
+
 /// A shard's WAL, and the appends that wait for it.
 #[derive(Default)]
 pub(in crate::partition) struct Wal {
@@ -336,8 +342,11 @@ impl Wal {
     pub(super) fn maybe_preallocate(&mut self, sync: &mut SyncRequest, disk: &mut DiskWithReserve, out: &mut Outbox) {
         let appends = std::mem::take(&mut self.missed_appends);
         let Some(unfilled) = self.unfilled.as_mut().filter(|_| appends > 0) else { return };
+        let factor = if self.chooser.policy() == WritePolicy::Wal { SLOW_FILL_FACTOR } else { 1 };
+        let pieces = (1 + appends).min(FILL_PIECES_MAX) * factor;
+
         let files_before = sync.files.len();
-        match disk.for_purpose(Purpose::Optional, |disk| unfilled.fill(disk, appends, sync)) {
+        match disk.for_purpose(Purpose::Optional, |disk| unfilled.fill(disk, pieces, sync)) {
             Err(error) if !is_resource_exhausted(&error) => out.halt(halt_of("cannot write to", DIRECTORY, error)),
             Ok(()) | Err(_) => {}
         }

@@ -10,7 +10,7 @@
 use std::io;
 
 use highwater_base::ids::{FileId, ShardId};
-use highwater_base::limits::{WAL_FILL_BYTES, WAL_FREE_SPACE_FACTOR, WAL_WRITE_BYTES_MAX};
+use highwater_base::limits::{WAL_FILL_BYTES, WAL_FREE_SPACE_FACTOR};
 use highwater_base::planted::{self, Bug};
 
 use super::names::WalName;
@@ -56,19 +56,18 @@ impl PreallocatingWal {
     }
 
     /// Takes the next step if the disk has enough free space, and adds it to `sync`. The sync of the previous step must
-    /// have completed, and so many `appends` have wanted the WAL since.
+    /// have completed. A step adds so many `pieces` of [`WAL_FILL_BYTES`].
     ///
     /// # Errors
     /// An I/O error, including a full disk.
-    pub fn fill(&mut self, disk: &mut dyn Disk, appends: u64, sync: &mut SyncRequest) -> io::Result<()> {
+    pub fn fill(&mut self, disk: &mut dyn Disk, pieces: u64, sync: &mut SyncRequest) -> io::Result<()> {
         if self.wal.len == self.size {
             return self.marker.open(disk, sync).map(drop);
         }
         if disk.space()?.usable < self.size * WAL_FREE_SPACE_FACTOR {
             return Ok(());
         }
-        let piece = (WAL_FILL_BYTES * (1 + appends)).min(WAL_WRITE_BYTES_MAX);
-        let len = (self.wal.len + piece).min(self.size);
+        let len = (self.wal.len + pieces * WAL_FILL_BYTES).min(self.size);
         if !planted::is(Bug::ReplayWithoutBallast) {
             self.ballast.extend_to(len, disk, sync)?;
         }
