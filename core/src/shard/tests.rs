@@ -227,6 +227,12 @@ impl World {
         }
     }
 
+    /// Runs the full sync that follows a tail sync.
+    fn sync_recovery_points(&mut self) {
+        self.advance(Duration::from_millis(100));
+        self.sync_all();
+    }
+
     fn advance(&mut self, duration: Duration) {
         self.now.mono = self.now.mono + duration;
         self.handle(Input::Timeout);
@@ -451,8 +457,9 @@ fn one_sync_covers_every_batch_that_came_before_it() {
     let first = world.out.syncs.remove(0);
     world.handle(Input::Synced { token: first.token, result: Ok(()) });
     assert_eq!(world.produced().len(), 1, "the first sync was asked for after the first batch");
-    assert_eq!(world.out.syncs.len(), 1);
-    world.sync_all();
+    assert_eq!(world.out.syncs.len(), 2, "one for the log's first recovery point, and a tail sync");
+    let tail_sync = world.out.syncs.remove(1);
+    world.handle(Input::Synced { token: tail_sync.token, result: Ok(()) });
     assert_eq!(world.produced().len(), 4);
 }
 

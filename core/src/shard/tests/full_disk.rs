@@ -117,6 +117,7 @@ fn a_deleted_topic_leaves_no_entry_in_the_rewritten_journal() {
 
     for _ in 0..300 {
         world.append(0, &["a"]);
+        world.sync_recovery_points();
     }
     let journal = RecoveryPoints::directory().join(&SHARD.to_string());
     let journal_len = world.shard.partitions.memory_disk().bytes(&journal).unwrap().len();

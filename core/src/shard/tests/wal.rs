@@ -201,6 +201,7 @@ fn the_wal_is_removed_while_space_is_low_and_created_again_afterwards() {
 
     world.set_space_level(SpaceLevel::Ample);
     world.append(0, &["d"]);
+    world.sync_recovery_points();
     world.append(0, &["e"]);
     world.send(produce(-1, "t", 0, batch(&["f"])), 12);
     end_write(&mut world);
