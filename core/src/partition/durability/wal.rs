@@ -38,6 +38,7 @@ use crate::log::{Tail, WritePolicy};
 use crate::measure::Histogram;
 use crate::outbox::{Outbox, SyncRequest};
 use crate::partition::halt_of;
+use crate::partition::replica::Counting;
 use crate::partition::replicas::Replicas;
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Reason};
@@ -254,6 +255,11 @@ impl Wal {
         if error.kind() == io::ErrorKind::QuotaExceeded {
             // A failed roll may have written the index, which holds a descriptor too.
             replicas.lane.mark_dirty(id);
+            // Logs with `flush=page-cache` would keep theirs until the next checkpoint.
+            let cached = replicas.iter().filter(|(_, replica)| replica.counting() == Counting::Written);
+            for id in cached.map(|(id, _)| id).collect::<Vec<_>>() {
+                replicas.lane.mark_dirty(id);
+            }
             self.maybe_begin_flush(&mut replicas.lane);
         }
         replicas.handle_io_error(id, "cannot append to", error, out);
