@@ -82,7 +82,7 @@ fn a_large_batch_uses_the_wal_once_syncs_are_slow() {
         !world.out.overwrites.is_empty()
     };
     assert!(!(0..15).any(|_| uses_wal(1)));
-    assert!((0..15).any(|_| uses_wal(25)));
+    assert!((0..25).any(|_| uses_wal(25)));
 }
 
 #[test]

@@ -20,6 +20,10 @@ const SLOW_SYNCS_MIN: u32 = 8;
 /// A burst may exceed the rate by the bytes of so much time.
 const BURST: Duration = Duration::from_millis(250);
 
+/// A load that begins after a pause of this length, or was above the rate, is observed for as long before it may use the
+/// WAL. A flood would otherwise begin there.
+const OBSERVATION: Duration = Duration::from_millis(500);
+
 /// See the [module](self).
 #[derive(Default)]
 pub(super) struct PolicyChooser {
@@ -28,7 +32,7 @@ pub(super) struct PolicyChooser {
     /// When the appends so far would be written at that rate.
     drained_at: Instant,
     slow_syncs: u32,
-    /// A load that the WAL itself speeds up beyond the rate does not return to it before this time.
+    /// The WAL is not chosen before this time. A load that it has sped up beyond the rate waits longest.
     retry_at: Instant,
     policy: WritePolicy,
 }
@@ -51,6 +55,11 @@ impl PolicyChooser {
     /// Notes an append, and chooses again.
     pub(super) fn note_append(&mut self, now: Instant, bytes: u64) {
         let Some(cost_ns) = (bytes * 1_000_000_000).checked_div(self.bytes_per_s) else { return };
+        let is_new_load = self.policy == WritePolicy::PerLog && now >= self.drained_at + OBSERVATION;
+        if is_new_load || self.policy == WritePolicy::Segments {
+            self.retry_at = self.retry_at.max(now + OBSERVATION);
+        }
+
         let stays_above = self.policy == WritePolicy::Segments && self.drained_at > now;
         self.drained_at = (self.drained_at.max(now) + Duration::from_nanos(cost_ns)).min(now + BURST);
 
