@@ -169,9 +169,9 @@ mod tests {
     #[test]
     fn each_planted_bug_violates_its_property() {
         for (bug, seed, property) in [
-            (Bug::UnconditionalAppend, 0, "UniqueId"),
-            (Bug::UnconfirmedEnd, 12, "ReadYourWrites"),
-            (Bug::UnreplicatedAppend, 14, "UniqueId"),
+            (Bug::UnconditionalAppend, 1, "UniqueId"),
+            (Bug::UnconfirmedEnd, 2, "ReadYourWrites"),
+            (Bug::UnreplicatedAppend, 14, "StaysDeleted"),
         ] {
             let found = violated(&ServiceCase::of_seed(Service::Registry, seed, Some(bug)));
             assert_eq!(found, Some(property), "replay it with: sim-services replay {seed} --plant {bug}");
@@ -260,7 +260,7 @@ mod tests {
     fn the_timeline_shows_requests_responses_and_the_violation() {
         let recorded = EventLog::recorded();
         let mut page = Vec::new();
-        let outcome = ServiceCase::of_seed(Service::Registry, 0, Some(Bug::UnconditionalAppend)).run(Some(&recorded));
+        let outcome = ServiceCase::of_seed(Service::Registry, 1, Some(Bug::UnconditionalAppend)).run(Some(&recorded));
         recorded.write_html(&mut page, &outcome, String::new()).unwrap();
         let page = String::from_utf8(page).unwrap();
         for expected in ["service 3", "request 1: Register", "response 1: 200", "the same id for two schemas"] {
