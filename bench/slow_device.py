@@ -58,6 +58,9 @@ def slow_cluster(brokers: int, options: argparse.Namespace) -> Iterator[Any]:
         cleanup.enter_context(cluster)
         for disk in disks:
             disk.set_latency(options.latency_ms / 1000)
+
+        # After a start, the first seconds of load create the WAL.
+        measure(cluster, "warm-up", SMALL, options)
         yield cluster
 
 
