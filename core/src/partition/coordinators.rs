@@ -78,11 +78,13 @@ pub(super) struct Host<'a> {
     pub(super) jobs: &'a mut JobIds,
 }
 
+type EarliestTimeout = Option<(Instant, Reason)>;
+
 /// The coordinators of one kind.
 pub(super) struct Coordinators<M: Coordinator> {
     config: Arc<M::Config>,
-    /// With their earliest timeout, which is polled after every turn.
-    by_partition: Memoized<BTreeMap<PartitionId, Hosting<M>>, Option<(Instant, Reason)>>,
+    /// Their timeout is cached, since it is polled after every turn.
+    by_partition: Memoized<BTreeMap<PartitionId, Hosting<M>>, EarliestTimeout>,
     loads: BTreeMap<JobId, PartitionId>,
     #[cfg(planted)]
     deposed: BTreeMap<PartitionId, deposed::Deposed<M>>,
