@@ -66,6 +66,12 @@ fn seeds_of_clusters_that_once_failed_hold() {
     }
 }
 
+/// A follower with `flush=page-cache` started over, and counted its records before its start offset was synced.
+#[test]
+fn a_log_that_starts_over_loses_no_counted_record_in_a_kill() {
+    run(10190).assert_holds(&Variation::default());
+}
+
 #[test]
 fn the_same_seeds_leave_the_same_trace_whatever_the_threads_do() {
     let plan = plan(0, 40);

@@ -72,8 +72,8 @@ pub(super) struct DirectAppends {
     pending_bytes: u64,
     /// The offset after the last direct append.
     pub end: Offset,
-    /// The change of the last truncation that, like a direct append, was left to a sync.
-    pub lazy_truncation: u64,
+    /// The last change that, like a direct append, was left to a sync: a lazy truncation, or a new log's start offset.
+    pub deferred_change: u64,
     /// Whether the active segment may be padded.
     pub is_padded: bool,
     /// Whether there was bulk traffic since the last sync was submitted.
@@ -83,6 +83,11 @@ pub(super) struct DirectAppends {
 }
 
 impl DirectAppends {
+    /// For a new log, whose records a kill would lose until this change is synced.
+    pub fn after(deferred_change: u64) -> Self {
+        Self { deferred_change, ..Self::default() }
+    }
+
     /// A sync is submitted.
     pub fn note_sync(&mut self, now: Instant) {
         if std::mem::take(&mut self.is_bulk) {
@@ -97,12 +102,12 @@ impl Log {
         self.direct.policy = policy;
     }
 
-    /// Whether a killed process could lose the records that are not synced. If it undid a lazy truncation, a
-    /// segment created since would no longer continue the log.
+    /// Whether a killed process could lose the records that are not synced. If it undid a lazy truncation or a new
+    /// log's start offset, a segment created since would no longer continue the log.
     pub fn depends_on_sync(&self) -> bool {
         self.direct.end > self.flushed_offset()
             || self.is_recycling()
-            || !self.durability.is_change_synced(self.direct.lazy_truncation)
+            || !self.durability.is_change_synced(self.direct.deferred_change)
     }
 
     /// Whether it occupies space that [`SyncContext::releases_space`] would free.

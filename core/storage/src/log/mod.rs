@@ -183,6 +183,7 @@ impl Log {
         let mut durability = Durability::new(Offset(0));
         durability.touch(first.file);
         let rolled_at = durability.touch_parent();
+        let start_change = if start > Offset(0) { rolled_at } else { 0 };
         Ok(Self {
             dir,
             config,
@@ -190,7 +191,7 @@ impl Log {
             segments: BTreeMap::from([(first.base, first)]),
             start,
             start_batch: start,
-            start_change: if start > Offset(0) { rolled_at } else { 0 },
+            start_change,
             tombstones_from: Offset(0),
             epochs: LeaderEpochs::default(),
             producers: Producers::default(),
@@ -198,7 +199,7 @@ impl Log {
             silence_seen_at: None,
             producers_from: Offset(0),
             durability,
-            direct: DirectAppends::default(),
+            direct: DirectAppends::after(start_change),
             recycling: None,
             prepared: None,
             checkpointed: Offset(0),

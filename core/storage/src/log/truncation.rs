@@ -125,7 +125,7 @@ impl Log {
         self.rolled_at = self.durability.touch_directory();
         self.truncation_change = self.rolled_at;
         if !is_inline {
-            self.direct.lazy_truncation = self.rolled_at;
+            self.direct.deferred_change = self.rolled_at;
         }
         Ok(())
     }
