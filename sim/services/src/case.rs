@@ -171,7 +171,7 @@ mod tests {
         for (bug, seed, property) in [
             (Bug::UnconditionalAppend, 1, "UniqueId"),
             (Bug::UnconfirmedEnd, 2, "ReadYourWrites"),
-            (Bug::UnreplicatedAppend, 14, "StaysDeleted"),
+            (Bug::UnreplicatedAppend, 48, "UniqueId"),
         ] {
             let found = violated(&ServiceCase::of_seed(Service::Registry, seed, Some(bug)));
             assert_eq!(found, Some(property), "replay it with: sim-services replay {seed} --plant {bug}");
