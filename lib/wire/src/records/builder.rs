@@ -106,7 +106,8 @@ impl BatchBuilder {
     /// Like [`push`](Self::push), without the need for a [`Record`].
     pub fn push_parts(&mut self, timestamp: i64, record: &RecordParts<'_>) {
         if self.header.record_count == 0 {
-            (self.header.base_timestamp, self.header.max_timestamp) = (timestamp, timestamp);
+            self.header.base_timestamp = timestamp;
+            self.header.max_timestamp = timestamp;
         }
         self.header.max_timestamp = self.header.max_timestamp.max(timestamp);
         let offset_delta = self.header.record_count;
