@@ -127,7 +127,7 @@ pub enum ConnectionInput {
 pub struct Outbox {
     /// Whole response frames, length prefix included, in the order in which each connection must send them.
     pub replies: Vec<(ConnectionId, Reply)>,
-    /// Syncs to carry out, in order, off the shard's thread. A [tail sync](SyncRequest::TAILS) may overtake others.
+    /// Syncs to carry out, in order, off the shard's thread. A [tail sync](crate::disk::TailSlot) may overtake others.
     pub syncs: Vec<SyncRequest>,
     /// Writes to carry out off the shard's thread, without waiting for its syncs. They may complete in any order.
     pub overwrites: Vec<Overwrite>,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_core::config::BrokerConfig;
 use highwater_core::controller::quorum::Quorum;
-use highwater_core::disk::LogPath;
+use highwater_core::disk::{LogPath, TailSlot};
 use highwater_core::ids::{BootId, Offset, PartitionId, ShardId, SyncToken};
 use highwater_core::metadata::Image;
 use highwater_core::outbox::{Machine, Outbox, SyncRequest};
@@ -170,10 +170,10 @@ pub struct Hosted {
     pub syncs_to_crash: u32,
     /// What the last sync has left undone for lack of space.
     pub postponed: Option<SyncScope>,
-    /// The tail sync in flight.
-    pub tail_sync: Option<SyncScope>,
-    /// What a postponed tail sync has left undone.
-    pub postponed_tails: Option<SyncScope>,
+    /// The tail syncs in flight.
+    pub tail_syncs: BTreeMap<TailSlot, SyncScope>,
+    /// What postponed tail syncs have left undone.
+    pub postponed_tails: BTreeMap<TailSlot, SyncScope>,
     /// The WAL writes in flight, by position.
     pub wal_writes: BTreeMap<u64, SyncScope>,
     /// Its outbox, held back until its blocking disk calls return, and when they do.
@@ -326,7 +326,7 @@ impl Process {
         let is_syncing = self
             .hosted
             .iter()
-            .any(|shard| !shard.lane.is_empty() || shard.tail_sync.is_some() || !shard.wal_writes.is_empty());
+            .any(|shard| !shard.lane.is_empty() || !shard.tail_syncs.is_empty() || !shard.wal_writes.is_empty());
         let (any, held) = self.disk_waits;
         let since = |is_waiting: bool, since: Option<SimTime>| is_waiting.then(|| since.unwrap_or(now));
         self.disk_waits = (since(is_held || is_syncing, any), since(is_held, held));
@@ -387,8 +387,8 @@ impl Hosted {
             lane: VecDeque::new(),
             syncs_to_crash: 0,
             postponed: None,
-            tail_sync: None,
-            postponed_tails: None,
+            tail_syncs: BTreeMap::new(),
+            postponed_tails: BTreeMap::new(),
             wal_writes: BTreeMap::new(),
             held: None,
         }

@@ -193,6 +193,7 @@ const EXPECTED: &[&str] = &[
     "sync postponed for lack of space",
     "WAL write overtook another",
     "tail sync overtook a full sync",
+    "tail syncs overlapped",
     "WAL removed for lack of space",
     "limit reached: requests of a connection",
     "overload without faults completed",

@@ -32,7 +32,7 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
-pub use durable::{Overwrite, SyncPostponed, SyncRequest};
+pub use durable::{Overwrite, SyncPostponed, SyncRequest, TailSlot};
 use highwater_base::ids::FileId;
 pub use slice::{CacheMiss, EncryptedRun, FileSlice, Unreadable, is_corruption};
 

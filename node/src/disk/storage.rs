@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::iter::repeat_with;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use highwater_core::Disk;
-use highwater_core::disk::{LogPath, Pin};
+use highwater_core::disk::{LogPath, Pin, TailSlot};
 use highwater_core::outbox::Overwrite;
 use highwater_core::wal::WRITES_IN_FLIGHT_MAX;
 
@@ -35,8 +36,8 @@ pub struct ShardStorage<D, S, O> {
     pub disk: D,
     /// For its fsync thread.
     pub syncer: S,
-    /// For the thread of its tail syncs.
-    pub tail_syncer: S,
+    /// For the threads of its tail syncs: one for each that may be in flight, or fewer.
+    pub tail_syncers: Vec<S>,
     /// For its WAL threads: one for each write that may be in flight, or fewer.
     pub overwriters: Vec<O>,
 }
@@ -104,12 +105,14 @@ impl Storage for DataDirectory {
             .with_usage(self.usage.clone())
             .with_direct_io(self.slabs.clone())
             .watched_by(waits.waiter(Thread::Shard));
-        let [syncer, tail_syncer] = [(); 2].map(|()| disk.syncer().watched_by(waits.waiter(Thread::Sync)));
-        let overwriter = |_| Overwriter::new(self.root.clone(), waits.waiter(Thread::Wal));
-        // Their descriptors stay open, so they may take only a small part of the limit.
-        let overwriters =
-            (0..WRITES_IN_FLIGHT_MAX.min(1 + disk.descriptors.spare_per_shard())).map(overwriter).collect();
-        ShardStorage { disk, syncer, tail_syncer, overwriters }
+        let syncer = || disk.syncer().watched_by(waits.waiter(Thread::Sync));
+        let overwriter = || Overwriter::new(self.root.clone(), waits.waiter(Thread::Wal));
+
+        // Each keeps a descriptor open, so they may take only a small part of the limit.
+        let threads_max = 1 + disk.descriptors.spare_per_shard();
+        let tail_syncers = repeat_with(syncer).take(TailSlot::COUNT.min(threads_max)).collect();
+        let overwriters = repeat_with(overwriter).take(WRITES_IN_FLIGHT_MAX.min(threads_max)).collect();
+        ShardStorage { syncer: syncer(), disk, tail_syncers, overwriters }
     }
 }
 

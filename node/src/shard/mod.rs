@@ -116,18 +116,19 @@ pub async fn run<M: Machine, D>(
     report(Report::Opened(id));
     report(Report::Halted(
         id,
-        drive(machine, [storage.syncer, storage.tail_syncer], storage.overwriters, context).await,
+        drive(machine, storage.syncer, storage.tail_syncers, storage.overwriters, context).await,
     ));
 }
 
-async fn drive<M: Machine>(
+async fn drive<M: Machine, S: MakeDurable>(
     machine: M,
-    syncers: [impl MakeDurable; 2],
+    syncer: S,
+    tail_syncers: Vec<S>,
     overwriters: Vec<impl OverwriteDurably>,
     context: ShardContext,
 ) -> Halt {
     let inbox = || context.peers[usize::from(context.id.0)].clone();
-    let workers = SyncWorkers::start(context.id, syncers, inbox())
+    let workers = SyncWorkers::start(context.id, syncer, tail_syncers, inbox())
         .and_then(|syncs| Ok((syncs, WalWorkers::start(context.id, overwriters, inbox())?)));
     let workers = match workers {
         Ok(workers) => workers,
@@ -143,10 +144,10 @@ async fn drive<M: Machine>(
     halt
 }
 
-struct Shard<M, O> {
+struct Shard<M, S, O> {
     machine: M,
     context: ShardContext,
-    syncs: SyncWorkers,
+    syncs: SyncWorkers<S>,
     overwrites: WalWorkers<O>,
     connections: Connections,
     in_process: InProcessConnections,
@@ -160,8 +161,8 @@ struct Shard<M, O> {
     alarm: Alarm,
 }
 
-impl<M: Machine, O: OverwriteDurably> Shard<M, O> {
-    fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorkers, WalWorkers<O>)) -> Self {
+impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
+    fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorkers<S>, WalWorkers<O>)) -> Self {
         let connections = Connections::new(context.connections.clone(), context.clock, context.log.clone());
         let peers = PeerConnections::new(context.connections.tls.connector().clone(), context.log.clone());
         Self {

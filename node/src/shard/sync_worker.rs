@@ -1,5 +1,5 @@
-//! A shard's fsync threads, one for tail syncs and one for all others. Each shard has its own, so that bulk data never
-//! delays another shard's fsyncs.
+//! A shard's fsync threads, one for each concurrent tail sync and one for all others. Each shard has its own, so that
+//! bulk data never delays another shard's fsyncs.
 //!
 //! Invariants of each thread:
 //! * Results are returned in request order.
@@ -9,12 +9,12 @@
 //!   succeed.
 //! * The files and directories of a postponed sync stay part of the next one.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 use std::sync::Arc;
 
 use highwater_core::Input;
-use highwater_core::disk::{LogPath, Pin, SyncPostponed};
+use highwater_core::disk::{LogPath, Pin, SyncPostponed, TailSlot};
 use highwater_core::ids::{ShardId, SyncToken};
 use highwater_core::outbox::SyncRequest;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -28,28 +28,45 @@ const REQUESTS_PER_COMMIT: usize = 1024;
 
 /// A handle to a shard's fsync threads, which end when this is dropped.
 #[derive(Debug)]
-pub struct SyncWorkers {
+pub struct SyncWorkers<S> {
+    shard: ShardId,
+    inbox: InboxSender,
     full: UnboundedSender<SyncRequest>,
-    tails: UnboundedSender<SyncRequest>,
+    /// A slot keeps its thread, which has the files of a postponed sync.
+    tails: BTreeMap<TailSlot, UnboundedSender<SyncRequest>>,
+    /// The syncers that have no thread yet.
+    unused: Vec<S>,
 }
 
-impl SyncWorkers {
-    /// Starts the fsync threads of one shard.
+impl<S: MakeDurable> SyncWorkers<S> {
+    /// Starts the thread for one shard's full syncs. The others start when they are first needed.
     ///
     /// # Errors
     /// A thread cannot be spawned.
-    pub fn start(shard: ShardId, [full, tails]: [impl MakeDurable; 2], inbox: InboxSender) -> io::Result<Self> {
-        Ok(Self {
-            full: start(&format!("sync-{shard}"), full, inbox.clone())?,
-            tails: start(&format!("tail-sync-{shard}"), tails, inbox)?,
-        })
+    pub fn start(shard: ShardId, full: S, tails: Vec<S>, inbox: InboxSender) -> io::Result<Self> {
+        let full = start(&format!("sync-{shard}"), full, inbox.clone())?;
+        Ok(Self { shard, inbox, full, tails: BTreeMap::new(), unused: tails })
     }
 
     /// Hands a request over.
-    pub fn request(&self, request: SyncRequest) {
-        let thread = if request.token == SyncRequest::TAILS { &self.tails } else { &self.full };
+    pub fn request(&mut self, request: SyncRequest) {
+        let thread = match TailSlot::of(request.token) {
+            Some(slot) => self.thread_of(slot),
+            None => &self.full,
+        };
         // The thread ends early only after a failed fsync, which halts the broker.
         let _ = thread.send(request);
+    }
+
+    fn thread_of(&mut self, slot: TailSlot) -> &UnboundedSender<SyncRequest> {
+        if !self.tails.contains_key(&slot) {
+            let name = format!("tail-sync-{}", self.shard);
+            let own = self.unused.pop().and_then(|syncer| start(&name, syncer, self.inbox.clone()).ok());
+            // Without a thread of its own, the slot queues behind other syncs.
+            let thread = own.unwrap_or_else(|| self.tails.values().next().unwrap_or(&self.full).clone());
+            self.tails.insert(slot, thread);
+        }
+        &self.tails[&slot]
     }
 }
 

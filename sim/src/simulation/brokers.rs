@@ -107,7 +107,7 @@ impl Simulation {
             Inside::CallsReturn => self.calls_return(broker, shard),
             Inside::PortionWritten { bytes_left, then } => self.portion_written(broker, shard, bytes_left, *then),
             Inside::SyncEnds => self.sync_ends(broker, shard),
-            Inside::TailSyncEnds => self.tail_sync_ends(broker, shard),
+            Inside::TailSyncEnds(slot) => self.tail_sync_ends(broker, shard, slot),
             Inside::WalWriteEnds { position } => self.wal_write_ends(broker, shard, position),
             Inside::JobEnds { job, work } => self.job_ends(broker, shard, (job, work)),
         }

@@ -37,6 +37,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_core::disk::TailSlot;
 use highwater_core::ids::{ConnectionId, JobId, Offset, ShardId, TopicId};
 use highwater_core::message::ShardMessage;
 use highwater_core::outbox::{Job, Outbox, Reply};
@@ -167,8 +168,8 @@ enum Inside {
     PortionWritten { bytes_left: u64, then: Box<Self> },
     /// The first sync of the lane ends.
     SyncEnds,
-    /// The tail sync ends.
-    TailSyncEnds,
+    /// A tail sync ends.
+    TailSyncEnds(TailSlot),
     /// A WAL write completes.
     WalWriteEnds { position: u64 },
     /// A job ends.

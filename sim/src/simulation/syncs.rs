@@ -1,9 +1,9 @@
-//! The I/O threads: a shard's full syncs, its tail syncs and each of its WAL writes complete independently.
+//! The I/O threads: a shard's full syncs and each of its tail syncs and WAL writes complete independently.
 
 use std::io;
 
 use highwater_core::Input;
-use highwater_core::disk::SyncPostponed;
+use highwater_core::disk::{SyncPostponed, TailSlot};
 use highwater_core::ids::{ShardId, SyncToken};
 use highwater_core::outbox::{Overwrite, SyncRequest};
 
@@ -23,11 +23,14 @@ impl Simulation {
         let Some(process) = &mut broker.process else { return };
         self.trace.record(|recorder| recorder.sync_begins(self.queue.now(), index, (shard, request.token)));
         let hosted = process.shard(shard);
-        if request.token == SyncRequest::TAILS {
-            let scope = hosted.postponed_tails.take().unwrap_or_else(|| broker.disk.submit(&request.files, &[]));
+        if let Some(slot) = TailSlot::of(request.token) {
+            let scope = hosted.postponed_tails.remove(&slot).unwrap_or_else(|| broker.disk.submit(&request.files, &[]));
             let bytes = broker.disk.bytes_to_write(&scope);
-            assert!(hosted.tail_sync.replace(scope).is_none(), "a shard has one tail sync at a time");
-            self.transfer(index, shard, bytes, Inside::TailSyncEnds);
+            assert!(hosted.tail_syncs.insert(slot, scope).is_none(), "a slot has one tail sync at a time");
+            if hosted.tail_syncs.len() > 1 {
+                self.outcome.branch("tail syncs overlapped");
+            }
+            self.transfer(index, shard, bytes, Inside::TailSyncEnds(slot));
         } else if hosted.submit(&broker.disk, request) {
             self.begin_sync(index, shard);
         }
@@ -57,8 +60,8 @@ impl Simulation {
     }
 
     /// A tail sync ends, unless the disk hangs.
-    pub(super) fn tail_sync_ends(&mut self, index: usize, shard: ShardId) {
-        if self.maybe_hang(index, shard, Inside::TailSyncEnds) {
+    pub(super) fn tail_sync_ends(&mut self, index: usize, shard: ShardId, slot: TailSlot) {
+        if self.maybe_hang(index, shard, Inside::TailSyncEnds(slot)) {
             return;
         }
         self.crash_copies(index, shard);
@@ -70,10 +73,12 @@ impl Simulation {
             self.outcome.branch("tail sync overtook a full sync");
         }
 
-        let scope = hosted.tail_sync.take().expect("a sync that ends has begun");
+        let scope = hosted.tail_syncs.remove(&slot).expect("a sync that ends has begun");
         let result = broker.disk.reserve_for_sync(&scope).and_then(|()| broker.disk.complete(&scope));
-        hosted.postponed_tails = SyncPostponed::matches(&result).then_some(scope);
-        self.report_sync(index, shard, SyncRequest::TAILS, result);
+        if SyncPostponed::matches(&result) {
+            hosted.postponed_tails.insert(slot, scope);
+        }
+        self.report_sync(index, shard, slot.token(), result);
     }
 
     fn report_sync(&mut self, index: usize, shard: ShardId, token: SyncToken, result: io::Result<()>) {

@@ -228,7 +228,7 @@ impl Storage for Below {
         ShardStorage {
             disk: self.0.clone(),
             syncer: lane(),
-            tail_syncer: lane(),
+            tail_syncers: vec![lane(), lane()],
             overwriters: vec![lane(), lane(), lane()],
         }
     }

@@ -3,12 +3,12 @@
 use std::io;
 
 use crate::controller::page_cache;
-use crate::disk::SyncPostponed;
+use crate::disk::{SyncPostponed, TailSlot};
 use crate::event::Event;
 use crate::group::GroupCoordinator;
 use crate::ids::{JobId, Offset, PartitionId, SyncToken};
 use crate::log::Log;
-use crate::outbox::{JobOutput, Outbox, SyncRequest};
+use crate::outbox::{JobOutput, Outbox};
 use crate::partition::durability::Removal;
 use crate::partition::{Partitions, Readiness, cannot_reserve, halt_of};
 use crate::time::Now;
@@ -28,8 +28,8 @@ impl Partitions {
         if let Err(error) = result {
             return self.halt_on_write_failure("cannot sync", "the data directory", error, out);
         }
-        if token == SyncRequest::TAILS {
-            return self.handle_tails_synced(now, out);
+        if let Some(slot) = TailSlot::of(token) {
+            return self.handle_tails_synced(now, slot, out);
         }
         let done = self.durability.complete_sync(now.mono, token, &mut self.replicas);
         for (id, offset) in done.reached {
@@ -50,8 +50,8 @@ impl Partitions {
         self.respond_to_changed_watches(now, out);
     }
 
-    fn handle_tails_synced(&mut self, now: Now, out: &mut Outbox) {
-        for id in self.durability.complete_tail_sync(now.mono, &mut self.replicas) {
+    fn handle_tails_synced(&mut self, now: Now, slot: TailSlot, out: &mut Outbox) {
+        for id in self.durability.complete_tail_sync(now.mono, slot, &mut self.replicas) {
             if self.replicas.leaders.contains_key(&id) {
                 self.advance_leader(now, id, out);
             }

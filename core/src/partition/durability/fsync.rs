@@ -13,8 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::tails::TailSyncs;
-use crate::disk::LogPath;
-use crate::disk::Pin;
+use crate::disk::{LogPath, Pin, TailSlot};
 use crate::ids::{Offset, PartitionId, SyncToken};
 use crate::measure::Histogram;
 use crate::outbox::SyncRequest;
@@ -78,7 +77,19 @@ impl SyncLane {
 
     /// When the next fsync is due, if one is needed.
     pub(super) fn due(&self) -> Option<Instant> {
-        if self.in_flight.is_some() || self.tails.is_in_flight() {
+        self.wanted_at().filter(|_| !self.tails.is_in_flight())
+    }
+
+    /// When the next tail sync is due. It overlaps no other while a full sync waits for them, which would starve.
+    pub(super) fn tail_sync_due(&self) -> Option<Instant> {
+        let due = self.tails.due()?;
+        let yields = self.tails.is_in_flight() && self.wanted_at().is_some_and(|wanted_at| wanted_at <= due);
+        (!yields).then_some(due)
+    }
+
+    /// When the next fsync would be due without tail syncs in flight.
+    fn wanted_at(&self) -> Option<Instant> {
+        if self.in_flight.is_some() {
             return None;
         }
         if self.is_clean() { self.tails.recovery_points_due() } else { Some(Instant(0)) }
@@ -127,9 +138,9 @@ impl SyncLane {
         in_flight
     }
 
-    /// Completes the tail sync in flight. Returns its logs and its duration.
-    pub(super) fn complete_tails(&mut self, now: Instant) -> (Vec<PartitionId>, Duration) {
-        let (logs, latency) = self.tails.complete(now);
+    /// Completes a tail sync. Returns its logs and its duration.
+    pub(super) fn complete_tails(&mut self, now: Instant, slot: TailSlot) -> (BTreeSet<PartitionId>, Duration) {
+        let (logs, latency) = self.tails.complete(now, slot);
         self.latencies.note(latency);
         (logs, latency)
     }

@@ -7,6 +7,7 @@
 
 mod checkpoints;
 mod fsync;
+mod overlap;
 mod portions;
 mod recovery;
 mod spares;
@@ -27,9 +28,9 @@ pub(super) use wal::Wal;
 use super::replicas::Replicas;
 use super::{PartitionsConfig, earliest, halt_of};
 use crate::controller::META_FILE;
-use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::SpaceLevel;
+use crate::disk::{TailSlot, is_resource_exhausted};
 use crate::ids::{Offset, PartitionId, SyncToken};
 use crate::log::{RecoveryPoints, SyncContext, SyncNeed};
 use crate::outbox::{Halt, Outbox, SyncRequest};
@@ -111,7 +112,7 @@ impl Durability {
 
     pub(super) fn poll_timeout(&self, lane: &SyncLane) -> Option<(Instant, Reason)> {
         let sync = lane.due().map(|due| (due, "sync"));
-        let tail_sync = lane.tails.due().map(|due| (due, "sync"));
+        let tail_sync = lane.tail_sync_due().map(|due| (due, "sync"));
         let checkpoint = Some((self.checkpoints.due(), "checkpoint"));
         earliest(&[self.wal.poll_timeout(), self.truncations.poll_timeout(), sync, tail_sync, checkpoint])
     }
@@ -144,7 +145,8 @@ impl Durability {
         self.wal.maybe_submit_write(now, replicas, out);
 
         // The full sync goes first, because it cannot begin during the tail sync.
-        let mut tails = replicas.lane.tails.take_due(now);
+        let are_tails_due = replicas.lane.tail_sync_due().is_some_and(|due| due <= now);
+        let mut tails = if are_tails_due { replicas.lane.tails.take_pending(now) } else { BTreeSet::new() };
         self.retain_tails(&mut tails, replicas);
         if replicas.lane.due().is_some_and(|due| due <= now) {
             self.submit_sync(now, replicas, out);
@@ -172,20 +174,25 @@ impl Durability {
 
     fn submit_tail_sync(now: Instant, logs: BTreeSet<PartitionId>, replicas: &mut Replicas, out: &mut Outbox) {
         let mut files = Vec::new();
-        for id in logs {
+        for &id in &logs {
             let (replica, disk) = replicas.on_disk(id).expect("it needs a tail sync");
             if let Err(error) = replica.log.begin_tail_sync(disk, now, &mut files) {
                 return out.halt(halt_of("cannot prepare a sync of", replica.log.dir().as_str(), error));
             }
-            replicas.lane.tails.mark_submitted(id);
         }
-        out.syncs.push(SyncRequest { token: SyncRequest::TAILS, files, directories: Vec::new() });
+        let slot = replicas.lane.tails.submit(logs);
+        out.syncs.push(SyncRequest { token: slot.token(), files, directories: Vec::new() });
     }
 
-    /// Completes the tail sync in flight, and returns its logs.
-    pub(super) fn complete_tail_sync(&mut self, now: Instant, replicas: &mut Replicas) -> Vec<PartitionId> {
-        replicas.disk.end_tail_sync();
-        let (logs, latency) = replicas.lane.complete_tails(now);
+    /// Completes a tail sync, and returns its logs.
+    pub(super) fn complete_tail_sync(
+        &mut self,
+        now: Instant,
+        slot: TailSlot,
+        replicas: &mut Replicas,
+    ) -> BTreeSet<PartitionId> {
+        replicas.disk.end_tail_sync(slot);
+        let (logs, latency) = replicas.lane.complete_tails(now, slot);
         self.wal.note_sync(latency);
         for id in &logs {
             if let Some(replica) = replicas.get_mut(*id) {

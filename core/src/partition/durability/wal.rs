@@ -26,6 +26,7 @@ use rand_chacha::rand_core::Rng as _;
 use retirement::Retirement;
 
 use super::SyncLane;
+use super::overlap::RecentLatencies;
 use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::Purpose;
@@ -44,7 +45,7 @@ use crate::planted::{self, Bug};
 use crate::time::{Instant, Reason};
 use crate::wal::{DIRECTORY, Place, PreallocatingWal, WRITES_IN_FLIGHT_MAX, WalFile};
 
-/// The duration of a WAL write from which the next ones overlap. On a faster device that would only cost CPU time.
+/// The duration of a WAL write from which the next ones overlap.
 const OVERLAP_LATENCY_MIN: Duration = Duration::from_micros(500);
 
 /// Under [`WritePolicy::Wal`], tails and the portions of a flush are this many times as large: the device takes longer
@@ -82,8 +83,7 @@ pub(in crate::partition) struct Wal {
     submitted_at: Instant,
     /// When the writes in flight were submitted, by their positions.
     in_flight: BTreeMap<u64, Instant>,
-    /// The durations of the last two writes. The shorter one stands for the device, so that one stall changes nothing.
-    recent_latencies: [Duration; 2],
+    recent_latencies: RecentLatencies,
     latencies: Histogram,
 }
 
@@ -164,10 +164,8 @@ impl Wal {
             return (!self.appended.is_empty() || file.has_metadata_to_write()).then_some((Instant(0), "round"));
         }
 
-        // Overlapping writes are spread over a round trip, so that a burst does not use up all of them.
-        let latency = self.recent_latencies[0].min(self.recent_latencies[1]);
-        let overlaps = latency >= OVERLAP_LATENCY_MIN && file.may_write() && !self.appended.is_empty();
-        overlaps.then(|| (self.submitted_at + latency / WRITES_IN_FLIGHT_MAX as u32, "round"))
+        let spacing = self.recent_latencies.spacing(WRITES_IN_FLIGHT_MAX, OVERLAP_LATENCY_MIN)?;
+        (file.may_write() && !self.appended.is_empty()).then(|| (self.submitted_at + spacing, "round"))
     }
 
     /// Whether no WAL write is due or in flight.
@@ -299,7 +297,7 @@ impl Wal {
     pub(in crate::partition) fn complete_write(&mut self, now: Instant, position: u64) -> Vec<(PartitionId, Tail)> {
         let latency = now - self.in_flight.remove(&position).expect("a WAL write ends after it began");
         self.latencies.note(latency);
-        self.recent_latencies = [self.recent_latencies[1], latency];
+        self.recent_latencies.note(latency);
         self.file.as_mut().expect("a WAL write needs a WAL file").end_write(position)
     }
 

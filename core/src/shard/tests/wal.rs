@@ -1,6 +1,7 @@
 //! The WAL, as a producer sees it.
 
 use super::*;
+use crate::disk::TailSlot;
 
 /// A broker whose WAL of eight blocks is preallocated, with two records in each partition of `t`.
 fn world() -> World {
@@ -99,6 +100,66 @@ fn a_large_batch_waits_for_its_own_tail_sync_and_not_for_a_checkpoint() {
         world.handle(Input::Synced { token: sync.token, result: Ok(()) });
         assert_eq!(world.produced().len(), 1);
     }
+}
+
+fn send_large(world: &mut World, partition: i32) {
+    world.send(produce(-1, "t", partition, batch(&[&"large".repeat(10_000)])), 12);
+}
+
+fn end_sync(world: &mut World, index: usize, result: std::io::Result<()>) {
+    let token = world.out.syncs.remove(index).token;
+    world.handle(Input::Synced { token, result });
+}
+
+/// On a slow device, each partition has a tail sync in flight, and a second batch of the first waits.
+fn with_overlapping_tail_syncs() -> World {
+    let mut world = world();
+    for _ in 0..2 {
+        send_large(&mut world, 0);
+        world.advance(Duration::from_millis(24));
+        world.sync_all();
+    }
+    assert_eq!(world.produced().len(), 2);
+
+    for partition in [0, 1, 0] {
+        send_large(&mut world, partition);
+        world.advance(Duration::from_millis(6));
+    }
+    assert_eq!(world.out.syncs.len(), 2);
+    world
+}
+
+#[test]
+fn a_tail_sync_that_overtakes_another_acknowledges_only_its_own_logs() {
+    let mut world = with_overlapping_tail_syncs();
+    end_sync(&mut world, 1, Ok(()));
+    assert!(world.answers.is_empty() && world.out.syncs.len() == 1);
+    end_sync(&mut world, 0, Ok(()));
+    assert_eq!(world.produced().len(), 2);
+    world.sync_all();
+    assert_eq!(world.produced().len(), 1);
+}
+
+#[test]
+fn a_failed_tail_sync_halts_the_broker_although_a_later_one_has_succeeded() {
+    let mut world = with_overlapping_tail_syncs();
+    end_sync(&mut world, 1, Ok(()));
+    end_sync(&mut world, 0, Err(std::io::ErrorKind::Other.into()));
+    assert!(world.halt.is_some() && world.answers.is_empty());
+}
+
+#[test]
+fn overlapping_tail_syncs_do_not_starve_the_recovery_points() {
+    let mut world = with_overlapping_tail_syncs();
+    for partition in (0..2).cycle().take(12) {
+        send_large(&mut world, partition);
+        end_sync(&mut world, 0, Ok(()));
+        world.advance(Duration::from_millis(12));
+        if world.out.syncs.iter().any(|sync| TailSlot::of(sync.token).is_none()) {
+            return;
+        }
+    }
+    panic!("no full sync has begun");
 }
 
 #[test]

@@ -19,10 +19,31 @@ pub struct SyncRequest {
     pub directories: Vec<LogPath>,
 }
 
-impl SyncRequest {
-    /// The token of every *tail sync*, which covers only bytes that acknowledgements wait for. A shard has one at a
-    /// time. It need not wait for earlier syncs, but must not succeed for a file for which one of them has failed.
-    pub const TAILS: SyncToken = SyncToken(u64::MAX);
+/// Identifies one of a shard's concurrent *tail syncs*, which cover only bytes that acknowledgements wait for.
+///
+/// They share no file with each other. None needs to wait for earlier syncs, but it must not succeed for a file for
+/// which one of those has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TailSlot(u8);
+
+impl TailSlot {
+    /// How many tail syncs a shard may have in flight.
+    pub const COUNT: usize = 4;
+
+    /// The slots in order.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (0..Self::COUNT as u8).map(Self)
+    }
+
+    /// The slot of a [`SyncRequest`]'s token, if that is a tail sync.
+    pub fn of(token: SyncToken) -> Option<Self> {
+        Self::all().find(|slot| slot.token() == token)
+    }
+
+    /// The token of every sync in this slot.
+    pub fn token(self) -> SyncToken {
+        SyncToken(u64::MAX - u64::from(self.0))
+    }
 }
 
 /// A request to overwrite part of a file durably. The file's name, length and previous bytes are durable already.

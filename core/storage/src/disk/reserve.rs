@@ -21,7 +21,7 @@ use highwater_base::limits::{FULL_DISK_RETRY, RESERVE_FILE_BYTES};
 use highwater_base::time::{Instant, Reason};
 
 use super::space::{Purpose, SpaceConfig, SpaceGauge, SpaceLevel, SpaceReport};
-use super::{Block, CacheMiss, DirEntry, Disk, FileSlice, LogPath, OpenMode, Pin, Space, SyncRequest};
+use super::{Block, CacheMiss, DirEntry, Disk, FileSlice, LogPath, OpenMode, Pin, Space, SyncRequest, TailSlot};
 use crate::wal::BLOCK_BYTES;
 
 const DIRECTORY: &str = "reserve";
@@ -140,12 +140,12 @@ impl DiskWithReserve {
     /// That sync has completed.
     pub fn end_sync(&mut self) {
         self.unsynced.replacements -= std::mem::take(&mut self.unsynced.submitted);
-        self.unsynced.postponed.retain(|token, _| *token == SyncRequest::TAILS);
+        self.unsynced.postponed.retain(|token, _| TailSlot::of(*token).is_some());
     }
 
     /// A tail sync has completed.
-    pub fn end_tail_sync(&mut self) {
-        self.unsynced.postponed.remove(&SyncRequest::TAILS);
+    pub fn end_tail_sync(&mut self, slot: TailSlot) {
+        self.unsynced.postponed.remove(&slot.token());
     }
 
     /// A sync was [postponed](super::SyncPostponed). Releases space for it, and schedules its retry.
