@@ -18,7 +18,6 @@ from typing import Any
 local_cluster: Any = importlib.import_module("local_cluster")
 slow_disk: Any = importlib.import_module("slow_disk")
 
-PARTITIONS = 6
 # So many that none has a request in flight when its next record is due: each record is a batch, and waits only for
 # the brokers.
 PRODUCERS = 101
@@ -48,7 +47,7 @@ def ask(cluster: Any, *words: object) -> Any:
 @contextlib.contextmanager
 def slow_cluster(brokers: int, options: argparse.Namespace) -> Iterator[Any]:
     with tempfile.TemporaryDirectory() as mounts, contextlib.ExitStack() as cleanup:
-        cluster = local_cluster.LocalCluster(os.environ["HIGHWATER"], brokers)
+        cluster = local_cluster.LocalCluster(os.environ["HIGHWATER"], brokers, options.set)
         disks = []
         for broker in range(1, brokers + 1):
             folder = Path(mounts, str(broker))
@@ -66,7 +65,7 @@ def slow_cluster(brokers: int, options: argparse.Namespace) -> Iterator[Any]:
 
 def measure(cluster: Any, topic: str, load: Load, options: argparse.Namespace) -> Any:
     """One round on a new topic, which must have all records afterwards."""
-    ask(cluster, "topic", "create", topic, "--partitions", PARTITIONS, "--replication-factor", cluster.nodes)
+    ask(cluster, "topic", "create", topic, "--partitions", options.partitions, "--replication-factor", cluster.nodes)
     written = ask(cluster, "bench", "write", topic, "--producers", PRODUCERS, "--rate", options.rate,
                   "--record-bytes", load.batch_bytes, "--acks", load.acks, "--seconds", options.seconds)
 
@@ -96,6 +95,8 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=4)
     parser.add_argument("--rate", type=int, default=400, help="batches per second")
+    parser.add_argument("--partitions", type=int, default=6)
+    parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a key of the brokers")
     parser.add_argument("--latency-ms", type=float, default=25)
     parser.add_argument("--file-system", choices=slow_disk.MKFS_FLAGS, default="ext4")
     parser.add_argument("--write-cache", action="store_true", help="delay flushes instead of writes")
