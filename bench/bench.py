@@ -210,7 +210,7 @@ def measure_bounds(case: Case, directory: Path) -> dict:
     if "read MB/s" in case.figures:
         return {"read MB/s": bounds.read_rate(directory)}
     if "MB/s" in case.figures and not case.flush:
-        return {"MB/s": bounds.write_rate(directory, case.bytes_in_flight(), case.brokers)}
+        return {"MB/s": bounds.write_rate(directory, case.bytes_in_flight(), case.brokers, overwrites=case.is_steady)}
     with machine.neighbour(directory) if case.has_neighbour else contextlib.nullcontext():
         return dict(zip(LATENCY + END_TO_END, 2 * bounds.latencies_ms(directory)))
 
