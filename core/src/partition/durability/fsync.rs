@@ -105,8 +105,7 @@ impl SyncLane {
     }
 
     /// The partitions that the next sync must cover.
-    pub(super) fn take_dirty(&mut self, now: Instant) -> BTreeSet<PartitionId> {
-        self.dirty.append(&mut self.tails.take_unrecorded(now));
+    pub(super) fn take_dirty(&mut self) -> BTreeSet<PartitionId> {
         std::mem::take(&mut self.dirty)
     }
 

@@ -218,7 +218,9 @@ impl Durability {
         let mut reached = Vec::new();
         let mut points = Vec::new();
         let releases_space = replicas.take_release_due() || self.is_stopping;
-        for id in replicas.lane.take_dirty(now) {
+        let marked = replicas.lane.take_dirty();
+        let unrecorded = replicas.lane.tails.take_unrecorded(now);
+        for &id in marked.union(&unrecorded) {
             let Some((replica, disk)) = replicas.on_disk(id) else { continue };
             if !self.truncations.contains(id) {
                 points.push((id, replica.log.flushed_offset()));
@@ -237,6 +239,10 @@ impl Durability {
             self.spares.record(id, replica.log.spare_bytes());
             if replica.log.depends_on_sync() {
                 self.recovery_points.bypass_page_cache();
+            }
+            // The log's next tail sync would have to wait for this one's write to the segment.
+            if !marked.contains(&id) && replica.log.is_left_to_tail_syncs() {
+                continue;
             }
             let Some(mut dirty) = replica.log.dirty(disk) else { continue };
             files.append(&mut dirty.files);

@@ -162,6 +162,20 @@ fn overlapping_tail_syncs_do_not_starve_the_recovery_points() {
     panic!("no full sync has begun");
 }
 
+/// Both syncs wrote the segment, one after the other, so the acknowledgement took twice as long.
+#[test]
+fn the_sync_of_the_recovery_points_leaves_the_segment_to_the_tail_sync() {
+    let mut world = world();
+    for _ in 0..2 {
+        send_large(&mut world, 0);
+        send_large(&mut world, 0);
+        world.advance(Duration::from_millis(100));
+        end_sync(&mut world, 0, Ok(()));
+    }
+    let syncs = world.out.syncs.iter().map(|sync| (TailSlot::of(sync.token).is_some(), sync.files.len()));
+    assert_eq!(syncs.collect::<Vec<_>>(), [(false, 1), (true, 1)]);
+}
+
 #[test]
 fn a_full_wal_falls_back_to_segment_syncs_until_it_has_space() {
     let mut world = world();

@@ -184,6 +184,11 @@ impl Durability {
         !self.submitted.is_empty()
     }
 
+    /// Whether the next sync must cover no name and no other file.
+    pub fn has_changes_only_in(&self, file: FileId) -> bool {
+        !self.directory && self.files.union(&self.inherited).all(|changed| *changed == file)
+    }
+
     /// The file is closed; its bytes no longer matter.
     pub fn forget(&mut self, file: FileId) {
         self.files.remove(&file);

@@ -43,6 +43,12 @@ impl Log {
         }
     }
 
+    /// Whether a [prepared](Self::prepare_sync) full sync would only write what a tail sync writes too.
+    pub fn is_left_to_tail_syncs(&self) -> bool {
+        let may_await_trim = self.config.direct_bytes_min.is_some() && !self.direct.is_padded;
+        !may_await_trim && !self.is_recycling() && self.durability.has_changes_only_in(self.active().file)
+    }
+
     /// Adds the files that a tail sync must cover. Its completion is reported through [`Self::mark_tail_synced`].
     ///
     /// # Errors
