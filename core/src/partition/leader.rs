@@ -144,7 +144,7 @@ impl Leader {
             self.epoch_start = self.replica.log.end_offset();
             self.pending.clear();
             self.repairs.begin_epoch();
-            self.followers.reset(now, others);
+            self.followers.begin_next_epoch(now, others, self.epoch_start);
         } else {
             self.pending.settle(state.partition_epoch);
             self.followers.keep(now, others);

@@ -72,6 +72,12 @@ fn a_log_that_starts_over_loses_no_counted_record_in_a_kill() {
     run(10190).assert_holds(&Variation::default());
 }
 
+/// Each change of `flush` began a leader epoch, in which a stalled follower counted as caught up again.
+#[test]
+fn a_series_of_leader_epochs_keeps_no_stalled_follower_in_the_isr() {
+    run(5_701_344).assert_holds(&Variation::default());
+}
+
 #[test]
 fn the_same_seeds_leave_the_same_trace_whatever_the_threads_do() {
     let plan = plan(0, 40);

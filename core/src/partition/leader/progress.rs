@@ -72,6 +72,23 @@ impl Followers {
         self.by_id = replicas.map(|(replica, in_sync)| (replica, fresh(in_sync))).collect();
     }
 
+    /// Begins another epoch of the same leader. An ISR member that lags gets no more time by that: a series of epochs
+    /// would keep it in the ISR, and no write would be acknowledged meanwhile.
+    pub(super) fn begin_next_epoch(
+        &mut self,
+        now: Instant,
+        replicas: impl Iterator<Item = (BrokerId, bool)>,
+        leader_end: Offset,
+    ) {
+        let before = std::mem::take(&mut self.by_id);
+        self.reset(now, replicas);
+        for (replica, progress) in &mut self.by_id {
+            if let Some(lagging) = before.get(replica).filter(|known| known.is_in_sync && !known.has_all(leader_end)) {
+                progress.caught_up_at = progress.caught_up_at.min(lagging.caught_up_at);
+            }
+        }
+    }
+
     /// Updates the followers within a leader epoch. One that has left the ISR must fetch again before it can rejoin.
     pub(super) fn keep(&mut self, now: Instant, replicas: impl Iterator<Item = (BrokerId, bool)>) {
         let known = std::mem::take(&mut self.by_id);
@@ -172,8 +189,7 @@ impl Followers {
     /// Whether a replica has had the whole log within the last `lag_max`.
     pub(super) fn is_caught_up(&self, replica: BrokerId, now: Instant, lag_max: Duration, leader_end: Offset) -> bool {
         let Some(progress) = self.by_id.get(&replica) else { return false };
-        let has_all = progress.position.is_some_and(|position| position.end >= leader_end);
-        has_all || progress.caught_up_at.is_some_and(|at| now.since(at) <= lag_max)
+        progress.has_all(leader_end) || progress.caught_up_at.is_some_and(|at| now.since(at) <= lag_max)
     }
 
     pub(super) fn is_disk_full(&self, replica: BrokerId) -> bool {
@@ -196,6 +212,10 @@ impl Followers {
 }
 
 impl Progress {
+    fn has_all(&self, leader_end: Offset) -> bool {
+        self.position.is_some_and(|position| position.end >= leader_end)
+    }
+
     fn note_fetch(&mut self, now: Instant, replica: &FetchingReplica, offset: Offset, leader_end: Offset) {
         let synced = synced_offset(replica, offset);
         self.note_synced(synced);
@@ -306,6 +326,18 @@ mod tests {
         assert_eq!(followers.lowest_end(at(36), timeout), Offset(i64::MAX));
         assert!(!followers.is_bootstrapping(&replica(), Offset(3)), "what has gone meanwhile it will not learn");
         assert!(followers.is_bootstrapping(&replica(), Offset(0)), "it has begun again");
+    }
+
+    #[test]
+    fn another_epoch_of_the_leader_gives_more_time_only_to_a_follower_that_has_all() {
+        let at = |seconds| Instant::default() + Duration::from_secs(seconds);
+        for (fetched, expected) in [(8, false), (9, true)] {
+            let mut followers = Followers::default();
+            followers.reset(at(0), [(TWO, true)].into_iter());
+            followers.note_fetch(at(0), &image(false), &replica(), Offset(fetched), Offset(9));
+            followers.begin_next_epoch(at(20), [(TWO, true)].into_iter(), Offset(9));
+            assert_eq!(followers.is_caught_up(TWO, at(31), Duration::from_secs(30), Offset(9)), expected);
+        }
     }
 
     /// Regression: producers kept more in flight than one fetch returns, so no follower ever counted as caught up.
