@@ -13,6 +13,9 @@ use super::options::ClientOptions;
 /// Retry interval while a coordinator is not available.
 pub const RETRY_AFTER: Duration = Duration::from_millis(100);
 
+/// How long all brokers may take to respond before their list is fetched again. The last attempt has the full timeout.
+const RELIST_AFTER_SECONDS: [u64; 3] = [1, 2, 4];
+
 /// The broker that coordinates a group or a transactional id, once there is one.
 pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, key: &str) -> Result<Target, CliError> {
     let request = admin::coordinators::find(key_type, key);
@@ -31,6 +34,32 @@ pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, 
             code,
             found.error_message.as_deref(),
         )),
+    }
+}
+
+/// The responses of all brokers. One that has just died is still listed for a moment, and others take over its work.
+pub async fn call_all<R: RequestMessage + Into<AnyRequest> + Clone>(
+    session: &mut Session,
+    options: &ClientOptions,
+    request: R,
+    code_of: impl Fn(&R::Response) -> Option<i16>,
+) -> Result<Vec<(BrokerId, R::Response)>, CliError> {
+    let mut limits = RELIST_AFTER_SECONDS.into_iter().map(Duration::from_secs);
+    loop {
+        let brokers = session.call(Target::Any, admin::cluster::describe()).await?.brokers;
+        let calls = async {
+            let mut responses = Vec::new();
+            for broker in brokers.iter().map(|broker| BrokerId(broker.broker_id)) {
+                let target = Target::Broker(broker);
+                responses.push((broker, call_with_retries(session, options, target, request.clone(), &code_of).await?));
+            }
+            Ok(responses)
+        };
+
+        let Some(limit) = limits.next() else { return calls.await };
+        if let Ok(outcome) = tokio::time::timeout(limit, calls).await {
+            return outcome;
+        }
     }
 }
 

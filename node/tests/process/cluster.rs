@@ -128,6 +128,23 @@ fn three_brokers_start_with_one_command_survive_one_and_stop_with_another() {
     assert_eq!(fixture.states(), ["down"; 3]);
 }
 
+/// The command waited for the dead broker until its timeout, although the others had taken over.
+#[test]
+fn groups_are_listed_right_after_the_death_of_the_controller() {
+    let fixture = Fixture::new();
+    fixture.start(&["--nodes", "3", "--port", "0"]);
+    // The others can elect a controller only once they are voters.
+    while fixture.client(&["quorum", "status"], "").contains("learner") {}
+    fixture.client(&["topic", "create", "orders"], "");
+    let (_, rows) = fixture.status();
+    let controller = rows.iter().position(|row| row["controller"] == true).unwrap();
+    let survivor = rows[(controller + 1) % 3]["address"].as_str().unwrap();
+
+    kill_process(fixture.pid(controller + 1).unwrap(), Signal::KILL).unwrap();
+    let (code, said) = said(&highwater().args(["group", "list", "--bootstrap", survivor]).output().unwrap());
+    assert_eq!(code, 0, "{said}");
+}
+
 #[test]
 fn a_broker_whose_directory_was_removed_comes_back_as_itself() {
     let fixture = Fixture::new();

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Subcommand;
-use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Target, admin};
@@ -108,13 +107,13 @@ struct ListRow {
 }
 
 async fn list(options: &ClientOptions, states: Vec<String>) -> Result<(), CliError> {
-    let mut session = options.session();
+    let mut request = admin::groups::list();
+    request.states_filter = states;
+    let responses =
+        coordinator::call_all(&mut options.session(), options, request, |response| Some(response.error_code)).await?;
+
     let mut rows = Vec::new();
-    let cluster = session.call(Target::Any, admin::cluster::describe()).await?;
-    for broker in cluster.brokers {
-        let mut request = admin::groups::list();
-        request.states_filter = states.clone();
-        let response = session.call(Target::Broker(BrokerId(broker.broker_id)), request).await?;
+    for (broker, response) in responses {
         if let Some(code) = error_of(response.error_code) {
             return Err(CliError::rejected("list groups", code, None));
         }
@@ -123,7 +122,7 @@ async fn list(options: &ClientOptions, states: Vec<String>) -> Result<(), CliErr
             state: group.group_state,
             kind: group.group_type,
             protocol_type: group.protocol_type,
-            coordinator: broker.broker_id,
+            coordinator: broker.0,
         }));
     }
     rows.sort_by(|a, b| a.group.cmp(&b.group));

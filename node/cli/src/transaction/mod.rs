@@ -5,7 +5,6 @@ mod hanging;
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
-use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::{Target, admin};
 use highwater_terminal::table::{self, Table, print_line};
@@ -105,10 +104,9 @@ async fn listed(
     request: ListTransactionsRequest,
 ) -> Result<Vec<ListRow>, CliError> {
     let mut rows = Vec::new();
-    for broker in session.call(Target::Any, admin::cluster::describe()).await?.brokers {
-        let target = Target::Broker(BrokerId(broker.broker_id));
-        let response =
-            call_with_retries(session, options, target, request.clone(), |response| Some(response.error_code)).await?;
+    for (broker, response) in
+        coordinator::call_all(session, options, request, |response| Some(response.error_code)).await?
+    {
         require("list transactions", response.error_code)?;
         if let Some(unknown) = response.unknown_state_filters.first() {
             return Err(usage(format!("unknown state {unknown}; valid states: {}", STATES.join(", "))));
@@ -117,7 +115,7 @@ async fn listed(
             transactional_id: row.transactional_id,
             state: row.transaction_state,
             producer_id: row.producer_id,
-            coordinator: broker.broker_id,
+            coordinator: broker.0,
         }));
     }
     rows.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
