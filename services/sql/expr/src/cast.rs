@@ -163,8 +163,49 @@ pub(crate) fn parse_number(text: &str, to: &Type) -> Result<Value> {
         Type::Date | Type::Time | Type::Timestamp => {
             text.parse().ok().map(|number| from_integer(number, to)).transpose()?.flatten()
         }
-        Type::Int | Type::BigInt if text.contains(['.', 'e', 'E']) => convert(&parse(text, &Type::Double)?, to)?,
+        Type::Int | Type::BigInt if text.contains(['.', 'e', 'E']) => {
+            from_integer(whole_part(text).ok_or_else(decimal::overflow)?, to)?
+        }
         _ => return parse(text, to),
     };
     converted.ok_or_else(|| Error::new(format_args!("{text:.60} is not a value of {to}")))
+}
+
+/// A JSON number without its fraction, if that fits. A DOUBLE would lose digits of a large one.
+fn whole_part(number: &str) -> Option<i128> {
+    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let unsigned = mantissa.trim_start_matches('-');
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+
+    // The cast saturates. With so many zeros appended, every number but 0 overflows.
+    let whole_digits = (whole.len() as f64 + exponent.parse::<f64>().ok()?) as usize;
+    let zeros = std::iter::repeat_n('0', i128::MAX.ilog10() as usize + 1);
+
+    let mut magnitude = 0_i128;
+    for digit in whole.chars().chain(fraction.chars()).chain(zeros).take(whole_digits) {
+        magnitude = magnitude.checked_mul(10)?.checked_add(digit.to_digit(10)?.into())?;
+    }
+    Some(if mantissa.starts_with('-') { -magnitude } else { magnitude })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_integer_with_a_point_or_an_exponent_keeps_all_its_digits() {
+        for (text, expected) in [
+            ("1234567890123456789.00", Some(1_234_567_890_123_456_789)),
+            ("9.007199254740993E+15", Some(9_007_199_254_740_993)),
+            ("-9223372036854775808.9", Some(i64::MIN)),
+            ("-9223372036854775809.0", None),
+            ("12e3", Some(12_000)),
+            ("199e-2", Some(1)),
+            ("1e-99999999999999999999", Some(0)),
+            ("0e99999999999999999999", Some(0)),
+            ("1e99999999999999999999", None),
+        ] {
+            assert_eq!(parse_number(text, &Type::BigInt).ok(), expected.map(Value::Int64), "{text}");
+        }
+    }
 }

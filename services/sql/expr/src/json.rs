@@ -282,8 +282,7 @@ fn is_exactly(json: &str, ty: &Type) -> bool {
 
     match ty {
         Type::Double => json.parse().is_ok_and(f64::is_finite) && (is_double || !fraction.is_empty()),
-        // An integer with a point is read through a DOUBLE.
-        Type::Int | Type::BigInt => integer.is_some() && has_scale(0) && (is_double || fraction.is_empty()),
+        Type::Int | Type::BigInt => integer.is_some() && has_scale(0),
         Type::Decimal(_, scale) => integer.is_some() && has_scale(*scale),
         _ => true,
     }
