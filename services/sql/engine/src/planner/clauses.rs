@@ -83,6 +83,13 @@ impl Clauses {
             clauses.group.push(part);
         }
 
+        let reads_bounds = |call: &&Call| call.args.iter().any(|arg| reads_from(arg, input.len()));
+        if let Some((_, span)) = select.window
+            && let Some(Call { name, .. }) = binder.calls.iter().flatten().find(reads_bounds)
+        {
+            fail!(span => "{name} cannot aggregate the bounds of this window: use them outside of it");
+        }
+
         Ok(Self { calls: binder.calls, arrays: binder.arrays.unwrap_or_default(), ..clauses })
     }
 

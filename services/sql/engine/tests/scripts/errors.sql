@@ -44,6 +44,10 @@ SELECT amount, COUNT(*) FROM orders GROUP BY id;
 --> error: line 1:8: AMOUNT must be in GROUP BY, or inside an aggregate such as LATEST_BY_OFFSET(AMOUNT)
 -->   SELECT amount, COUNT(*) FROM orders GROUP BY id;
 -->          ^^^^^^
+SELECT MAX(ROWTIME - WINDOWSTART) FROM orders WINDOW TUMBLING (SIZE 5 SECONDS) GROUP BY id;
+--> error: line 1:54: MAX cannot aggregate the bounds of this window: use them outside of it
+-->   SELECT MAX(ROWTIME - WINDOWSTART) FROM orders WINDOW TUMBLING (SIZE 5 SECONDS) GROUP BY id;
+-->                                                        ^^^^^^^^^^^^^^^^^^^^^^^^^
 SELECT * FROM orders WHERE COUNT(*) > 1;
 --> error: line 1:28: COUNT is an aggregate, which can only be in the columns, HAVING and ORDER BY, and not in another
 -->   SELECT * FROM orders WHERE COUNT(*) > 1;
