@@ -166,12 +166,13 @@ fn overlapping_tail_syncs_do_not_starve_the_recovery_points() {
 #[test]
 fn the_sync_of_the_recovery_points_leaves_the_segment_to_the_tail_sync() {
     let mut world = world();
-    for _ in 0..2 {
-        send_large(&mut world, 0);
-        send_large(&mut world, 0);
-        world.advance(Duration::from_millis(100));
-        end_sync(&mut world, 0, Ok(()));
-    }
+    send_large(&mut world, 0);
+    world.sync_all();
+
+    send_large(&mut world, 0);
+    send_large(&mut world, 0);
+    world.advance(Duration::from_millis(100));
+    end_sync(&mut world, 0, Ok(()));
     let syncs = world.out.syncs.iter().map(|sync| (TailSlot::of(sync.token).is_some(), sync.files.len()));
     assert_eq!(syncs.collect::<Vec<_>>(), [(false, 1), (true, 1)]);
 }
