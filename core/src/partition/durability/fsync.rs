@@ -80,7 +80,7 @@ impl SyncLane {
         self.wanted_at().filter(|_| !self.tails.is_in_flight())
     }
 
-    /// When the next tail sync is due. It overlaps no other while a full sync waits for them, which would starve.
+    /// When the next tail sync is due. None overlaps while a full sync waits, or that one would starve.
     pub(super) fn tail_sync_due(&self) -> Option<Instant> {
         let due = self.tails.due()?;
         let yields = self.tails.is_in_flight() && self.wanted_at().is_some_and(|wanted_at| wanted_at <= due);

@@ -51,7 +51,7 @@ pub(super) struct TailSyncs {
 struct InFlight {
     submitted_at: Instant,
     logs: BTreeSet<PartitionId>,
-    /// Those of them that have appended since, and need another sync.
+    /// The logs of this sync that have appended since, and need another sync.
     queued: BTreeSet<PartitionId>,
 }
 
@@ -116,7 +116,7 @@ impl TailSyncs {
         std::mem::take(&mut self.pending)
     }
 
-    /// Begins a sync for some of them.
+    /// Begins a sync for logs that were just taken as pending.
     pub(super) fn submit(&mut self, logs: BTreeSet<PartitionId>) -> TailSlot {
         let slot = TailSlot::all().find(|slot| !self.in_flight.contains_key(slot)).expect("a due sync has a slot");
         self.in_flight.insert(slot, InFlight { submitted_at: self.submitted_at, logs, queued: BTreeSet::new() });
