@@ -233,6 +233,11 @@ impl BatchHeader {
         (self.attributes & Self::DELETE_HORIZON != 0).then_some(self.base_timestamp)
     }
 
+    /// The first record's timestamp, or the largest if a delete horizon has taken its place.
+    pub fn first_timestamp(&self) -> i64 {
+        if self.delete_horizon().is_some() { self.max_timestamp } else { self.timestamp(0) }
+    }
+
     /// Whether the batch comes from an idempotent producer.
     pub fn has_producer_id(&self) -> bool {
         self.producer_id >= 0

@@ -16,6 +16,7 @@
 mod batch;
 mod builder;
 mod compression;
+mod indexed;
 mod marker;
 mod record;
 mod retain;
@@ -23,6 +24,7 @@ mod retain;
 pub use batch::{BatchError, BatchHeader, Batches, SoundBatches, TimestampType, crc32c, verify_crc};
 pub use builder::{BatchBuilder, RecordParts};
 pub use compression::{Codecs, Compression, recompress};
+pub use indexed::{IndexedBatch, IndexedRecord};
 pub use marker::Marker;
 pub use record::{ControlType, Record, RecordIter, RecordSummary, RecordView, records, records_with, walk};
 pub use retain::{Retained, StoredRecord, retain};

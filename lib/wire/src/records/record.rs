@@ -162,8 +162,8 @@ pub fn records_with(codecs: &mut Codecs, batch: &Bytes, limit: u64) -> Result<Re
 /// The records of one batch. After an error nothing follows.
 #[derive(Clone, Debug)]
 pub struct RecordIter {
-    header: BatchHeader,
-    rest: Bytes,
+    pub(super) header: BatchHeader,
+    pub(super) rest: Bytes,
     index: i32,
 }
 
@@ -217,7 +217,7 @@ impl<'a> RecordView<'a> {
 }
 
 #[inline]
-fn take_varlong(rest: &mut &[u8]) -> Option<i64> {
+pub(super) fn take_varlong(rest: &mut &[u8]) -> Option<i64> {
     let mut zigzag = 0;
     for shift in (0..u64::BITS).step_by(7) {
         let byte = *rest.split_off_first()?;
@@ -236,7 +236,7 @@ fn take_length(rest: &mut &[u8]) -> Option<Option<usize>> {
 }
 
 #[inline]
-fn take_slice<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
+pub(super) fn take_slice<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     take_length(rest)?.map_or(Some(None), |length| rest.split_off(..length).map(Some))
 }
 
