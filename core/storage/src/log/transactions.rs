@@ -123,6 +123,26 @@ impl Log {
         Ok(end)
     }
 
+    /// The first timestamp of the first batch from `from` up to `end` that has records and is not aborted.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn first_timestamp(&self, disk: &dyn Disk, from: Offset, end: Offset) -> io::Result<Option<i64>> {
+        let mut next = from.max(self.start);
+        for _ in 0..TRAILING_BATCHES_MAX {
+            let base = self.segments.range(..=next).next_back().map_or(next, |(base, _)| *base);
+            let found = self.segments.range(base..).find(|(_, segment)| segment.next > next);
+            let Some((_, segment)) = found.filter(|_| next < end) else { break };
+
+            next = match Headers::new(disk, segment.file, segment.size).at(segment.locate(disk, next)?)? {
+                Some(header) if self.has_live_records(&header) => return Ok(Some(header.first_timestamp())),
+                Some(header) => Offset(header.next_offset()),
+                None => segment.next,
+            };
+        }
+        Ok(None)
+    }
+
     /// Whether a batch has records that are committed, or may yet be.
     fn has_live_records(&self, header: &BatchHeader) -> bool {
         let mut aborted = self.aborted_between(Offset(header.base_offset), Offset(header.next_offset()));
