@@ -38,7 +38,8 @@ use super::record::{
 };
 use super::{DataKeyRecord, KeysRetiredRecord, Roster, TopicKeys, is_internal};
 use crate::config::{
-    BrokerConfig, Configs, Layers, MemberTimes, TopicConfig, TopicDefaults, Value, resolve_group, topic_key,
+    BrokerConfig, Configs, Layers, MemberTimes, ShareGroupConfig, TopicConfig, TopicDefaults, Value, resolve_group,
+    topic_key,
 };
 
 /// Brokers, topics, partitions and configuration as of one offset of the metadata log.
@@ -88,6 +89,7 @@ pub struct Topic {
 struct ConfiguredGroup {
     configs: Arc<Configs>,
     times: MemberTimes,
+    share: Arc<ShareGroupConfig>,
 }
 
 impl Image {
@@ -244,6 +246,16 @@ impl Image {
     /// A consumer group's effective timeouts on this broker; `None` if the group has no overrides.
     pub fn member_times(&self, group: &str) -> Option<MemberTimes> {
         self.group_configs.get(group).map(|group| group.times)
+    }
+
+    /// A share group's effective settings on this broker.
+    pub fn share_config(&self, group: &str) -> &Arc<ShareGroupConfig> {
+        self.group_configs.get(group).map_or(&self.share_settings().defaults, |group| &group.share)
+    }
+
+    /// The groups that have overrides.
+    pub fn configured_groups(&self) -> impl Iterator<Item = &str> {
+        self.group_configs.keys().map(|group| &**group)
     }
 
     /// The level that a feature was set to.
@@ -480,7 +492,8 @@ impl Image {
         }
         // The broker keys that affect this are read-only, so the result stays valid.
         let times = self.with_layers(|layers| resolve_group(&configs, layers));
-        self.group_configs.insert_mut(group.into(), Arc::new(ConfiguredGroup { configs, times }));
+        let share = Arc::new(self.with_layers(|layers| ShareGroupConfig::resolve(&configs, layers)));
+        self.group_configs.insert_mut(group.into(), Arc::new(ConfiguredGroup { configs, times, share }));
     }
 
     /// Recomputes every topic's effective configuration after a broker key has changed.

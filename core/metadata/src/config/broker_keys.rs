@@ -7,6 +7,7 @@ mod http;
 mod network;
 mod node;
 mod replication;
+mod share;
 mod topics;
 
 use super::TLS_KEYS;
@@ -31,6 +32,7 @@ const SUBJECTS: &[&[Key]] = &[
     network::KEYS,
     node::KEYS,
     replication::KEYS,
+    share::KEYS,
     topics::KEYS,
 ];
 

@@ -8,7 +8,7 @@ use super::key::{Value, parse_in};
 use super::layers::{Layers, effective};
 use super::reader::{Reader, known};
 use super::{Configs, broker_key};
-use crate::config::MemberTimes;
+use crate::config::{MemberTimes, ShareGroupConfig};
 
 /// The effective settings of a group with these overrides. A value outside the broker's current bounds is clamped.
 pub fn resolve_group(group: &Configs, broker: &Layers<'_>) -> MemberTimes {
@@ -27,12 +27,12 @@ pub fn resolve_group(group: &Configs, broker: &Layers<'_>) -> MemberTimes {
 /// If the key is unknown, or the value is invalid or outside the broker's bounds.
 pub fn check_group_value(name: &str, value: &str, broker: &Layers<'_>) -> Result<(), Refusal> {
     let Value::Integer(number) = parse_in(GROUP_KEYS, name, value)? else { return Ok(()) };
-    let bounds = BOUNDS.iter().find(|bounds| bounds.key == name).expect("a test finds bounds for every key");
-    let [min, max] = limits(bounds, broker);
-    if u64::try_from(number).is_ok_and(|number| (min..=max).contains(&number)) {
+    let Some([min_key, max_key]) = bounding_keys(name) else { return Ok(()) };
+    let [min, max] = [min_key, max_key].map(|key| broker.integer(key));
+    if (min..=max).contains(&number) {
         return Ok(());
     }
-    let reason = format!("must be between {min} and {max}, the broker's {} and {}", bounds.min, bounds.max);
+    let reason = format!("must be between {min} and {max}, the broker's {min_key} and {max_key}");
     Err(Refusal::InvalidValue { key: name.to_owned(), value: value.to_owned(), reason })
 }
 
@@ -42,7 +42,17 @@ pub fn check_group_value(name: &str, value: &str, broker: &Layers<'_>) -> Result
 /// The two keys that conflict.
 pub fn check_group_configs(group: &Configs, broker: &Layers<'_>) -> Result<(), Refusal> {
     let times = resolve_group(group, broker);
-    check_times(times, HEARTBEAT_INTERVAL.key, SESSION_TIMEOUT.key)
+    check_times(times, HEARTBEAT_INTERVAL.key, SESSION_TIMEOUT.key)?;
+
+    let share = ShareGroupConfig::resolve(group, broker);
+    check_times(share.times, "share.heartbeat.interval.ms", "share.session.timeout.ms")
+}
+
+/// The broker keys for the minimum and the maximum of a group key, if it has them.
+pub(super) fn bounding_keys(name: &str) -> Option<[&'static str; 2]> {
+    let (protocol, setting) = name.split_once('.')?;
+    let bound = |side| Some(broker_key(&format!("group.{protocol}.{side}.{setting}"))?.name);
+    Some([bound("min")?, bound("max")?])
 }
 
 /// Checks that the broker's defaults for groups are within its bounds and consistent with each other.

@@ -34,6 +34,7 @@ mod machines;
 mod quorum;
 mod schema_validation;
 mod scrub;
+mod share;
 mod topic;
 mod topic_keys;
 
@@ -67,6 +68,7 @@ pub use machines::{
 pub use quorum::ListedNode;
 pub use schema_validation::{SchemaValidation, SubjectNameStrategy};
 pub use scrub::ScrubConfig;
+pub use share::{DEAD_LETTERS_ENABLE, OffsetReset, ShareGroupConfig, ShareSettings};
 pub use topic::{
     CleanupPolicy, CompressionType, Flush, ThrottledReplicas, TopicConfig, TopicDefaults, check_topic_configs,
     check_topic_value,

@@ -101,6 +101,8 @@ pub struct TopicConfig {
     pub delete_retention_ms: u64,
     /// `encryption.key.version`, if `encryption` is on.
     pub key_version: Option<KeyVersion>,
+    /// `errors.deadletterqueue.group.enable`.
+    pub takes_dead_letters: bool,
     /// `flush`.
     pub flush: Flush,
     /// `follower.replication.throttled.replicas`.
@@ -209,6 +211,7 @@ impl TopicConfig {
                 None => read.integer("segment.bytes"),
             },
             segment_ms: read.integer("segment.ms"),
+            takes_dead_letters: read.boolean(super::DEAD_LETTERS_ENABLE),
             unclean_leader_election_enable: read.boolean("unclean.leader.election.enable"),
         }
     }

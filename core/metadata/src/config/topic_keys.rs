@@ -112,6 +112,13 @@ pub const TOPIC_KEYS: &[Key] = &[
          encrypted with a new data key. Highwater's own key.",
     ),
     Key::new(
+        "errors.deadletterqueue.group.enable",
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Whether share groups may write their dead letters to the topic.",
+    ),
+    Key::new(
         "file.delete.delay.ms",
         Kind::Long,
         Some("60000"),

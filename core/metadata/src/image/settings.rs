@@ -1,15 +1,18 @@
 //! The dynamic broker keys that every shard reads from every image. They are parsed only when a broker key changes.
 
+use std::sync::Arc;
+
 use super::Image;
-use crate::config::{CleanerConfig, Layers};
+use crate::config::{CleanerConfig, Layers, ShareSettings};
 
 /// Their effective values on this broker.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct Settings {
     replication_rates: (u64, u64),
     producer_id_expiration_ms: i64,
     /// For all shards together.
     cleaner: CleanerConfig,
+    share: Arc<ShareSettings>,
 }
 
 impl Settings {
@@ -19,6 +22,7 @@ impl Settings {
             replication_rates: (rate("leader.replication.throttled.rate"), rate("follower.replication.throttled.rate")),
             producer_id_expiration_ms: layers.integer("producer.id.expiration.ms"),
             cleaner: layers.cleaner(),
+            share: Arc::new(ShareSettings::resolve(layers)),
         }
     }
 }
@@ -32,6 +36,11 @@ impl Image {
     /// The effective `producer.id.expiration.ms` on this broker.
     pub fn producer_id_expiration_ms(&self) -> i64 {
         self.settings.producer_id_expiration_ms
+    }
+
+    /// This broker's settings for all share groups.
+    pub fn share_settings(&self) -> &ShareSettings {
+        &self.settings.share
     }
 
     /// The log cleaner settings for each of this broker's `shards`.

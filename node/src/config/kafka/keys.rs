@@ -85,9 +85,10 @@ pub const KAFKA_KEYS: &[KafkaKeys] = &[
          `highwater topic create`.",
     ),
     any(
-        &["group.share.*", "share.coordinator.*", "share.fetch.*", "group.streams.*"],
-        "Share groups and streams groups are not supported.",
+        &["group.share.*", "share.coordinator.*", "share.fetch.*"],
+        "A share group's own coordinator stores its state, and assigns at each heartbeat.",
     ),
+    any(&["group.streams.*"], "Streams groups are not supported."),
     any(
         &["remote.*", "rlmm.config.*", "rsm.config.*", "log.local.retention.*", "follower.fetch.last.tiered.*"],
         "Tiered storage is not supported. Records stay on the local disk for their whole retention.",

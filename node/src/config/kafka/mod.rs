@@ -206,7 +206,7 @@ mod tests {
         for setting in [
             "controlled.shutdown.enable=false",
             "log.cleaner.enable=TRUE",
-            "group.share.max.size=10",
+            "group.streams.max.size=10",
             "create.topic.policy.class.name=",
             "confluent.license.topic.replication.factor=1",
             "listener.name.outside.oauthbearer.sasl.login.class=a.Login",

@@ -1,0 +1,193 @@
+//! The configuration of share groups, resolved and typed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_wire::Isolation;
+
+use super::group::bounding_keys;
+use super::layers::{Layers, effective};
+use super::reader::{Reader, known};
+use super::{Configs, MemberTimes, Value, broker_key, group_key};
+
+/// The topic key that admits dead letters.
+pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+
+/// The longest delay or backoff: a week, which is the default retention.
+pub(super) const WAIT_MS_MAX: i64 = 7 * 24 * 3600 * 1000;
+
+/// The effective settings of one share group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareGroupConfig {
+    /// `share.session.timeout.ms` and `share.heartbeat.interval.ms`.
+    pub times: MemberTimes,
+    /// `share.auto.offset.reset`.
+    pub offset_reset: OffsetReset,
+    /// `share.isolation.level`.
+    pub isolation: Isolation,
+    /// `share.record.lock.duration.ms`.
+    pub lock_duration: Duration,
+    /// `share.renew.acknowledge.enable`.
+    pub allows_renewal: bool,
+    /// `share.delivery.count.limit`.
+    pub deliveries_max: i16,
+    /// `share.partition.max.record.locks`.
+    pub locks_max: i64,
+    /// `share.partition.max.unfinished.records`.
+    pub unfinished_max: i64,
+    /// `share.retry.backoff.ms`.
+    pub backoff: Duration,
+    /// `share.retry.backoff.max.ms`, but at least `backoff`.
+    pub backoff_max: Duration,
+    /// `share.delivery.delay.ms`.
+    pub delay: Duration,
+    /// Whether `share.ordering` is `key`.
+    pub orders_by_key: bool,
+    /// `errors.deadletterqueue.topic.name`, unless it is empty.
+    pub dead_letter_topic: Option<String>,
+    /// `errors.deadletterqueue.copy.record.enable`.
+    pub copies_dead_records: bool,
+}
+
+/// Where a share group starts in a topic that is new to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetReset {
+    /// At the end of the log.
+    Latest,
+    /// At the log start offset.
+    Earliest,
+    /// At the first record that is younger than so many milliseconds.
+    ByDuration(i64),
+}
+
+/// A broker's settings for all share groups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareSettings {
+    /// The settings of a group without overrides.
+    pub defaults: Arc<ShareGroupConfig>,
+    /// `group.share.max.size`.
+    pub members_max: usize,
+    /// `group.share.max.share.sessions`.
+    pub sessions_max: usize,
+    /// `errors.deadletterqueue.topic.name.prefix`.
+    pub dead_letter_prefix: String,
+    /// `errors.deadletterqueue.auto.create.topics.enable`.
+    pub creates_dead_letter_topics: bool,
+}
+
+impl ShareGroupConfig {
+    /// The settings of a group with these overrides. An override outside the broker's current bounds is clamped.
+    pub fn resolve(group: &Configs, broker: &Layers<'_>) -> Self {
+        let read = Reader(|name: &str| {
+            let key = known(group_key(name), name);
+            let bounds = group.get(name).and_then(|_| bounding_keys(name));
+            match (effective(key, &broker.group_settings(group, key)), bounds) {
+                (Some(Value::Integer(number)), Some([min, max])) => {
+                    Some(Value::Integer(number.max(broker.integer(min)).min(broker.integer(max))))
+                }
+                (value, _) => value,
+            }
+        });
+        let millis = |name| Duration::from_millis(read.integer(name));
+        let backoff = millis("share.retry.backoff.ms");
+        let is_read_committed = read.text("share.isolation.level") == "read_committed";
+
+        Self {
+            times: MemberTimes {
+                session_timeout: millis("share.session.timeout.ms"),
+                heartbeat_interval: millis("share.heartbeat.interval.ms"),
+            },
+            offset_reset: OffsetReset::parse(&read.text("share.auto.offset.reset")).expect("it passed its check"),
+            isolation: if is_read_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted },
+            lock_duration: millis("share.record.lock.duration.ms"),
+            allows_renewal: read.boolean("share.renew.acknowledge.enable"),
+            deliveries_max: read.integer("share.delivery.count.limit"),
+            locks_max: read.integer("share.partition.max.record.locks"),
+            unfinished_max: read.integer("share.partition.max.unfinished.records"),
+            backoff,
+            backoff_max: millis("share.retry.backoff.max.ms").max(backoff),
+            delay: millis("share.delivery.delay.ms"),
+            orders_by_key: read.text("share.ordering") == "key",
+            dead_letter_topic: Some(read.text("errors.deadletterqueue.topic.name")).filter(|name| !name.is_empty()),
+            copies_dead_records: read.boolean("errors.deadletterqueue.copy.record.enable"),
+        }
+    }
+
+    /// The backoff after so many failed deliveries.
+    pub fn backoff_after(&self, deliveries: i16) -> Duration {
+        let factor = 2_u32.saturating_pow(u32::try_from(deliveries - 1).unwrap_or(0));
+        self.backoff.saturating_mul(factor).min(self.backoff_max)
+    }
+}
+
+impl OffsetReset {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let reset = match text {
+            "latest" => Some(Self::Latest),
+            "earliest" => Some(Self::Earliest),
+            _ => text.strip_prefix("by_duration:").and_then(duration_ms).map(Self::ByDuration),
+        };
+        reset.ok_or_else(|| "must be latest, earliest, or by_duration: with a duration such as P1DT2H30M".to_owned())
+    }
+}
+
+impl ShareSettings {
+    pub(crate) fn resolve(broker: &Layers<'_>) -> Self {
+        let read = Reader(|name: &str| broker.broker_value(known(broker_key(name), name)));
+        Self {
+            defaults: Arc::new(ShareGroupConfig::resolve(&Configs::new(), broker)),
+            members_max: read.integer("group.share.max.size"),
+            sessions_max: read.integer("group.share.max.share.sessions"),
+            dead_letter_prefix: read.text("errors.deadletterqueue.topic.name.prefix"),
+            creates_dead_letter_topics: read.boolean("errors.deadletterqueue.auto.create.topics.enable"),
+        }
+    }
+}
+
+pub(super) fn check_dead_letter_topic(name: &str) -> Result<(), String> {
+    if name.starts_with("__") { Err("must not begin with __, which marks internal topics".to_owned()) } else { Ok(()) }
+}
+
+/// Parses an ISO 8601 duration in days, hours, minutes and seconds.
+fn duration_ms(text: &str) -> Option<i64> {
+    let text = text.to_ascii_uppercase();
+    let body = text.strip_prefix('P').filter(|body| !body.is_empty() && !body.ends_with('T'))?;
+    let (days, time) = body.split_once('T').unwrap_or((body, ""));
+
+    let mut seconds = 0.0;
+    for (mut rest, units) in [(days, &[('D', 86_400.0)][..]), (time, &[('H', 3600.0), ('M', 60.0), ('S', 1.0)])] {
+        for &(unit, factor) in units {
+            let Some((number, later)) = rest.split_once(unit) else { continue };
+            seconds += factor * number.parse::<f64>().ok().filter(|number| number.is_finite() && *number >= 0.0)?;
+            rest = later;
+        }
+        if !rest.is_empty() {
+            return None;
+        }
+    }
+    Some((seconds * 1000.0) as i64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_are_read_as_iso_8601() {
+        for (text, expected) in [("PT1H", 3_600_000), ("p1dt2m", 86_520_000), ("PT0.5S", 500), ("P0D", 0)] {
+            assert_eq!(duration_ms(text), Some(expected), "{text}");
+        }
+        for text in ["", "P", "PT", "P1H", "PT-1S", "PT1S1H", "1H", "PTinfS"] {
+            assert_eq!(duration_ms(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_backoff_doubles_up_to_its_maximum() {
+        let none = Configs::new();
+        let group = [("share.retry.backoff.ms".to_owned(), "1000".to_owned())].into();
+        let config =
+            ShareGroupConfig::resolve(&group, &Layers { dynamic: &none, dynamic_default: &none, fixed: &none });
+        assert_eq!([1, 2, 3, 11, 999].map(|failures| config.backoff_after(failures).as_secs()), [1, 2, 4, 900, 900]);
+    }
+}
