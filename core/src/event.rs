@@ -5,6 +5,7 @@ mod wait;
 
 mod audit;
 mod integrity;
+mod share;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use highwater_security::sasl::Mechanism;
 
 pub use self::audit::{Change, Requester};
 pub use self::integrity::IntegrityEvent;
+pub use self::share::{ShareEvent, ShareWarning};
 pub use self::wait::Wait;
 use crate::controller::quorum::QuorumEvent;
 use crate::controller::{ControllerEvent, HostEvent};
@@ -319,6 +321,8 @@ pub enum Event {
     Access(AccessEvent),
     /// Something has happened to a group.
     Group(GroupEvent),
+    /// A share group needs attention.
+    Share(Box<ShareEvent>),
     /// The active controller has made a decision or rejected a request.
     Controller(ControllerEvent),
     /// Something has happened in the quorum that keeps the metadata.

@@ -13,7 +13,7 @@ pub use highwater_base::latency::Parts;
 use highwater_wire::ApiKey;
 
 use crate::disk::space::SpaceReport;
-use crate::group::KnownGroups;
+use crate::group::{GroupId, KnownGroups};
 use crate::ids::{Offset, PartitionId, TopicId};
 use crate::metadata::Image;
 use crate::time::Instant;
@@ -39,6 +39,8 @@ pub struct Measures {
     pub logs: Vec<LogMeasures>,
     /// The groups of each coordinator, as far as they are committed.
     pub groups: Vec<KnownGroups>,
+    /// The share partitions that are loaded here.
+    pub shares: Vec<ShareMeasures>,
     /// The newest metadata, once this start is registered in them.
     pub image: Option<Arc<Image>>,
 }
@@ -52,6 +54,8 @@ pub enum Gauge {
     RequestBytesInProgress,
     /// Connections whose next produce request waits for admission.
     WaitingProducers,
+    /// Open share sessions.
+    ShareSessions,
     /// Replicas on this broker, leaders and followers.
     Replicas,
     /// Partitions that are led.
@@ -122,6 +126,46 @@ pub struct LogMeasures {
     pub bytes: u64,
 }
 
+/// The metrics of one share group in a partition that is led here.
+#[derive(Clone, Debug)]
+pub struct ShareMeasures {
+    /// The group.
+    pub group: GroupId,
+    /// The partition.
+    pub partition: PartitionId,
+    /// What has happened since the leader loaded the group's state.
+    pub counters: ShareCounters,
+    /// Records that members have locked.
+    pub locked: i64,
+    /// Records that wait for an earlier one of their key.
+    pub blocked: i64,
+    /// Whether members are idle because of the limit of unfinished records.
+    pub is_stalled: bool,
+}
+
+/// Numbers of records, by what has happened to them in a share group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ShareCounters {
+    /// A member accepted them.
+    pub accepted: i64,
+    /// A member released them, or its session ended.
+    pub released: i64,
+    /// A member rejected them.
+    pub rejected: i64,
+    /// Their locks expired.
+    pub expired: i64,
+    /// They reached the delivery limit.
+    pub exhausted: i64,
+    /// Their dead letters were written.
+    pub dead_letters: i64,
+    /// They were made available again after they had finished.
+    pub redriven: i64,
+    /// They were removed from the log before they had finished.
+    pub deleted: i64,
+    /// Their timestamps were too far ahead to count a delay from.
+    pub future_timestamps: i64,
+}
+
 /// A histogram of durations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Histogram {
@@ -142,6 +186,7 @@ impl Measures {
         other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
         self.space = self.space.or(other.space);
         self.logs.append(&mut other.logs);
+        self.shares.append(&mut other.shares);
         self.groups.append(&mut other.groups);
         self.image = self.image.take().or(other.image);
     }

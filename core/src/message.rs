@@ -3,6 +3,8 @@
 //! A gateway sends requests to the partition owners and to the controller. Each carries a [`Ticket`] that the response
 //! repeats. Requests to the gateway's own shard take the same path without leaving it.
 
+mod share;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +13,11 @@ use highwater_wire::describe_producers::ProducerState;
 use highwater_wire::fetch::{AbortedTransaction, FetchRequest};
 use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, ProbeNodeRequest, RaftMessagesRequest};
 
+pub use self::share::{Acquired, ShareBudget, ShareFetch, ShareMember, ShareRequest, ShareResponse, ShareSessionId};
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::disk::{FileSlice, Unreadable};
+use crate::gateway::{SessionReply, SessionStep};
 use crate::group::{GroupClientRequest, GroupResponse};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
 use crate::log::{History, RecordError, TransactionEnd};
@@ -104,6 +108,20 @@ pub enum ShardMessage {
         ticket: Ticket,
         /// The response.
         response: Box<GroupResponse>,
+    },
+    /// Asks another gateway about a share session.
+    ShareSessionRequest {
+        /// Returned with the response.
+        ticket: Ticket,
+        /// What a request does to the session.
+        step: Box<SessionStep>,
+    },
+    /// The response to a [`ShardMessage::ShareSessionRequest`].
+    ShareSessionResponse {
+        /// The request's ticket.
+        ticket: Ticket,
+        /// The response.
+        reply: SessionReply,
     },
     /// Asks a transaction coordinator.
     TxnRequest {
@@ -225,6 +243,8 @@ pub enum PartitionRequest {
     },
     /// Sizes of all logs that this shard owns.
     DescribeLogDirs,
+    /// Serve a share group.
+    Share(Box<ShareRequest>),
 }
 
 /// Responses to [`PartitionRequest`]s: outcomes in the order of the request's partitions.
@@ -244,6 +264,8 @@ pub enum PartitionResponse {
     EpochEnds(Vec<Result<Option<(LeaderEpoch, Offset)>, ErrorCode>>),
     /// To `DeleteRecords`: the first offset that any replica has.
     RecordsDeleted(Vec<Result<Offset, ErrorCode>>),
+    /// To `Share`.
+    Share(ShareResponse),
     /// To `DescribeLogDirs`.
     LogDirs {
         /// Bytes of each log that the shard has open.

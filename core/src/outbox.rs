@@ -222,6 +222,8 @@ pub enum Flow {
     /// The client has authenticated, so its requests may exceed
     /// [`LOGIN_REQUEST_BYTES_MAX`](crate::limits::LOGIN_REQUEST_BYTES_MAX).
     Authenticated,
+    /// The client holds locks that end with the connection, so it may be idle for so much longer than others.
+    AllowIdle(Duration),
     /// Send what is queued, then close.
     Close(CloseReason),
 }
@@ -277,6 +279,8 @@ pub enum Job {
     Prefetch(FileSlice),
     /// Read what a truncation needs to know.
     ScanForRollback(Box<crate::log::RollbackScan>),
+    /// Read for a share group.
+    Share(Box<crate::partition::ShareJob>),
     /// Hash a password, or check a signature.
     CheckCredentials(Check),
 }
@@ -298,6 +302,8 @@ pub enum JobOutput {
     Prefetched,
     /// The result of [`Job::ScanForRollback`].
     ScannedForRollback(Option<Box<crate::log::RollbackPoint>>),
+    /// The result of [`Job::Share`].
+    Share(io::Result<crate::partition::ShareJobOutput>),
     /// The response to [`Job::CheckCredentials`].
     CredentialsChecked(Step),
 }
@@ -316,6 +322,7 @@ impl Job {
                 JobOutput::Prefetched
             }
             Self::ScanForRollback(scan) => JobOutput::ScannedForRollback(scan.run()),
+            Self::Share(job) => JobOutput::Share(job.run()),
             Self::CheckCredentials(check) => JobOutput::CredentialsChecked(check.run()),
         }
     }

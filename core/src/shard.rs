@@ -3,7 +3,7 @@
 //! The gateway and the partitions exchange the same messages whether they are in one shard or in two. A shard delivers
 //! its messages to itself without the driver.
 
-mod txn_rpc_sender;
+mod rpc_sender;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use std::time::Duration;
 
 use highwater_wire::FetchRequest;
 
-use self::txn_rpc_sender::TxnRpcSender;
+use self::rpc_sender::RpcSender;
 use crate::client::Address;
 use crate::config::BrokerConfig;
 use crate::disk::Disk;
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, ShareInput};
 use crate::ids::{BrokerId, ConnectionId, ShardId};
 use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::{Halt, Input, JobOutput, Machine, Outbox};
-use crate::partition::{FetchNumber, Partitions, PartitionsConfig, Scope};
+use crate::partition::{FetchNumber, Partitions, PartitionsConfig, RpcPurpose, Scope};
 use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::replicated::{Asker, Origin};
 use crate::time::{Instant, Now, Reason};
@@ -36,7 +36,7 @@ pub struct Shard {
     partitions: Partitions,
     /// The connections to the leaders of what this shard follows.
     leaders: Peers<(BrokerId, FetchNumber)>,
-    txn_rpc_sender: TxnRpcSender,
+    rpc_sender: RpcSender,
     /// The addresses of the other brokers.
     addresses: BTreeMap<BrokerId, Address>,
 }
@@ -86,7 +86,7 @@ impl Shard {
             id,
             shards,
             partitions: Partitions::open(partitions, disk, seed, now)?,
-            txn_rpc_sender: TxnRpcSender::new(config.node_id, &peers),
+            rpc_sender: RpcSender::new(config.node_id, &peers),
             leaders: Peers::new(peers),
             addresses: BTreeMap::new(),
             gateway: Gateway::new(id, shards, Arc::clone(&config), &seed),
@@ -130,6 +130,13 @@ impl Shard {
             ShardMessage::GroupResponse { ticket, response } => {
                 self.gateway.handle_group(now, ticket, *response, out);
             }
+            ShardMessage::ShareSessionRequest { ticket, step } => {
+                let reply = self.gateway.handle_session_step(&step);
+                out.shards.push((from, ShardMessage::ShareSessionResponse { ticket, reply }));
+            }
+            ShardMessage::ShareSessionResponse { ticket, reply } => {
+                self.gateway.handle_share(now, ticket, ShareInput::Session(reply), out);
+            }
             ShardMessage::TxnRequest { ticket, partition, ask } => {
                 self.partitions.handle_txn_request(now, Origin::client(from, ticket), partition, *ask, out);
             }
@@ -161,7 +168,7 @@ impl Shard {
     fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
         self.update_addresses(now, &image, out);
         if let Some(before) = self.partitions.adopted() {
-            self.txn_rpc_sender.abandon_replaced(now.mono, before, &image, out);
+            self.rpc_sender.abandon_replaced(now.mono, before, &image, out);
         }
         self.partitions.adopt(now, &image, out);
         let offset = image.offset();
@@ -177,7 +184,7 @@ impl Shard {
             others.filter_map(|broker| Some((broker.id, broker.endpoint(name)?.address()?))).collect();
         if addresses != self.addresses {
             let events = self.leaders.set_brokers(now.mono, &addresses, out);
-            self.txn_rpc_sender.each(|lane| lane.set_brokers(now.mono, &addresses, out));
+            self.rpc_sender.each(|lane| lane.set_brokers(now.mono, &addresses, out));
             self.addresses = addresses;
             self.handle_leaders(now, events, out);
         }
@@ -210,21 +217,29 @@ impl Shard {
         }
     }
 
-    /// Sends the transactions' inter-broker requests that are due, and returns the completed ones to the partitions.
-    fn run_txn_rpcs(&mut self, now: Now, out: &mut Outbox) {
+    /// Sends the inter-broker requests that are due, and returns the completed ones to their senders.
+    fn run_rpcs(&mut self, now: Now, out: &mut Outbox) {
         loop {
-            for rpc in self.partitions.poll_txn_rpcs(now, out) {
-                self.txn_rpc_sender.send(now, rpc, &mut self.gateway, out);
+            for rpc in self.partitions.poll_rpcs(now, out) {
+                self.rpc_sender.send(now, rpc, &mut self.gateway, out);
             }
-            let Some((purpose, response)) = self.txn_rpc_sender.take_completed(&mut self.gateway) else { return };
-            self.partitions.handle_txn_rpc_response(now, purpose, response, out);
+            while let Some(rpc) = self.gateway.take_rpc() {
+                self.rpc_sender.send(now, rpc, &mut self.gateway, out);
+            }
+            match self.rpc_sender.take_completed(&mut self.gateway) {
+                None => return,
+                Some((RpcPurpose::Backlog(ticket), response)) => {
+                    self.gateway.handle_share(now, ticket, ShareInput::Broker(response.map(Box::new)), out);
+                }
+                Some((purpose, response)) => self.partitions.handle_rpc_response(now, purpose, response, out),
+            }
         }
     }
 
     /// Delivers the shard's messages to itself, until none is left.
     fn deliver_local(&mut self, now: Now, out: &mut Outbox) {
         loop {
-            self.run_txn_rpcs(now, out);
+            self.run_rpcs(now, out);
             let own = self.id;
             if out.shards.iter().all(|(to, _)| *to != own) {
                 return;
@@ -243,7 +258,7 @@ impl Machine for Shard {
         match input {
             Input::Connection(id, input) => self.gateway.handle_connection(now, id, input, out),
             Input::Leave | Input::DiskWait(_) => unreachable!("only the controller's shard receives this input"),
-            Input::Peer(id, input) if TxnRpcSender::owns(id) => self.txn_rpc_sender.handle(now.mono, id, input, out),
+            Input::Peer(id, input) if RpcSender::owns(id) => self.rpc_sender.handle(now.mono, id, input, out),
             Input::Peer(id, input) => {
                 let events = self.leaders.handle(now.mono, id, input, out);
                 self.handle_leaders(now, events, out);
@@ -262,7 +277,7 @@ impl Machine for Shard {
                 self.gateway.handle_timeout(now, out);
                 let events = self.leaders.handle_timeout(now.mono, out);
                 self.handle_leaders(now, events, out);
-                self.txn_rpc_sender.each(|lane| lane.handle_timeout(now.mono, out));
+                self.rpc_sender.handle_timeout(now.mono, out);
                 self.partitions.handle_timeout(now, out);
             }
             Input::Activity(samples) => return self.gateway.set_activity(samples),
@@ -291,7 +306,7 @@ impl Machine for Shard {
 
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let leaders = self.leaders.poll_timeout().map(|at| (at, "connection to a leader"));
-        let rpcs = self.txn_rpc_sender.poll_timeout().map(|at| (at, "connection for transactions"));
+        let rpcs = self.rpc_sender.poll_timeout().map(|at| (at, "connection for transactions"));
         earliest(&[self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders, rpcs])
     }
 }

@@ -177,6 +177,10 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             }
         }
         Event::Group(event) => log_group(log, event),
+        Event::Share(event) => {
+            warn!(log, "{}", event.warning; "group" => &*event.group, "topic" => &event.topic,
+                "partition" => event.partition.index.0);
+        }
         Event::Controller(event) => log_controller(log, event),
         Event::Quorum(event) => log_quorum(log, event),
         Event::ConnectionClosed { connection, reason } => {

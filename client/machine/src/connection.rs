@@ -163,7 +163,7 @@ impl<P> Connection<P> {
             return Ok(());
         }
         self.state = State::Negotiating;
-        self.ask_versions(now, *ApiKey::ApiVersions.versions().end(), out)
+        self.ask_versions(now, *spoken(ApiKey::ApiVersions).end(), out)
     }
 
     /// Restarts the request timeout, because a large frame may take longer than that to transfer.
@@ -212,7 +212,7 @@ impl<P> Connection<P> {
     /// The highest version of a request that both ends support.
     pub fn version_for(&self, api: ApiKey) -> Result<i16, Unsupported> {
         assert!(self.is_ready(), "versions are known once the connection is ready");
-        let spoken = api.versions();
+        let spoken = spoken(api);
         let served = self.versions.get(&(api as i16));
         let common = served.and_then(|(min, max)| {
             let version = (*max).min(*spoken.end());
@@ -282,6 +282,7 @@ impl<P> Connection<P> {
         let request = ApiVersionsRequest {
             client_software_name: "highwater".to_owned(),
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+            ..Default::default()
         };
         // Every version can carry the body, and this is the first request with the header.
         self.transmit(&request.into(), version, out).map_err(ConnectionError::ClientId)?;
@@ -359,5 +360,16 @@ impl<P> Connection<P> {
         }
         self.state = State::Ready;
         Ok(())
+    }
+}
+
+/// The versions of an API that the client sends.
+fn spoken(api: ApiKey) -> std::ops::RangeInclusive<i16> {
+    match api {
+        // Version 5 adds nothing that the client uses, and would cost a round trip with every older broker.
+        ApiKey::ApiVersions => 0..=4,
+        // Callers name their topics, and version 6 has only ids.
+        ApiKey::TxnOffsetCommit => 0..=5,
+        _ => api.versions(),
     }
 }

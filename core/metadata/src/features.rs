@@ -6,11 +6,15 @@ pub use highwater_base::features::{TRANSACTION_VERSION, TRANSACTIONS_BUMP_EPOCHS
 
 use super::Image;
 
+/// Level 1 enables share groups, and level 2 their dead letters.
+pub const SHARE_VERSION: (&str, RangeInclusive<i16>) = ("share.version", 0..=2);
+
 /// Every feature, with the levels that this version supports.
-pub const SUPPORTED: [(&str, RangeInclusive<i16>); 4] = [
+pub const SUPPORTED: [(&str, RangeInclusive<i16>); 5] = [
     ("eligible.leader.replicas.version", 1..=1),
     ("group.version", 1..=1),
     ("kraft.version", 1..=1),
+    SHARE_VERSION,
     (TRANSACTION_VERSION, 0..=TRANSACTIONS_BUMP_EPOCHS),
 ];
 
@@ -33,11 +37,13 @@ pub enum CapabilityLevel {
     Audit = 6,
     /// Followers' sync reports: an older leader would take one for a fetch.
     SyncReports = 7,
+    /// Share groups: an older coordinator would skip their records, and an older leader lacks their APIs.
+    ShareGroups = 8,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::SyncReports;
+    pub const OWN: Self = Self::ShareGroups;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -54,7 +60,8 @@ impl CapabilityLevel {
             4 => Self::FetchAhead,
             5 => Self::DiskSpace,
             6 => Self::Audit,
-            7.. => Self::OWN,
+            7 => Self::SyncReports,
+            8.. => Self::OWN,
         }
     }
 }
@@ -84,9 +91,27 @@ pub fn protects_audit_topic(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Audit)
 }
 
+/// Whether share groups are served.
+pub fn has_share_groups(image: &Image) -> bool {
+    level(image, &SHARE_VERSION) >= 1
+}
+
+/// Whether share groups write dead letters.
+pub fn has_dead_letters(image: &Image) -> bool {
+    level(image, &SHARE_VERSION) >= 2
+}
+
+/// Whether every broker supports a feature.
+pub fn is_available(image: &Image, name: &str) -> bool {
+    if name == SHARE_VERSION.0 {
+        return image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::ShareGroups);
+    }
+    name != TRANSACTION_VERSION || has_transactions(image)
+}
+
 /// The cluster's level of a feature: the highest that all brokers support, unless an operator has set one.
 pub fn level(image: &Image, (name, levels): &(&str, RangeInclusive<i16>)) -> i16 {
-    if *name == TRANSACTION_VERSION && !has_transactions(image) {
+    if !is_available(image, name) {
         return 0;
     }
     image.feature(name).and_then(|level| i16::try_from(level).ok()).unwrap_or(*levels.end())

@@ -405,6 +405,8 @@ impl ControllerShard {
             | ShardMessage::QuorumResponse { .. }
             | ShardMessage::GroupRequest { .. }
             | ShardMessage::TxnRequest { .. }
+            | ShardMessage::ShareSessionRequest { .. }
+            | ShardMessage::ShareSessionResponse { .. }
             | ShardMessage::TxnResponse { .. }
             | ShardMessage::GroupResponse { .. }
             | ShardMessage::PartitionRequest { .. }

@@ -2,7 +2,7 @@
 //!
 //! Clients enable features by what is advertised, so only working APIs are advertised.
 //!
-//! Source: KIP-511, KIP-584 (features).
+//! Source: KIP-511, KIP-584 (features), KIP-1242 (the expected broker).
 
 use std::ops::RangeInclusive;
 
@@ -39,10 +39,8 @@ pub fn advertised(api: ApiKey) -> Option<RangeInclusive<i16>> {
 
 /// The response to a request in a version that is served.
 pub(super) fn respond(request: &ApiVersionsRequest, context: &Context<'_>) -> ApiVersionsResponse {
-    if context.version >= 3
-        && !(is_software_name(&request.client_software_name) && is_software_name(&request.client_software_version))
-    {
-        return ApiVersionsResponse { error_code: ErrorCode::InvalidRequest.code(), ..Default::default() };
+    if let Err(error) = validate(request, context) {
+        return ApiVersionsResponse { error_code: error.code(), ..Default::default() };
     }
     let is_own = request.client_software_name == OWN_SOFTWARE;
     // Decided by the listener, because a node sends this before it authenticates.
@@ -56,6 +54,18 @@ pub(super) fn respond(request: &ApiVersionsRequest, context: &Context<'_>) -> Ap
         finalized_features: finalized_features(context),
         finalized_features_epoch: context.image.offset().0,
         ..Default::default()
+    }
+}
+
+fn validate(request: &ApiVersionsRequest, context: &Context<'_>) -> Result<(), ErrorCode> {
+    let names_software =
+        is_software_name(&request.client_software_name) && is_software_name(&request.client_software_version);
+    match (request.cluster_id.as_deref(), request.node_id) {
+        _ if context.version >= 3 && !names_software => Err(ErrorCode::InvalidRequest),
+        (None, -1) => Ok(()),
+        (None, _) | (Some(_), -1) => Err(ErrorCode::InvalidRequest),
+        (Some(cluster), node) if cluster == context.image.cluster_id() && node == context.config.node_id.0 => Ok(()),
+        (Some(_), _) => Err(ErrorCode::RebootstrapRequired),
     }
 }
 

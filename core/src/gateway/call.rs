@@ -6,14 +6,16 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_security::Principal;
 use highwater_security::sasl::Identity;
 use highwater_wire::describe_activity::ActivitySample;
-use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, Piece};
+use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest, Piece};
 
 use super::authentication::Authenticator;
 use super::fetch_session::FetchSessions;
 use super::producer_ids::ProducerIds;
+use super::share::ShareSessions;
 use super::suspected_brokers::SuspectedBrokers;
 use super::throttle::Throttle;
 use super::validation::Validation;
@@ -22,11 +24,12 @@ use crate::controller::ControllerRequest;
 use crate::disk::FileSlice;
 use crate::event::{AccessEvent, Requester};
 use crate::group::{Client, GroupCall, GroupClientRequest};
-use crate::ids::{ConnectionId, PartitionId, ShardId, Ticket};
+use crate::ids::{BrokerId, ConnectionId, PartitionId, ShardId, Ticket};
 use crate::measure::Parts;
 use crate::message::{PartitionRequest, QuorumRequest, ShardMessage};
 use crate::metadata::Image;
 use crate::outbox::{CloseReason, Outbox, Part, Reply};
+use crate::partition::{BrokerRpc, RpcPurpose};
 use crate::replicated::Asker;
 use crate::time::{Instant, Now};
 use crate::txn::TxnCall;
@@ -176,18 +179,21 @@ pub(super) struct Answer {
     pub(super) response: AnyResponse,
     /// One run of file slices for each gap.
     pub(super) records: Vec<Vec<FileSlice>>,
+    /// Instead of those, the batches in memory for each gap.
+    pub(super) batches: Vec<Vec<Bytes>>,
     /// Whether they go to a follower.
     pub(super) is_for_replica: bool,
 }
 
 impl Answer {
-    fn without_records(response: AnyResponse) -> Self {
-        Self { response, records: Vec::new(), is_for_replica: false }
+    pub(super) fn without_records(response: AnyResponse) -> Self {
+        Self { response, records: Vec::new(), batches: Vec::new(), is_for_replica: false }
     }
 
     /// How many bytes of records it has.
     pub(super) fn records_bytes(&self) -> u64 {
-        self.records.iter().flatten().map(|slice| slice.len).sum()
+        let in_memory = self.batches.iter().flatten().map(|batch| batch.len() as u64);
+        self.records.iter().flatten().map(|slice| slice.len).chain(in_memory).sum()
     }
 
     /// The response as a frame.
@@ -195,10 +201,14 @@ impl Answer {
         let encoded = self.response.encode_frame(version, correlation_id);
         let encoded = encoded.expect("the gateway makes only responses that the version can represent");
         let mut records = self.records.into_iter();
+        let mut batches = self.batches.into_iter();
         let mut parts = Vec::with_capacity(2 * records.len() + 1);
         for piece in encoded.into_pieces() {
             match piece {
                 Piece::Bytes(bytes) => parts.push(Part::Bytes(bytes)),
+                Piece::Gap(_) if batches.len() > 0 => {
+                    parts.extend(batches.next().into_iter().flatten().map(Part::Bytes))
+                }
                 Piece::Gap(len) => {
                     let slices = records.next().expect("one run of slices for each gap");
                     let held: u64 = slices.iter().map(|slice| slice.len).sum();
@@ -224,6 +234,8 @@ pub(super) struct Context<'a> {
     pub(super) image: &'a Image,
     pub(super) tickets: &'a mut Tickets,
     pub(super) sessions: &'a mut FetchSessions,
+    pub(super) share_sessions: &'a mut ShareSessions,
+    pub(super) rpcs: &'a mut Vec<BrokerRpc>,
     pub(super) producer_ids: &'a mut ProducerIds,
     pub(super) authenticator: &'a mut Authenticator,
     pub(super) throttle: &'a mut Throttle,
@@ -260,6 +272,13 @@ impl<'a> Context<'a> {
         let ticket = self.tickets.issue(self.call);
         let message = ShardMessage::TxnRequest { ticket, partition, ask: Box::new((id.into(), call)) };
         self.out.shards.push((ShardId::owner_of(partition, self.shards), message));
+        ticket
+    }
+
+    /// Asks a leader, which may be this broker, for the backlog of share groups. The response comes to this call.
+    pub(super) fn ask_backlog(&mut self, to: BrokerId, request: DescribeBacklogRequest) -> Ticket {
+        let ticket = self.tickets.issue(self.call);
+        self.rpcs.push(BrokerRpc { to, request: request.into(), purpose: RpcPurpose::Backlog(ticket) });
         ticket
     }
 

@@ -1,19 +1,47 @@
 //! DescribeConfigs: every key of a topic, group or broker with its value, its type, where the value is from, and what
-//! it does.
+//! it does. ListConfigResources: the resources that have keys.
 //!
-//! Sources: KIP-133, KIP-226 (synonyms), KIP-569 (types and documentation).
+//! Sources: KIP-133, KIP-226 (synonyms), KIP-569 (types and documentation), KIP-1142 (listing).
 
-use highwater_security::acl::Operation;
-use highwater_wire::ErrorCode;
+use highwater_security::acl::{Operation, Resource};
 use highwater_wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResponse,
     DescribeConfigsResult,
 };
+use highwater_wire::list_config_resources::ConfigResource;
+use highwater_wire::{ErrorCode, ListConfigResourcesRequest, ListConfigResourcesResponse};
 
 use super::authorization::{BROKER_CONFIGS, GROUP_CONFIGS, TOPIC_CONFIGS};
 use super::call::Context;
 use crate::config::describe::{Detail, all_brokers_rows, broker_rows, group_rows, topic_rows};
 use crate::controller::check_topic_name;
+
+/// The types of Kafka's loggers and telemetry subscriptions, of which Highwater has none.
+const ABSENT_TYPES: [i8; 2] = [8, 16];
+
+/// Handles ListConfigResources.
+pub(super) fn list(context: &Context<'_>, request: &ListConfigResourcesRequest) -> ListConfigResourcesResponse {
+    let failure = |error: ErrorCode| ListConfigResourcesResponse { error_code: error.code(), ..Default::default() };
+    if let Err(error) = context.require(Operation::DescribeConfigs, Resource::CLUSTER) {
+        return failure(error);
+    }
+    let is_known = |kind| [TOPIC_CONFIGS, BROKER_CONFIGS, GROUP_CONFIGS].contains(kind) || ABSENT_TYPES.contains(kind);
+    if !request.resource_types.iter().all(is_known) {
+        return failure(ErrorCode::UnsupportedVersion);
+    }
+
+    let wanted: std::collections::BTreeSet<i8> = request.resource_types.iter().copied().collect();
+    let groups = context.image.configured_groups().map(|group| (GROUP_CONFIGS, group.to_owned()));
+    let brokers = context.image.brokers().map(|broker| (BROKER_CONFIGS, broker.id.to_string()));
+    let topics = context.image.topics().map(|topic| (TOPIC_CONFIGS, topic.name.to_string()));
+    let config_resources = groups
+        .chain(brokers)
+        .chain(topics)
+        .filter(|(kind, _)| context.version > 0 && (wanted.is_empty() || wanted.contains(kind)))
+        .map(|(resource_type, resource_name)| ConfigResource { resource_name, resource_type })
+        .collect();
+    ListConfigResourcesResponse { config_resources, ..Default::default() }
+}
 
 /// Handles DescribeConfigs.
 pub(super) fn describe(context: &Context<'_>, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {

@@ -360,7 +360,7 @@ impl ResponseBuilder {
             let endpoints = endpoints.map(|(node_id, host, port, rack)| NodeEndpoint { node_id, host, port, rack });
             self.response.node_endpoints = endpoints.collect();
         }
-        Answer { response: self.response.into(), records: self.records, is_for_replica }
+        Answer { response: self.response.into(), records: self.records, batches: Vec::new(), is_for_replica }
     }
 }
 

@@ -1,6 +1,6 @@
 //! FindCoordinator, for groups and transactional ids. The coordinators' internal topics are created on first use.
 //!
-//! Sources: KIP-98, KIP-699 (several keys at once). Deliberately absent: coordinators of share groups.
+//! Sources: KIP-98, KIP-699 (several keys at once). Deliberately absent: Kafka's share coordinator.
 
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};

@@ -5,15 +5,16 @@ use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_wire::create_topics::CreatableTopicResult;
 use highwater_wire::delete_topics::{DeletableTopicResult, DeleteTopicState};
 use highwater_wire::{
-    AlterConfigsRequest, AnyResponse, CreateDelegationTokenRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest, Uuid,
+    AlterConfigsRequest, AnyResponse, ApiKey, CreateDelegationTokenRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest, UnregisterBrokerRequest,
+    UnregisterBrokerResponse, UnregisterControllerRequest, UnregisterControllerResponse, Uuid,
 };
 
 use super::access::{NO_AUTHORIZER, token_requester};
 use super::call::Context;
 use super::throttle::is_rejected_for_mutations;
 use crate::controller::{ApiError, ControllerRequest, ControllerResponse, check_security, reject_request, token_owner};
-use crate::ids::TopicId;
+use crate::ids::{BrokerId, TopicId};
 use crate::limits::CREATED_PARTITIONS_MAX;
 use crate::metadata::Topic;
 
@@ -34,6 +35,20 @@ impl ControllerCall {
                 Self { answer: None, withheld }
             }
             Err(error) => Self { answer: Some(reject_request(&request, &error)), withheld: Vec::new() },
+        }
+    }
+
+    /// A node has one registration for all its roles, so this is UnregisterBroker for a node that is not a broker.
+    pub(super) fn unregister_controller(context: &mut Context<'_>, request: &UnregisterControllerRequest) -> Self {
+        let broker_id = request.controller_id;
+        let request = ControllerRequest::UnregisterBroker(UnregisterBrokerRequest { broker_id });
+        if context.image.broker(BrokerId(broker_id)).is_none() || !context.may(Operation::Alter, Resource::CLUSTER) {
+            return Self::begin(context, request);
+        }
+        let message = format!("node {broker_id} is also a broker; unregister it as a broker");
+        Self {
+            answer: Some(reject_request(&request, &ApiError::new(ErrorCode::InvalidRequest, message))),
+            withheld: Vec::new(),
         }
     }
 
@@ -66,8 +81,22 @@ impl ControllerCall {
                 (_, part) => unreachable!("no such part is withheld: {part:?}"),
             }
         }
-        answer.into()
+        match answer {
+            Answer::UnregisterBroker(response) if context.caller.api == ApiKey::UnregisterController => {
+                controller_unregistered(response).into()
+            }
+            answer => answer.into(),
+        }
     }
+}
+
+fn controller_unregistered(response: UnregisterBrokerResponse) -> UnregisterControllerResponse {
+    let UnregisterBrokerResponse { throttle_time_ms, mut error_code, mut error_message } = response;
+    if error_code == ErrorCode::BrokerIdNotRegistered.code() {
+        error_code = ErrorCode::ControllerIdNotRegistered.code();
+        error_message = Some(ErrorCode::ControllerIdNotRegistered.description().to_owned());
+    }
+    UnregisterControllerResponse { throttle_time_ms, error_code, error_message }
 }
 
 /// Removes the rejected parts from a request, and returns their responses.

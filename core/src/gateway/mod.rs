@@ -36,6 +36,7 @@ mod offsets;
 mod produce;
 mod producer_ids;
 mod repeated;
+mod share;
 mod stale_image;
 mod suspected_brokers;
 mod throttle;
@@ -62,6 +63,8 @@ pub use highwater_base::frame::{FrameError, FrameReader};
 use highwater_wire::describe_activity::ActivitySample;
 use highwater_wire::{AnyRequest, AnyResponse};
 use producer_ids::ProducerIds;
+use share::ShareSessions;
+pub use share::{SessionReply, SessionStep, ShareInput};
 use suspected_brokers::SuspectedBrokers;
 pub use throttle::QuotaUse;
 use throttle::Throttle;
@@ -77,6 +80,7 @@ use crate::measure::{Gauge, RequestTimes};
 use crate::message::PartitionResponse;
 use crate::metadata::{Checked, Image, Memoized};
 use crate::outbox::{CloseReason, ConnectionInput, Outbox, Reply};
+use crate::partition::BrokerRpc;
 use crate::time::{Instant, Now, Reason};
 use crate::timeouts::earliest;
 use crate::txn::TxnResponse;
@@ -100,6 +104,9 @@ pub struct Gateway {
     tickets: Tickets,
     deadlines: Checked<BTreeSet<(Instant, CallId)>>,
     sessions: Checked<FetchSessions>,
+    share_sessions: ShareSessions,
+    /// Requests to other brokers that the shard has not taken yet.
+    rpcs: Vec<BrokerRpc>,
     producer_ids: ProducerIds,
     authenticator: Authenticator,
     throttle: Throttle,
@@ -156,6 +163,8 @@ impl Gateway {
             tickets: Tickets::default(),
             deadlines: Checked::default(),
             sessions: Checked::new(FetchSessions::new(shard, slots)),
+            share_sessions: ShareSessions::new(shard),
+            rpcs: Vec::new(),
             producer_ids: ProducerIds::default(),
             authenticator: Authenticator::new(seed),
             throttle: Throttle::new(shard, shards),
@@ -241,7 +250,24 @@ impl Gateway {
     pub fn handle_group(&mut self, now: Now, ticket: Ticket, response: GroupResponse, out: &mut Outbox) {
         let Some(call) = self.tickets.call(ticket) else { return };
         self.tickets.redeem(ticket);
-        self.advance(now, call, out, |work, _| work.handle_group(ticket, response));
+        self.advance(now, call, out, |work, context| work.handle_group(context, ticket, response));
+    }
+
+    /// Handles a response that a share group's request has waited for.
+    pub fn handle_share(&mut self, now: Now, ticket: Ticket, input: ShareInput, out: &mut Outbox) {
+        let Some(call) = self.tickets.call(ticket) else { return };
+        self.tickets.redeem(ticket);
+        self.advance(now, call, out, |work, context| work.handle_share(context, ticket, input));
+    }
+
+    /// Applies a request of another gateway's connection to its share session, if that is here.
+    pub fn handle_session_step(&mut self, step: &SessionStep) -> SessionReply {
+        self.share_sessions.handle_step(step, &self.image)
+    }
+
+    /// A request to send to a broker. Its response goes to [`Self::handle_share`].
+    pub fn take_rpc(&mut self) -> Option<BrokerRpc> {
+        self.rpcs.pop()
     }
 
     /// Handles a response of a transaction coordinator.
@@ -314,10 +340,11 @@ impl Gateway {
     }
 
     /// Its state in numbers.
-    fn gauges(&self) -> [(Gauge, usize); 3] {
+    fn gauges(&self) -> [(Gauge, usize); 4] {
         [
             (Gauge::Connections, self.connections.len()),
             (Gauge::RequestBytesInProgress, self.bytes_in_progress),
+            (Gauge::ShareSessions, self.share_sessions.len()),
             (Gauge::WaitingProducers, self.backpressure.waiting_connections()),
         ]
     }
@@ -386,6 +413,11 @@ impl Gateway {
             // Its records are written whether or not the client waits for the response.
             self.throttle.charge_request(now.mono, self.image.access(), &call.caller, 0);
             self.orphan_or_cancel(now, call_id, call, out);
+        }
+
+        // After the calls, whose undelivered records do not count as failed deliveries.
+        for &id in ids {
+            self.share_sessions.close(id, self.shards, out);
         }
     }
 
@@ -462,6 +494,8 @@ impl Gateway {
             image: &self.image,
             tickets: &mut self.tickets,
             sessions: &mut self.sessions,
+            share_sessions: &mut self.share_sessions,
+            rpcs: &mut self.rpcs,
             producer_ids: &mut self.producer_ids,
             authenticator: &mut self.authenticator,
             throttle: &mut self.throttle,

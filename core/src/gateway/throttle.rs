@@ -112,7 +112,9 @@ impl Throttle {
         let bytes = match caller.api {
             ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => return Duration::ZERO,
             ApiKey::Produce => self.charge(now, quota_of(access, caller, QuotaKind::ProducedBytes), asked),
-            ApiKey::Fetch => self.charge(now, quota_of(access, caller, QuotaKind::FetchedBytes), answered),
+            ApiKey::Fetch | ApiKey::ShareFetch => {
+                self.charge(now, quota_of(access, caller, QuotaKind::FetchedBytes), answered)
+            }
             _ => Duration::ZERO,
         };
         let percent = 100.0 * (REQUEST_COST + BYTE_COST * (asked + answered));
@@ -204,7 +206,7 @@ fn kinds_of(caller: &Caller) -> &'static [QuotaKind] {
     match caller.api {
         ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => &[],
         ApiKey::Produce => &[QuotaKind::ProducedBytes, QuotaKind::RequestTime],
-        ApiKey::Fetch => &[QuotaKind::FetchedBytes, QuotaKind::RequestTime],
+        ApiKey::Fetch | ApiKey::ShareFetch => &[QuotaKind::FetchedBytes, QuotaKind::RequestTime],
         _ if is_rejected_for_mutations(caller).is_some() => &[QuotaKind::Mutations, QuotaKind::RequestTime],
         _ => &[QuotaKind::RequestTime],
     }

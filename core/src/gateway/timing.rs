@@ -35,5 +35,5 @@ impl Gateway {
 
 /// Whether such a request waits for records, or for other clients.
 fn waits_on_purpose(api: ApiKey) -> bool {
-    matches!(api, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup)
+    matches!(api, ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup)
 }

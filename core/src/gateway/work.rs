@@ -15,6 +15,7 @@ use super::log_dirs::LogDirsCall;
 use super::metadata::MetadataCall;
 use super::offsets::OffsetsCall;
 use super::produce::ProduceCall;
+use super::share::{ShareInput, ShareWork, any_share_request};
 use super::transactions::{MarkersCall, ProducersCall, TransactionsCall};
 use super::{access, activity, configs, describe};
 use crate::controller::{ControllerResponse, any_controller_request};
@@ -39,6 +40,7 @@ pub(super) enum Work {
     Producers(ProducersCall),
     FindCoordinator(FindCoordinatorCall),
     Groups(GroupsCall),
+    Share(ShareWork),
     Login(AuthenticationCall),
 }
 
@@ -77,6 +79,11 @@ impl Work {
             request @ any_controller_request!() => {
                 Self::Controller(ControllerCall::begin(context, request.try_into().expect("they are the controller's")))
             }
+            request @ any_share_request!() => Self::Share(ShareWork::begin(context, request)),
+            AnyRequest::UnregisterController(request) => {
+                Self::Controller(ControllerCall::unregister_controller(context, &request))
+            }
+            AnyRequest::ListConfigResources(request) => return Err(configs::list(context, &request).into()),
             AnyRequest::RaftMessages(request) => {
                 context.ask_quorum(QuorumRequest::RaftMessages(request));
                 Self::Quorum(None)
@@ -140,6 +147,9 @@ impl Work {
             (Self::Fetch(call), PartitionResponse::Read(outcomes)) => call.handle_read(context, ticket, outcomes),
             (Self::Markers(call), PartitionResponse::Produced(outcomes)) => call.outcomes.place(ticket, outcomes),
             (Self::Producers(call), PartitionResponse::Producers(outcomes)) => call.outcomes.place(ticket, outcomes),
+            (Self::Share(call), PartitionResponse::Share(response)) => {
+                call.handle(context, ticket, ShareInput::Partitions(response))
+            }
             (Self::Offsets(call), response) => call.place(ticket, response),
             (Self::LogDirs(call), PartitionResponse::LogDirs { sizes, space }) => call.place(sizes, space),
             (_, response) => unreachable!("not an answer to what was asked: {response:?}"),
@@ -147,9 +157,20 @@ impl Work {
     }
 
     /// Handles a response of a group coordinator.
-    pub(super) fn handle_group(&mut self, ticket: Ticket, response: GroupResponse) {
-        let Self::Groups(call) = self else { unreachable!("no coordinator was asked: {response:?}") };
-        call.place(ticket, response);
+    pub(super) fn handle_group(&mut self, context: &mut Context<'_>, ticket: Ticket, response: GroupResponse) {
+        match (self, response) {
+            (Self::Share(call), GroupResponse::Share(reply)) => {
+                call.handle(context, ticket, ShareInput::Coordinator(reply))
+            }
+            (Self::Groups(call), response) => call.place(ticket, response),
+            (_, response) => unreachable!("no coordinator was asked: {response:?}"),
+        }
+    }
+
+    /// Handles a response that a share group's request has waited for.
+    pub(super) fn handle_share(&mut self, context: &mut Context<'_>, ticket: Ticket, input: ShareInput) {
+        let Self::Share(call) = self else { unreachable!("not an answer to what was asked: {input:?}") };
+        call.handle(context, ticket, input);
     }
 
     /// Handles a response of a transaction coordinator.
@@ -179,6 +200,7 @@ impl Work {
             | Self::Producers(_)
             | Self::Quorum(_)
             | Self::Login(_)
+            | Self::Share(_)
             | Self::Groups(_) => {
                 unreachable!("nothing was asked of the controller: {response:?}")
             }
@@ -219,6 +241,7 @@ impl Work {
             | Self::Quorum(_)
             | Self::Transactions(_)
             | Self::FindCoordinator(_)
+            | Self::Share(_)
             | Self::Groups(_) => unreachable!("it has no deadline"),
         }
     }
@@ -239,6 +262,7 @@ impl Work {
             | Self::Quorum(_)
             | Self::Transactions(_)
             | Self::FindCoordinator(_)
+            | Self::Share(_)
             | Self::Groups(_) => None,
         }
     }
@@ -257,6 +281,7 @@ impl Work {
             Self::Transactions(call) => call.is_complete(),
             Self::FindCoordinator(call) => call.is_complete(),
             Self::Groups(call) => call.is_complete(),
+            Self::Share(call) => call.is_complete(),
             Self::Login(call) => call.is_complete(),
             Self::Markers(call) => call.outcomes.is_complete(),
             Self::Producers(call) => call.outcomes.is_complete(),
@@ -279,6 +304,7 @@ impl Work {
             Self::Producers(call) => call.end().into(),
             Self::FindCoordinator(call) => call.end(context).into(),
             Self::Groups(call) => call.end(context).into(),
+            Self::Share(call) => call.end(context),
             Self::Login(call) => call.end(),
         }
     }
@@ -294,6 +320,8 @@ impl Work {
         if let Self::Fetch(call) = self {
             call.cancel(context);
         } else if let Self::Metadata(call) = self {
+            call.cancel(context);
+        } else if let Self::Share(call) = self {
             call.cancel(context);
         } else if let Self::Login(call) = self {
             call.cancel(context);

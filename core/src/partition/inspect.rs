@@ -63,6 +63,7 @@ impl Partitions {
             wal_writes: self.durability.wal().latencies().clone(),
             traffic: self.traffic.clone(),
             logs: self.replicas.iter().map(log).collect(),
+            shares: self.shares.measures(&self.replicas),
             groups: self.coordinators.known_groups(),
             ..Measures::default()
         }

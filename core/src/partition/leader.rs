@@ -233,7 +233,7 @@ impl Leader {
         Ok(appended)
     }
 
-    fn is_under_minimum(&self) -> bool {
+    pub(super) fn is_under_minimum(&self) -> bool {
         self.state().isr.len() < self.state().isr_min
     }
 

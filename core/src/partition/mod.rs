@@ -11,6 +11,7 @@
 //! | `cleaning` | retention, compaction, and the clock that both use |
 //! | `scrubber` | reading the logs back to find corruption, which `damage` records |
 //! | `coordinators` | the group and transaction coordinators of the internal topics' partitions led here |
+//! | `share` | the locks, acknowledgements and dead letters of share groups |
 //! | `requests` | produce, fetch, offset lookups, record deletion, transaction verification |
 //!
 //! No part has access to [`Partitions`]. Each borrows what it needs as arguments, and returns any work that is left for
@@ -36,9 +37,10 @@ mod replica;
 mod replicas;
 mod replication;
 mod requests;
+mod rpc;
 mod scrubber;
+mod share;
 mod tracked_map;
-mod txn_rpc;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -58,9 +60,11 @@ use replicas::Replicas;
 use replication::Replication;
 pub use replication::{FetchNumber, ReplicaFetch, ThrottledSides};
 use requests::Requests;
+pub use rpc::{BrokerRpc, RpcPurpose};
 use scrubber::Scrubber;
+use share::Shares;
+pub use share::{ShareJob, ShareJobOutput};
 pub use tracked_map::Scope;
-pub use txn_rpc::{TxnRpc, TxnRpcPurpose};
 
 use crate::config::{CleanerConfig, DirectIoConfig, FetcherConfig, GroupConfig, ScrubConfig, TransactionConfig};
 use crate::disk::reserve::DiskWithReserve;
@@ -123,6 +127,7 @@ pub struct Partitions {
     cleaning: Cleaning,
     scrubber: Scrubber,
     coordinators: HostedCoordinators,
+    shares: Shares,
     requests: Requests,
     jobs: JobIds,
     /// The measured level of free space that the controller's shard knows of.
@@ -198,6 +203,7 @@ impl Partitions {
             cleaning: Cleaning::new(&config, now.mono),
             scrubber: Scrubber::new(config.scrub, Secret::FirstScrubbed.stream(seed).next_u64(), now.mono),
             coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
+            shares: Shares::default(),
             requests: Requests::default(),
             jobs: JobIds::default(),
             reported_space: SpaceLevel::Ample,
@@ -220,6 +226,7 @@ impl Partitions {
             self.cleaning.poll_timeout(is_ready),
             self.scrubber.poll_timeout(&self.replicas).filter(|_| is_ready),
             self.coordinators.poll_timeout().filter(|_| !self.is_stopping()),
+            self.shares.poll_timeout(),
             self.requests.poll_timeout(),
         ])
     }
@@ -243,6 +250,9 @@ impl Partitions {
         self.replication.handle_timeout(now.mono, image, &mut self.replicas, &mut self.requests.watches, out);
         self.respond_to_deletions(now, out);
         self.run_coordinators(now, out);
+        if self.shares.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
+            self.with_shares(now, out, Shares::handle_timeout);
+        }
         if self.readiness == Readiness::Ready {
             self.compaction().handle_timeout(now, out);
             self.scrubber.handle_timeout(now.mono, &mut self.replicas, &mut self.jobs, out);
@@ -258,6 +268,9 @@ impl Partitions {
         self.readiness = Readiness::Stopping { passes_left: 2, passed: None };
         self.durability.begin_stop();
         self.reject_unverified(now, out);
+        if !self.shares.is_empty() {
+            self.with_shares(now, out, Shares::stop);
+        }
         self.coordinators.stop(out);
         self.maybe_finish_stop(now, out);
     }
@@ -272,6 +285,7 @@ impl Partitions {
         self.requests.produces.check();
         self.durability.wal().check(self.readiness == Readiness::Ready);
         self.coordinators.check(|id| self.replicas.leaders.contains_key(&id));
+        self.shares.check(|id| self.replicas.leaders.contains_key(&id));
         self.replication.check();
         for (id, leader) in self.replicas.leaders.within(scope) {
             assert!(!self.replicas.followers.contains_key(id), "a partition is led or followed");

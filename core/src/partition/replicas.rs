@@ -11,6 +11,7 @@ use highwater_wire::ErrorCode;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng as _;
 
+use super::damage::WHOLE_LOG;
 use super::durability::SyncLane;
 use super::follower::Follower;
 use super::leader::Leader;
@@ -225,6 +226,17 @@ impl Replicas {
             }
             None => out.halt(self.halt_of_log(action, id, error)),
         }
+    }
+
+    /// Handles a failed read for a client, and returns the client's error. The log may have been replaced since, so a
+    /// scrub decides whether it is damaged.
+    pub(super) fn handle_read_error(&mut self, id: PartitionId, error: io::Error, out: &mut Outbox) -> ErrorCode {
+        if !is_corruption(&error) {
+            self.handle_log_error(id, "cannot read", error, out);
+        } else if self.get_mut(id).is_some_and(|replica| replica.damage().is_none()) {
+            self.suspect(id, WHOLE_LOG);
+        }
+        ErrorCode::KafkaStorageError
     }
 
     /// The halt for an I/O error in a partition's log.

@@ -42,6 +42,26 @@ bugs! {
     RenameNeedsNoSpace = "rename-needs-no-space",
     /// Checkpoints that free nothing use up the disk reserve.
     CheckpointsUseReserve = "checkpoints-use-reserve",
+    /// A share consumer's acknowledgement is confirmed before the coordinator has stored it.
+    ShareAckBeforeDurable = "share-ack-before-durable",
+    /// A key's next record is delivered before the acknowledgement of the previous one is stored.
+    ShareKeyFreedEarly = "share-key-freed-early",
+    /// A new leader ignores the stored due times of released records.
+    ShareBackoffForgotten = "share-backoff-forgotten",
+    /// A record is finished although its dead letter could not be written.
+    ShareLetterDropped = "share-letter-dropped",
+    /// A member can acknowledge a record that another member has locked.
+    ShareForeignAck = "share-foreign-ack",
+    /// The coordinator treats the offsets below an acknowledgement as finished, if it has no state for them.
+    ShareGapFinished = "share-gap-finished",
+    /// A share group with `read_committed` gets aborted records.
+    ShareAbortedDelivered = "share-aborted-delivered",
+    /// A renewal is confirmed, but does not extend the lock.
+    ShareRenewalIgnored = "share-renewal-ignored",
+    /// A leader delivers to a share group without checking that it still leads.
+    ShareDeposedDelivers = "share-deposed-delivers",
+    /// A failed write of a share group's state is not retried.
+    ShareWriteNotRetried = "share-write-not-retried",
     /// Back-pressure also holds the requests that would relieve it, such as followers' fetches.
     BackPressureHoldsAll = "back-pressure-holds-all",
     /// Records go to the WAL before their segment's directory entry is durable.

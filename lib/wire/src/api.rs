@@ -74,9 +74,18 @@ macro_rules! with_kafka_apis {
             AllocateProducerIds = 67, allocate_producer_ids, AllocateProducerIdsRequest, AllocateProducerIdsResponse, Brokers -> Controller;
             ConsumerGroupHeartbeat = 68, consumer_group_heartbeat, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, Clients -> Broker;
             ConsumerGroupDescribe = 69, consumer_group_describe, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, Clients -> Broker;
+            ListConfigResources = 74, list_config_resources, ListConfigResourcesRequest, ListConfigResourcesResponse, Clients -> Broker;
             DescribeTopicPartitions = 75, describe_topic_partitions, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, Clients -> Broker;
+            ShareGroupHeartbeat = 76, share_group_heartbeat, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, Clients -> Broker;
+            ShareGroupDescribe = 77, share_group_describe, ShareGroupDescribeRequest, ShareGroupDescribeResponse, Clients -> Broker;
+            ShareFetch = 78, share_fetch, ShareFetchRequest, ShareFetchResponse, Clients -> Broker;
+            ShareAcknowledge = 79, share_acknowledge, ShareAcknowledgeRequest, ShareAcknowledgeResponse, Clients -> Broker;
             AddRaftVoter = 80, add_raft_voter, AddRaftVoterRequest, AddRaftVoterResponse, Clients -> Controller;
             RemoveRaftVoter = 81, remove_raft_voter, RemoveRaftVoterRequest, RemoveRaftVoterResponse, Clients -> Controller;
+            DescribeShareGroupOffsets = 90, describe_share_group_offsets, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, Clients -> Broker;
+            AlterShareGroupOffsets = 91, alter_share_group_offsets, AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, Clients -> Broker;
+            DeleteShareGroupOffsets = 92, delete_share_group_offsets, DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, Clients -> Broker;
+            UnregisterController = 94, unregister_controller, UnregisterControllerRequest, UnregisterControllerResponse, Clients -> Broker;
             $($own)*
         }
     };
@@ -99,6 +108,9 @@ macro_rules! with_apis {
             InviteNode = 10010, invite_node, InviteNodeRequest, InviteNodeResponse, Clients -> Controller;
             AdmitNode = 10011, admit_node, AdmitNodeRequest, AdmitNodeResponse, Brokers -> Controller;
             RevokeNode = 10012, revoke_node, RevokeNodeRequest, RevokeNodeResponse, Clients -> Controller;
+            UpdateShareState = 10013, update_share_state, UpdateShareStateRequest, UpdateShareStateResponse, Brokers -> Broker;
+            DescribeBacklog = 10014, describe_backlog, DescribeBacklogRequest, DescribeBacklogResponse, Brokers -> Broker;
+            RedriveRecords = 10015, redrive_records, RedriveRecordsRequest, RedriveRecordsResponse, Clients -> Broker;
         }
     };
 }

@@ -1,6 +1,6 @@
 //! Kafka's error codes.
 //!
-//! Source: the error table of Kafka 4.3. An error is retriable if Kafka's Java client takes it for one.
+//! Source: the error table of Kafka 4.4. An error is retriable if Kafka's Java client takes it for one.
 
 use std::fmt;
 
@@ -200,6 +200,9 @@ error_codes! {
     StreamsInvalidTopologyEpoch = 131, "STREAMS_INVALID_TOPOLOGY_EPOCH", fatal, "the topology's epoch is not valid";
     StreamsTopologyFenced = 132, "STREAMS_TOPOLOGY_FENCED", fatal, "the topology is out of date";
     ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED", retriable, "the broker has reached its limit of share sessions";
+    GroupDeletionFailed = 134, "GROUP_DELETION_FAILED", fatal, "the group could not be deleted";
+    StreamsTopologyDescriptionUpdateFailed = 135, "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED", fatal, "the topology's description could not be stored";
+    ControllerIdNotRegistered = 136, "CONTROLLER_ID_NOT_REGISTERED", fatal, "no controller with this id is registered";
 }
 
 impl ErrorCode {

@@ -5,7 +5,7 @@
 //! lengths are checked before anything is allocated, and bad bytes are a [`DecodeError`], never a panic. Messages
 //! neither copy nor parse their records; [`records`] parses them on demand.
 //!
-//! Facts about the messages come from Kafka 4.3's schemas. To add an API: one line in [`with_apis`], one module.
+//! Facts about the messages come from Kafka 4.4's schemas. To add an API: one line in [`with_apis`], one module.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

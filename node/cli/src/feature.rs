@@ -59,6 +59,7 @@ async fn features(session: &mut Session) -> Result<Vec<FeatureRow>, CliError> {
     let request = ApiVersionsRequest {
         client_software_name: "highwater".to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        ..Default::default()
     };
     let response = session.call(Target::Any, request).await?;
     check("list the features", response.error_code, &None)?;

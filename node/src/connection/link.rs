@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::task::Waker;
+use std::time::Duration;
 
 use highwater_client::tls::RevocationCheck;
 use highwater_core::outbox::{CloseReason, Flow, Reply};
@@ -22,6 +23,8 @@ pub struct Link {
     pub(super) closing: RefCell<Option<Closing>>,
     /// When a byte last came or went.
     pub(super) active_at: Cell<Instant>,
+    /// How much longer than other connections it may be idle.
+    idle_allowance: Cell<Duration>,
     /// The memory for the frame in progress, if that needs a reservation.
     pub(super) reservation: RefCell<Option<Reservation>>,
     task: RefCell<Option<Waker>>,
@@ -55,6 +58,7 @@ impl Link {
             is_authenticated: Cell::new(is_authenticated),
             closing: RefCell::new(None),
             active_at: Cell::new(Instant::now()),
+            idle_allowance: Cell::default(),
             reservation: RefCell::new(None),
             task: RefCell::new(None),
             revocation,
@@ -73,6 +77,7 @@ impl Link {
             Flow::Pause => self.paused.set(true),
             Flow::Resume => self.paused.set(false),
             Flow::Authenticated => self.is_authenticated.set(true),
+            Flow::AllowIdle(allowance) => return self.idle_allowance.set(allowance),
             Flow::Close(reason) => {
                 self.closing.borrow_mut().get_or_insert(Closing::Core(reason));
             }
@@ -82,7 +87,7 @@ impl Link {
 
     /// Closes the connection if nothing has moved on it since `limit`.
     pub fn close_if_idle_since(&self, limit: Instant) {
-        if self.active_at.get() < limit {
+        if self.active_at.get() + self.idle_allowance.get() < limit {
             self.close_now(Closing::Idle);
         }
     }

@@ -10,7 +10,11 @@ use highwater_wire::api_versions::ApiVersionsRequest;
 use crate::broker::{Broker, free_port, serve};
 
 fn serves(client: &mut Client) -> bool {
-    let request = ApiVersionsRequest { client_software_name: "t".into(), client_software_version: "1".into() };
+    let request = ApiVersionsRequest {
+        client_software_name: "t".into(),
+        client_software_version: "1".into(),
+        ..Default::default()
+    };
     client.ask(&request, 3).is_ok_and(|answer| answer.error_code == 0)
 }
 

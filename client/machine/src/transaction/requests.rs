@@ -159,7 +159,11 @@ fn commit_offsets(
         row.committed_metadata = metadata.get(partition).cloned().or(row.committed_metadata);
         (partition, row)
     });
-    let topics = by_topic(rows).into_iter().map(|(name, partitions)| TxnOffsetCommitRequestTopic { name, partitions });
+    let topics = by_topic(rows).into_iter().map(|(name, partitions)| TxnOffsetCommitRequestTopic {
+        name,
+        partitions,
+        ..Default::default()
+    });
     TxnOffsetCommitRequest {
         transactional_id,
         group_id: read.group.clone(),

@@ -3,7 +3,7 @@
 use highwater_base::ids::BrokerId;
 use highwater_metadata::config::Configs;
 use highwater_metadata::features::{
-    CapabilityLevel, SUPPORTED, TRANSACTION_VERSION, has_hardening, has_security, has_transactions, level,
+    CapabilityLevel, SUPPORTED, has_hardening, has_security, has_transactions, is_available, level,
 };
 use highwater_metadata::record::{BrokerChangeRecord, FeatureRecord, Record};
 use highwater_metadata::{Broker, Image, TRANSACTIONS_TOPIC};
@@ -110,9 +110,7 @@ fn check(image: &Image, update: &FeatureUpdateKey) -> Result<(), String> {
         wanted if wanted < level(image, &feature) && !may_go_down => {
             Err("the request does not allow a downgrade".into())
         }
-        1.. if feature.0 == TRANSACTION_VERSION && !has_transactions(image) => {
-            Err("a broker runs an older version".into())
-        }
+        1.. if !is_available(image, feature.0) => Err("a broker runs an older version".into()),
         _ => Ok(()),
     }
 }

@@ -13,7 +13,7 @@ use super::consumer::{self, Consumer, Heartbeat};
 use super::draft::{Draft, Soft};
 use super::request::{join_error, member_response, sync_error};
 use super::timers::{GroupTimer, Sweep, TimerKey};
-use super::{Client, GroupCall, GroupId, GroupRequest, GroupResponse, groups, millis, offsets};
+use super::{Client, GroupCall, GroupId, GroupRequest, GroupResponse, groups, millis, offsets, share};
 
 /// Decides a request.
 pub(super) fn decide(draft: &mut Draft<'_>, request: &GroupRequest) {
@@ -24,6 +24,9 @@ pub(super) fn decide(draft: &mut Draft<'_>, request: &GroupRequest) {
         GroupRequest::Loaded => {
             draft.soft(Soft::Loaded(draft.now));
             rebalance_loaded(draft);
+            if !draft.coordinator.known().share_pages.is_empty() {
+                draft.soft(Soft::SetTimer(TimerKey::SharePages, draft.now.mono));
+            }
             let deadline = draft.now.mono + draft.config().offsets_retention_check_interval;
             draft.soft(Soft::SetTimer(TimerKey::Sweep(Sweep::Expired), deadline));
         }
@@ -52,7 +55,11 @@ fn decide_call(draft: &mut Draft<'_>, origin: Origin, entropy: u128, client: &Cl
     if let Some(response) = draft.coordinator.known().read(call) {
         return draft.reply(origin, response);
     }
+    if let Some(error) = type_conflict(draft, call) {
+        return draft.reply(origin, call.error_response(error));
+    }
     let response = match call {
+        GroupCall::Share(call) => GroupResponse::Share(share::decide(draft, entropy, client, call)),
         GroupCall::JoinGroup { version, request } => {
             let join = Join { origin, entropy, client, version: *version, request };
             return decide_join(draft, &join);
@@ -75,6 +82,30 @@ fn decide_call(draft: &mut Draft<'_>, origin: Origin, entropy: u128, client: &Cl
         | GroupCall::ConsumerGroupDescribe(_) => unreachable!("it was answered above"),
     };
     draft.reply(origin, response);
+}
+
+/// The error for a call that would use a share group as a consumer group.
+fn type_conflict(draft: &Draft<'_>, call: &GroupCall) -> Option<ErrorCode> {
+    let (id, error) = match call {
+        GroupCall::JoinGroup { request, .. } => (&request.group_id, ErrorCode::InconsistentGroupProtocol),
+        GroupCall::OffsetCommit { request, .. } => (&request.group_id, ErrorCode::GroupIdNotFound),
+        GroupCall::OffsetDelete(request) => (&request.group_id, ErrorCode::GroupIdNotFound),
+        GroupCall::ConsumerGroupHeartbeat { request, .. } => (&request.group_id, ErrorCode::GroupIdNotFound),
+        GroupCall::SyncGroup(_)
+        | GroupCall::Heartbeat(_)
+        | GroupCall::LeaveGroup(_)
+        | GroupCall::OffsetFetch { .. }
+        | GroupCall::DescribeGroups { .. }
+        | GroupCall::ListGroups(_)
+        | GroupCall::DeleteGroups(_)
+        | GroupCall::ConsumerGroupDescribe(_)
+        | GroupCall::Share(_) => return None,
+    };
+    is_share_group(draft, id).then_some(error)
+}
+
+fn is_share_group(draft: &Draft<'_>, id: &str) -> bool {
+    draft.coordinator.group(id).is_some_and(|group| group.share.is_some())
 }
 
 /// A working copy of the group, if it is a classic group.
@@ -201,6 +232,10 @@ fn decide_timeout(draft: &mut Draft<'_>) {
     draft.soft(Soft::CancelTimer(key.clone()));
     match key {
         TimerKey::Sweep(sweep) => offsets::decide_sweep(draft, *sweep),
+        TimerKey::SharePages => share::sweep_pages(draft),
+        TimerKey::Group(id, GroupTimer::Session(member)) if is_share_group(draft, id) => {
+            share::decide_expiry(draft, id, member);
+        }
         TimerKey::Group(id, timer) => {
             let Some(mut classic) = classic(draft, id) else { return consumer::decide_timeout(draft, id, timer) };
             match timer {

@@ -53,7 +53,7 @@ pub enum GroupEvent {
 /// A summary of a group's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// Its protocol: `classic` or `consumer`.
+    /// Its protocol: `classic`, `consumer` or `share`.
     pub protocol: &'static str,
     /// Its state, as Kafka names it.
     pub state: &'static str,

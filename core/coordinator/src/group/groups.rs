@@ -10,7 +10,7 @@ use super::classic::CONSUMER_PROTOCOL_TYPE;
 use super::consumer::Consumer;
 use super::draft::Draft;
 use super::machine::Group;
-use super::{GroupEvent, GroupId, KnownGroups, offsets};
+use super::{GroupEvent, GroupId, KnownGroups, SHARE_PROTOCOL, offsets, share};
 
 /// From this version on, a group that does not exist is an error.
 const MISSING_IS_AN_ERROR: i16 = 6;
@@ -21,7 +21,7 @@ pub(super) fn describe(known: &KnownGroups, version: i16, ids: &[String]) -> Vec
 }
 
 fn describe_one(known: &KnownGroups, version: i16, id: &str) -> DescribedGroup {
-    if let Some(group) = known.groups.get(id).filter(|group| group.consumer.is_none()) {
+    if let Some(group) = known.groups.get(id).filter(|group| group.consumer.is_none() && group.share.is_none()) {
         return DescribedGroup { last_rebalance: group.describe_rebalance(), ..group.classic().describe(id) };
     }
     let mut missing =
@@ -54,6 +54,14 @@ fn list_one(id: &GroupId, group: &Group) -> ListedGroup {
             group_type: "consumer".to_owned(),
         };
     }
+    if let Some(share) = &group.share {
+        return ListedGroup {
+            group_id: id.to_string(),
+            protocol_type: SHARE_PROTOCOL.to_owned(),
+            group_state: share.standing().state.to_owned(),
+            group_type: SHARE_PROTOCOL.to_owned(),
+        };
+    }
     let classic = group.classic();
     ListedGroup {
         group_id: id.to_string(),
@@ -67,7 +75,7 @@ fn list_one(id: &GroupId, group: &Group) -> ListedGroup {
 pub(super) fn decide_delete(draft: &mut Draft<'_>, ids: &[String]) -> Vec<DeletableGroupResult> {
     let outcome = |id: &String| {
         let error_code = delete_one(draft, id).err().unwrap_or(ErrorCode::None).code();
-        DeletableGroupResult { group_id: id.clone(), error_code }
+        DeletableGroupResult { group_id: id.clone(), error_code, error_message: None }
     };
     ids.iter().map(outcome).collect()
 }
@@ -88,6 +96,9 @@ pub(super) fn remove(draft: &mut Draft<'_>, id: &GroupId, group: &Group) {
     draft.event(GroupEvent::Removed { group: GroupId::clone(id) });
     if let Some(consumer) = &group.consumer {
         return Consumer::new(draft, GroupId::clone(id), consumer.clone()).remove_group();
+    }
+    if group.share.is_some() {
+        return share::remove_group(draft, id);
     }
     let key = GroupMetadataKey { group: id.to_string() };
     draft.record(GroupRecord::GroupMetadata(key, None));

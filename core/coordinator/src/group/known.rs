@@ -9,13 +9,15 @@ use highwater_metadata::Image;
 use rpds::RedBlackTreeMapSync as Map;
 
 use super::machine::Group;
-use super::{GroupCall, GroupId, GroupResponse, Standing, consumer, groups, offsets};
+use super::{GroupCall, GroupId, GroupResponse, Standing, consumer, groups, offsets, share};
 
 /// A snapshot of a coordinator's groups.
 #[derive(Clone, Debug)]
 pub struct KnownGroups {
     pub(super) groups: Map<GroupId, Group>,
     pub(super) pending: offsets::PendingOffsets,
+    /// The unfinished records of share groups, by state id.
+    pub(super) share_pages: Map<i64, share::Pages>,
     /// The latest metadata image.
     pub(super) image: Arc<Image>,
 }
@@ -23,7 +25,12 @@ pub struct KnownGroups {
 impl KnownGroups {
     /// No groups.
     pub(super) fn new(image: Arc<Image>) -> Self {
-        Self { groups: Map::new_sync(), pending: offsets::PendingOffsets::default(), image }
+        Self {
+            groups: Map::new_sync(),
+            pending: offsets::PendingOffsets::default(),
+            share_pages: Map::new_sync(),
+            image,
+        }
     }
 
     /// The response to a read-only call; `None` for other calls.
@@ -39,6 +46,7 @@ impl KnownGroups {
             GroupCall::ConsumerGroupDescribe(ids) => {
                 GroupResponse::ConsumerGroupDescribe(consumer::describe(self, ids))
             }
+            GroupCall::Share(call) => GroupResponse::Share(share::read(self, call)?),
             GroupCall::JoinGroup { .. }
             | GroupCall::SyncGroup(_)
             | GroupCall::Heartbeat(_)

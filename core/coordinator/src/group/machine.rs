@@ -11,7 +11,7 @@ use highwater_metadata::config::{GroupConfig, MemberTimes};
 use highwater_metadata::replicated::{Decision, Origin, Refusal, StateMachine};
 use highwater_wire::GroupRecord;
 use highwater_wire::describe_groups::LastRebalance;
-use highwater_wire::group_records::GroupMetadataValue;
+use highwater_wire::group_records::{GroupMetadataValue, SharePageKey, SharePageValue};
 use highwater_wire::records::ControlType;
 use rpds::RedBlackTreeMapSync as Map;
 
@@ -21,6 +21,7 @@ use super::draft::{Draft, Seen, Soft};
 use super::event::Standing;
 use super::offsets::{Offsets, committed};
 use super::request::write_error_code;
+use super::share::{Pages, ShareGroup};
 use super::timers::{GroupTimer, Sweep, TimerKey, Timers};
 use super::{GroupEvent, GroupId, GroupRequest, GroupResponse, KnownGroups, dispatch};
 
@@ -51,6 +52,8 @@ pub(super) struct Group {
     pub classic: Option<ClassicGroup>,
     /// Its state as a consumer group.
     pub consumer: Option<ConsumerGroup>,
+    /// Its state as a share group.
+    pub share: Option<ShareGroup>,
     /// For a consumer group: the metadata that its subscriptions were last checked against.
     pub seen: Option<Seen>,
     /// For a consumer group: since when it may have been empty. The log does not record when the last member left.
@@ -78,6 +81,7 @@ impl Group {
     pub fn has_members(&self) -> bool {
         self.classic.as_ref().is_some_and(|classic| classic.state != State::Empty)
             || self.consumer.as_ref().is_some_and(|consumer| consumer.member_count() > 0)
+            || self.share.as_ref().is_some_and(|share| share.standing().members > 0)
     }
 
     /// Whether a member is, or may be, subscribed to the topic.
@@ -100,13 +104,20 @@ impl Group {
             let (state, members) = (consumer.state().name(), consumer.member_count());
             return Some(Standing { protocol: "consumer", state, generation: consumer.epoch, members });
         }
+        if let Some(share) = &self.share {
+            return Some(share.standing());
+        }
         let classic = self.classic.as_ref()?;
         let (state, members) = (classic.state.name(), classic.member_count());
         Some(Standing { protocol: "classic", state, generation: classic.generation, members })
     }
 
     fn is_vacant(&self) -> bool {
-        self.recorded.is_none() && self.classic.is_none() && self.consumer.is_none() && self.offsets.is_empty()
+        self.recorded.is_none()
+            && self.classic.is_none()
+            && self.consumer.is_none()
+            && self.share.is_none()
+            && self.offsets.is_empty()
     }
 }
 
@@ -176,7 +187,12 @@ impl GroupCoordinator {
     /// Asserts the module's invariants, except the one about replay. Slow: for tests and the simulator.
     pub fn check(&self) {
         self.timers.check();
+        self.known.share_pages.values().for_each(Pages::check);
         for (id, group) in self.groups() {
+            if let Some(share) = &group.share {
+                assert!(group.recorded.is_none() && group.consumer.is_none(), "{id} is of one protocol");
+                share.check();
+            }
             if let Some(consumer) = &group.consumer {
                 assert!(group.recorded.is_none() && group.classic.is_none(), "{id} is of one protocol");
                 consumer.check();
@@ -195,7 +211,7 @@ impl GroupCoordinator {
         }
         for key in self.timers.keys() {
             let TimerKey::Group(id, _) = key else { continue };
-            let has_members = |group: &Group| group.classic.is_some() || group.consumer.is_some();
+            let has_members = |group: &Group| group.standing().is_some();
             assert!(self.group(id).is_some_and(has_members), "{id} exists, since it has a deadline");
         }
     }
@@ -203,7 +219,7 @@ impl GroupCoordinator {
     /// Asserts that both have the same durable state. Slow: for tests and the simulator.
     pub fn check_replayed(&self, replayed: &Self) {
         let durable = |(_, group): &(&GroupId, &Group)| {
-            group.recorded.is_some() || group.consumer.is_some() || !group.offsets.is_empty()
+            group.recorded.is_some() || group.consumer.is_some() || group.share.is_some() || !group.offsets.is_empty()
         };
         let ours: Vec<_> = self.groups().iter().filter(durable).collect();
         let theirs: Vec<_> = replayed.groups().iter().filter(durable).collect();
@@ -213,7 +229,9 @@ impl GroupCoordinator {
             assert_eq!(group.recorded, other.recorded, "the log says who is in {id}");
             assert_eq!(group.consumer, other.consumer, "the log says who is in {id}");
             assert_eq!(group.offsets, other.offsets, "the log says how far {id} has got");
+            assert_eq!(group.share, other.share, "the log has the members and positions of {id}");
         }
+        assert_eq!(self.known.share_pages, replayed.known.share_pages, "the log has the unfinished records");
     }
 }
 
@@ -269,6 +287,23 @@ impl StateMachine for GroupCoordinator {
             GroupRecord::ConsumerGroupRegularExpression(key, value) => {
                 self.apply_consumer(&key.group_id, record, value.is_some());
             }
+            GroupRecord::ShareGroupMetadata(key, None) => self.remove_share(&key.group_id),
+            GroupRecord::ShareGroupMetadata(key, value) => {
+                self.apply_share(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::ShareGroupMemberMetadata(key, value) => {
+                self.apply_share(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::ShareGroupCurrentMemberAssignment(key, value) => {
+                self.apply_share(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::ShareGroupStatePartitionMetadata(key, value) => {
+                self.apply_share(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::SharePartition(key, value) => {
+                self.apply_share(&key.group_id, record, value.is_some());
+            }
+            GroupRecord::SharePage(key, value) => self.apply_page(key, value.as_ref()),
             // Kafka 4.0 and older stored topic metadata here. The hash in the group's own record replaces it.
             GroupRecord::ConsumerGroupPartitionMetadata(..) => {}
         }
@@ -363,6 +398,29 @@ impl GroupCoordinator {
         self.remove_if_vacant(id);
     }
 
+    /// Applies a record of a share group. A tombstone for a group that does not exist is ignored.
+    fn apply_share(&mut self, id: &str, record: &GroupRecord, has_value: bool) {
+        if has_value || self.group(id).is_some_and(|group| group.share.is_some()) {
+            self.known.entry(id).share.get_or_insert_default().apply(record);
+            self.touched.insert(id.into());
+        }
+    }
+
+    fn remove_share(&mut self, id: &str) {
+        self.change(id, |group| group.share = None);
+        self.remove_if_vacant(id);
+    }
+
+    fn apply_page(&mut self, key: &SharePageKey, value: Option<&SharePageValue>) {
+        let mut pages = self.known.share_pages.get(&key.state_id).cloned().unwrap_or_default();
+        pages.set_page(key.slot, value.map_or(&[], |value| &value.ranges));
+        if pages.is_empty() {
+            self.known.share_pages.remove_mut(&key.state_id);
+        } else {
+            self.known.share_pages.insert_mut(key.state_id, pages);
+        }
+    }
+
     /// Removes a group that has no state left.
     fn remove_if_vacant(&mut self, id: &str) {
         if self.group(id).is_some_and(Group::is_vacant) {
@@ -379,6 +437,10 @@ impl GroupCoordinator {
             let group = self.known.groups.get_mut(id).expect("none goes away here");
             let times = self.known.image.member_times(id).unwrap_or(default);
             group.empty_since = now.wall;
+            for member in group.share.iter().flat_map(ShareGroup::member_ids) {
+                let timer = TimerKey::Group(GroupId::clone(id), GroupTimer::Session(Arc::clone(member)));
+                self.timers.set(timer, now.mono + self.known.image.share_config(id).times.session_timeout);
+            }
             for member in group.consumer.iter().flat_map(ConsumerGroup::members) {
                 let classic = member.classic.as_ref();
                 let session_timeout = classic.map_or(times.session_timeout, |classic| classic.session_timeout);

@@ -12,7 +12,7 @@
 //! * Applying the records of all decisions to a new coordinator gives the same durable state.
 //!
 //! Sources: KIP-62, KIP-211 (offset expiry), KIP-345, KIP-394, KIP-496, KIP-848, and the behaviour of Kafka 4.3.
-//! Deliberately absent: share groups and streams groups.
+//! Deliberately absent: streams groups.
 
 mod classic;
 mod consumer;
@@ -24,6 +24,7 @@ mod known;
 mod machine;
 mod offsets;
 mod request;
+mod share;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -36,6 +37,7 @@ use highwater_wire::Uuid;
 pub use known::KnownGroups;
 pub use machine::GroupCoordinator;
 pub use request::{Client, CommitKind, GroupCall, GroupClientRequest, GroupRequest, GroupResponse};
+pub use share::{SHARE_PROTOCOL, ShareCall, SharePosition, ShareReply};
 
 /// A group's name.
 pub type GroupId = Arc<str>;

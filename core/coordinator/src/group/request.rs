@@ -24,7 +24,7 @@ use highwater_wire::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ErrorCode, consumer_group_describe,
 };
 
-use super::{consumer, offsets};
+use super::{ShareCall, ShareReply, consumer, offsets};
 use crate::txn::InTransaction;
 
 /// An input of the coordinator.
@@ -131,6 +131,8 @@ pub enum GroupCall {
     },
     /// Describes consumer groups.
     ConsumerGroupDescribe(Vec<String>),
+    /// Concerns a share group.
+    Share(ShareCall),
 }
 
 /// How offsets are committed.
@@ -180,6 +182,8 @@ pub enum GroupResponse {
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse),
     /// The response to the request of the same name.
     ConsumerGroupDescribe(Vec<consumer_group_describe::DescribedGroup>),
+    /// The response to the request of the same name.
+    Share(Result<ShareReply, ErrorCode>),
 }
 
 impl GroupCall {
@@ -204,9 +208,11 @@ impl GroupCall {
                 let describe = |id: &String| DescribedGroup { error_code, group_id: id.clone(), ..Default::default() };
                 GroupResponse::DescribeGroups(ids.iter().map(describe).collect())
             }
+            Self::Share(_) => GroupResponse::Share(Err(error)),
             Self::ListGroups(_) => GroupResponse::ListGroups(Err(error)),
             Self::DeleteGroups(ids) => {
-                let delete = |id: &String| DeletableGroupResult { group_id: id.clone(), error_code };
+                let delete =
+                    |id: &String| DeletableGroupResult { group_id: id.clone(), error_code, error_message: None };
                 GroupResponse::DeleteGroups(ids.iter().map(delete).collect())
             }
             Self::ConsumerGroupHeartbeat { .. } => {
@@ -225,6 +231,7 @@ pub(super) fn write_error_code(call: &GroupCall, refusal: Refusal) -> ErrorCode 
     match refusal {
         Refusal::Busy | Refusal::TooFewReplicas => ErrorCode::CoordinatorNotAvailable,
         Refusal::TooLarge if matches!(call, GroupCall::OffsetCommit { .. }) => ErrorCode::InvalidCommitOffsetSize,
+        Refusal::TooLarge if matches!(call, GroupCall::Share(ShareCall::UpdateState(_))) => ErrorCode::MessageTooLarge,
         Refusal::TooLarge => ErrorCode::UnknownServerError,
         Refusal::DiskFull | Refusal::Stopping | Refusal::Deposed => ErrorCode::NotCoordinator,
     }

@@ -12,6 +12,8 @@ use super::{GroupId, MemberId};
 pub enum TimerKey {
     /// A sweep of all groups.
     Sweep(Sweep),
+    /// A sweep of the pages that no share group uses any more.
+    SharePages,
     /// A timer of one group.
     Group(GroupId, GroupTimer),
 }
@@ -47,6 +49,7 @@ impl TimerKey {
         match self {
             Self::Sweep(Sweep::Deleted) => "topics may have been deleted",
             Self::Sweep(Sweep::Expired) => "offsets may have expired",
+            Self::SharePages => "a share group's state was reset or deleted",
             Self::Group(_, GroupTimer::Join) => "a rebalance ends without the members that are missing",
             Self::Group(_, GroupTimer::Sync) => "members have not fetched their assignments",
             Self::Group(_, GroupTimer::Session(_)) => "a member's session ends",

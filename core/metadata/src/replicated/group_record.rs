@@ -11,7 +11,7 @@ impl LogRecord for GroupRecord {
         (Some(key), value)
     }
 
-    /// A log taken over from Kafka may hold records of share and streams groups: they are skipped, as Kafka skips what
+    /// A log taken over from Kafka may hold records of streams groups: they are skipped, as Kafka skips what
     /// it does not know.
     fn from_key_value(key: Option<Bytes>, value: Option<Bytes>) -> Result<Option<Self>, RecordError> {
         let malformed = |what: &dyn std::fmt::Display| RecordError::Malformed(what.to_string());

@@ -5,7 +5,7 @@ use highwater_wire::{
     AlterPartitionReassignmentsResponse, DrainBrokerRequest, DrainBrokerResponse, ElectLeadersRequest,
     ElectLeadersResponse, ErrorCode, InviteNodeRequest, InviteNodeResponse, RemoveRaftVoterRequest,
     RemoveRaftVoterResponse, RevokeNodeRequest, RevokeNodeResponse, UnregisterBrokerRequest, UnregisterBrokerResponse,
-    UpdateFeaturesRequest, UpdateFeaturesResponse,
+    UnregisterControllerRequest, UnregisterControllerResponse, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
 use super::changes::{Changes, Codes};
@@ -92,6 +92,14 @@ pub(super) fn unregister(
     changes: &mut Changes<'_>,
 ) {
     changes.add(NODE, &request.broker_id.to_string(), response.error_code, "");
+}
+
+pub(super) fn unregister_controller(
+    request: &UnregisterControllerRequest,
+    response: &UnregisterControllerResponse,
+    changes: &mut Changes<'_>,
+) {
+    changes.add(NODE, &request.controller_id.to_string(), response.error_code, "");
 }
 
 pub(super) fn invite(request: &InviteNodeRequest, response: &InviteNodeResponse, changes: &mut Changes<'_>) {

@@ -1,8 +1,10 @@
 //! The changes of groups and their offsets.
 
+use highwater_wire::redrive_records::RedriveOutcome;
 use highwater_wire::{
-    DeleteGroupsRequest, DeleteGroupsResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest,
-    OffsetDeleteResponse,
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, DeleteGroupsRequest, DeleteGroupsResponse,
+    DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetDeleteRequest, OffsetDeleteResponse, RedriveRecordsRequest, RedriveRecordsResponse,
 };
 
 use super::changes::{Changes, Codes};
@@ -51,5 +53,51 @@ pub(super) fn reset_offsets(request: &OffsetCommitRequest, response: &OffsetComm
             let offset = partition.committed_offset;
             changes.add(GROUP, &request.group_id, codes.of((&name, index)), format_args!("{name}-{index}={offset}"));
         }
+    }
+}
+
+pub(super) fn reset_share_offsets(
+    request: &AlterShareGroupOffsetsRequest,
+    response: &AlterShareGroupOffsetsResponse,
+    changes: &mut Changes<'_>,
+) {
+    let codes = Codes::new(response.responses.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|row| ((&topic.topic_name, row.partition_index), row.error_code))
+    }));
+
+    for topic in &request.topics {
+        let name = AccessEvent::shortened(&topic.topic_name);
+        for row in &topic.partitions {
+            let code = codes.of_or((&topic.topic_name, row.partition_index), response.error_code);
+            changes.add(
+                GROUP,
+                &request.group_id,
+                code,
+                format_args!("{name}-{}={}", row.partition_index, row.start_offset),
+            );
+        }
+    }
+}
+
+pub(super) fn delete_share_offsets(
+    request: &DeleteShareGroupOffsetsRequest,
+    response: &DeleteShareGroupOffsetsResponse,
+    changes: &mut Changes<'_>,
+) {
+    let codes = Codes::new(response.responses.iter().map(|topic| (&topic.topic_name, topic.error_code)));
+    for topic in &request.topics {
+        let code = codes.of_or(&topic.topic_name, response.error_code);
+        changes.add(GROUP, &request.group_id, code, AccessEvent::shortened(&topic.topic_name));
+    }
+}
+
+pub(super) fn redrive(request: &RedriveRecordsRequest, response: &RedriveRecordsResponse, changes: &mut Changes<'_>) {
+    let is_redriven =
+        |index: &usize| response.outcomes.get(*index).is_none_or(|code| *code == RedriveOutcome::Redriven as i8);
+    let records = (0..request.offsets.len()).filter(is_redriven).count();
+    if records > 0 {
+        let name = changes.topic_name("", request.topic_id);
+        let detail = format!("{records} records of {name}-{}", request.partition_index);
+        changes.add(GROUP, &request.group_id, response.error_code, detail);
     }
 }

@@ -103,6 +103,9 @@ impl Audit {
             OffsetDelete => groups::delete_offsets,
             OffsetCommit if request.generation_id_or_member_epoch < 0
                 && history().is_none_or(|history| history.note_commit(image, request)) => groups::reset_offsets,
+            AlterShareGroupOffsets => groups::reset_share_offsets,
+            DeleteShareGroupOffsets => groups::delete_share_offsets,
+            RedriveRecords => groups::redrive,
             CreateAcls => access::create_acls,
             DeleteAcls => access::delete_acls,
             AlterUserScramCredentials => access::alter_users,
@@ -117,6 +120,7 @@ impl Audit {
             RemoveRaftVoter => cluster::remove_voter,
             DrainBroker => cluster::drain,
             UnregisterBroker => cluster::unregister,
+            UnregisterController => cluster::unregister_controller,
             InviteNode => cluster::invite,
             AdmitNode if !request.is_passed_on => cluster::admit,
             RevokeNode => cluster::revoke,
@@ -125,15 +129,16 @@ impl Audit {
             // Metadata reports the topics that it creates, and InitProducerId the transaction that it aborts.
             Produce Fetch Metadata FindCoordinator JoinGroup SyncGroup Heartbeat LeaveGroup ConsumerGroupHeartbeat
             InitProducerId AddPartitionsToTxn AddOffsetsToTxn TxnOffsetCommit EndTxn
-            ApiVersions SaslHandshake SaslAuthenticate ReportAudit
+            ApiVersions SaslHandshake SaslAuthenticate ReportAudit ShareGroupHeartbeat ShareFetch ShareAcknowledge
             // Reads.
             ListOffsets OffsetForLeaderEpoch OffsetFetch ListGroups DescribeGroups ConsumerGroupDescribe
             ListTransactions DescribeTransactions DescribeProducers DescribeTopicPartitions DescribeConfigs
             DescribeCluster DescribeQuorum DescribeLogDirs DescribeActivity ListPartitionReassignments DescribeAcls
             ExplainAccess CheckAccess DescribeUserScramCredentials DescribeClientQuotas DescribeDelegationToken
+            ListConfigResources ShareGroupDescribe DescribeShareGroupOffsets
             // Between nodes. The request in an envelope is reported by the broker that has forwarded it.
             Envelope ActAs AlterPartition BrokerRegistration BrokerHeartbeat AllocateProducerIds RaftMessages
-            JoinQuorum ProbeNode
+            JoinQuorum ProbeNode UpdateShareState DescribeBacklog
         }
     }
 

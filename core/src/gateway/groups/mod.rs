@@ -99,7 +99,11 @@ impl GroupsCall {
 }
 
 /// The partition whose leader coordinates a group, if that is this broker and the caller may do this to the group.
-fn coordinator_of(context: &Context<'_>, operation: Operation, group: &str) -> Result<PartitionId, ErrorCode> {
+pub(super) fn coordinator_of(
+    context: &Context<'_>,
+    operation: Operation,
+    group: &str,
+) -> Result<PartitionId, ErrorCode> {
     context.require(operation, Resource::group(group))?;
     let partition = coordinator_partition(context.image, OFFSETS_TOPIC, group).ok_or(ErrorCode::NotCoordinator)?;
     let leader = context.image.partition(partition).and_then(|state| state.leader);

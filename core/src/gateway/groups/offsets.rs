@@ -64,7 +64,10 @@ impl GroupsCall {
         kind: CommitKind,
         assemble: fn(Commit) -> Assemble,
     ) -> Self {
-        let by_id = matches!(kind, CommitKind::Plain(TOPIC_ID_VERSION..));
+        let by_id = match kind {
+            CommitKind::Plain(version) => version >= TOPIC_ID_VERSION,
+            CommitKind::Transactional(..) => context.version >= super::transactional::TOPIC_ID_VERSION,
+        };
         let may_transact = match &kind {
             CommitKind::Transactional(_, transaction) => {
                 context.require(Operation::Write, Resource::transactional_id(&transaction.id))

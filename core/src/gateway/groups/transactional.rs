@@ -21,6 +21,9 @@ const ABORTABLE_VERSION: i16 = 4;
 /// The first version that needs no AddOffsetsToTxn (KIP-890).
 const ADDS_PARTITION_VERSION: i16 = 5;
 
+/// The first version that names topics by id, and has the errors of the consumer protocol (KIP-1319).
+pub(super) const TOPIC_ID_VERSION: i16 = 6;
+
 impl GroupsCall {
     /// Stores offsets that count if a transaction commits.
     pub(in crate::gateway) fn commit_in_transaction(
@@ -34,7 +37,7 @@ impl GroupsCall {
                 committed_leader_epoch: row.committed_leader_epoch,
                 committed_metadata: row.committed_metadata,
             });
-            OffsetCommitRequestTopic { name: topic.name, partitions: partitions.collect(), ..Default::default() }
+            OffsetCommitRequestTopic { name: topic.name, topic_id: topic.topic_id, partitions: partitions.collect() }
         });
         let commit = OffsetCommitRequest {
             group_id: request.group_id,
@@ -60,6 +63,9 @@ pub(super) fn committed(response: OffsetCommitResponse, version: i16) -> TxnOffs
             ErrorCode::CoordinatorNotAvailable.code()
         }
         Ok(ErrorCode::TransactionAbortable) if version < ABORTABLE_VERSION => ErrorCode::InvalidTxnState.code(),
+        Ok(ErrorCode::GroupIdNotFound | ErrorCode::StaleMemberEpoch) if version < TOPIC_ID_VERSION => {
+            ErrorCode::IllegalGeneration.code()
+        }
         _ => code,
     };
     let topics = response.topics.into_iter().map(|topic| {
@@ -67,7 +73,7 @@ pub(super) fn committed(response: OffsetCommitResponse, version: i16) -> TxnOffs
             partition_index: row.partition_index,
             error_code: known(row.error_code),
         });
-        TxnOffsetCommitResponseTopic { partitions: partitions.collect(), name: topic.name }
+        TxnOffsetCommitResponseTopic { partitions: partitions.collect(), name: topic.name, topic_id: topic.topic_id }
     });
     TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() }
 }

@@ -22,7 +22,7 @@ use crate::metadata::Image;
 use crate::metadata::features::TRANSACTIONS_BUMP_EPOCHS;
 use crate::outbox::Outbox;
 use crate::partition::replicas::Replicas;
-use crate::partition::{TxnRpc, TxnRpcPurpose};
+use crate::partition::{BrokerRpc, RpcPurpose};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::{PartitionNames, TxnCoordinator, TxnRequest};
@@ -79,7 +79,7 @@ impl HostedCoordinators {
         &mut self,
         now: Now,
         key: Key,
-        rpcs: &mut Vec<TxnRpc>,
+        rpcs: &mut Vec<BrokerRpc>,
         host: &mut Host<'_>,
         out: &mut Outbox,
     ) -> VecDeque<EarlyCall> {
@@ -91,7 +91,7 @@ impl HostedCoordinators {
         delivery.remaining = delivery.remaining.iter().filter(|name| image.partition_named(*name).is_some()).collect();
         for (to, topics) in by_leader(image, &delivery.remaining) {
             let request = WriteTxnMarkersRequest { markers: vec![WritableTxnMarker { topics, ..marker.clone() }] };
-            rpcs.push(TxnRpc { to, request: request.into(), purpose: TxnRpcPurpose::Markers(id) });
+            rpcs.push(BrokerRpc { to, request: request.into(), purpose: RpcPurpose::Markers(id) });
             delivery.pending += 1;
         }
         if delivery.is_done() {

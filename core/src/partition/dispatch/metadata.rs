@@ -30,6 +30,7 @@ impl Partitions {
             return out.halt(halt);
         }
         self.coordinators.adopt(image);
+        self.shares.adopt(image);
         let peers = image.brokers().map(|broker| broker.id).filter(|id| *id != self.config.broker);
         self.replicas.full_peers = peers.filter(|id| image.is_disk_full(*id)).collect();
         let before = self.image.replace(Arc::clone(image));
@@ -39,6 +40,7 @@ impl Partitions {
         let stays = |id: &PartitionId| image.partition(*id).is_some() && planted::is(Bug::MovedReplicaKept);
         for &id in changed.iter().filter(|id| !assigned.contains_key(id) && !stays(id)) {
             if self.replicas.get_mut(id).is_some() || self.durability.truncations().is_removing(id) {
+                self.end_shares(now, id, out);
                 self.remove(id, out);
             }
             if image.topic_by_id(id.topic).is_none() {
@@ -98,6 +100,9 @@ impl Partitions {
         let leads = state.leader == Some(self.config.broker);
         if *self.replicas.state_of(id) == state {
             return;
+        }
+        if !leads || self.replicas.state_of(id).leader_epoch != state.leader_epoch {
+            self.end_shares(now, id, out);
         }
         match (is_led, leads) {
             (true, true) => self.keep_leading(now, id, state, out),

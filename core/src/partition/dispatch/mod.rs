@@ -6,6 +6,8 @@
 mod metadata;
 mod replication;
 mod requests;
+mod rpcs;
+mod share;
 mod space;
 mod storage;
 mod transactions;
@@ -26,6 +28,7 @@ impl Partitions {
         host.commit.advance(now, id, host.replicas, out);
         coordinators.handle_commit(now, id, &mut host, out);
         self.requests.confirmations.release(id, &self.replicas, out);
+        self.shares.note_progress(id);
     }
 
     /// Starts to commit `bytes` that a leader has appended.
@@ -33,6 +36,7 @@ impl Partitions {
         let (coordinators, mut host) = self.coordinators();
         if host.commit.after_append(now, id, bytes as u64, host.replicas, out) {
             coordinators.handle_commit(now, id, &mut host, out);
+            self.shares.note_progress(id);
         }
     }
 

@@ -68,6 +68,7 @@ impl Partitions {
             PartitionRequest::DeleteRecords { deadline, targets } => {
                 self.handle_delete_records(now, caller, deadline, &targets, out);
             }
+            PartitionRequest::Share(request) => self.handle_share_request(now, caller, *request, out),
             PartitionRequest::DescribeLogDirs => {
                 let sizes = self.replicas.iter().map(|(id, replica)| (id, replica.log.size_bytes())).collect();
                 respond(caller, PartitionResponse::LogDirs { sizes, space: self.replicas.disk.report() }, out);

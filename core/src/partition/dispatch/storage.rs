@@ -116,6 +116,7 @@ impl Partitions {
                 let (coordinators, mut host) = self.coordinators();
                 coordinators.handle_loaded::<GroupCoordinator>(now, job, loaded, &mut host, out);
             }
+            JobOutput::Share(output) => self.with_shares(now, out, |shares, host| shares.handle_job(host, job, output)),
             JobOutput::CredentialsChecked(_) => unreachable!("authentication jobs belong to the gateway"),
         }
     }

@@ -3,7 +3,7 @@
 //! A call to a coordinator may start a leadership check, which needs an immediate response to the followers' waiting
 //! fetches. The handlers here send those responses before they take the next call.
 
-use highwater_wire::{AddPartitionsToTxnResponse, AnyResponse, ErrorCode};
+use highwater_wire::{AddPartitionsToTxnResponse, ErrorCode};
 
 use crate::group::GroupClientRequest;
 use crate::ids::PartitionId;
@@ -11,7 +11,7 @@ use crate::message::InTransaction;
 use crate::outbox::Outbox;
 use crate::partition::coordinators::EarlyCall;
 use crate::partition::requests::{self, Batch, TxnBatch, TxnWrite, Verification, Verifications, WriterKey};
-use crate::partition::{Partitions, TxnRpc, TxnRpcPurpose};
+use crate::partition::{BrokerRpc, Partitions};
 use crate::replicated::Origin;
 use crate::time::Now;
 use crate::txn::{TransactionalId, TxnCall};
@@ -59,37 +59,6 @@ impl Partitions {
         }
     }
 
-    /// The inter-broker requests to send now. Each must end in [`Self::handle_txn_rpc_response`].
-    pub fn poll_txn_rpcs(&mut self, now: Now, out: &mut Outbox) -> Vec<TxnRpc> {
-        let mut rpcs = Vec::new();
-        if !self.is_stopping() {
-            self.deliver_markers(now, &mut rpcs, out);
-            self.request_verifications(now, &mut rpcs, out);
-        }
-        self.respond_to_changed_watches(now, out);
-        rpcs
-    }
-
-    /// Handles the response to an inter-broker request. `None` if the request has failed.
-    pub fn handle_txn_rpc_response(
-        &mut self,
-        now: Now,
-        purpose: TxnRpcPurpose,
-        response: Option<AnyResponse>,
-        out: &mut Outbox,
-    ) {
-        match (purpose, response) {
-            (TxnRpcPurpose::Verification(verification), Some(AnyResponse::AddPartitionsToTxn(response))) => {
-                self.handle_verified(now, &verification, Some(&response), out);
-            }
-            (TxnRpcPurpose::Verification(verification), _) => self.handle_verified(now, &verification, None, out),
-            (TxnRpcPurpose::Markers(id), Some(AnyResponse::WriteTxnMarkers(response))) => {
-                self.coordinators.handle_delivered(now, id, Some(response), &self.replicas);
-            }
-            (TxnRpcPurpose::Markers(id), _) => self.coordinators.handle_delivered(now, id, None, &self.replicas),
-        }
-    }
-
     /// Starts the coordinator of a partition whose leader epoch has begun here, if its topic has coordinators.
     pub(super) fn begin_coordinator(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
         self.end_coordinator(id, out);
@@ -115,7 +84,7 @@ impl Partitions {
         }
     }
 
-    fn deliver_markers(&mut self, now: Now, rpcs: &mut Vec<TxnRpc>, out: &mut Outbox) {
+    pub(super) fn deliver_markers(&mut self, now: Now, rpcs: &mut Vec<BrokerRpc>, out: &mut Outbox) {
         while out.halt.is_none()
             && let Some(delivery) = self.coordinators.take_due_delivery(now.mono)
         {
@@ -149,7 +118,7 @@ impl Partitions {
         }
     }
 
-    fn request_verifications(&mut self, now: Now, rpcs: &mut Vec<TxnRpc>, out: &mut Outbox) {
+    pub(super) fn request_verifications(&mut self, now: Now, rpcs: &mut Vec<BrokerRpc>, out: &mut Outbox) {
         while let Some(verification) = self.requests.verifications.take_unsent() {
             let image = self.image.as_ref().expect("leadership comes from an image");
             match verification.coordinator(image) {
@@ -159,7 +128,7 @@ impl Partitions {
         }
     }
 
-    fn handle_verified(
+    pub(super) fn handle_verified(
         &mut self,
         now: Now,
         verification: &Verification,

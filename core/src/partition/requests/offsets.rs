@@ -10,14 +10,13 @@ use std::io;
 use highwater_wire::{ErrorCode, Isolation};
 
 use super::{Caller, respond};
-use crate::disk::{Disk, is_corruption};
-use crate::ids::{JobId, LeaderEpoch, Offset, PartitionId};
+use crate::disk::Disk;
+use crate::ids::{JobId, LeaderEpoch, Offset};
 use crate::log::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use crate::message::{EpochEndTarget, ListOffsetsTarget, ListedOffset, PartitionResponse};
 use crate::metadata::lag::RECORDS_END;
 use crate::outbox::{Job, Outbox};
 use crate::partition::JobIds;
-use crate::partition::damage::WHOLE_LOG;
 use crate::partition::leader::Leader;
 use crate::partition::replicas::Replicas;
 
@@ -120,17 +119,6 @@ impl Leader {
     }
 }
 
-/// The result of a lookup that could not read the log. The log may have been replaced since, so a scrub decides whether
-/// it is damaged.
-fn fail(id: PartitionId, error: io::Error, replicas: &mut Replicas, out: &mut Outbox) -> Listed {
-    if !is_corruption(&error) {
-        replicas.handle_log_error(id, "cannot read", error, out);
-    } else if replicas.get_mut(id).is_some_and(|replica| replica.damage().is_none()) {
-        replicas.suspect(id, WHOLE_LOG);
-    }
-    Err(ErrorCode::KafkaStorageError)
-}
-
 /// An end of the log.
 fn listed(offset: Offset, leader_epoch: Option<LeaderEpoch>) -> ListedOffset {
     ListedOffset { timestamp: -1, offset: offset.0, leader_epoch }
@@ -166,7 +154,11 @@ impl Searches {
                 Ok(leader) => leader.list_offset(&replicas.disk, target),
                 Err(code) => Ok(Lookup::Done(Err(code))),
             };
-            lookups.push(lookup.unwrap_or_else(|error| Lookup::Done(fail(target.partition, error, replicas, out))));
+            lookups.push(
+                lookup.unwrap_or_else(|error| {
+                    Lookup::Done(Err(replicas.handle_read_error(target.partition, error, out)))
+                }),
+            );
         }
         self.begin(jobs, caller, targets, lookups, out);
     }
@@ -212,7 +204,7 @@ impl Searches {
         let listed = match (found, replicas.leaders.get(&id)) {
             (Ok(found), Some(leader)) => leader.visible(found, isolation),
             (Ok(_), None) => Err(ErrorCode::NotLeaderOrFollower),
-            (Err(error), _) => fail(id, error, replicas, out),
+            (Err(error), _) => Err(replicas.handle_read_error(id, error, out)),
         };
         let (request, index, _) = self.jobs.remove(&job).expect("a job ends once");
         let pending = self.pending.get_mut(&request).expect("a request is pending while a job of it runs");

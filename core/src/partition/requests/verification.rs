@@ -24,7 +24,7 @@ use crate::log::{ProducerTxnStatus, TransactionEnd};
 use crate::message::{Acks, InTransaction, ProduceRejection};
 use crate::metadata::{Image, TRANSACTIONS_TOPIC, coordinator_partition};
 use crate::partition::replicas::Replicas;
-use crate::partition::{TxnRpc, TxnRpcPurpose};
+use crate::partition::{BrokerRpc, RpcPurpose};
 use crate::planted::{self, Bug};
 use crate::replicated::Origin;
 use crate::txn::PartitionNames;
@@ -200,9 +200,9 @@ impl Verification {
     }
 
     /// The request to the coordinator on the broker `to`.
-    pub(in crate::partition) fn into_rpc(self, to: BrokerId, replicas: &Replicas) -> TxnRpc {
+    pub(in crate::partition) fn into_rpc(self, to: BrokerId, replicas: &Replicas) -> BrokerRpc {
         let names = self.partitions.iter().filter_map(|id| name_of(*id, replicas)).collect();
-        TxnRpc { to, request: self.request(&names).into(), purpose: TxnRpcPurpose::Verification(self) }
+        BrokerRpc { to, request: self.request(&names).into(), purpose: RpcPurpose::Verification(self) }
     }
 
     fn request(&self, names: &PartitionNames) -> AddPartitionsToTxnRequest {

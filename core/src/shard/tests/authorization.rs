@@ -46,6 +46,9 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
             &[GROUP]
         }
         DescribeGroups | ConsumerGroupDescribe | DeleteGroups | OffsetDelete => &[GROUP],
+        ShareGroupHeartbeat | ShareGroupDescribe | ShareFetch | ShareAcknowledge | RedriveRecords => &[GROUP],
+        DescribeShareGroupOffsets | AlterShareGroupOffsets | DeleteShareGroupOffsets => &[GROUP],
+        ListConfigResources | UnregisterController => &[CLUSTER],
         FindCoordinator if version == 0 => &[GROUP],
         FindCoordinator => &[GROUP, TRANSACTION],
         InitProducerId => &[CLUSTER, TRANSACTION],
@@ -63,7 +66,7 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         }
         DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode | RevokeNode | CheckAccess => &[CLUSTER],
         AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AllocateProducerIds | RaftMessages
-        | JoinQuorum | ProbeNode | ActAs | AdmitNode => {
+        | JoinQuorum | ProbeNode | ActAs | AdmitNode | UpdateShareState | DescribeBacklog => {
             unreachable!("only nodes are served {api}")
         }
     }

@@ -162,7 +162,11 @@ fn offsets_count_with_their_commit_unless_a_later_record_has_overtaken_them() {
 fn transactions_are_refused_for_good_until_the_last_broker_is_upgraded() {
     let mut world = World::new();
     let level = |world: &mut World| {
-        let request = ApiVersionsRequest { client_software_name: "a".into(), client_software_version: "1".into() };
+        let request = ApiVersionsRequest {
+            client_software_name: "a".into(),
+            client_software_version: "1".into(),
+            ..Default::default()
+        };
         let mut features = ask!(world, ApiVersions, request, 4).finalized_features.into_iter();
         features.find(|feature| feature.name == "transaction.version").map(|feature| feature.max_version_level)
     };

@@ -3,18 +3,20 @@
 //! A key is the record's type and a message in version 0; a value is a version and a message in that version. A key
 //! without a value is a tombstone: what it names is gone.
 //!
-//! Sources: Kafka 4.3's schemas, KIP-496, KIP-848.
-//! Deliberately absent: share groups and streams groups. Their records are skipped.
+//! Sources: Kafka 4.4's schemas, KIP-496, KIP-848.
+//! Deliberately absent: streams groups, and the target assignments of share groups. Their records are skipped.
 
 mod classic;
 mod consumer;
 mod offset;
+mod share;
 
 use bytes::Bytes;
 
 pub use classic::*;
 pub use consumer::*;
 pub use offset::*;
+pub use share::*;
 
 use crate::decoder::{DecodeError, Decoder};
 use crate::encoder::{EncodeError, Encoder};
@@ -23,10 +25,10 @@ use crate::{Field, Message};
 /// The type of a stored offset in the oldest keys; its values are those of [`OffsetCommitValue`].
 const LEGACY_OFFSET_COMMIT: i16 = 0;
 
-/// Hands the table of record types to a macro of the caller's: name, type, key, value.
+/// Hands the table of Kafka's record types to a macro of the caller's: name, type, key, value.
 #[macro_export]
 macro_rules! with_group_records {
-    ($callback:ident) => {
+    ($callback:ident $($own:tt)*) => {
         $callback! {
             OffsetCommit = 1, OffsetCommitKey, OffsetCommitValue;
             GroupMetadata = 2, GroupMetadataKey, GroupMetadataValue;
@@ -36,7 +38,12 @@ macro_rules! with_group_records {
             ConsumerGroupTargetAssignmentMetadata = 6, ConsumerGroupTargetAssignmentMetadataKey, ConsumerGroupTargetAssignmentMetadataValue;
             ConsumerGroupTargetAssignmentMember = 7, ConsumerGroupTargetAssignmentMemberKey, ConsumerGroupTargetAssignmentMemberValue;
             ConsumerGroupCurrentMemberAssignment = 8, ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue;
+            ShareGroupMemberMetadata = 10, ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue;
+            ShareGroupMetadata = 11, ShareGroupMetadataKey, ShareGroupMetadataValue;
+            ShareGroupCurrentMemberAssignment = 14, ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue;
+            ShareGroupStatePartitionMetadata = 15, ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue;
             ConsumerGroupRegularExpression = 16, ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue;
+            $($own)*
         }
     };
 }
@@ -53,7 +60,7 @@ macro_rules! define_records {
         }
 
         impl GroupRecord {
-            /// The record's key and value, as Kafka 4.3 writes them.
+            /// The record's key and value, as Kafka 4.4 writes them.
             ///
             /// # Errors
             /// A string is longer than Kafka allows.
@@ -72,7 +79,7 @@ macro_rules! define_records {
             /// Reads a record; none if it is of a type that is not kept here.
             ///
             /// # Errors
-            /// It is not what its type and version say, or its version is newer than Kafka 4.3.
+            /// It is not what its type and version say, or its version is newer than Kafka 4.4.
             pub fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Self>, DecodeError> {
                 let mut input = Decoder::new(key);
                 let record_type = match i16::decode(&mut input)? {
@@ -102,7 +109,10 @@ macro_rules! define_records {
     };
 }
 
-with_group_records!(define_records);
+with_group_records! { define_records
+    SharePartition = 10000, SharePartitionKey, SharePartitionValue;
+    SharePage = 10001, SharePageKey, SharePageValue;
+}
 
 /// A value of a record, which knows the version that it is written in.
 trait Value: Message {
@@ -132,6 +142,12 @@ impl Value for ConsumerGroupTargetAssignmentMetadataValue {}
 impl Value for ConsumerGroupTargetAssignmentMemberValue {}
 impl Value for ConsumerGroupCurrentMemberAssignmentValue {}
 impl Value for ConsumerGroupRegularExpressionValue {}
+impl Value for ShareGroupMemberMetadataValue {}
+impl Value for ShareGroupMetadataValue {}
+impl Value for ShareGroupCurrentMemberAssignmentValue {}
+impl Value for ShareGroupStatePartitionMetadataValue {}
+impl Value for SharePartitionValue {}
+impl Value for SharePageValue {}
 
 pub(crate) fn versioned<M: Message>(prefix: i16, message: &M, version: i16) -> Result<Bytes, EncodeError> {
     let mut out = Encoder::new();

@@ -1,12 +1,12 @@
 //! Says which APIs, versions and features a broker serves.
 //!
-//! Sources: KIP-35, KIP-511 (the client's software), KIP-584 (features).
+//! Sources: KIP-35, KIP-511 (the client's software), KIP-584 (features), KIP-1242 (the expected broker).
 
 use crate::{Message, Part};
 
 /// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
-#[message(versions = 0..=4, flexible = 3..)]
+#[message(versions = 0..=5, flexible = 3..)]
 pub struct ApiVersionsRequest {
     /// What the client library calls itself.
     #[field(versions = 3.., ignorable)]
@@ -14,11 +14,17 @@ pub struct ApiVersionsRequest {
     /// Its version.
     #[field(versions = 3.., ignorable)]
     pub client_software_version: String,
+    /// The cluster that the client expects, if it knows.
+    #[field(versions = 5.., ignorable)]
+    pub cluster_id: Option<String>,
+    /// The broker that the client expects, -1 if it does not know.
+    #[field(versions = 5.., default = -1, ignorable)]
+    pub node_id: i32,
 }
 
 /// The response to [`ApiVersionsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
-#[message(versions = 0..=4, flexible = 3..)]
+#[message(versions = 0..=5, flexible = 3..)]
 pub struct ApiVersionsResponse {
     /// The error code, 0 on success.
     pub error_code: i16,

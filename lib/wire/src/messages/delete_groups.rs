@@ -6,7 +6,7 @@ use crate::{Message, Part};
 
 /// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
-#[message(versions = 0..=2, flexible = 2..)]
+#[message(versions = 0..=3, flexible = 2..)]
 pub struct DeleteGroupsRequest {
     /// The groups to delete.
     pub groups_names: Vec<String>,
@@ -14,7 +14,7 @@ pub struct DeleteGroupsRequest {
 
 /// The response to [`DeleteGroupsRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
-#[message(versions = 0..=2, flexible = 2..)]
+#[message(versions = 0..=3, flexible = 2..)]
 pub struct DeleteGroupsResponse {
     /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
@@ -29,4 +29,7 @@ pub struct DeletableGroupResult {
     pub group_id: String,
     /// The error code, 0 on success.
     pub error_code: i16,
+    /// The error message.
+    #[field(versions = 3.., ignorable, text)]
+    pub error_message: Option<String>,
 }

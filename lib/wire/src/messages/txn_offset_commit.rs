@@ -1,12 +1,12 @@
 //! Stores how far a group has read, if a transaction commits.
 //!
-//! Sources: KIP-98, KIP-447 (members are fenced), KIP-890 (version 5 needs no AddOffsetsToTxn).
+//! Sources: KIP-98, KIP-447 (members are fenced), KIP-890 (version 5 needs no AddOffsetsToTxn), KIP-1319 (topic ids).
 
-use crate::{Message, Part};
+use crate::{Message, Part, Uuid};
 
 /// The request. See the [module](self).
 #[derive(Message, Clone, Debug, PartialEq)]
-#[message(versions = 0..=5, flexible = 3..)]
+#[message(versions = 0..=6, flexible = 3..)]
 pub struct TxnOffsetCommitRequest {
     /// The producer's transactional id.
     pub transactional_id: String,
@@ -33,7 +33,11 @@ pub struct TxnOffsetCommitRequest {
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct TxnOffsetCommitRequestTopic {
     /// The topic's name.
+    #[field(versions = ..=5, ignorable)]
     pub name: String,
+    /// The topic's id.
+    #[field(versions = 6.., ignorable)]
+    pub topic_id: Uuid,
     /// By partition.
     pub partitions: Vec<TxnOffsetCommitRequestPartition>,
 }
@@ -54,7 +58,7 @@ pub struct TxnOffsetCommitRequestPartition {
 
 /// The response to [`TxnOffsetCommitRequest`].
 #[derive(Message, Clone, Debug, PartialEq)]
-#[message(versions = 0..=5, flexible = 3..)]
+#[message(versions = 0..=6, flexible = 3..)]
 pub struct TxnOffsetCommitResponse {
     /// How long the client is throttled by a quota, in milliseconds.
     pub throttle_time_ms: i32,
@@ -66,7 +70,11 @@ pub struct TxnOffsetCommitResponse {
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct TxnOffsetCommitResponseTopic {
     /// The topic's name.
+    #[field(versions = ..=5, ignorable)]
     pub name: String,
+    /// The topic's id.
+    #[field(versions = 6.., ignorable)]
+    pub topic_id: Uuid,
     /// By partition.
     pub partitions: Vec<TxnOffsetCommitResponsePartition>,
 }

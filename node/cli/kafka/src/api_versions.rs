@@ -69,6 +69,7 @@ async fn versions(config: &Config, broker: &MetadataResponseBroker) -> Result<Ve
         // A broker lists its private APIs only for the name `highwater`.
         client_software_name: TOOL.name.to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        ..Default::default()
     };
 
     let response = Session::with_connector(&client, connector).call(Target::Any, request).await?;

@@ -218,6 +218,7 @@ impl Admin {
                 let request = ApiVersionsRequest {
                     client_software_name: "sim".to_owned(),
                     client_software_version: "1".to_owned(),
+                    ..Default::default()
                 };
                 self.links.to(self.home).ask(request, version, About::Anything, context);
             }

@@ -337,7 +337,7 @@ impl Draw<'_> {
         let words = ["highwater", "1.0", "", "-", "a b", "é"];
         let good = !self.dice.once_in(4);
         let mut word = || if good { "tests-1.0".to_owned() } else { self.dice.pick(&words).to_owned() };
-        ApiVersionsRequest { client_software_name: word(), client_software_version: word() }
+        ApiVersionsRequest { client_software_name: word(), client_software_version: word(), ..Default::default() }
     }
 
     fn init_producer_id(&mut self) -> InitProducerIdRequest {

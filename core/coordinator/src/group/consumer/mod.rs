@@ -233,6 +233,12 @@ impl ConsumerGroup {
             GroupRecord::ConsumerGroupMetadata(_, None)
             | GroupRecord::ConsumerGroupPartitionMetadata(..)
             | GroupRecord::OffsetCommit(..)
+            | GroupRecord::ShareGroupMetadata(..)
+            | GroupRecord::ShareGroupMemberMetadata(..)
+            | GroupRecord::ShareGroupCurrentMemberAssignment(..)
+            | GroupRecord::ShareGroupStatePartitionMetadata(..)
+            | GroupRecord::SharePartition(..)
+            | GroupRecord::SharePage(..)
             | GroupRecord::GroupMetadata(..) => {}
         }
     }

@@ -101,13 +101,12 @@ fn validate_in_transaction(draft: &Draft<'_>, request: &OffsetCommitRequest) -> 
         _ if request.group_id.is_empty() => Err(ErrorCode::InvalidGroupId),
         _ if is_anonymous(request) => Ok(()),
         None if request.generation_id_or_member_epoch < 0 => Ok(()),
-        None => Err(ErrorCode::IllegalGeneration),
+        None => Err(ErrorCode::GroupIdNotFound),
         Some(Group { consumer: Some(consumer), .. }) => consumer.validate_commit(i16::MAX, request),
         Some(group) => validate_classic_commit(&group.classic(), request),
     };
     match validated {
         Err(ErrorCode::RebalanceInProgress) => Ok(()),
-        Err(ErrorCode::StaleMemberEpoch) => Err(ErrorCode::IllegalGeneration),
         other => other,
     }
 }

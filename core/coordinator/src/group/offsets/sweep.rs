@@ -20,7 +20,7 @@ use crate::group::classic::{ClassicGroup, State};
 use crate::group::draft::{Draft, Soft};
 use crate::group::machine::Group;
 use crate::group::timers::{Sweep, TimerKey};
-use crate::group::{GroupId, groups};
+use crate::group::{GroupId, groups, share};
 
 /// The delay between a metadata change and its sweep, so that many changes share one.
 const SWEEP_DELAY: Duration = Duration::from_secs(1);
@@ -68,6 +68,10 @@ struct Work {
 
 /// Sweeps one group. Returns whether it finished the group and has budget for another.
 fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group, work: &mut Work) -> bool {
+    if group.share.is_some() {
+        // The tombstones of one share group may fill the decision.
+        return !share::remove_deleted_topics(draft, id);
+    }
     let (image, now) = (draft.coordinator.image(), draft.now.wall);
     // A tombstone would supersede a pending transactional commit.
     let pending = &draft.coordinator.known().pending;

@@ -1,19 +1,22 @@
-//! Sends the [`TxnRpc`]s of a shard's partitions: to other brokers over connections, and to this broker through the
+//! Sends the [`BrokerRpc`]s of a shard: to other brokers over connections, and to this broker through the
 //! shard's gateway.
 //!
 //! The connections are multiplexed: a request waits for replication or for markers, and must not delay the requests of
-//! unrelated transactions.
+//! unrelated transactions or groups.
 
 use std::collections::BTreeMap;
 
-use highwater_wire::{AddPartitionsToTxnRequest, AnyResponse, WriteTxnMarkersRequest};
+use highwater_wire::{
+    AddPartitionsToTxnRequest, AnyResponse, DescribeBacklogRequest, ProduceRequest, UpdateShareStateRequest,
+    WriteTxnMarkersRequest,
+};
 
 use crate::gateway::Gateway;
 use crate::ids::{BrokerId, ConnectionId, Ticket};
 use crate::limits::TRANSACTION_WRITE_WAIT_MAX;
-use crate::metadata::Image;
+use crate::metadata::{Image, Memoized};
 use crate::outbox::{Outbox, PeerInput};
-use crate::partition::{TxnRpc, TxnRpcPurpose};
+use crate::partition::{BrokerRpc, RpcPurpose};
 use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::time::{Instant, Now};
 
@@ -21,17 +24,17 @@ use crate::time::{Instant, Now};
 const CONNECTION_IDS: u64 = 1 << 32;
 
 /// See the [module](self).
-pub(super) struct TxnRpcSender {
+pub(super) struct RpcSender {
     own: BrokerId,
-    /// One for verifications and one for markers. A verification may wait for markers, so they must not queue behind
-    /// it at a broker that responds in request order.
-    lanes: [Peers<TxnRpcPurpose>; 2],
-    at_gateway: BTreeMap<Ticket, TxnRpcPurpose>,
+    /// One each for verifications, markers, share groups and dead letters. A verification may wait for markers, so they
+    /// must not queue behind it at a broker that responds in request order. Letters are subject to back-pressure.
+    lanes: Memoized<[Peers<RpcPurpose>; 4], Option<Instant>>,
+    at_gateway: BTreeMap<Ticket, RpcPurpose>,
     next_ticket: Ticket,
-    events: Vec<PeerEvent<TxnRpcPurpose>>,
+    events: Vec<PeerEvent<RpcPurpose>>,
 }
 
-impl TxnRpcSender {
+impl RpcSender {
     pub(super) fn new(own: BrokerId, config: &PeersConfig) -> Self {
         let lane = |number| {
             Peers::multiplexed(PeersConfig {
@@ -40,13 +43,19 @@ impl TxnRpcSender {
                 ..config.clone()
             })
         };
-        Self { own, lanes: [1, 2].map(lane), at_gateway: BTreeMap::new(), next_ticket: Ticket(0), events: Vec::new() }
+        Self {
+            own,
+            lanes: Memoized::new([1, 2, 3, 4].map(lane)),
+            at_gateway: BTreeMap::new(),
+            next_ticket: Ticket(0),
+            events: Vec::new(),
+        }
     }
 
     pub(super) fn send(
         &mut self,
         now: Now,
-        TxnRpc { to, request, purpose }: TxnRpc,
+        BrokerRpc { to, request, purpose }: BrokerRpc,
         gateway: &mut Gateway,
         out: &mut Outbox,
     ) {
@@ -55,7 +64,12 @@ impl TxnRpcSender {
             self.at_gateway.insert(self.next_ticket, purpose);
             return gateway.handle_own(now, self.next_ticket, request, out);
         }
-        let lane = usize::from(matches!(purpose, TxnRpcPurpose::Markers(_)));
+        let lane = match purpose {
+            RpcPurpose::Verification(_) => 0,
+            RpcPurpose::Markers(_) => 1,
+            RpcPurpose::ShareState(..) | RpcPurpose::Backlog(_) => 2,
+            RpcPurpose::DeadLetters(_) => 3,
+        };
         self.events.extend(self.lanes[lane].send(now.mono, Peer::Broker(to), request, purpose, out));
     }
 
@@ -66,11 +80,11 @@ impl TxnRpcSender {
 
     /// Handles an input of such a connection.
     pub(super) fn handle(&mut self, now: Instant, id: ConnectionId, input: PeerInput, out: &mut Outbox) {
-        self.events.extend(self.lanes[usize::from(id.0 >= 2 * CONNECTION_IDS)].handle(now, id, input, out));
+        self.events.extend(self.lanes[(id.0 / CONNECTION_IDS) as usize - 1].handle(now, id, input, out));
     }
 
-    /// Applies `step` to both lanes.
-    pub(super) fn each(&mut self, step: impl FnMut(&mut Peers<TxnRpcPurpose>) -> Vec<PeerEvent<TxnRpcPurpose>>) {
+    /// Applies `step` to all lanes.
+    pub(super) fn each(&mut self, step: impl FnMut(&mut Peers<RpcPurpose>) -> Vec<PeerEvent<RpcPurpose>>) {
         self.events.extend(self.lanes.iter_mut().flat_map(step));
     }
 
@@ -84,20 +98,30 @@ impl TxnRpcSender {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.lanes.iter().filter_map(Peers::poll_timeout).min()
+        self.lanes.memoized(|lanes| lanes.iter().filter_map(Peers::poll_timeout).min())
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant, out: &mut Outbox) {
+        if self.poll_timeout().is_some_and(|due| due <= now) {
+            self.each(|lane| lane.handle_timeout(now, out));
+        }
     }
 
     /// Takes a completed request, with its response unless it has failed.
-    pub(super) fn take_completed(&mut self, gateway: &mut Gateway) -> Option<(TxnRpcPurpose, Option<AnyResponse>)> {
+    pub(super) fn take_completed(&mut self, gateway: &mut Gateway) -> Option<(RpcPurpose, Option<AnyResponse>)> {
         if let Some((ticket, response)) = gateway.take_own_answer() {
             return Some((self.at_gateway.remove(&ticket).expect("a request gets one response"), Some(response)));
         }
         std::iter::from_fn(|| self.events.pop()).find_map(|event| match event {
-            PeerEvent::Answered(purpose @ TxnRpcPurpose::Verification(_), response) => {
-                Some((purpose, response.decode::<AddPartitionsToTxnRequest>().ok().map(Into::into)))
-            }
-            PeerEvent::Answered(purpose @ TxnRpcPurpose::Markers(_), response) => {
-                Some((purpose, response.decode::<WriteTxnMarkersRequest>().ok().map(Into::into)))
+            PeerEvent::Answered(purpose, answer) => {
+                let response = match purpose {
+                    RpcPurpose::Verification(_) => answer.decode::<AddPartitionsToTxnRequest>().map(Into::into),
+                    RpcPurpose::Markers(_) => answer.decode::<WriteTxnMarkersRequest>().map(Into::into),
+                    RpcPurpose::ShareState(..) => answer.decode::<UpdateShareStateRequest>().map(Into::into),
+                    RpcPurpose::DeadLetters(_) => answer.decode::<ProduceRequest>().map(Into::into),
+                    RpcPurpose::Backlog(_) => answer.decode::<DescribeBacklogRequest>().map(Into::into),
+                };
+                Some((purpose, response.ok()))
             }
             PeerEvent::Lost { purpose, .. } => Some((purpose, None)),
             PeerEvent::Broken(_) => None,

@@ -1,0 +1,89 @@
+//! The requests and responses of share groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_base::ids::{PartitionId, TopicId};
+use highwater_wire::share_group_describe::DescribedGroup;
+use highwater_wire::{
+    ErrorCode, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, UpdateShareStateRequest,
+    UpdateShareStateResponse,
+};
+
+use super::{SharePosition, admin, membership, state};
+use crate::group::draft::Draft;
+use crate::group::{Client, KnownGroups};
+
+/// A request that concerns one share group.
+#[derive(Clone, Debug)]
+pub enum ShareCall {
+    /// Joins or leaves the group, or renews a member's session.
+    Heartbeat(ShareGroupHeartbeatRequest),
+    /// Loads or changes the state of records, for a partition's leader.
+    UpdateState(UpdateShareStateRequest),
+    /// Describes the group and its members.
+    Describe(String),
+    /// Returns the group's position in each partition of its topics.
+    Positions(String),
+    /// Sets the start offsets of an empty group, which is created if it does not exist.
+    Reset(String, BTreeMap<PartitionId, i64>),
+    /// Deletes an empty group's state for these topics.
+    DeleteTopics(String, BTreeSet<TopicId>),
+}
+
+/// The response to the [`ShareCall`] of the same name.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ShareReply {
+    /// The member's epoch and assignment.
+    Heartbeat(ShareGroupHeartbeatResponse),
+    /// The result for each partition.
+    UpdateState(UpdateShareStateResponse),
+    /// The group.
+    Describe(DescribedGroup),
+    /// The positions; none if the group does not exist.
+    Positions(BTreeMap<PartitionId, SharePosition>),
+    /// The offsets are set.
+    Reset,
+    /// The topics for which the group had state.
+    DeleteTopics(BTreeSet<TopicId>),
+}
+
+impl ShareCall {
+    /// The group's id.
+    pub fn group(&self) -> &str {
+        match self {
+            Self::Heartbeat(request) => &request.group_id,
+            Self::UpdateState(request) => &request.group_id,
+            Self::Describe(id) | Self::Positions(id) | Self::Reset(id, _) | Self::DeleteTopics(id, _) => id,
+        }
+    }
+}
+
+/// The response to a read-only call; `None` for other calls.
+pub(in crate::group) fn read(known: &KnownGroups, call: &ShareCall) -> Option<Result<ShareReply, ErrorCode>> {
+    match call {
+        ShareCall::Describe(id) => Some(membership::describe(known, id).map(ShareReply::Describe)),
+        ShareCall::Positions(id) => Some(Ok(ShareReply::Positions(admin::positions(known, id)))),
+        ShareCall::Heartbeat(_) | ShareCall::UpdateState(_) | ShareCall::Reset(..) | ShareCall::DeleteTopics(..) => {
+            None
+        }
+    }
+}
+
+/// Decides any other call. One that fails changes nothing.
+pub(in crate::group) fn decide(
+    draft: &mut Draft<'_>,
+    entropy: u128,
+    client: &Client,
+    call: &ShareCall,
+) -> Result<ShareReply, ErrorCode> {
+    let decided = match call {
+        ShareCall::Heartbeat(request) => {
+            membership::decide_heartbeat(draft, client, request).map(ShareReply::Heartbeat)
+        }
+        ShareCall::UpdateState(request) => state::decide_update(draft, entropy, request).map(ShareReply::UpdateState),
+        ShareCall::Reset(id, offsets) => admin::decide_reset(draft, entropy, id, offsets).map(|()| ShareReply::Reset),
+        ShareCall::DeleteTopics(id, topics) => admin::decide_delete(draft, id, topics).map(ShareReply::DeleteTopics),
+        ShareCall::Describe(_) | ShareCall::Positions(_) => unreachable!("reads need no decision"),
+    };
+    decided.inspect_err(|_| draft.discard())
+}

@@ -1,0 +1,83 @@
+//! Highwater's own requests to the leaders of share partitions: RedriveRecords and DescribeBacklog.
+
+use highwater_security::acl::Operation;
+use highwater_wire::describe_backlog::Backlog;
+use highwater_wire::redrive_records::{OFFSETS_MAX, RedriveOutcome};
+use highwater_wire::{
+    AnyResponse, DescribeBacklogRequest, DescribeBacklogResponse, ErrorCode, RedriveRecordsRequest,
+    RedriveRecordsResponse,
+};
+
+use super::{admit, partition_id};
+use crate::gateway::call::Context;
+use crate::gateway::gather::{Gather, by_owner};
+use crate::gateway::topics::TopicRef;
+use crate::ids::{Offset, ShardId, Ticket, TopicId};
+use crate::message::{ShareRequest, ShareResponse};
+
+/// A request in progress.
+pub(in crate::gateway) enum LedCall {
+    Redrive(Option<Result<Vec<RedriveOutcome>, ErrorCode>>),
+    Backlog(Gather<Backlog>),
+}
+
+impl LedCall {
+    /// A redrive needs the same permissions as a reset of the group's offsets.
+    pub fn redrive(context: &mut Context<'_>, request: RedriveRecordsRequest) -> Self {
+        let topic = TopicRef::Id(TopicId(request.topic_id.0));
+        let partition = admit(context, Operation::Read, &request.group_id)
+            .and_then(|()| topic.partition_to(Operation::Read, context, request.partition_index));
+        Self::Redrive(match partition {
+            Err(error) => Some(Err(error)),
+            Ok(_) if request.group_id.is_empty() || request.offsets.len() > OFFSETS_MAX => {
+                Some(Err(ErrorCode::InvalidRequest))
+            }
+            Ok(id) => {
+                let redrive = ShareRequest::Redrive(request.group_id.into(), id, request.offsets);
+                context.ask(ShardId::owner_of(id, context.shards), redrive.into());
+                None
+            }
+        })
+    }
+
+    pub fn describe_backlog(context: &mut Context<'_>, request: &DescribeBacklogRequest) -> Self {
+        let starts = request.partitions.iter().enumerate().map(|(index, row)| {
+            let id = partition_id(row.topic_id, row.partition_index);
+            (index, id, (id, Offset(row.start_offset)))
+        });
+        let mut backlogs = Gather::new(request.partitions.len());
+        for (shard, (indexes, starts)) in by_owner(starts, context.shards) {
+            backlogs.expect(context.ask(shard, ShareRequest::DescribeBacklog(starts).into()), indexes);
+        }
+        Self::Backlog(backlogs)
+    }
+
+    pub fn place(&mut self, ticket: Ticket, response: ShareResponse) {
+        match (self, response) {
+            (Self::Redrive(result), ShareResponse::Redrive(outcomes)) => *result = Some(outcomes),
+            (Self::Backlog(backlogs), ShareResponse::DescribeBacklog(rows)) => backlogs.place(ticket, rows),
+            (_, response) => unreachable!("not an answer to what was asked: {response:?}"),
+        }
+    }
+
+    pub fn is_complete(&self) -> bool {
+        match self {
+            Self::Redrive(result) => result.is_some(),
+            Self::Backlog(backlogs) => backlogs.is_complete(),
+        }
+    }
+
+    pub fn end(self) -> AnyResponse {
+        match self {
+            Self::Redrive(None) => unreachable!("only complete requests end"),
+            Self::Redrive(Some(Err(error))) => {
+                RedriveRecordsResponse { error_code: error.code(), ..Default::default() }.into()
+            }
+            Self::Redrive(Some(Ok(outcomes))) => {
+                let outcomes = outcomes.into_iter().map(|outcome| outcome as i8).collect();
+                RedriveRecordsResponse { outcomes, ..Default::default() }.into()
+            }
+            Self::Backlog(backlogs) => DescribeBacklogResponse { partitions: backlogs.finish() }.into(),
+        }
+    }
+}

@@ -1,0 +1,420 @@
+//! The share partitions that a shard leads: one queue for each share group and partition.
+//!
+//! The first request loads a queue from the group's coordinator, and it ends with the leader epoch, at a reset, or when
+//! it has been idle for a while. An input only marks the queues that it concerns as dirty. The timeout that follows a
+//! batch of inputs then serves their fetches and starts their reads and writes, so these are shared.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `queue` | the decisions for one share partition, over its `runs`, `journal` and `chunk`s |
+//! | `fetches` | fetches that wait for records or for a leadership check |
+//! | `updates` | acknowledgements and redrives that wait to be stored |
+//! | `writer` | requests to the coordinators |
+//! | `reader` | jobs that read the log, and the memory of their chunks |
+//! | `letters` | dead letters |
+//!
+//! Invariants, asserted by [`Shares::check`]:
+//! * Only partitions that are led here have queues.
+//! * Every waiting request has a deadline.
+
+mod backlog;
+mod chunk;
+mod fetches;
+mod journal;
+mod letters;
+mod queue;
+mod reader;
+mod runs;
+mod updates;
+mod warnings;
+mod writer;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_wire::ErrorCode;
+
+use self::fetches::Fetch;
+use self::journal::{Entry, Mark};
+use self::letters::Letters;
+use self::queue::Queue;
+use self::reader::Reads;
+pub use self::reader::{ShareJob, ShareJobOutput};
+use self::updates::Update;
+use self::writer::Writer;
+use super::replicas::Replicas;
+use super::requests::{Caller, Watches};
+use super::{BrokerRpc, JobIds};
+use crate::event::{Event, ShareEvent, ShareWarning};
+use crate::group::GroupId;
+use crate::ids::{JobId, PartitionId, TopicId};
+use crate::measure::{ShareMeasures, Traffic};
+use crate::message::{PartitionResponse, ShareMember, ShareRequest, ShareResponse, ShareSessionId};
+use crate::metadata::{Checked, Image};
+use crate::outbox::Outbox;
+use crate::time::{Instant, Now, Reason};
+
+/// The queues of one shard.
+const QUEUES_MAX: usize = 50_000;
+
+/// While a shard has so many runs, only queues with fewer than [`RUNS_GUARANTEED`] track more records.
+const RUNS_MAX: usize = 1_000_000;
+const RUNS_GUARANTEED: usize = 100;
+
+/// How often a queue checks that its state has not been reset, and frees what it does not use.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A queue that has had no member and no work for so long is unloaded.
+const QUEUE_IDLE_MAX: Duration = Duration::from_secs(300);
+
+/// Identifies a queue from its load to its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct QueueId(PartitionId, u64);
+
+/// The number of a waiting request, in the order of arrival.
+type RequestId = u64;
+
+/// See the [module](self).
+#[derive(Default)]
+pub(super) struct Shares {
+    queues: BTreeMap<QueueId, Box<Hosted>>,
+    groups: BTreeMap<GroupId, Group>,
+    dirty: BTreeSet<QueueId>,
+    timers: BTreeSet<(Instant, Timer)>,
+    fetches: BTreeMap<RequestId, Fetch>,
+    fetches_by_caller: BTreeMap<Caller, RequestId>,
+    updates: BTreeMap<RequestId, Update>,
+    reads: Reads,
+    rpcs: Vec<BrokerRpc>,
+    /// The last number that a queue or a request has got.
+    last_number: u64,
+    /// The sequence number of the last request to a coordinator.
+    sequence: i64,
+    runs: usize,
+}
+
+/// What the share partitions borrow from the rest of the shard.
+pub(super) struct Host<'a> {
+    /// With the wall clock time that the brokers agree on.
+    pub now: Now,
+    pub image: &'a Image,
+    pub replicas: &'a mut Replicas,
+    pub watches: &'a mut Watches,
+    pub traffic: &'a mut BTreeMap<TopicId, Traffic>,
+    pub jobs: &'a mut JobIds,
+    pub out: &'a mut Outbox,
+}
+
+/// A queue, and what waits for it.
+struct Hosted {
+    group: GroupId,
+    queue: Checked<Queue>,
+    /// 0 until the state is loaded.
+    state_id: i64,
+    /// The fetches that wait for records.
+    waiting: BTreeSet<RequestId>,
+    /// The fetches that have records of this queue, and wait for a leadership check.
+    unconfirmed: BTreeSet<RequestId>,
+    /// The updates that wait for the coordinator, each with its row.
+    updates: VecDeque<(Mark, RequestId, usize)>,
+    /// The job in progress, if its result is still wanted.
+    job: Option<JobId>,
+    cache_misses: u8,
+    /// Whether a fetch has come by since the last read.
+    has_demand: bool,
+    letters: Letters,
+    used_at: Instant,
+    review_at: Instant,
+    /// Its timer and its runs, as the shard has them on record.
+    timer: Instant,
+    runs: usize,
+}
+
+#[derive(Default)]
+struct Group {
+    queues: BTreeMap<PartitionId, QueueId>,
+    writer: Writer,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Timer {
+    Queue(QueueId),
+    Fetch(RequestId),
+    Update(RequestId),
+    Writer(GroupId),
+}
+
+impl Shares {
+    pub fn handle_request(&mut self, host: &mut Host<'_>, caller: Caller, request: ShareRequest) {
+        match request {
+            ShareRequest::Fetch(request) => self.begin_fetch(host, caller, request),
+            ShareRequest::StopWaiting => self.stop_waiting(host, caller),
+            ShareRequest::GiveBack(member, partition, ranges) => {
+                if let Some(id) = self.find(&member.group, partition) {
+                    self.touch(id).queue.give_back(host.now.mono, &member.id, &ranges);
+                }
+            }
+            ShareRequest::Acknowledge(member, rows) => self.acknowledge(host, caller, &member, &rows),
+            ShareRequest::Release(member, session) => self.release(host, &member, session),
+            ShareRequest::Redrive(group, partition, offsets) => self.redrive(host, caller, &group, partition, &offsets),
+            ShareRequest::DescribeBacklog(starts) => {
+                let backlogs = starts.into_iter().map(|(id, start)| backlog::describe(host, id, start)).collect();
+                respond(caller, ShareResponse::DescribeBacklog(backlogs), host.out);
+            }
+        }
+    }
+
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+
+    /// Wakes the fetches that wait for a partition's high watermark or for a leadership check.
+    #[inline]
+    pub fn note_progress(&mut self, partition: PartitionId) {
+        if self.is_empty() {
+            return;
+        }
+        let is_awaited = |hosted: &Hosted| !hosted.waiting.is_empty() || !hosted.unconfirmed.is_empty();
+        let queues = self.queues.range(QueueId::all_of(partition));
+        self.dirty.extend(queues.filter(|(_, hosted)| is_awaited(hosted)).map(|(id, _)| *id));
+    }
+
+    /// Applies the groups' settings in a new image.
+    pub fn adopt(&mut self, image: &Image) {
+        for (id, hosted) in &mut self.queues {
+            let config = image.share_config(&hosted.group);
+            if !Arc::ptr_eq(config, &hosted.queue.config) {
+                self.dirty.insert(*id);
+                if hosted.queue.reconfigure(config) {
+                    hosted.job = None;
+                }
+            }
+        }
+    }
+
+    /// Ends the queues of a partition whose leader epoch has ended.
+    pub fn end_partition(&mut self, host: &mut Host<'_>, partition: PartitionId) {
+        while let Some((&id, _)) = self.queues.range(QueueId::all_of(partition)).next() {
+            self.close(host, id, Some(ErrorCode::NotLeaderOrFollower));
+        }
+    }
+
+    /// Ends all queues.
+    pub fn stop(&mut self, host: &mut Host<'_>) {
+        while let Some((&id, _)) = self.queues.first_key_value() {
+            self.end_partition(host, id.0);
+        }
+    }
+
+    #[inline]
+    pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
+        let due = if self.dirty.is_empty() { self.timers.first()?.0 } else { Instant(0) };
+        Some((due, "share group"))
+    }
+
+    pub fn handle_timeout(&mut self, host: &mut Host<'_>) {
+        while self.poll_timeout().is_some_and(|(due, _)| due <= host.now.mono) {
+            if let Some(id) = self.dirty.pop_first() {
+                self.advance(host, id);
+                continue;
+            }
+            match self.timers.pop_first().expect("it is due").1 {
+                Timer::Queue(id) => self.advance(host, id),
+                Timer::Fetch(number) => self.expire_fetch(host, number),
+                Timer::Update(number) => self.finish_update(host, number),
+                Timer::Writer(group) => self.send_state(host, &group),
+            }
+        }
+    }
+
+    /// Takes the inter-broker requests to send.
+    #[inline]
+    pub fn take_rpcs(&mut self) -> Vec<BrokerRpc> {
+        std::mem::take(&mut self.rpcs)
+    }
+
+    pub fn measures(&self, replicas: &Replicas) -> Vec<ShareMeasures> {
+        let measure = |id: &QueueId, hosted: &Hosted| ShareMeasures {
+            group: hosted.group.clone(),
+            partition: id.0,
+            counters: hosted.queue.counters,
+            locked: hosted.queue.runs.counts().locked,
+            blocked: hosted.queue.runs.counts().blocked,
+            is_stalled: hosted.is_stalled(replicas, *id),
+        };
+        self.queues.iter().map(|(id, hosted)| measure(id, hosted)).collect()
+    }
+
+    /// Asserts the module's invariants.
+    pub fn check(&self, is_led: impl Fn(PartitionId) -> bool) {
+        for (id, hosted) in &self.queues {
+            assert!(is_led(id.0), "{} has a queue because it is led", id.0);
+            hosted.queue.memoized(Queue::check);
+        }
+        let deadlines = self.timers.iter().filter(|(_, timer)| matches!(timer, Timer::Fetch(_) | Timer::Update(_)));
+        assert_eq!(deadlines.count(), self.fetches.len() + self.updates.len(), "a waiting request has one deadline");
+    }
+
+    fn find(&self, group: &str, partition: PartitionId) -> Option<QueueId> {
+        self.groups.get(group)?.queues.get(&partition).copied()
+    }
+
+    fn hosted(&mut self, id: QueueId) -> &mut Hosted {
+        self.queues.get_mut(&id).expect("a queue's id is forgotten when it ends")
+    }
+
+    /// A queue that is about to change.
+    fn touch(&mut self, id: QueueId) -> &mut Hosted {
+        self.dirty.insert(id);
+        self.hosted(id)
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    /// Finds a queue, or begins to load it.
+    fn open(&mut self, host: &Host<'_>, group: &GroupId, partition: PartitionId) -> Result<QueueId, ErrorCode> {
+        if let Some(id) = self.find(group, partition) {
+            return Ok(id);
+        }
+        host.replicas.leader(partition)?;
+        if self.queues.len() >= QUEUES_MAX {
+            return Err(ErrorCode::ShareSessionLimitReached);
+        }
+
+        let id = QueueId(partition, self.next_number());
+        self.queues.insert(id, Box::new(Hosted::new(host, group)));
+        self.groups.entry(group.clone()).or_default().queues.insert(partition, id);
+        self.dirty.insert(id);
+        Ok(id)
+    }
+
+    /// Ends a queue and the requests that wait for it. Without an `error`, its fetches just end early.
+    fn close(&mut self, host: &mut Host<'_>, id: QueueId, error: Option<ErrorCode>) {
+        let hosted = self.queues.remove(&id).expect("a queue ends once");
+        self.dirty.remove(&id);
+        self.timers.remove(&(hosted.timer, Timer::Queue(id)));
+        self.runs -= hosted.runs;
+        self.reads.forget(id);
+        self.leave_group(&hosted.group, id);
+
+        for &number in hosted.waiting.iter().chain(&hosted.unconfirmed) {
+            self.fail_fetch(host, number, id.0, error);
+        }
+        for (_, number, row) in hosted.updates {
+            self.complete_row(host, number, row, error.unwrap_or(ErrorCode::InvalidRecordState));
+        }
+    }
+
+    fn release(&mut self, host: &mut Host<'_>, member: &ShareMember, session: Option<ShareSessionId>) {
+        self.cancel_fetches(host, member, session);
+        let queues = self.groups.get(&member.group).into_iter().flat_map(|group| group.queues.values());
+        for id in queues.copied().collect::<Vec<_>>() {
+            self.touch(id).queue.release_member(host.now, &member.id, session);
+        }
+    }
+
+    /// Does everything that a queue can do now.
+    fn advance(&mut self, host: &mut Host<'_>, id: QueueId) {
+        let is_crowded = self.runs >= RUNS_MAX;
+        let hosted = self.hosted(id);
+        if hosted.review_at <= host.now.mono && !hosted.review(host, id) {
+            return self.close(host, id, None);
+        }
+        hosted.queue.is_over_quota = is_crowded && hosted.runs >= RUNS_GUARANTEED;
+        hosted.queue.handle_timeout(host.now);
+        hosted.queue.skip_deleted(host.now.mono, host.replicas.leaders[&id.0].replica.log.start_offset().0);
+
+        // What a write has made available goes out before a scan can hold it back again.
+        self.complete_updates(host, id);
+        self.serve_fetches(host, id);
+        self.hosted(id).queue.scan(host.now);
+        self.serve_fetches(host, id);
+
+        self.maybe_write_letters(host, id);
+        self.maybe_read(host, id);
+        self.maybe_schedule_write(host.now.mono, id);
+        self.account_for(host, id);
+    }
+
+    /// Updates the shard's records of a queue's timer and memory, and reports its warnings.
+    fn account_for(&mut self, host: &mut Host<'_>, id: QueueId) {
+        let hosted = self.queues.get_mut(&id).expect("it has just advanced");
+        let others = [hosted.queue.runs.next_due(), hosted.letters.retry_at];
+        self.timers.remove(&(hosted.timer, Timer::Queue(id)));
+        hosted.timer = others.into_iter().flatten().fold(hosted.review_at, Instant::min);
+        self.timers.insert((hosted.timer, Timer::Queue(id)));
+
+        self.runs -= hosted.runs;
+        hosted.runs = hosted.queue.runs.len();
+        self.runs += hosted.runs;
+
+        for warning in hosted.queue.warnings.take() {
+            let topic = host.replicas.state_of(id.0).topic.to_string();
+            let event = ShareEvent { group: hosted.group.clone(), partition: id.0, topic, warning };
+            host.out.events.push(Event::Share(Box::new(event)));
+        }
+        self.limit_chunks(id);
+    }
+}
+
+impl Hosted {
+    fn new(host: &Host<'_>, group: &GroupId) -> Self {
+        let now = host.now.mono;
+        Self {
+            group: group.clone(),
+            queue: Checked::new(Queue::new(Arc::clone(host.image.share_config(group)))),
+            state_id: 0,
+            waiting: BTreeSet::new(),
+            unconfirmed: BTreeSet::new(),
+            updates: VecDeque::new(),
+            job: None,
+            cache_misses: 0,
+            has_demand: false,
+            letters: Letters::default(),
+            used_at: now,
+            review_at: now + REVIEW_INTERVAL,
+            timer: now,
+            runs: 0,
+        }
+    }
+
+    /// The periodic housekeeping. Returns whether the queue is still needed.
+    fn review(&mut self, host: &Host<'_>, id: QueueId) -> bool {
+        let now = host.now.mono;
+        // Reviews at the same instant share their requests.
+        self.review_at = (now + REVIEW_INTERVAL / 2).next_multiple_of(REVIEW_INTERVAL);
+        if now.since(self.used_at) >= REVIEW_INTERVAL {
+            self.queue.chunks.truncate(0);
+        }
+        if self.is_stalled(host.replicas, id) {
+            let unfinished = self.queue.runs.counts().all;
+            self.queue.warnings.raise(now, ShareWarning::Full(unfinished));
+        }
+
+        self.queue.journal.push(Entry::Probe);
+        let has_members = self.queue.expire_members(now) || !self.waiting.is_empty();
+        let has_work = self.queue.runs.counts().storing > 0 || self.queue.dead_runs().next().is_some();
+        has_members || has_work || now.since(self.used_at) < QUEUE_IDLE_MAX
+    }
+
+    /// Whether members are idle because the queue tracks as many records as it may.
+    fn is_stalled(&self, replicas: &Replicas, id: QueueId) -> bool {
+        let visible_end = replicas.leaders[&id.0].replica.visible_end(self.queue.config.isolation);
+        !self.waiting.is_empty() && self.queue.is_stalled(visible_end.0)
+    }
+}
+
+impl QueueId {
+    fn all_of(partition: PartitionId) -> std::ops::RangeInclusive<Self> {
+        Self(partition, 0)..=Self(partition, u64::MAX)
+    }
+}
+
+fn respond(caller: Caller, response: ShareResponse, out: &mut Outbox) {
+    super::requests::respond(caller, PartitionResponse::Share(response), out);
+}

@@ -1,0 +1,53 @@
+//! Makes finished records available again to one share group, with a new delivery count. The partition's leader serves
+//! it, and the group may have members. Highwater's own.
+
+use crate::{Message, Uuid};
+
+/// The most offsets in one request.
+pub const OFFSETS_MAX: usize = 1000;
+
+/// The request. See the [module](self).
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct RedriveRecordsRequest {
+    /// The group's id.
+    pub group_id: String,
+    /// The topic's id.
+    pub topic_id: Uuid,
+    /// The partition's index.
+    pub partition_index: i32,
+    /// The records' offsets.
+    pub offsets: Vec<i64>,
+}
+
+/// The response to [`RedriveRecordsRequest`].
+#[derive(Message, Clone, Debug, PartialEq)]
+#[message(versions = 0..=0, flexible = 0..)]
+pub struct RedriveRecordsResponse {
+    /// How long the client is throttled by a quota, in milliseconds.
+    pub throttle_time_ms: i32,
+    /// The error code, 0 on success.
+    pub error_code: i16,
+    /// A [`RedriveOutcome`] for each offset of the request; empty after an error.
+    pub outcomes: Vec<i8>,
+}
+
+/// The result for one record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RedriveOutcome {
+    /// The record is durably available again.
+    Redriven = 0,
+    /// The group has not finished the record, so nothing has changed.
+    Unfinished = 1,
+    /// The offset is below the log start offset.
+    Deleted = 2,
+    /// The record's state is being written, or the group has too many unfinished records. Try again later.
+    Busy = 3,
+}
+
+impl RedriveOutcome {
+    /// The value with this code on the wire.
+    pub fn from_code(code: i8) -> Option<Self> {
+        [Self::Redriven, Self::Unfinished, Self::Deleted, Self::Busy].into_iter().find(|value| *value as i8 == code)
+    }
+}
