@@ -48,6 +48,7 @@ mod new_leaders;
 mod quotas;
 mod random_requests;
 mod secured;
+mod share;
 mod stale_image;
 mod tokens;
 mod transactions;

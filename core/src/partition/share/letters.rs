@@ -159,6 +159,7 @@ impl Hosted {
             ("group", self.group.to_string()),
             ("delivery.count", run.deliveries.to_string()),
             ("message", message_of(run).to_owned()),
+            ("topic.id", Uuid(id.0.topic.0).to_string()),
         ];
 
         if self.queue.config.copies_dead_records {

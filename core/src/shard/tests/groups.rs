@@ -180,12 +180,12 @@ fn segment_of_g(world: &World) -> LogPath {
     directory::path_of(OFFSETS_TOPIC, partition).join("00000000000000000000.log")
 }
 
-/// A log taken over from Kafka: a record of a share group and a tombstone of a streams group ended the broker.
+/// A log taken over from Kafka: a share group's target assignment and a tombstone of a streams group ended the broker.
 #[test]
 fn records_of_kinds_that_are_not_known_are_skipped_and_counted() {
     let world = world_with_commit();
     let mut foreign = BatchBuilder::new(Compression::None).base_offset(1);
-    for (offset, kind, value) in [(1, 11, Some(Bytes::from_static(b"\0\0?"))), (2, 20, None)] {
+    for (offset, kind, value) in [(1, 12, Some(Bytes::from_static(b"\0\0?"))), (2, 20, None)] {
         let key = Some(Bytes::copy_from_slice(&[0, kind, b'?']));
         foreign.push(&Record { offset, timestamp: 1_000_000, key, value, headers: Vec::new() });
     }

@@ -50,7 +50,7 @@ fn commit_in_transaction(world: &mut World, producer_epoch: i16, committed_offse
         transactional_id: "x".to_owned(),
         group_id: "g".to_owned(),
         producer_epoch,
-        topics: vec![TxnOffsetCommitRequestTopic { name: "t".to_owned(), partitions }],
+        topics: vec![TxnOffsetCommitRequestTopic { name: "t".to_owned(), partitions, ..Default::default() }],
         ..Default::default()
     };
     assert_eq!(ask!(world, TxnOffsetCommit, request, 5).topics[0].partitions[0].error_code, 0);

@@ -14,6 +14,7 @@ mod rebalancing;
 mod render;
 mod reporting;
 mod script;
+mod share_groups;
 mod static_members;
 
 use std::collections::BTreeMap;

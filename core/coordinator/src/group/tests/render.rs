@@ -37,6 +37,7 @@ impl Runner {
                 None => render_assignment(&response.assignment),
                 Some(error) => error,
             },
+            GroupResponse::Share(reply) => format!("{reply:?}"),
             GroupResponse::Heartbeat(response) => outcome(response.error_code),
             GroupResponse::LeaveGroup(response) if response.error_code != 0 => outcome(response.error_code),
             GroupResponse::LeaveGroup(response) => {

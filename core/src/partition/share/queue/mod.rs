@@ -13,8 +13,6 @@
 mod acknowledge;
 mod acquire;
 mod scan;
-#[cfg(test)]
-mod tests;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -104,8 +102,8 @@ impl Queue {
             if range.due_ms != 0 && !planted::is(Bug::ShareBackoffForgotten) {
                 run.due = instant_of(now, range.due_ms).min(now.mono + wait_max);
             }
-            // Without order, a scan would learn nothing about a record that was delivered before.
-            if run.deliveries > 0 && !self.config.orders_by_key {
+            // A scan is needed only for a key, or for the timestamp before the first delivery.
+            if !self.config.orders_by_key && (run.deliveries > 0 || self.config.delay.is_zero()) {
                 run.key = Key::Unordered;
             }
             self.enter(now.mono, range.first, run, range.status);

@@ -1,0 +1,117 @@
+//! The membership of share groups, and the fencing and removal of their state.
+
+use highwater_wire::update_share_state::{StateRange, StateResult, StateUpdate, Status};
+use highwater_wire::{ErrorCode, JoinGroupRequest, ShareGroupHeartbeatRequest, UpdateShareStateRequest, Uuid};
+
+use super::*;
+
+fn call(world: &mut World, call: ShareCall) -> Result<ShareReply, ErrorCode> {
+    world.ask("client", GroupCall::Share(call));
+    let Some((_, GroupResponse::Share(reply))) = world.answers.pop() else { panic!("no response") };
+    reply
+}
+
+/// The member's partitions of `t`.
+fn heartbeat(world: &mut World, member: &str, member_epoch: i32) -> Result<Vec<i32>, ErrorCode> {
+    let request = ShareGroupHeartbeatRequest {
+        group_id: "g".into(),
+        member_id: member.into(),
+        member_epoch,
+        rack_id: None,
+        subscribed_topic_names: Some(vec!["t".into()]),
+    };
+    let ShareReply::Heartbeat(response) = call(world, ShareCall::Heartbeat(request))? else { panic!("no heartbeat") };
+    Ok(response
+        .assignment
+        .unwrap_or_default()
+        .topic_partitions
+        .into_iter()
+        .flat_map(|topic| topic.partitions)
+        .collect())
+}
+
+fn update(world: &mut World, sequence: i64, update: StateUpdate) -> StateResult {
+    let request = UpdateShareStateRequest { group_id: "g".into(), sequence, partitions: vec![update] };
+    let Ok(ShareReply::UpdateState(mut response)) = call(world, ShareCall::UpdateState(request)) else {
+        panic!("failed")
+    };
+    response.partitions.remove(0)
+}
+
+/// A group with the member `a`, and the update that loads its first partition in leader epoch 3.
+fn world() -> (World, StateUpdate) {
+    let mut world = World::new(GroupConfig::default());
+    let topic = world.create_topic("t", 2);
+    assert_eq!(heartbeat(&mut world, "a", 0), Ok(vec![0, 1]));
+    (world, StateUpdate { topic_id: Uuid(topic.0), leader_epoch: 3, ..Default::default() })
+}
+
+#[test]
+fn a_member_keeps_a_partition_until_another_has_it() {
+    let (mut world, _) = world();
+    assert_eq!(heartbeat(&mut world, "c", 0), Ok(vec![1]));
+    assert_eq!(heartbeat(&mut world, "a", 0), Ok(vec![0]));
+    assert_eq!(heartbeat(&mut world, "d", 0), Ok(vec![0]));
+    heartbeat(&mut world, "a", -1).unwrap();
+
+    assert_eq!(heartbeat(&mut world, "c", 0), Ok(vec![0, 1]));
+    assert_eq!(heartbeat(&mut world, "d", 0), Ok(vec![1]));
+    assert_eq!(heartbeat(&mut world, "c", 0), Ok(vec![0]));
+}
+
+#[test]
+fn a_silent_member_is_removed_after_a_failover_but_its_group_keeps_the_id() {
+    let (mut world, _) = world();
+    world.fail_over();
+    assert_eq!(heartbeat(&mut world, "a", 9), Err(ErrorCode::FencedMemberEpoch));
+    world.wait(Duration::from_secs(3600));
+    assert_eq!(heartbeat(&mut world, "a", 2), Err(ErrorCode::UnknownMemberId));
+
+    let request = JoinGroupRequest { group_id: "g".into(), session_timeout_ms: 10_000, ..Default::default() };
+    let join = GroupCall::JoinGroup { version: 9, request };
+    world.ask("client", join.clone());
+    assert_eq!(world.answers.pop().unwrap().1, join.error_response(ErrorCode::InconsistentGroupProtocol));
+}
+
+#[test]
+fn delayed_writes_and_earlier_leaders_are_fenced() {
+    let (mut world, load) = world();
+    let state_id = update(&mut world, 1, load.clone()).state_id;
+    let write = |changes: &[StateRange]| StateUpdate { state_id, changes: changes.to_vec(), ..load.clone() };
+    let first = write(&[StateRange::new(5..5, Status::Restart)]);
+    assert_eq!(update(&mut world, 2, first.clone()).error_code, 0);
+    assert_eq!(update(&mut world, 3, write(&[StateRange::new(7..9, Status::Finished)])).error_code, 0);
+    assert_eq!(update(&mut world, 2, first.clone()).error_code, ErrorCode::FencedStateEpoch.code());
+
+    let loaded = update(&mut world, 1, StateUpdate { leader_epoch: 4, ..load });
+    assert_eq!((loaded.end_offset, loaded.unfinished), (9, vec![StateRange::new(5..7, Status::Available)]));
+    assert_eq!(update(&mut world, 4, first).error_code, ErrorCode::FencedLeaderEpoch.code());
+}
+
+#[test]
+fn a_partition_that_was_added_later_is_read_from_its_beginning() {
+    let (mut world, load) = world();
+    assert_eq!(update(&mut world, 1, StateUpdate { partition_index: 1, ..load.clone() }).end_offset, -1);
+    assert_eq!(update(&mut world, 1, StateUpdate { partition_index: 2, ..load }).end_offset, 0);
+}
+
+#[test]
+fn compaction_leaves_nothing_of_a_deleted_group() {
+    for deletes_topic_first in [false, true] {
+        let (mut world, load) = world();
+        let state_id = update(&mut world, 1, load.clone()).state_id;
+        let finished = (0..200).map(|pair| StateRange::new(2 * pair..2 * pair + 1, Status::Finished));
+        let changes = [StateRange::new(0..0, Status::Restart)].into_iter().chain(finished).collect();
+        update(&mut world, 2, StateUpdate { state_id, changes, ..load });
+
+        if deletes_topic_first {
+            world.delete_topic("t");
+        }
+        world.wait(Duration::from_secs(60));
+        assert_eq!(world.coordinator.known().share_pages.is_empty(), deletes_topic_first);
+        world.ask("admin", GroupCall::DeleteGroups(vec!["g".into()]));
+
+        let compacted: BTreeMap<_, _> = world.log.iter().map(LogRecord::to_key_value).collect();
+        assert_eq!(compacted.values().flatten().count(), 0);
+    }
+}

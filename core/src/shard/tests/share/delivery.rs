@@ -1,0 +1,123 @@
+//! Locks, acknowledgements, sessions and offsets.
+
+use highwater_wire::AlterShareGroupOffsetsRequest;
+use highwater_wire::alter_share_group_offsets::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+
+use super::*;
+
+#[test]
+fn an_acknowledgement_is_answered_after_its_sync_and_survives_a_crash() {
+    let mut group = Group::new(&[]);
+    group.produce("----");
+    assert_eq!(group.fetch("a", 2), [(0, 1), (1, 1)]);
+    assert_eq!(group.fetch("b", 9), [(2, 1), (3, 1)]);
+
+    let request = group.request("b", &[(2, 2, Accept), (3, 3, Release)]);
+    group.world.send(request, 2);
+    assert_eq!(group.world.answers, []);
+    group.world.sync_all();
+    assert_eq!(group.last_row().acknowledge_error_code, 0);
+    assert_eq!(group.position(), (0, 3));
+
+    assert_eq!(group.restart().fetch("a", 9), [(0, 1), (1, 1), (3, 2)]);
+}
+
+#[test]
+fn a_bad_range_fails_all_acknowledgements_of_its_partition() {
+    let mut group = Group::new(&[]);
+    group.produce("---");
+    group.fetch("a", 2);
+    group.fetch("b", 1);
+
+    assert_eq!(group.acknowledge("a", &[(0, 0, Accept), (2, 2, Accept)]), ErrorCode::InvalidRecordState);
+    assert_eq!(group.acknowledge("a", &[(0, 1, Accept), (1, 1, Accept)]), ErrorCode::InvalidRequest);
+    assert_eq!(group.acknowledge("a", &[(0, 0, Accept), (7, 9, Accept)]), ErrorCode::InvalidRecordState);
+    assert_eq!(group.position(), (0, 3));
+}
+
+#[test]
+fn a_lock_of_hours_expires_unless_it_is_renewed() {
+    let mut group = Group::new(&["share.record.lock.duration.ms=7200000"]);
+    group.produce("--");
+    group.fetch("a", 2);
+    assert!(group.world.flow.contains(&Flow::AllowIdle(Duration::from_secs(7200))));
+    group.wait(7_000_000);
+    assert_eq!(group.acknowledge("a", &[(1, 1, Renew)]), ErrorCode::None);
+    assert_eq!(group.fetch("b", 9), NOTHING);
+
+    group.wait(200_000);
+    assert_eq!(group.fetch("b", 9), [(0, 2)]);
+    assert_eq!(group.acknowledge("a", &[(0, 0, Accept)]), ErrorCode::InvalidRecordState);
+    assert_eq!(group.acknowledge("a", &[(1, 1, Accept)]), ErrorCode::None);
+    assert_eq!(group.warnings(), [ShareWarning::LockExpired(0)]);
+}
+
+#[test]
+fn a_session_rejects_stale_epochs_and_releases_its_locks_when_it_ends() {
+    let mut group = Group::new(&[]);
+    group.produce("-");
+    group.fetch("a", 1);
+    for (share_session_epoch, expected) in
+        [(5, ErrorCode::InvalidShareSessionEpoch), (-1, ErrorCode::None), (1, ErrorCode::ShareSessionNotFound)]
+    {
+        let request = ShareFetchRequest { share_session_epoch, ..group.request("a", &[]) };
+        assert_eq!(ask!(group.world, ShareFetch, request, 2).error_code, expected.code());
+    }
+    assert_eq!(group.fetch("b", 1), [(0, 2)]);
+}
+
+#[test]
+fn the_last_delivery_of_a_record_has_no_other_and_then_it_is_archived() {
+    let mut group = Group::new(&["share.delivery.count.limit=3"]);
+    group.produce("--");
+    for count in [1, 2] {
+        assert_eq!(group.fetch("a", 9), [(0, count), (1, count)]);
+        group.acknowledge("a", &[(0, 1, Release)]);
+    }
+
+    assert_eq!(group.fetch("a", 9), [(0, 3)]);
+    group.acknowledge("a", &[(0, 0, Release)]);
+    assert_eq!(group.position(), (1, 1));
+    assert_eq!(group.warnings(), [ShareWarning::Exhausted(0)]);
+}
+
+#[test]
+fn a_new_group_keeps_its_first_position_across_a_crash() {
+    for reset in ["share.auto.offset.reset=latest", "share.auto.offset.reset=by_duration:PT1S"] {
+        let mut group = Group::new(&[reset]);
+        group.produce("--");
+        group.wait(2000);
+        assert_eq!(group.fetch("a", 9), NOTHING);
+        group.produce("-");
+        assert_eq!(group.restart().fetch("a", 9), [(2, 1)]);
+    }
+}
+
+#[test]
+fn the_first_member_after_a_reset_gets_nothing_from_the_old_position() {
+    let mut group = Group::new(&[]);
+    group.produce("----");
+    group.fetch("a", 1);
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: 3 }];
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
+    let reset = AlterShareGroupOffsetsRequest { group_id: "g".into(), topics };
+    assert_eq!(ask!(group.world, AlterShareGroupOffsets, reset.clone(), 0).error_code, ErrorCode::NonEmptyGroup.code());
+
+    group.heartbeat(-1);
+    assert_eq!(ask!(group.world, AlterShareGroupOffsets, reset, 0).error_code, 0);
+    assert_eq!([group.fetch("b", 9), group.fetch("b", 9)].concat(), [(3, 1)]);
+}
+
+#[test]
+fn deleted_records_are_skipped_with_a_warning_and_free_their_keys() {
+    let mut group = Group::new(&["share.ordering=key"]);
+    group.produce("xxyx");
+    assert_eq!(group.fetch("a", 1), [(0, 1)]);
+    group.delete_records_below(3);
+
+    assert_eq!(group.acknowledge("a", &[(0, 0, Release)]), ErrorCode::None);
+    assert_eq!(group.fetch("a", 9), [(3, 1)]);
+    assert_eq!(group.warnings(), [ShareWarning::Deleted(3)]);
+}

@@ -1,0 +1,98 @@
+//! Backoff, delay and order by key.
+
+use super::*;
+
+#[test]
+fn the_backoff_doubles_and_survives_a_crash() {
+    let mut group = Group::new(&["share.retry.backoff.ms=1000"]);
+    group.produce("-");
+    group.fetch("a", 1);
+    for (count, backoff_ms) in [(2, 1000), (3, 2000)] {
+        group.acknowledge("a", &[(0, 0, Release)]);
+        group = group.restart();
+        group.wait(backoff_ms - 200);
+        assert_eq!(group.fetch("a", 1), NOTHING);
+        group.wait(201);
+        assert_eq!(group.fetch("a", 1), [(0, count)]);
+    }
+}
+
+#[test]
+fn a_waiting_record_takes_one_place_however_many_follow_it() {
+    let mut group = Group::new(&["share.retry.backoff.ms=60000", "share.partition.max.unfinished.records=2"]);
+    group.produce("------");
+    assert_eq!(group.fetch("a", 1), [(0, 1)]);
+    group.acknowledge("a", &[(0, 0, Release)]);
+    for offset in 1..6 {
+        assert_eq!(group.fetch("a", 9), [(offset, 1)]);
+        group.acknowledge("a", &[(offset, offset, Accept)]);
+    }
+    assert_eq!(group.position(), (0, 1));
+}
+
+#[test]
+fn a_delay_counts_from_the_timestamp_unless_that_is_in_the_future() {
+    let mut group = Group::new(&["share.delivery.delay.ms=5000"]);
+    let now = group.world.now.wall.0;
+    group.produce_records(
+        &[now + 3_000_000, now - 2000, now - 9000].map(|timestamp| Record { timestamp, ..Default::default() }),
+    );
+    assert_eq!(group.fetch("a", 9), [(2, 1)]);
+    assert_eq!(group.warnings(), [ShareWarning::FutureTimestamp(0)]);
+
+    group.wait(3000);
+    assert_eq!(group.fetch("a", 9), [(1, 1)]);
+    group.acknowledge("a", &[(1, 2, Accept)]);
+    let mut group = group.restart();
+    assert_eq!(group.fetch("a", 9), NOTHING);
+    group.wait(2001);
+    assert_eq!(group.fetch("a", 9), [(0, 1)]);
+}
+
+#[test]
+fn a_key_waits_for_its_earlier_records_also_after_a_crash() {
+    let mut group = Group::new(&["share.ordering=key", "share.retry.backoff.ms=1000"]);
+    group.produce("xyx--y");
+    assert_eq!(group.fetch("a", 9), [(0, 1), (1, 1), (3, 1), (4, 1)]);
+    group.acknowledge("a", &[(0, 0, Release), (1, 1, Accept), (3, 4, Accept)]);
+
+    let mut group = group.restart();
+    assert_eq!(group.fetch("a", 9), [(5, 1)]);
+    group.wait(1001);
+    assert_eq!(group.fetch("a", 9), [(0, 2)]);
+    group.acknowledge("a", &[(0, 0, Reject)]);
+    assert_eq!(group.fetch("a", 9), [(2, 1)]);
+}
+
+#[test]
+fn members_get_equal_shares_of_the_keys() {
+    let mut group = Group::new(&["share.ordering=key"]);
+    group.fetch("a", 9);
+    group.fetch("b", 9);
+    group.produce("wxyzwxyz");
+    assert_eq!(group.fetch("a", 9), [(0, 1), (1, 1)]);
+    assert_eq!(group.fetch("b", 9), [(2, 1), (3, 1)]);
+}
+
+#[test]
+fn order_can_be_turned_on_and_off_while_records_are_locked() {
+    let mut group = Group::new(&[]);
+    group.produce("xxxx");
+    group.fetch("a", 1);
+    group.configure(&["share.ordering=key"]);
+    assert_eq!(group.fetch("a", 9), [(1, 1)]);
+    group.configure(&["share.ordering=none"]);
+    assert_eq!(group.acknowledge("a", &[(0, 0, Accept), (1, 1, Release)]), ErrorCode::None);
+    assert_eq!(group.fetch("a", 9), [(1, 2), (2, 1), (3, 1)]);
+}
+
+#[test]
+fn a_hot_key_that_fills_the_queue_is_reported() {
+    let mut group = Group::new(&["share.ordering=key", "share.partition.max.unfinished.records=3"]);
+    group.produce("xxxxy");
+    assert_eq!(group.fetch("a", 9), [(0, 1)]);
+    let request = ShareFetchRequest { max_records: 9, max_bytes: 999, max_wait_ms: 9000, ..group.request("b", &[]) };
+    group.world.send(request, 2);
+    group.wait(6000);
+    assert_eq!(group.warnings(), [ShareWarning::Full(3)]);
+}
