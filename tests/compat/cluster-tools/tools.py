@@ -103,7 +103,7 @@ class Tools:
 
     def configs(self, pattern, kind, name, *words, **more):
         entity = ["--entity-default"] if name is None else ["--entity-name", str(name)]
-        return self.shows(pattern, "kafka.admin.ConfigCommand", "--entity-type", kind, *entity, *words, **more)
+        return self.shows(pattern, "ConfigCommand", "--entity-type", kind, *entity, *words, **more)
 
 
 def quorum(tools):
@@ -182,7 +182,7 @@ def moves(tools):
     assert took > MOVED / 2 / RATE * 0.8, f"{MOVED / 2} bytes to each of two brokers went in {took:.1f} s"
     tools.shows(r"No partition reassignments found", tool, "--list")
     tools.topics(r"Replicas: 2,3\s+Isr: (2,3|3,2).*Replicas: 3,1\s+Isr: (1,3|3,1)", "--describe", "--topic", "moved")
-    printed, _ = tools.run("kafka.admin.ConfigCommand", "--entity-type", "brokers", "--entity-name", "1", "--describe")
+    printed, _ = tools.run("ConfigCommand", "--entity-type", "brokers", "--entity-name", "1", "--describe")
     assert "throttled" not in printed, printed
 
 

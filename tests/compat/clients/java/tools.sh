@@ -10,8 +10,8 @@ passed=0 failed=0
 # Short runs: the first compiler only, the simplest collector.
 KAFKA_JAVA_FLAGS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 topics() { tool TopicCommand --bootstrap-server "$bootstrap" --topic "$topic" "$@"; }
-configs() { kafka_java kafka.admin.ConfigCommand --bootstrap-server "$bootstrap" --entity-type topics --entity-name "$topic" "$@"; }
-group_configs() { kafka_java kafka.admin.ConfigCommand --bootstrap-server "$bootstrap" --entity-type groups --entity-name "$topic" "$@"; }
+configs() { tool ConfigCommand --bootstrap-server "$bootstrap" --entity-type topics --entity-name "$topic" "$@"; }
+group_configs() { tool ConfigCommand --bootstrap-server "$bootstrap" --entity-type groups --entity-name "$topic" "$@"; }
 tool() { local name=$1; shift; kafka_java "org.apache.kafka.tools.$name" "$@"; }
 
 # shows WHAT PATTERN COMMAND...: the command succeeds and its output matches.
@@ -58,7 +58,7 @@ everyday() {
 # With a client.properties: users, rules, quotas and tokens, and a job that writes with a token.
 secured() {
   local to="--bootstrap-server $bootstrap --command-config $JAVA_CONFIG" rule="--allow-principal User:bob --topic $topic"
-  local user="kafka_java kafka.admin.ConfigCommand $to --entity-type users --entity-name bob"
+  local user="tool ConfigCommand $to --entity-type users --entity-name bob"
   run "create" "Created topic $topic" "tool TopicCommand $to --topic $topic --create"
   run "a password" 'Completed updating' "$user --alter --add-config 'SCRAM-SHA-256=[iterations=8192,password=secret]'"
   run "a quota" 'Completed updating' "$user --alter --add-config producer_byte_rate=1000000"
