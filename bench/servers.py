@@ -1,4 +1,4 @@
-"""The processes that `registry.py` measures: a broker with its registry, and Apicurio Registry."""
+"""The processes that `registry.py` and `queues.py` measure: a broker with its registry, and Apicurio Registry."""
 
 import http.client
 import json
@@ -18,6 +18,11 @@ from ports import free_ports  # type: ignore[import-not-found]
 TIMEOUT_S = 120
 # Metadata v1 with the correlation id 0, no client id and no topics.
 METADATA_REQUEST = struct.pack(">ihhihi", 14, 3, 1, 0, -1, 0)
+
+
+def cpu_s(pid: int) -> float:
+    """User and system time, from the clock of clock_getcpuclockid(3). /proc has only steps of 10 ms."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 class Server:
@@ -72,8 +77,7 @@ class Server:
         return self.call("GET", "/subjects")[0] == 200
 
     def cpu_s(self) -> float:
-        """User and system time, from the clock of clock_getcpuclockid(3). /proc has only steps of 10 ms."""
-        return time.clock_gettime(~self.process.pid << 3 | 2)
+        return cpu_s(self.process.pid)
 
     def memory_mib(self, field: str = "VmRSS") -> float:
         status = Path(f"/proc/{self.process.pid}/status").read_text()
