@@ -74,10 +74,20 @@ func drain() {
 // join starts a consumer that fetches as Java's does: only during a poll, and with the previous poll's acknowledgements.
 // With prefetching, acknowledgements would queue behind a fetch that waits for the locks that they free.
 func join() *kgo.Client {
+	var hooks []kgo.Hook
+	if *work == 0 && *releaseEvery == 0 {
+		hooks = append(hooks, acceptOnArrival{})
+	}
 	return connect(kgo.ShareGroup(*group), kgo.ConsumeTopics(*topic), kgo.FetchMaxBytes(int32(*fetchBytes)),
-		kgo.MaxConcurrentFetches(0), kgo.FetchMaxWait(500*time.Millisecond),
+		kgo.MaxConcurrentFetches(0), kgo.FetchMaxWait(500*time.Millisecond), kgo.WithHooks(hooks...),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) { check("acknowledge", results.Error()) }))
 }
+
+// acceptOnArrival closes a race in franz-go, which sometimes sends the next fetch just before a poll returns.
+// Without the acknowledgements, that fetch would stall Kafka's window of the partition until it times out.
+type acceptOnArrival struct{}
+
+func (acceptOnArrival) OnFetchRecordBuffered(record *kgo.Record) { record.Ack(kgo.AckAccept) }
 
 func (l *ledger) consume(ctx context.Context, member *kgo.Client, finish func()) {
 	for {
