@@ -14,6 +14,9 @@ use crate::time::Instant;
 /// A member's number within a share partition.
 pub(super) type Owner = u32;
 
+/// Bytes need no alignment, which keeps a [`Run`] at 32 bytes.
+type KeyHash = [u8; 4];
+
 /// Consecutive records in the same state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Run {
@@ -55,7 +58,7 @@ pub(super) enum Key {
     /// The record has no key, or the group does not order by key.
     Unordered,
     /// The key's hash. A collision costs only parallelism.
-    Hash(u32),
+    Hash(KeyHash),
 }
 
 /// Numbers of records.
@@ -75,7 +78,7 @@ pub(super) struct Runs {
     /// Only the states that are searched for.
     by_state: BTreeSet<(State, i64)>,
     by_due: BTreeSet<(Instant, i64)>,
-    by_key: BTreeSet<(u32, i64)>,
+    by_key: BTreeSet<(KeyHash, i64)>,
     counts: Counts,
 }
 
@@ -93,7 +96,7 @@ impl Run {
     }
 
     fn is_searched(&self) -> bool {
-        matches!(self.state, State::Unscanned | State::Ready | State::Locked(_) | State::Dead(_))
+        !matches!(self.state, State::Waiting | State::Storing)
     }
 
     fn has_timer(&self) -> bool {
@@ -125,13 +128,21 @@ impl Runs {
             .filter(|(first, run)| *first < run.end)
     }
 
-    /// The runs that are unscanned, ready, locked by a member, or dead, in order.
+    /// The runs in a state other than `Waiting` and `Storing`, in order.
     pub fn in_state(&self, state: State) -> impl Iterator<Item = (i64, Run)> {
         self.by_state.range((state, 0)..=(state, i64::MAX)).map(|(_, first)| (*first, self.by_offset[first]))
     }
 
     pub fn first_in(&self, state: State) -> Option<(i64, Run)> {
         self.in_state(state).next()
+    }
+
+    /// Whether a record at `offsets` is available without waiting for a time.
+    pub fn has_upcoming(&self, offsets: &Range<i64>) -> bool {
+        [State::Blocked, State::Ready, State::Unscanned].into_iter().any(|state| {
+            let last = self.by_state.range((state, 0)..(state, offsets.end)).next_back();
+            last.is_some_and(|(_, first)| self.by_offset[first].end > offsets.start)
+        })
     }
 
     /// When the next lock, delay or backoff ends.
@@ -234,7 +245,7 @@ impl Runs {
         assert_eq!((&rebuilt.by_key, rebuilt.counts), (&self.by_key, self.counts), "keys and counts are current");
     }
 
-    fn first_of_key(&self, hash: u32) -> Option<i64> {
+    fn first_of_key(&self, hash: KeyHash) -> Option<i64> {
         self.by_key.range((hash, 0)..=(hash, i64::MAX)).next().map(|(_, first)| *first)
     }
 

@@ -27,7 +27,9 @@ const CHUNKS_MAX: usize = 4;
 const ORDERED_CHUNKS_MAX: usize = 64;
 
 impl Queue {
+    /// Adds a chunk, and drops those whose records are all delivered or wait for a time.
     pub fn add_chunk(&mut self, chunk: Chunk) {
+        self.chunks.retain(|offsets| Some(offsets.end) > self.end || self.runs.has_upcoming(offsets));
         self.chunks.insert(chunk);
         self.chunks.truncate(if self.config.orders_by_key { ORDERED_CHUNKS_MAX } else { CHUNKS_MAX });
     }
@@ -121,8 +123,10 @@ impl Queue {
 
     fn admit_record(&mut self, now: Now, record: &IndexedRecord<'_>, mut run: Run) {
         run.end = record.offset + 1;
-        run.key =
-            record.key.filter(|_| self.config.orders_by_key).map_or(Key::Unordered, |key| Key::Hash(crc32c(&[key])));
+        run.key = record
+            .key
+            .filter(|_| self.config.orders_by_key)
+            .map_or(Key::Unordered, |key| Key::Hash(crc32c(&[key]).to_le_bytes()));
         if run.deliveries == 0 && run.due == Run::NO_DUE && !self.config.delay.is_zero() {
             run.due = self.end_of_delay(now, record);
         }
