@@ -54,7 +54,7 @@ pub(in crate::gateway) struct Serving {
     tried: Option<usize>,
     fetching: BTreeMap<Ticket, ShardId>,
     acknowledging: usize,
-    /// Whether an owner has returned records or an error.
+    /// Whether an owner has returned records or an error, or has ended the wait early.
     has_result: bool,
     rows: BTreeMap<PartitionId, Row>,
 }
@@ -263,7 +263,8 @@ impl Serving {
     ) {
         self.fetching.remove(&ticket);
         let is_within_budget = self.tried.is_some() || !self.fetch.budget.is_used;
-        if !rows.is_empty() && !std::mem::replace(&mut self.has_result, true) {
+        let has_ended_early = self.tried.is_none() && Some(context.now.mono) < self.fetch.deadline;
+        if (!rows.is_empty() || has_ended_early) && !std::mem::replace(&mut self.has_result, true) {
             self.stop_waiting(context);
         }
 

@@ -45,8 +45,13 @@ impl Shares {
         let deadline = request.deadline.filter(|_| errors.is_empty());
         let mut fetch = Fetch { caller, request, queues, errors, acquired: Vec::new(), deadline: host.now.mono };
         let is_preparing = self.acquire(host, &mut fetch);
-        if let Some(deadline) = deadline {
+        if let Some(deadline) = deadline.filter(|_| fetch.acquired.is_empty()) {
             fetch.deadline = if is_preparing { deadline.max(host.now.mono + PREPARATION_WAIT) } else { deadline };
+            let limits = fetch
+                .queues
+                .iter()
+                .filter_map(|id| self.queues[id].queue.wait_max(host.now.mono, &fetch.request.member.id));
+            fetch.deadline = limits.map(|wait| host.now.mono + wait).fold(fetch.deadline, Instant::min);
         }
         let number = self.next_number();
         self.park_or_finish(host, number, fetch);

@@ -89,7 +89,7 @@ impl Queue {
         self.store(first, run, status, 0);
     }
 
-    fn lock_of(&self, member: &str) -> Option<State> {
+    pub(super) fn lock_of(&self, member: &str) -> Option<State> {
         self.members.get(member).map(|member| State::Locked(member.owner))
     }
 

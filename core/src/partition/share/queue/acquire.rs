@@ -1,6 +1,7 @@
 //! Chooses the records of a fetch and locks them: the lowest ready offsets, within all limits.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use highwater_wire::share_fetch::AcquiredRecords;
 
@@ -11,6 +12,9 @@ use crate::partition::share::chunk::Batch;
 use crate::partition::share::journal::Entry;
 use crate::partition::share::runs::{Owner, Run, State};
 use crate::time::{Instant, Now};
+
+/// The shortest wait of a fetch that is cut short.
+const SHORT_WAIT_MIN: Duration = Duration::from_millis(2);
 
 /// The records that a fetch has locked so far.
 #[derive(Default)]
@@ -30,6 +34,20 @@ impl Queue {
     pub fn is_held_for(&self, member: &str) -> bool {
         let is_admitted = self.members.get(member).is_some_and(|member| self.journal.is_confirmed(member.held_until));
         !(is_admitted && self.is_started() && self.journal.is_confirmed(self.held_until))
+    }
+
+    /// How long a member's fetch may wait, if its own locks may be what holds records back.
+    ///
+    /// A session has one request at a time, so the acknowledgements of a client that prefetches queue behind that wait.
+    /// The wait grows with the age of the lock, so a long job causes few empty responses.
+    pub fn wait_max(&self, now: Instant, member: &str) -> Option<Duration> {
+        let counts = self.runs.counts();
+        if counts.blocked == 0 && counts.locked < self.config.locks_max {
+            return None;
+        }
+        let (_, lock) = self.runs.first_in(self.lock_of(member)?)?;
+        let age = self.config.lock_duration.saturating_sub(lock.due.since(now));
+        Some((age / 4).max(SHORT_WAIT_MIN))
     }
 
     /// Notes a member's fetch.
@@ -53,7 +71,7 @@ impl Queue {
         }
         let owner = self.members[member].owner;
         let mut selection = Selection::default();
-        let mut allowed = budget.records.min(self.fair_share());
+        let mut allowed = budget.records.min(self.fair_share(owner));
         let mut suspicion = None;
 
         while allowed > 0
@@ -123,14 +141,15 @@ impl Queue {
     }
 
     /// The most records for one fetch. With order by key, a member that took all keys would leave the others idle.
-    fn fair_share(&self) -> i64 {
+    fn fair_share(&self, owner: Owner) -> i64 {
         let counts = self.runs.counts();
         let free_locks = self.config.locks_max - counts.locked;
         if !self.config.orders_by_key {
             return free_locks;
         }
         let keys = (counts.ready + counts.locked + counts.storing).min(self.config.locks_max);
-        (keys / self.members.len() as i64).max(1).min(free_locks)
+        let held: i64 = self.runs.in_state(State::Locked(owner)).map(|(first, run)| run.end - first).sum();
+        (keys / self.members.len() as i64 - held).max(1).min(free_locks)
     }
 
     /// How often a fetch is halved for records that keep failing. That singles out a record that crashes its consumer:

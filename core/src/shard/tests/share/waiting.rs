@@ -96,3 +96,15 @@ fn a_hot_key_that_fills_the_queue_is_reported() {
     group.wait(6000);
     assert_eq!(group.warnings(), [ShareWarning::Full(3)]);
 }
+
+/// franz-go prefetches, and got two records a second for each key: its acknowledgement queued behind its own fetch.
+#[test]
+fn a_fetch_waits_only_briefly_for_a_key_that_its_own_member_has_locked() {
+    let mut group = Group::new(&["share.ordering=key"]);
+    group.produce("xx");
+    group.fetch("a", 9);
+    let request = ShareFetchRequest { max_records: 9, max_bytes: 999, max_wait_ms: 500, ..group.request("a", &[]) };
+    group.world.send(request, 2);
+    group.wait(2);
+    assert_eq!(group.last_row().acquired_records, []);
+}
