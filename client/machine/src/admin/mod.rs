@@ -23,6 +23,7 @@ pub mod groups;
 pub mod offsets;
 pub mod partitions;
 pub mod quotas;
+pub mod share_groups;
 pub mod topics;
 pub mod transactions;
 pub mod users;
