@@ -1,0 +1,141 @@
+//! The requests of a run. Each function makes one attempt, and [`Backoff`] decides about the next.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_base::ids::BrokerId;
+use highwater_base::time::Instant;
+use highwater_client_machine::admin::configs::{self, Resource};
+use highwater_client_machine::admin::coordinators::{self, FindError};
+use highwater_client_machine::admin::{error_of, offsets, share_groups, topics};
+use highwater_client_machine::{Isolation, Target};
+use highwater_wire::metadata::MetadataResponseTopic;
+use highwater_wire::redrive_records::RedriveOutcome;
+use highwater_wire::{ErrorCode, RedriveRecordsRequest};
+
+use crate::{Cause, Driver, TOPIC_KEY};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Offsets by topic and partition.
+pub(crate) type Offsets = BTreeMap<(String, i32), i64>;
+
+/// The retries of one step.
+pub(crate) struct Backoff {
+    timeout: Duration,
+    /// It counts from the first failure, since a call to a dead leader may itself take the whole timeout.
+    deadline: Option<Instant>,
+}
+
+impl Backoff {
+    pub fn new(timeout: Duration) -> Self {
+        Self { timeout, deadline: None }
+    }
+
+    /// Waits for the next attempt, or returns the cause if there is none.
+    pub async fn wait(&mut self, driver: &mut impl Driver, cause: Cause) -> Result<(), Cause> {
+        let now = driver.now();
+        if !cause.is_retriable() || now >= *self.deadline.get_or_insert(now + self.timeout) {
+            return Err(cause);
+        }
+        driver.sleep(RETRY_INTERVAL).await;
+        Ok(())
+    }
+}
+
+/// Fails unless the group is a share group.
+pub(crate) async fn require_group(driver: &mut impl Driver, group: &str) -> Result<(), Cause> {
+    let target = coordinator(driver, group).await?;
+    check(only(driver.call(target, share_groups::describe([group])).await?.groups)?.error_code)
+}
+
+pub(crate) async fn dead_letter_topic(driver: &mut impl Driver, group: &str) -> Result<String, Cause> {
+    let request = configs::describe([Resource::Group(group)], Some(&[TOPIC_KEY]));
+    let result = only(driver.call(Target::Any, request).await?.results)?;
+    check(result.error_code)?;
+
+    let name = result.configs.into_iter().find(|config| config.name == TOPIC_KEY).and_then(|config| config.value);
+    name.filter(|name| !name.is_empty()).ok_or_else(|| Cause::Other(format!("{TOPIC_KEY} is not set")))
+}
+
+pub(crate) async fn start_offsets(driver: &mut impl Driver, group: &str) -> Result<Offsets, Cause> {
+    let target = coordinator(driver, group).await?;
+    let described = only(driver.call(target, share_groups::describe_offsets([group])).await?.groups)?;
+    check(described.error_code)?;
+    Ok(share_groups::start_offsets(&described))
+}
+
+pub(crate) async fn alter_offsets(driver: &mut impl Driver, group: &str, offsets: &Offsets) -> Result<(), Cause> {
+    let target = coordinator(driver, group).await?;
+    let response = driver.call(target, share_groups::alter_offsets(group, offsets)).await?;
+    match share_groups::alter_error(&response) {
+        None => Ok(()),
+        Some(ErrorCode::GroupIdNotFound) => Err(Cause::Other("a group of another type has that id".to_owned())),
+        Some(code) => Err(Cause::Rejected(code)),
+    }
+}
+
+/// The metadata of a topic; `None` if it does not exist.
+pub(crate) async fn topic(driver: &mut impl Driver, name: &str) -> Result<Option<MetadataResponseTopic>, Cause> {
+    let topic = only(driver.call(Target::Any, topics::describe([name])).await?.topics)?;
+    match error_of(topic.error_code) {
+        None => Ok(Some(topic)),
+        Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException) => Ok(None),
+        Some(code) => Err(Cause::Rejected(code)),
+    }
+}
+
+/// The offset of a partition at a special timestamp.
+pub(crate) async fn offset(
+    driver: &mut impl Driver,
+    topic: &MetadataResponseTopic,
+    index: i32,
+    timestamp: i64,
+) -> Result<i64, Cause> {
+    let queries = [(topics::name_of(topic), vec![offsets::at(index, timestamp)])];
+    let response = driver.call(leader(topic, index)?, offsets::list(queries, Isolation::ReadUncommitted)).await?;
+    let row = only(only(response.topics)?.partitions)?;
+    check(row.error_code).map(|()| row.offset)
+}
+
+/// Redrives records of one partition, and returns an outcome for each.
+pub(crate) async fn redrive(
+    driver: &mut impl Driver,
+    group: &str,
+    topic: &MetadataResponseTopic,
+    partition_index: i32,
+    offsets: Vec<i64>,
+) -> Result<Vec<RedriveOutcome>, Cause> {
+    let count = offsets.len();
+    let request = RedriveRecordsRequest { group_id: group.into(), topic_id: topic.topic_id, partition_index, offsets };
+    let response = driver.call(leader(topic, partition_index)?, request).await?;
+    check(response.error_code)?;
+
+    let outcomes: Option<Vec<_>> = response.outcomes.into_iter().map(RedriveOutcome::from_code).collect();
+    outcomes.filter(|outcomes| outcomes.len() == count).ok_or_else(incomplete)
+}
+
+async fn coordinator(driver: &mut impl Driver, group: &str) -> Result<Target, Cause> {
+    match coordinators::found(driver.call(Target::Any, coordinators::of_group(group)).await?) {
+        Ok(broker) => Ok(Target::Broker(broker)),
+        Err(FindError::Omitted) => Err(incomplete()),
+        Err(FindError::Rejected(code, _)) => Err(Cause::Rejected(code)),
+    }
+}
+
+fn leader(topic: &MetadataResponseTopic, index: i32) -> Result<Target, Cause> {
+    let led = topic.partitions.iter().find(|row| row.partition_index == index && row.leader_id >= 0);
+    led.map(|row| Target::Broker(BrokerId(row.leader_id))).ok_or(Cause::Rejected(ErrorCode::LeaderNotAvailable))
+}
+
+fn check(code: i16) -> Result<(), Cause> {
+    error_of(code).map_or(Ok(()), |code| Err(Cause::Rejected(code)))
+}
+
+fn only<T>(results: Vec<T>) -> Result<T, Cause> {
+    results.into_iter().next().ok_or_else(incomplete)
+}
+
+fn incomplete() -> Cause {
+    Cause::Other("the broker's response is incomplete".to_owned())
+}

@@ -1,0 +1,277 @@
+//! One run: scans the dead-letter topic piece by piece, redrives each piece's letters, and stores the position.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::rc::Rc;
+
+use highwater_base::ids::PartitionIndex;
+use highwater_client_machine::TopicPartition;
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
+use highwater_wire::Uuid;
+use highwater_wire::metadata::MetadataResponseTopic;
+use highwater_wire::redrive_records::{OFFSETS_MAX, RedriveOutcome};
+
+use crate::cluster::{self, Backoff, Offsets};
+use crate::letters::{Letter, Origin, Scan};
+use crate::{Cause, Driver, Options, RedriveError, Report};
+
+/// A second letter for a record is recognized if it follows within at least so many letters.
+const RECENT_RECORDS_MAX: usize = 20_000;
+
+/// Redrives the letters from the stored position to the current end of the group's dead-letter topic.
+///
+/// # Errors
+/// A request fails for good, or there is no progress within the timeout. `report` then has what was done, and the next
+/// run continues from there.
+pub async fn run(driver: &mut impl Driver, options: Options<'_>, report: &mut Report) -> Result<(), RedriveError> {
+    let mut run = Run {
+        driver,
+        options,
+        report,
+        position_group: format!("{}.redrive", options.group),
+        started: Offsets::new(),
+        topics: BTreeMap::new(),
+        recent: RecentRecords::default(),
+    };
+    for (partition, unread) in run.begin().await? {
+        run.redrive_partition(&partition, unread).await?;
+    }
+    Ok(())
+}
+
+struct Run<'a, D> {
+    driver: &'a mut D,
+    options: Options<'a>,
+    report: &'a mut Report,
+    /// The share group whose start offsets are the position.
+    position_group: String,
+    /// The start offsets of the redriven group. Leaders reject its other partitions.
+    started: Offsets,
+    /// The topics that the current scan's letters name; `None` for one that does not exist.
+    topics: BTreeMap<String, Option<Rc<MetadataResponseTopic>>>,
+    recent: RecentRecords,
+}
+
+/// The offsets to read in each partition of the dead-letter topic.
+type Plan = Vec<(TopicPartition, Range<i64>)>;
+
+/// A topic's id, a partition's index and an offset.
+type RecordId = (Uuid, i32, i64);
+
+/// The latest records with an outcome, in two generations.
+#[derive(Default)]
+struct RecentRecords {
+    newer: BTreeSet<RecordId>,
+    older: BTreeSet<RecordId>,
+}
+
+impl<D: Driver> Run<'_, D> {
+    async fn begin(&mut self) -> Result<Plan, RedriveError> {
+        let group = self.options.group;
+        let action = format!("find share group {group}");
+        self.retry(action, async |driver| cluster::require_group(driver, group).await).await?;
+
+        let action = format!("find the dead-letter topic of group {group}");
+        let topic = self.retry(action, async |driver| cluster::dead_letter_topic(driver, group).await).await?;
+
+        let stored = if self.options.from_beginning {
+            Offsets::new()
+        } else {
+            self.start_offsets(&self.position_group.clone()).await?
+        };
+        let action = format!("read dead-letter topic {topic}");
+        let plan = self.retry(action, async |driver| plan(driver, &topic, &stored).await).await?;
+
+        // After the ends are fixed, so that it has the partition of every letter before them.
+        self.started = self.start_offsets(group).await?;
+
+        // A caller who may not store the position must fail before anything is redriven.
+        self.store(plan.iter().map(|(partition, unread)| (key(partition), unread.start)).collect()).await?;
+        Ok(plan)
+    }
+
+    async fn redrive_partition(
+        &mut self,
+        partition: &TopicPartition,
+        mut unread: Range<i64>,
+    ) -> Result<(), RedriveError> {
+        let place = format!("{}:{}", partition.topic, partition.index);
+        while !unread.is_empty() {
+            let unreadable = |cause: Cause| cause.during(format!("read {place}"));
+            let mut scan = Scan::new(self.options.group, unread.clone());
+            self.show_progress().await.map_err(unreadable)?;
+            self.driver.read(partition, &mut scan).await.map_err(unreadable)?;
+            assert!(scan.is_complete(), "a driver reads until the scan is complete");
+
+            let outcome = self.redrive_letters(&scan.letters).await;
+            unread.start = outcome.as_ref().err().map_or(scan.position().0, |(offset, _)| *offset);
+            self.store([(key(partition), unread.start)].into()).await?;
+            outcome
+                .map_err(|(offset, cause)| cause.during(format!("redrive the letter at offset {offset} of {place}")))?;
+        }
+        Ok(())
+    }
+
+    /// Sends consecutive letters of one partition together. An error has the offset of the first letter without an
+    /// outcome.
+    async fn redrive_letters(&mut self, letters: &[Letter]) -> Result<(), (i64, Cause)> {
+        self.topics.clear();
+        let sequences = letters.chunk_by(|left, right| left.partition() == right.partition());
+        for batch in sequences.flat_map(|sequence| sequence.chunks(OFFSETS_MAX)) {
+            let valid = batch.iter().filter_map(|letter| Some((letter.offset, letter.origin.as_ref()?)));
+            let mut pending: Vec<_> = valid.collect();
+            self.report.invalid += (batch.len() - pending.len()) as u64;
+            self.redrive_batch(&mut pending).await.map_err(|cause| (pending[0].0, cause))?;
+        }
+        Ok(())
+    }
+
+    /// Retries while there is progress. After an error, `pending` has the letters without an outcome.
+    async fn redrive_batch(&mut self, pending: &mut Vec<(i64, &Origin)>) -> Result<(), Cause> {
+        let mut backoff = Backoff::new(self.options.timeout);
+        while !pending.is_empty() {
+            self.show_progress().await?;
+            let count_before = pending.len();
+            let Err(cause) = self.attempt(pending).await else { break };
+
+            if pending.len() < count_before {
+                backoff = Backoff::new(self.options.timeout);
+            }
+            // The leader may have moved, or the topic may be gone.
+            self.topics.clear();
+            backoff.wait(self.driver, cause).await?;
+        }
+        Ok(())
+    }
+
+    /// Counts and removes the letters that get an outcome. It fails if any is left.
+    async fn attempt(&mut self, pending: &mut Vec<(i64, &Origin)>) -> Result<(), Cause> {
+        let partition = &pending[0].1.partition;
+        let Some(topic) = self.topic(&partition.topic).await? else {
+            self.report.deleted += pending.drain(..).count() as u64;
+            return Ok(());
+        };
+        self.remove_unsendable(topic.topic_id, partition, pending);
+        if pending.is_empty() {
+            return Ok(());
+        }
+
+        let offsets = pending.iter().map(|(_, origin)| origin.offset).collect();
+        let outcomes = self.send(&topic, partition.index.0, offsets).await?;
+        for ((offset, origin), outcome) in std::mem::take(pending).into_iter().zip(outcomes) {
+            match outcome {
+                RedriveOutcome::Redriven => self.report.redriven += 1,
+                RedriveOutcome::Unfinished => self.report.unfinished += 1,
+                RedriveOutcome::Deleted => self.report.deleted += 1,
+                RedriveOutcome::Busy => {
+                    pending.push((offset, origin));
+                    continue;
+                }
+            }
+            self.recent.insert((topic.topic_id, partition.index.0, origin.offset));
+        }
+        if pending.is_empty() { Ok(()) } else { Err(Cause::Busy) }
+    }
+
+    /// Counts and removes the letters whose outcome needs no leader.
+    fn remove_unsendable(&mut self, topic_id: Uuid, partition: &TopicPartition, pending: &mut Vec<(i64, &Origin)>) {
+        let is_started = self.started.contains_key(&key(partition));
+        let mut in_batch = BTreeSet::new();
+        for (offset, origin) in std::mem::take(pending) {
+            let record = (topic_id, partition.index.0, origin.offset);
+            if origin.topic_id.is_some_and(|id| id != topic_id) {
+                self.report.deleted += 1;
+            } else if !is_started {
+                self.report.invalid += 1;
+            } else if self.recent.contains(&record) || !in_batch.insert(record) {
+                self.report.duplicates += 1;
+            } else {
+                pending.push((offset, origin));
+            }
+        }
+    }
+
+    async fn send(
+        &mut self,
+        topic: &MetadataResponseTopic,
+        index: i32,
+        offsets: Vec<i64>,
+    ) -> Result<Vec<RedriveOutcome>, Cause> {
+        if !self.options.is_dry_run {
+            return cluster::redrive(self.driver, self.options.group, topic, index, offsets).await;
+        }
+        let log_start = cluster::offset(self.driver, topic, index, EARLIEST).await?;
+        let predict = |offset| if offset < log_start { RedriveOutcome::Deleted } else { RedriveOutcome::Redriven };
+        Ok(offsets.into_iter().map(predict).collect())
+    }
+
+    async fn topic(&mut self, name: &str) -> Result<Option<Rc<MetadataResponseTopic>>, Cause> {
+        if !self.topics.contains_key(name) {
+            let topic = cluster::topic(self.driver, name).await?;
+            self.topics.insert(name.to_owned(), topic.map(Rc::new));
+        }
+        Ok(self.topics[name].clone())
+    }
+
+    async fn start_offsets(&mut self, group: &str) -> Result<Offsets, RedriveError> {
+        let action = format!("read the offsets of group {group}");
+        self.retry(action, async |driver| cluster::start_offsets(driver, group).await).await
+    }
+
+    async fn store(&mut self, position: Offsets) -> Result<(), RedriveError> {
+        if self.options.is_dry_run {
+            return Ok(());
+        }
+        let group = self.position_group.clone();
+        let action = format!("store the position in share group {group}");
+        self.retry(action, async |driver| cluster::alter_offsets(driver, &group, &position).await).await
+    }
+
+    async fn show_progress(&mut self) -> Result<(), Cause> {
+        if self.driver.report(self.report).await { Ok(()) } else { Err(Cause::Stopped) }
+    }
+
+    async fn retry<T>(
+        &mut self,
+        action: String,
+        attempt: impl AsyncFn(&mut D) -> Result<T, Cause>,
+    ) -> Result<T, RedriveError> {
+        let mut backoff = Backoff::new(self.options.timeout);
+        loop {
+            match attempt(self.driver).await {
+                Ok(value) => return Ok(value),
+                Err(cause) => backoff.wait(self.driver, cause).await.map_err(|cause| cause.during(action.clone()))?,
+            }
+        }
+    }
+}
+
+impl RecentRecords {
+    fn contains(&self, record: &RecordId) -> bool {
+        self.newer.contains(record) || self.older.contains(record)
+    }
+
+    fn insert(&mut self, record: RecordId) {
+        if self.newer.len() == RECENT_RECORDS_MAX {
+            self.older = std::mem::take(&mut self.newer);
+        }
+        self.newer.insert(record);
+    }
+}
+
+async fn plan(driver: &mut impl Driver, name: &str, stored: &Offsets) -> Result<Plan, Cause> {
+    let topic = cluster::topic(driver, name).await?.ok_or_else(|| Cause::Other("it does not exist".to_owned()))?;
+    let mut plan = Plan::new();
+    for index in topic.partitions.iter().map(|row| row.partition_index) {
+        let partition = TopicPartition::new(name, PartitionIndex(index));
+        let log_start = cluster::offset(driver, &topic, index, EARLIEST).await?;
+        let end = cluster::offset(driver, &topic, index, LATEST).await?;
+        let start = stored.get(&key(&partition)).map_or(log_start, |offset| log_start.max(*offset));
+        plan.push((partition, start.min(end)..end));
+    }
+    Ok(plan)
+}
+
+fn key(partition: &TopicPartition) -> (String, i32) {
+    (partition.topic.clone(), partition.index.0)
+}

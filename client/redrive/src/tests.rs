@@ -1,0 +1,243 @@
+//! Runs against a model of a cluster with the topics `jobs` and `dlq`.
+
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+
+use highwater_base::ids::BrokerId;
+use highwater_client_machine::admin::offsets::LATEST;
+use highwater_wire::records::Record;
+use highwater_wire::redrive_records::{OFFSETS_MAX, RedriveOutcome};
+use highwater_wire::{self as wire, Uuid};
+
+use super::*;
+
+const TOPIC_ID: Uuid = Uuid(7);
+
+#[derive(Default)]
+struct Cluster {
+    letters: Vec<Record>,
+    position: i64,
+    denies_position: bool,
+    redriven: Vec<(i32, i64)>,
+    /// How many records the leaders take in all before they are busy.
+    capacity: usize,
+    /// Whether each request to a leader adds capacity for one record, and moves the leadership.
+    is_churning: bool,
+    /// The number of redriven records at which the driver asks to stop.
+    stop_at: Option<usize>,
+    leader: i32,
+    elapsed: Duration,
+}
+
+impl Cluster {
+    fn new(letters: impl IntoIterator<Item = Record>) -> Self {
+        let letters = letters.into_iter().zip(0..).map(|(letter, offset)| Record { offset, ..letter }).collect();
+        Self { letters, capacity: usize::MAX, ..Self::default() }
+    }
+
+    fn run(&mut self) -> (Report, Option<Cause>) {
+        let options = Options { group: "g", is_dry_run: false, from_beginning: false, timeout: Duration::from_secs(1) };
+        let mut report = Report::default();
+        let polled = pin!(run(self, options, &mut report)).poll(&mut Context::from_waker(Waker::noop()));
+        let Poll::Ready(outcome) = polled else { panic!("the model never waits") };
+        (report, outcome.err().map(|error| error.cause))
+    }
+
+    fn respond(&mut self, target: &Target, request: AnyRequest) -> wire::Encoded {
+        match request {
+            AnyRequest::FindCoordinator(_) => encode(|response: &mut wire::FindCoordinatorResponse| {
+                add(&mut response.coordinators);
+            }),
+            AnyRequest::ShareGroupDescribe(_) => encode(|response: &mut wire::ShareGroupDescribeResponse| {
+                add(&mut response.groups);
+            }),
+            AnyRequest::DescribeConfigs(_) => encode(|response: &mut wire::DescribeConfigsResponse| {
+                let config = add(&mut add(&mut response.results).configs);
+                config.name = TOPIC_KEY.into();
+                config.value = Some("dlq".into());
+            }),
+            AnyRequest::Metadata(request) => {
+                encode(|response| self.describe(request.topics.unwrap().remove(0).name, response))
+            }
+            AnyRequest::ListOffsets(request) => encode(|response: &mut wire::ListOffsetsResponse| {
+                let row = add(&mut add(&mut response.topics).partitions);
+                let is_latest = request.topics[0].partitions[0].timestamp == LATEST;
+                row.offset = if is_latest { self.letters.len() as i64 } else { 0 };
+            }),
+            AnyRequest::DescribeShareGroupOffsets(request) => {
+                encode(|response: &mut wire::DescribeShareGroupOffsetsResponse| {
+                    let topic = add(&mut add(&mut response.groups).topics);
+                    topic.topic_name = if request.groups[0].group_id == "g" { "jobs" } else { "dlq" }.into();
+                    add(&mut topic.partitions).start_offset = self.position;
+                    add(&mut topic.partitions).partition_index = 1;
+                })
+            }
+            AnyRequest::AlterShareGroupOffsets(request) => {
+                encode(|response: &mut wire::AlterShareGroupOffsetsResponse| {
+                    if self.denies_position {
+                        response.error_code = ErrorCode::GroupAuthorizationFailed.code();
+                    } else {
+                        self.position = request.topics[0].partitions[0].start_offset;
+                    }
+                })
+            }
+            AnyRequest::RedriveRecords(request) => encode(|response| self.redrive(target, request, response)),
+            request => panic!("unexpected: {request:?}"),
+        }
+    }
+
+    fn describe(&mut self, name: Option<String>, response: &mut wire::MetadataResponse) {
+        let topic = add(&mut response.topics);
+        let partitions = match name.as_deref() {
+            Some("jobs") => 2,
+            Some("dlq") => 1,
+            _ => return topic.error_code = ErrorCode::UnknownTopicOrPartition.code(),
+        };
+        topic.name = name;
+        topic.topic_id = TOPIC_ID;
+        for index in 0..partitions {
+            let partition = add(&mut topic.partitions);
+            partition.partition_index = index;
+            partition.leader_id = self.leader;
+        }
+    }
+
+    fn redrive(
+        &mut self,
+        target: &Target,
+        request: wire::RedriveRecordsRequest,
+        response: &mut wire::RedriveRecordsResponse,
+    ) {
+        assert!(request.offsets.len() <= OFFSETS_MAX);
+        if *target != Target::Broker(BrokerId(self.leader)) {
+            response.error_code = ErrorCode::NotLeaderOrFollower.code();
+            return;
+        }
+        if self.is_churning {
+            self.capacity += 1;
+            self.leader += 1;
+        }
+        for offset in request.offsets {
+            if self.redriven.len() < self.capacity {
+                self.redriven.push((request.partition_index, offset));
+                response.outcomes.push(RedriveOutcome::Redriven as i8);
+            } else {
+                response.outcomes.push(RedriveOutcome::Busy as i8);
+            }
+        }
+    }
+}
+
+impl Driver for Cluster {
+    async fn call<R>(&mut self, target: Target, request: R) -> Result<R::Response, Cause>
+    where
+        R: RequestMessage + Into<AnyRequest>,
+    {
+        let frame = self.respond(&target, request.into()).into_bytes().slice(4..);
+        Ok(wire::decode_response::<R>(&frame, *R::VERSIONS.end()).unwrap().1)
+    }
+
+    async fn read(&mut self, _: &TopicPartition, scan: &mut Scan<'_>) -> Result<(), Cause> {
+        for letter in &self.letters {
+            scan.handle_record(letter);
+        }
+        // A letter that was written after the run began.
+        scan.handle_record(&Record { offset: self.letters.len() as i64, ..letter(0, i64::MAX) });
+        Ok(())
+    }
+
+    async fn report(&mut self, _: &Report) -> bool {
+        self.stop_at != Some(self.redriven.len())
+    }
+
+    fn now(&self) -> Instant {
+        Instant(0) + self.elapsed
+    }
+
+    async fn sleep(&mut self, duration: Duration) {
+        self.elapsed += duration;
+    }
+}
+
+fn encode<R: wire::ResponseMessage + Default>(fill: impl FnOnce(&mut R)) -> wire::Encoded {
+    let mut response = R::default();
+    fill(&mut response);
+    wire::encode_response(&response, *R::VERSIONS.end(), 0).unwrap()
+}
+
+fn add<T: Default>(rows: &mut Vec<T>) -> &mut T {
+    rows.push(T::default());
+    rows.last_mut().unwrap()
+}
+
+fn letter(partition: i32, offset: i64) -> Record {
+    let headers =
+        [("group", "g"), ("topic", "jobs"), ("partition", &partition.to_string()), ("offset", &offset.to_string())];
+    headers.into_iter().fold(Record::default(), with_header)
+}
+
+fn with_header(mut letter: Record, (name, value): (&str, &str)) -> Record {
+    letter.headers.push((format!("__dlq.errors.{name}"), Some(value.to_owned().into())));
+    letter
+}
+
+#[test]
+fn the_last_header_of_each_name_decides() {
+    let check = |name: &str, value: &str, expected| {
+        let mut cluster = Cluster::new([with_header(letter(0, 5), (name, value))]);
+        assert_eq!(cluster.run(), (expected, None), "{name}={value}");
+        assert_eq!(cluster.position, 1);
+    };
+    let none = Report::default();
+
+    check("group", "other", none);
+    check("topic.id", &TOPIC_ID.to_string(), Report { redriven: 1, ..none });
+    check("topic.id", &Uuid(8).to_string(), Report { deleted: 1, ..none });
+    check("topic", "gone", Report { deleted: 1, ..none });
+
+    let invalid = Report { invalid: 1, ..none };
+    check("topic", "dlq", invalid);
+    check("topic", &"x".repeat(40_000), invalid);
+    check("topic.id", "?", invalid);
+    check("partition", "2", invalid);
+    check("offset", "-1", invalid);
+    check("offset", "99999999999999999999", invalid);
+}
+
+#[test]
+fn a_record_with_two_letters_is_redriven_once() {
+    let mut cluster = Cluster::new([0].into_iter().chain(0..6000).chain([1]).map(|offset| letter(0, offset)));
+    assert_eq!(cluster.run(), (Report { redriven: 6000, duplicates: 2, ..Report::default() }, None));
+    assert_eq!(cluster.run(), (Report::default(), None));
+}
+
+#[test]
+fn a_run_continues_exactly_where_a_busy_or_stopped_one_has_ended() {
+    let records = [(0, 0), (0, 1), (1, 0), (0, 2), (1, 1)];
+    let mut cluster = Cluster::new(records.map(|(partition, offset)| letter(partition, offset)));
+    cluster.capacity = 1;
+    assert_eq!(cluster.run().1, Some(Cause::Busy));
+
+    cluster.capacity = usize::MAX;
+    cluster.stop_at = Some(3);
+    assert_eq!(cluster.run().1, Some(Cause::Stopped));
+
+    cluster.stop_at = None;
+    assert_eq!(cluster.run().1, None);
+    assert_eq!(cluster.redriven, records);
+}
+
+#[test]
+fn busy_and_moving_leaders_are_retried_beyond_the_timeout_while_there_is_progress() {
+    let letters = (0..100).map(|offset| letter(i32::from(offset >= 50), offset));
+    let mut cluster = Cluster { capacity: 0, is_churning: true, ..Cluster::new(letters) };
+    assert_eq!(cluster.run(), (Report { redriven: 100, ..Report::default() }, None));
+    assert!(cluster.elapsed > Duration::from_secs(5));
+}
+
+#[test]
+fn nothing_is_redriven_if_the_position_cannot_be_stored() {
+    let mut cluster = Cluster { denies_position: true, ..Cluster::new([letter(0, 0)]) };
+    assert_eq!(cluster.run().1, Some(Cause::Rejected(ErrorCode::GroupAuthorizationFailed)));
+    assert_eq!(cluster.redriven, []);
+}
