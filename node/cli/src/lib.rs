@@ -76,7 +76,7 @@ pub enum Command {
     /// Register, inspect, compare and delete schemas in a schema registry.
     #[command(subcommand)]
     Schema(schema::Command),
-    /// List, describe, configure and delete consumer groups, and reset their offsets.
+    /// List, describe, configure and delete consumer and share groups, and reset their offsets.
     #[command(subcommand)]
     Group(group::Command),
     /// Reset Streams applications.

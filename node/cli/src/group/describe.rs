@@ -10,10 +10,10 @@ use highwater_metadata::lag::{self, RECORDS_END};
 use highwater_terminal::table::{Table, counted, print_line};
 use highwater_wire::consumer_group_describe::Member;
 use highwater_wire::describe_groups::{DescribedGroupMember, LastRebalance};
-use highwater_wire::{ConsumerProtocolAssignment, ErrorCode};
+use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, share_group_describe};
 use serde::Serialize;
 
-use super::{committed, find_coordinator, partitions_of, rejected};
+use super::{committed, find_coordinator, partitions_of, rejected, share};
 use crate::configs::{self, Configured, configured};
 use crate::error::{CliError, error_of};
 use crate::json;
@@ -29,10 +29,19 @@ pub async fn run(options: &ClientOptions, groups: &[String]) -> Result<(), CliEr
     let mut session = options.session();
     for group in groups {
         let coordinator = find_coordinator(&mut session, options, group).await?;
-        let described = describe(&mut session, &coordinator, group).await?;
-        let lag = lag(&mut session, options, &coordinator, group, &described.members).await?;
+        let (described, partitions) = match share::find(&mut session, options, &coordinator, group).await? {
+            Some(found) => {
+                let offsets = share::offsets(&mut session, options, &coordinator, group).await?;
+                (Described::from(found), Partitions::Share(share::partition_rows(&offsets)))
+            }
+            None => {
+                let described = describe(&mut session, &coordinator, group).await?;
+                let rows = lag(&mut session, options, &coordinator, group, &described.members).await?;
+                (described, Partitions::Committed(rows))
+            }
+        };
         let config = configured(&mut session, Resource::Group(group)).await?;
-        let row = GroupRow { group, described, config, partitions: lag };
+        let row = GroupRow { group, described, config, partitions };
         if options.json { json::print(&row)? } else { print_text(&row)? }
     }
     Ok(())
@@ -44,7 +53,14 @@ struct GroupRow<'a> {
     #[serde(flatten)]
     described: Described,
     config: Configured,
-    partitions: Vec<PartitionRow>,
+    partitions: Partitions,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Partitions {
+    Committed(Vec<PartitionRow>),
+    Share(Vec<share::PartitionRow>),
 }
 
 #[derive(Serialize)]
@@ -52,13 +68,26 @@ struct Described {
     state: String,
     #[serde(rename = "type")]
     kind: &'static str,
-    /// The protocol of a classic group, the assignor of a consumer group.
+    /// The protocol of a classic group, the assignor of any other.
     assignor: String,
-    /// Only consumer groups have one.
+    /// Classic groups have none.
     epoch: Option<i32>,
     /// The latest rebalance since the coordinator loaded the group. Only Highwater reports it.
     last_rebalance: Option<RebalanceRow>,
     members: Vec<MemberRow>,
+}
+
+impl From<share_group_describe::DescribedGroup> for Described {
+    fn from(group: share_group_describe::DescribedGroup) -> Self {
+        Self {
+            state: group.group_state,
+            kind: admin::share_groups::PROTOCOL,
+            assignor: group.assignor_name,
+            epoch: Some(group.group_epoch),
+            last_rebalance: None,
+            members: group.members.into_iter().map(MemberRow::share).collect(),
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -152,6 +181,17 @@ impl MemberRow {
         }
     }
 
+    fn share(member: share_group_describe::Member) -> Self {
+        let assigned = member.assignment.topic_partitions.into_iter();
+        Self {
+            member: member.member_id,
+            instance: None,
+            client: member.client_id,
+            host: member.client_host,
+            assignment: assigned.map(|topic| (topic.topic_name, topic.partitions)).collect(),
+        }
+    }
+
     fn classic(member: DescribedGroupMember, is_consumer: bool) -> Self {
         let readable = is_consumer && !member.member_assignment.is_empty();
         let assignment =
@@ -215,7 +255,10 @@ fn print_text(row: &GroupRow) -> Result<(), CliError> {
     let described = &row.described;
     let assignor = if described.assignor.is_empty() { String::new() } else { format!(", {}", described.assignor) };
     let epoch = described.epoch.map(|epoch| format!(", epoch {epoch}")).unwrap_or_default();
-    let lag: i64 = row.partitions.iter().filter_map(|partition| partition.lag).sum();
+    let lag: i64 = match &row.partitions {
+        Partitions::Committed(rows) => rows.iter().filter_map(|partition| partition.lag).sum(),
+        Partitions::Share(rows) => rows.iter().filter_map(|partition| partition.lag).sum(),
+    };
     print_line(&format!(
         "Group {} ({}, {}{assignor}{epoch}, {}, lag {lag})",
         row.group,
@@ -240,10 +283,17 @@ fn print_text(row: &GroupRow) -> Result<(), CliError> {
         }
         table.print("  ")?;
     }
-    if !row.partitions.is_empty() {
+    match &row.partitions {
+        Partitions::Committed(rows) => print_partitions(rows),
+        Partitions::Share(rows) => share::print_partitions(rows),
+    }
+}
+
+fn print_partitions(rows: &[PartitionRow]) -> Result<(), CliError> {
+    if !rows.is_empty() {
         let mut table = Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"]);
         let number = |number: Option<i64>| number.map_or("-".to_owned(), |number| number.to_string());
-        for partition in &row.partitions {
+        for partition in rows {
             table.row(vec![
                 partition.topic.clone(),
                 partition.partition.to_string(),

@@ -1,7 +1,10 @@
-//! `group list|describe|alter|reset-offsets|delete`.
+//! `group list|describe|alter|reset-offsets|delete-offsets|redrive|delete`.
 
+mod delete_offsets;
 mod describe;
+mod redrive;
 pub mod reset;
+mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,7 +27,7 @@ use super::json;
 use super::options::{ClientOptions, usage};
 use super::topic::metadata;
 
-/// List, describe, configure and delete consumer groups, and reset their offsets.
+/// List, describe, configure and delete consumer and share groups, and reset their offsets.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List groups.
@@ -32,6 +35,9 @@ pub enum Command {
         /// Only groups in these states, such as `Stable,Empty`.
         #[arg(long, value_name = "STATE", value_delimiter = ',')]
         state: Vec<String>,
+        /// Only groups of these types: `classic`, `consumer` or `share`.
+        #[arg(long = "type", value_name = "TYPE", value_delimiter = ',')]
+        types: Vec<String>,
         #[command(flatten)]
         client: ClientOptions,
     },
@@ -52,7 +58,7 @@ pub enum Command {
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Reset the committed offsets of a group that has no active members.
+    /// Reset the offsets of a group that has no active members.
     ResetOffsets {
         /// The group to reset. It need not exist yet.
         group: String,
@@ -64,13 +70,30 @@ pub enum Command {
         /// committed offsets that are outside their logs, to the start.
         #[arg(long, value_name = "WHERE", value_parser = reset::parse_destination)]
         to: reset::Destination,
+        /// Create a share group if the group does not exist. An existing group's type is detected.
+        #[arg(long)]
+        share: bool,
         /// Show the new offsets without committing them.
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Delete groups that have no active members, with their committed offsets.
+    /// Delete a group's offsets in some topics. A share group must have no active members.
+    DeleteOffsets {
+        /// The group whose offsets to delete.
+        group: String,
+        /// A topic that no member subscribes to; repeatable.
+        #[arg(long, short, required = true, value_name = "TOPIC")]
+        topic: Vec<String>,
+        #[command(flatten)]
+        client: ClientOptions,
+    },
+    /// Deliver a share group's dead-lettered records again, to that group only.
+    ///
+    /// A run continues where the last one ended. That position is stored in the share group GROUP.redrive.
+    Redrive(redrive::Args),
+    /// Delete groups that have no active members, with their offsets.
     Delete {
         /// The groups to delete.
         #[arg(required = true, value_name = "GROUP")]
@@ -86,12 +109,14 @@ pub enum Command {
 /// Runs a subcommand.
 pub async fn run(command: Command) -> Result<(), CliError> {
     match command {
-        Command::List { state, client } => list(&client, state).await,
+        Command::List { state, types, client } => list(&client, state, types).await,
         Command::Describe { groups, client } => describe::run(&client, &groups).await,
         Command::Alter { group, changes, client } => alter(&client, &group, &changes).await,
-        Command::ResetOffsets { group, topic, to, dry_run, client } => {
-            reset::run(&client, &group, topic, to, dry_run).await
+        Command::ResetOffsets { group, topic, to, share, dry_run, client } => {
+            reset::run(&client, &group, topic, to, share, dry_run).await
         }
+        Command::DeleteOffsets { group, topic, client } => delete_offsets::run(&client, &group, &topic).await,
+        Command::Redrive(args) => redrive::run(&args).await,
         Command::Delete { groups, if_exists, client } => delete(&client, &groups, if_exists).await,
     }
 }
@@ -106,9 +131,10 @@ struct ListRow {
     coordinator: i32,
 }
 
-async fn list(options: &ClientOptions, states: Vec<String>) -> Result<(), CliError> {
+async fn list(options: &ClientOptions, states: Vec<String>, types: Vec<String>) -> Result<(), CliError> {
     let mut request = admin::groups::list();
     request.states_filter = states;
+    request.types_filter = types;
     let responses =
         coordinator::call_all(&mut options.session(), options, request, |response| Some(response.error_code)).await?;
 

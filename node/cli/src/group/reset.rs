@@ -1,4 +1,4 @@
-//! `group reset-offsets`: changes a group's committed offsets.
+//! `group reset-offsets`: changes a consumer group's committed offsets, or a share group's start offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +9,12 @@ use highwater_terminal::table::{Table, print_line};
 use highwater_wire::{ErrorCode, OffsetCommitRequest, Uuid};
 use serde::Serialize;
 
-use super::{committed, find_coordinator, partitions_of, rejected};
+use super::{committed, find_coordinator, partitions_of, rejected, share};
 use crate::consume::parse_position;
 use crate::error::CliError;
 use crate::json;
 use crate::offsets::offsets;
-use crate::options::ClientOptions;
+use crate::options::{ClientOptions, usage};
 
 /// A topic, or some of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,6 +66,7 @@ pub async fn run(
     group: &str,
     scopes: Vec<Scope>,
     to: Destination,
+    creates_share_group: bool,
     dry_run: bool,
 ) -> Result<(), CliError> {
     let mut session = options.session();
@@ -75,9 +76,18 @@ pub async fn run(
     };
     let (ids, mut new) = targets(&mut session, scopes.clone(), position).await?;
     let coordinator = find_coordinator(&mut session, options, group).await?;
-    let old = committed(&mut session, options, &coordinator, group).await?;
+    let is_share = creates_share_group || share::find(&mut session, options, &coordinator, group).await?.is_some();
+    let old = if is_share {
+        admin::share_groups::start_offsets(&share::offsets(&mut session, options, &coordinator, group).await?)
+    } else {
+        committed(&mut session, options, &coordinator, group).await?
+    };
 
     if let Destination::Available = to {
+        if is_share {
+            // A reset would deliver the finished records after the log's start again.
+            return Err(usage("--to available is for consumer groups: a share group skips deleted records by itself"));
+        }
         let (_, ends) = targets(&mut session, scopes, Position::Latest).await?;
         new.retain(|partition, start| {
             old.get(partition).zip(ends.get(partition)).is_some_and(|(offset, end)| !(*start..=*end).contains(offset))
@@ -85,7 +95,11 @@ pub async fn run(
     }
 
     if !dry_run {
-        commit(&mut session, &coordinator, group, &ids, &new).await?;
+        if is_share {
+            share::reset(&mut session, options, &coordinator, group, &new).await?;
+        } else {
+            commit(&mut session, &coordinator, group, &ids, &new).await?;
+        }
     }
     report(options, group, &old, new, dry_run)
 }

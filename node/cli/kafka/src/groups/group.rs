@@ -43,7 +43,9 @@ impl Group {
         match Self::describe_consumer(cluster, id).await {
             Err(missing @ ToolError::Rejected(ErrorCode::GroupIdNotFound, _)) => {
                 match Self::describe_classic(cluster, id).await {
-                    Err(ToolError::Rejected(ErrorCode::GroupIdNotFound, _)) => Err(missing),
+                    Err(ToolError::Rejected(ErrorCode::GroupIdNotFound, _)) => {
+                        Self::reject_share_group(cluster, id).await.and(Err(missing))
+                    }
                     outcome => outcome,
                 }
             }
@@ -52,6 +54,16 @@ impl Group {
             }
             outcome => outcome,
         }
+    }
+
+    /// The other requests report a share group as missing.
+    async fn reject_share_group(cluster: &mut Cluster, id: &str) -> Result<()> {
+        let request = admin::share_groups::describe([id]);
+        let response = cluster.call_coordinator(id, request, |found| Some(found.groups.first()?.error_code)).await;
+        if response.is_ok_and(|response| response.groups.iter().any(|group| group.error_code == 0)) {
+            return Err(failed(format!("{id} is a share group, not a consumer group; use `highwater group`")));
+        }
+        Ok(())
     }
 
     async fn describe_consumer(cluster: &mut Cluster, id: &str) -> Result<Self> {
