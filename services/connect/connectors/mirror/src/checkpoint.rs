@@ -211,7 +211,9 @@ impl CheckpointTask {
         if is_up_to_date {
             self.warnings.clear(WarningKind::Other, &subject);
         } else {
-            let message = format!("{subject} has members in the target, so its offsets are not committed there");
+            let message = format!(
+                "{subject} has members in the target or is a share group, so its offsets are not committed there"
+            );
             self.warnings.raise(WarningKind::Other, &subject, message);
         }
         Ok(())

@@ -16,13 +16,14 @@ use crate::topics::no_result;
 pub(crate) type GroupOffsets = BTreeMap<TopicPartition, (i64, String)>;
 
 impl Cluster {
-    /// The groups that may have offsets, with their coordinators.
+    /// The groups that may have committed offsets, with their coordinators. A share group has none.
     pub async fn groups(&mut self) -> Result<BTreeMap<String, BrokerId>> {
         let attempt = async |cluster: &mut Self| {
             let mut groups = BTreeMap::new();
             for broker in cluster.list_once().await?.brokers {
-                let response = cluster.call(Target::Broker(broker), admin::groups::list()).await?;
+                let mut response = cluster.call(Target::Broker(broker), admin::groups::list()).await?;
                 check(response.error_code, None)?;
+                response.groups.retain(|group| group.protocol_type != admin::share_groups::PROTOCOL);
                 groups.extend(response.groups.into_iter().map(|group| (group.group_id, broker)));
             }
             Ok(groups)
@@ -48,7 +49,8 @@ impl Cluster {
     }
 
     /// Commits offsets for a group that has no members. Returns false if it has some: the coordinator decides that
-    /// together with the commit, so a running consumer's offsets are never overwritten.
+    /// together with the commit, so a running consumer's offsets are never overwritten. It is also false for a share
+    /// group.
     pub async fn commit(&mut self, group: &str, offsets: &GroupOffsets, listing: &Listing) -> Result<bool> {
         self.permit.require(Need::group(AclOperation::Read, group)).await?;
         for partition in offsets.keys() {
@@ -69,7 +71,10 @@ impl Cluster {
             let response = cluster.call(coordinator, request.clone()).await?;
             let Some(code) = admin::group_offsets::commit_errors(&response).next() else { return Ok(true) };
             match code {
-                ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::RebalanceInProgress => Ok(false),
+                ErrorCode::UnknownMemberId
+                | ErrorCode::IllegalGeneration
+                | ErrorCode::RebalanceInProgress
+                | ErrorCode::GroupIdNotFound => Ok(false),
                 _ => check(code.code(), None).map(|()| true),
             }
         };
