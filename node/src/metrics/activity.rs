@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use highwater_client::Clock;
 use highwater_core::Input;
-use highwater_core::ids::TopicId;
+use highwater_core::client::admin::offsets::LATEST;
+use highwater_core::ids::{Offset, TopicId};
 use highwater_core::measure::{Gauge, Histogram, Measures, Traffic};
 use highwater_core::metadata::Image;
 use highwater_wire::ApiKey;
@@ -18,6 +19,7 @@ use tokio::time::Instant;
 
 use super::lag::{HighWatermarks, Lag, Lags};
 use super::measure;
+use super::shares::ShareLag;
 use crate::shard::{InboxSender, Message};
 
 const INTERVAL_MS: i64 = 5000;
@@ -31,9 +33,11 @@ const ROWS_MAX: usize = 100;
 struct Counters {
     traffic: BTreeMap<TopicId, Traffic>,
     produce: Histogram,
-    /// The sum of the committed offsets.
-    committed: BTreeMap<(String, TopicId), i64>,
+    positions: Positions,
 }
+
+/// How far each group has got in each topic, summed over its partitions, and the number of those.
+type Positions = BTreeMap<(String, TopicId), (i64, usize)>;
 
 /// `shards` begin with the controller's.
 pub(super) async fn record(shards: Vec<InboxSender>, ends: HighWatermarks, clock: Clock) {
@@ -48,8 +52,13 @@ pub(super) async fn record(shards: Vec<InboxSender>, ends: HighWatermarks, clock
         let Some(image) = &measures.image else { continue };
         let seconds = std::mem::replace(&mut taken_at, Instant::now()).elapsed().as_secs_f64();
         let high_watermarks = ends.of_consumed(&measures).await;
-        let lags = lags.of(Instant::now(), &measures, &high_watermarks);
-        let sample = ActivitySample { time_ms, ..counters.advance(&measures, image, &lags, seconds) };
+        let mut lags = lags.of(Instant::now(), &measures, &high_watermarks);
+        let share_lags = ShareLag::read(&shards[1..], &measures, clock.now().wall.0).await;
+        lags.extend(share_lags.iter().map(ShareLag::to_lag));
+
+        let positions = positions(&ends, &measures, image, &share_lags).await;
+        let lags = counters.lags(positions, image, &lags, seconds);
+        let sample = ActivitySample { time_ms, ..counters.advance(&measures, image, lags, seconds) };
         // The wall clock may have been set back.
         samples.retain(|older| older.time_ms < time_ms);
         samples.back_mut().into_iter().for_each(|last| *last = Arc::new(abridge(last)));
@@ -61,7 +70,7 @@ pub(super) async fn record(shards: Vec<InboxSender>, ends: HighWatermarks, clock
 
 impl Counters {
     /// The sample of the `seconds` since the last call.
-    fn advance(&mut self, measures: &Measures, image: &Image, lags: &[Lag], seconds: f64) -> ActivitySample {
+    fn advance(&mut self, measures: &Measures, image: &Image, lags: Vec<LagActivity>, seconds: f64) -> ActivitySample {
         let topics = self.topics(measures, image, seconds);
         let produce = measures.requests.by_api.get(&ApiKey::Produce).cloned().unwrap_or_default();
         let before = std::mem::replace(&mut self.produce, produce.clone());
@@ -79,7 +88,6 @@ impl Counters {
         let standings = measures.groups.iter().flat_map(|known| known.standings()).filter(|(_, it)| it.members > 0);
         let groups =
             standings.map(|(group, it)| GroupActivity { group: group.to_owned(), members: signed(it.members) });
-        let lags = self.lags(measures, image, lags, seconds);
         ActivitySample { time_ms: 0, is_complete: true, broker: Some(broker), topics, groups: groups.collect(), lags }
     }
 
@@ -106,15 +114,13 @@ impl Counters {
         topics.into_iter().filter_map(complete).collect()
     }
 
-    fn lags(&mut self, measures: &Measures, image: &Image, lags: &[Lag], seconds: f64) -> Vec<LagActivity> {
-        let before = std::mem::take(&mut self.committed);
-        for (group, partition, offset) in measures.groups.iter().flat_map(|known| known.offsets()) {
-            let sum = self.committed.entry((group.to_owned(), partition.topic)).or_default();
-            *sum = sum.saturating_add(offset.0);
-        }
+    fn lags(&mut self, positions: Positions, image: &Image, lags: &[Lag], seconds: f64) -> Vec<LagActivity> {
+        let before = std::mem::replace(&mut self.positions, positions);
         let row = |((group, topic), (records, time)): ((&str, TopicId), (u64, Duration))| {
             let key = (group.to_owned(), topic);
-            let progress = before.get(&key).zip(self.committed.get(&key)).map(|(then, now)| now.saturating_sub(*then));
+            // A partition that only one of the samples has would count with its whole offset.
+            let comparable = before.get(&key).zip(self.positions.get(&key)).filter(|(then, now)| then.1 == now.1);
+            let progress = comparable.map(|(then, now)| now.0.saturating_sub(then.0));
             Some(LagActivity {
                 topic: image.topic_by_id(topic)?.name.to_string(),
                 group: key.0,
@@ -125,6 +131,23 @@ impl Counters {
         };
         Lag::by_topic(lags).filter_map(row).collect()
     }
+}
+
+/// A share group's position is the log's end less its lag, since one waiting record holds its start offset back.
+async fn positions(ends: &HighWatermarks, measures: &Measures, image: &Image, share_lags: &[ShareLag]) -> Positions {
+    let partitions = share_lags.iter().map(|lag| lag.partition).collect();
+    let ends = BTreeMap::from_iter(ends.list(image, partitions, LATEST).await);
+    let finished = share_lags
+        .iter()
+        .filter_map(|lag| Some((&*lag.group, lag.partition, Offset(ends.get(&lag.partition)?.0 - lag.backlog.lag))));
+
+    let mut positions = Positions::new();
+    for (group, partition, offset) in measures.groups.iter().flat_map(|known| known.offsets()).chain(finished) {
+        let (sum, count) = positions.entry((group.to_owned(), partition.topic)).or_default();
+        *sum = sum.saturating_add(offset.0);
+        *count += 1;
+    }
+    positions
 }
 
 /// Keeps the busiest topics and the largest lags.

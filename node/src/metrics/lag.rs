@@ -19,8 +19,8 @@ use highwater_core::ids::{BrokerId, Offset, PartitionId, TopicId};
 use highwater_core::measure::Measures;
 use highwater_core::metadata::Image;
 use highwater_core::metadata::lag::{self, RECORDS_END};
-use highwater_wire::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
-use highwater_wire::{decode_response, encode_request};
+use highwater_wire::list_offsets::ListOffsetsRequest;
+use highwater_wire::{RequestMessage, decode_response, encode_request};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -126,7 +126,7 @@ impl HighWatermarks {
     }
 
     /// The offsets at a special timestamp, with one request to each leader.
-    async fn list(
+    pub(super) async fn list(
         &self,
         image: &Image,
         partitions: BTreeSet<PartitionId>,
@@ -144,7 +144,7 @@ impl HighWatermarks {
             let request = request(image, &partitions, timestamp);
             if leader == self.config.node_id {
                 let link = InProcessLink::open(&self.data_shards);
-                asking.spawn_local(timeout(LEADER_WAIT_MAX, call_own_broker(link, request)));
+                asking.spawn_local(timeout(LEADER_WAIT_MAX, call_own_broker(link, request, OWN_VERSION)));
             } else if let Some(mut session) = self.address(image, leader).and_then(|address| self.session(address)) {
                 let call = async move { session.call(Target::Any, request).await.ok() };
                 asking.spawn_local(timeout(LEADER_WAIT_MAX, call));
@@ -236,10 +236,14 @@ fn request(image: &Image, partitions: &[PartitionId], timestamp: i64) -> ListOff
 }
 
 /// A single broker may have no inter-broker listener.
-async fn call_own_broker(mut link: InProcessLink, request: ListOffsetsRequest) -> Option<ListOffsetsResponse> {
-    link.send(encode_request(&request, OWN_VERSION, 0, None).ok()?.into_bytes());
+pub(super) async fn call_own_broker<R: RequestMessage>(
+    mut link: InProcessLink,
+    request: R,
+    version: i16,
+) -> Option<R::Response> {
+    link.send(encode_request(&request, version, 0, None).ok()?.into_bytes());
     let frame = poll_fn(|context| link.poll_receive(context)).await.ok()?;
-    let (_, response) = decode_response::<ListOffsetsRequest>(&frame, OWN_VERSION).ok()?;
+    let (_, response) = decode_response::<R>(&frame, version).ok()?;
     Some(response)
 }
 

@@ -10,6 +10,7 @@ mod http;
 mod in_sync;
 mod lag;
 mod series;
+mod shares;
 pub mod table;
 
 use std::cell::{Cell, RefCell};
@@ -20,6 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use highwater_audit_shared::SharedJournal;
+use highwater_client::Clock;
 use highwater_core::config::BrokerConfig;
 use highwater_core::measure::Measures;
 use highwater_http::Response;
@@ -31,6 +33,7 @@ use tokio::time::Instant;
 use self::http::{Endpoints, error, text};
 use self::in_sync::InSync;
 use self::lag::{HighWatermarks, Lags};
+use self::shares::{ShareLag, ShareTotals};
 use self::table::Scrape;
 use crate::broker::Setup;
 use crate::host;
@@ -85,6 +88,7 @@ pub fn serve(
     info!(setup.log, "metrics on http://{}/metrics", address; "metrics" => %address);
     let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
     let (shards, is_serving, log) = (shards.to_vec(), Arc::clone(is_serving), setup.log.clone());
+    let clock = setup.clock;
     host::start_thread("metrics", move || {
         let ends = HighWatermarks::new(config, connector, &shards[1..]);
         let broker = Observed {
@@ -95,6 +99,8 @@ pub fn serve(
             audit,
             ends,
             lags: RefCell::default(),
+            share_totals: RefCell::default(),
+            clock,
             in_sync: InSync::default(),
             warn_at: Cell::default(),
             log: log.clone(),
@@ -113,6 +119,8 @@ struct Observed {
     audit: SharedJournal,
     ends: HighWatermarks,
     lags: RefCell<Lags>,
+    share_totals: RefCell<ShareTotals>,
+    clock: Clock,
     in_sync: InSync,
     /// When to warn next, while the broker is not in sync.
     warn_at: Cell<Option<Instant>>,
@@ -164,11 +172,16 @@ impl Observed {
 
     async fn scrape(&self, with_partitions: bool) -> Result<String, &'static str> {
         let measures = measure(&self.shards).await?;
+        // Before any wait, so that concurrent scrapes add their counters in order.
+        self.share_totals.borrow_mut().advance(&measures.shares);
         let ends = self.ends.of_consumed(&measures).await;
         let lags = self.lags.borrow_mut().of(Instant::now(), &measures, &ends);
+        let share_lags = ShareLag::read(&self.shards[1..], &measures, self.clock.now().wall.0).await;
         Ok(table::render(&Scrape {
             measures: &measures,
             lags: &lags,
+            share_lags: &share_lags,
+            share_totals: &self.share_totals.borrow(),
             rest_rejections: &self.rest_rejections,
             audit: &self.audit,
             with_partitions,

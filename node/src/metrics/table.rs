@@ -6,15 +6,17 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use highwater_audit_shared::SharedJournal;
+use highwater_core::client::admin::share_groups::Backlog;
 use highwater_core::disk::space::{SpaceLevel, SpaceReport};
 use highwater_core::ids::{PartitionId, TopicId};
-use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, Traffic};
+use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, ShareCounters, ShareMeasures, Traffic};
 use highwater_core::metadata::Image;
 use highwater_metrics::{Family, Kind};
 use highwater_rest::Rejections;
 
 use super::lag::Lag;
 use super::series::Series;
+use super::shares::{ShareLag, ShareTotals};
 
 /// One row of the table.
 pub struct Metric {
@@ -47,6 +49,8 @@ pub struct Alert {
 pub(super) struct Scrape<'a> {
     pub(super) measures: &'a Measures,
     pub(super) lags: &'a [Lag],
+    pub(super) share_lags: &'a [ShareLag],
+    pub(super) share_totals: &'a ShareTotals,
     pub(super) rest_rejections: &'a Rejections,
     pub(super) audit: &'a SharedJournal,
     pub(super) with_partitions: bool,
@@ -342,6 +346,116 @@ pub const METRICS: &[Metric] = &[
         "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on topic {{ $labels.topic }}. Check that \
          its consumers run and keep up.",
     ),
+    gauge(
+        "highwater_share_lag_records",
+        GROUP_AND_TOPIC,
+        "Records that a share group has not finished. Reported by its coordinator.",
+        |scrape, out| scrape.share_backlogs(out, |backlog| backlog.lag),
+    ),
+    gauge(
+        "highwater_share_oldest_unfinished_seconds",
+        GROUP_AND_TOPIC,
+        "Age of a share group's oldest unfinished record, by its timestamp; 0 if there is none.",
+        |scrape, out| {
+            let lags: Vec<_> = scrape.share_lags.iter().map(ShareLag::to_lag).collect();
+            for ((group, topic), (_, age)) in Lag::by_topic(&lags) {
+                scrape.of_topic(out, &[group], topic, age.as_secs_f64());
+            }
+        },
+    ),
+    gauge(
+        "highwater_share_retrying_records",
+        GROUP_AND_TOPIC,
+        "Unfinished records of which a delivery has failed.",
+        |scrape, out| scrape.share_backlogs(out, |backlog| backlog.retrying),
+    ),
+    gauge(
+        "highwater_share_pending_dead_letters",
+        GROUP_AND_TOPIC,
+        "Unfinished records whose dead letters have not been written yet.",
+        |scrape, out| scrape.share_backlogs(out, |backlog| backlog.pending_dead_letters),
+    )
+    .alerts(
+        "DeadLettersBlocked",
+        "$ > 0 unless on (job, group, topic) rate(highwater_share_dead_letters_total[5m]) > 0",
+        "5m",
+        "Share group {{ $labels.group }} cannot write {{ $value }} dead letters for topic {{ $labels.topic }}. \
+         Check its dead-letter topic, the brokers' logs, and that one of its consumers runs.",
+    ),
+    gauge(
+        "highwater_share_locked_records",
+        GROUP_AND_TOPIC,
+        "Records that members of a share group have locked, in the partitions that this broker leads.",
+        |scrape, out| scrape.share_partitions(out, |share| share.locked),
+    ),
+    gauge(
+        "highwater_share_blocked_records",
+        GROUP_AND_TOPIC,
+        "Records that wait for an earlier record with the same key.",
+        |scrape, out| scrape.share_partitions(out, |share| share.blocked),
+    ),
+    gauge(
+        "highwater_share_stalled_partitions",
+        GROUP_AND_TOPIC,
+        "Partitions whose consumers are idle because of `share.partition.max.unfinished.records`.",
+        |scrape, out| scrape.share_partitions(out, |share| share.is_stalled.into()),
+    )
+    .alerts(
+        "SharePartitionsStalled",
+        "$ > 0",
+        "10m",
+        "Share group {{ $labels.group }} gets no new records from {{ $value }} partitions of {{ $labels.topic }}. \
+         Look for failing records or a hot key, or raise share.partition.max.unfinished.records.",
+    ),
+    counter(
+        "highwater_share_deliveries_total",
+        &["group", "outcome", "topic"],
+        "Deliveries that have ended: accepted, released, rejected, or expired with their lock.",
+        |scrape, out| {
+            scrape.share_counters(out, &["accepted"], |counters| counters.accepted);
+            scrape.share_counters(out, &["released"], |counters| counters.released);
+            scrape.share_counters(out, &["rejected"], |counters| counters.rejected);
+            scrape.share_counters(out, &["expired"], |counters| counters.expired);
+        },
+    ),
+    counter(
+        "highwater_share_exhausted_records_total",
+        GROUP_AND_TOPIC,
+        "Records that have reached `share.delivery.count.limit`.",
+        |scrape, out| scrape.share_counters(out, &[], |counters| counters.exhausted),
+    ),
+    counter("highwater_share_dead_letters_total", GROUP_AND_TOPIC, "Dead letters written.", |scrape, out| {
+        scrape.share_counters(out, &[], |counters| counters.dead_letters)
+    }),
+    counter(
+        "highwater_share_redriven_records_total",
+        GROUP_AND_TOPIC,
+        "Finished records that a redrive has made available again.",
+        |scrape, out| scrape.share_counters(out, &[], |counters| counters.redriven),
+    ),
+    counter(
+        "highwater_share_deleted_records_total",
+        GROUP_AND_TOPIC,
+        "Records that were deleted from the log before a share group had finished them.",
+        |scrape, out| scrape.share_counters(out, &[], |counters| counters.deleted),
+    )
+    .alerts(
+        "UnfinishedRecordsDeleted",
+        // The series may begin above zero, since a leader finds the gap when it loads the group.
+        "increase($[15m]) > 0 or ($ > 0 unless $ offset 15m)",
+        "1m",
+        "Records of topic {{ $labels.topic }} were deleted before share group {{ $labels.group }} had finished \
+         them. Raise the topic's retention, or add consumers.",
+    ),
+    counter(
+        "highwater_share_future_timestamps_total",
+        GROUP_AND_TOPIC,
+        "Records whose timestamps were too far ahead to count `share.delivery.delay.ms` from.",
+        |scrape, out| scrape.share_counters(out, &[], |counters| counters.future_timestamps),
+    ),
+    gauge("highwater_share_sessions", &[], "Open share sessions.", |scrape, out| {
+        scrape.gauge(out, Gauge::ShareSessions)
+    }),
     gauge("highwater_audit_records_pending", &[], "Audit records that wait for the audit topic.", |scrape, out| {
         out.put(&[], scrape.audit.lock().pending());
     }),
@@ -377,6 +491,26 @@ pub const METRICS: &[Metric] = &[
             it.lags.iter().for_each(|lag| it.of_partition(out, &[&lag.group], lag.partition, lag.time.as_secs_f64()));
         },
     ),
+    gauge(
+        "highwater_share_partition_lag_records",
+        GROUP_AND_PARTITION,
+        "Records that a share group has not finished, by partition.",
+        |scrape, out| {
+            for lag in scrape.share_lags {
+                scrape.of_partition(out, &[&lag.group], lag.partition, lag.backlog.lag);
+            }
+        },
+    ),
+    gauge(
+        "highwater_share_partition_oldest_unfinished_seconds",
+        GROUP_AND_PARTITION,
+        "Age of a share group's oldest unfinished record, by partition.",
+        |scrape, out| {
+            for lag in scrape.share_lags {
+                scrape.of_partition(out, &[&lag.group], lag.partition, lag.to_lag().time.as_secs_f64());
+            }
+        },
+    ),
     gauge("kafka_log_log_size", PARTITION, "Size of a replica's log, in bytes.", |it, out| {
         it.logs(out, |log| log.bytes)
     }),
@@ -392,6 +526,7 @@ pub const METRICS: &[Metric] = &[
 ];
 
 const PARTITION: &[&str] = &["topic", "partition"];
+const GROUP_AND_TOPIC: &[&str] = &["group", "topic"];
 const GROUP_AND_PARTITION: &[&str] = &["group", "topic", "partition"];
 
 /// The response to a scrape.
@@ -458,6 +593,32 @@ impl Scrape<'_> {
 
     fn logs<T: Display>(&self, out: &mut Series<'_>, sample: fn(&LogMeasures) -> T) {
         self.measures.logs.iter().for_each(|log| self.of_partition(out, &[], log.partition, sample(log)));
+    }
+
+    fn share_backlogs(&self, out: &mut Series<'_>, count: fn(&Backlog) -> i64) {
+        self.sum_by_topic(out, self.share_lags.iter().map(|lag| (&*lag.group, lag.partition, count(&lag.backlog))));
+    }
+
+    fn share_partitions(&self, out: &mut Series<'_>, count: fn(&ShareMeasures) -> i64) {
+        self.sum_by_topic(out, self.measures.shares.iter().map(|share| (&*share.group, share.partition, count(share))));
+    }
+
+    /// `labels` are those between the group and the topic.
+    fn share_counters(&self, out: &mut Series<'_>, labels: &[&str], count: fn(&ShareCounters) -> i64) {
+        for ((group, topic), counters) in &self.share_totals.by_topic {
+            self.of_topic(out, &[&[group.as_str()], labels].concat(), *topic, count(counters));
+        }
+    }
+
+    fn sum_by_topic<'g>(&self, out: &mut Series<'_>, counts: impl Iterator<Item = (&'g str, PartitionId, i64)>) {
+        let mut sums: BTreeMap<_, i64> = BTreeMap::new();
+        for (group, partition, count) in counts {
+            let sum = sums.entry((group, partition.topic)).or_default();
+            *sum = sum.saturating_add(count);
+        }
+        for ((group, topic), sum) in sums {
+            self.of_topic(out, &[group], topic, sum);
+        }
     }
 
     fn of_topic(&self, out: &mut Series<'_>, before: &[&str], topic: TopicId, sample: impl Display) {

@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use crate::broker::{Broker, highwater};
 
 const OK: i32 = 0;
-const FAILED: i32 = 1;
+pub const FAILED: i32 = 1;
 pub const USAGE: i32 = 2;
 pub const DAMAGED: i32 = 3;
-const NOT_FOUND: i32 = 4;
+pub const NOT_FOUND: i32 = 4;
 
 /// A broker with a data directory of its own.
 pub struct Fixture {
@@ -46,7 +46,7 @@ impl Fixture {
         command
     }
 
-    fn run(&self, args: &[&str]) -> Done {
+    pub fn run(&self, args: &[&str]) -> Done {
         self.run_with(args, "")
     }
 

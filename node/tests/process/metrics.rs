@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use crate::broker::{Broker, highwater};
 use crate::cli::Fixture;
 
-const ANY_PORT: &[&str] = &["--set", "metrics.listener=127.0.0.1:0"];
+pub const ANY_PORT: &[&str] = &["--set", "metrics.listener=127.0.0.1:0"];
 
 fn exchange(address: SocketAddr, request: &[u8]) -> String {
     let (mut stream, mut answer) = (TcpStream::connect(address).unwrap(), String::new());
@@ -15,11 +15,11 @@ fn exchange(address: SocketAddr, request: &[u8]) -> String {
     answer
 }
 
-fn get(address: SocketAddr, target: &str) -> String {
+pub fn get(address: SocketAddr, target: &str) -> String {
     exchange(address, format!("GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes())
 }
 
-fn sample(scrape: &str, series: &str) -> Option<f64> {
+pub fn sample(scrape: &str, series: &str) -> Option<f64> {
     scrape.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
 }
 
