@@ -18,7 +18,7 @@ const FILES: &[(&str, &str)] = files!(
     "pages/sign-in.js" "pages/sql.js" "pages/topic.js" "pages/transactions.js" "oidc.js"
     "time.js" "sql/completion.js" "sql/editor.js" "sql/tokens.js" "pages/broker.js" "pages/configuration.js"
     "pages/connector-offsets.js" "pages/connector-skipped.js" "pages/failures.js" "pages/queries.js"
-    "pages/record-search.js" "pages/resend.js" "pages/topic-empty.js" "pages/audit.js"
+    "pages/record-search.js" "pages/resend.js" "pages/topic-empty.js" "pages/audit.js" "pages/share-group.js"
 );
 
 pub(crate) fn respond(request: &Request) -> Response {

@@ -4,32 +4,27 @@
 //! are newer than everything unscanned, so pages follow each other without a gap or a repetition.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::poll_fn;
 use std::ops::Range;
-use std::task::Poll;
-use std::time::Duration;
 
 use highwater_audit::{Filter, Interface, Outcome, Record};
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
-use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
+use highwater_client_machine::{Completion, Isolation, TopicPartition};
 use highwater_http::Response;
-use highwater_metadata::config::CONSOLE_CLIENT_ID;
 use highwater_rest::Failure;
-use highwater_rest::reading::{FetchEvent, Fetcher, client_config};
+use highwater_rest::reading::FetchEvent;
 use highwater_security::acl::reserved::AUDIT_TOPIC;
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::call::{Call, ok};
+use crate::reader::Reader;
 use crate::{offsets, topics};
 
 /// The most matches that a page takes from each partition.
 const MATCHES_MAX: usize = 100;
 /// The offsets of each scan of one request. They grow while matches are rare.
 const WINDOWS: [i64; 8] = [200, 200, 2000, 2000, 20_000, 20_000, 50_000, 50_000];
-/// The time without a fetch after which a request fails.
-const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 #[derive(Deserialize)]
 struct Query {
@@ -99,12 +94,13 @@ impl Scan {
         let start = self.unscanned.start.max(end - window);
         let wanted = MATCHES_MAX - self.matches.len();
 
-        let mut fetcher = self.fetcher(call, start);
+        let partition = TopicPartition::new(AUDIT_TOPIC, PartitionIndex(self.index));
+        let mut reader = Reader::new(call, &partition, Offset(start));
         let mut newest = VecDeque::new();
         let mut oldest_ms = self.reached_ms;
         let mut position = start;
         while position < end {
-            let mut backlog = match next_event(call, &mut fetcher).await? {
+            let mut backlog = match reader.next().await? {
                 FetchEvent::Records(backlog) => backlog,
                 FetchEvent::Rejected(failure) => return Err(failure),
                 FetchEvent::Other(Completion::ConsumeFailed { partition, error }) => {
@@ -138,18 +134,6 @@ impl Scan {
         self.matches.extend(newest);
         Ok(())
     }
-
-    fn fetcher(&self, call: &Call, start: i64) -> Fetcher {
-        let mut config = client_config(&**call.host());
-        config.client_id = CONSOLE_CLIENT_ID.to_owned();
-        config.consumer.out_of_range = OutOfRange::Earliest;
-        config.consumer.fetch_sessions = false;
-
-        let mut fetcher = Fetcher::new(&call.proxy, &call.request.caller, &config);
-        let partition = TopicPartition::new(AUDIT_TOPIC, PartitionIndex(self.index));
-        fetcher.submit([Command::Assign { partition, from: Position::Offset(Offset(start)) }]);
-        fetcher
-    }
 }
 
 async fn begin(call: &Call, filter: &Filter, cursor: Option<&BTreeMap<i32, i64>>) -> Result<Vec<Scan>, Failure> {
@@ -176,16 +160,4 @@ async fn begin(call: &Call, filter: &Filter, cursor: Option<&BTreeMap<i32, i64>>
 
 fn least_advanced(scans: &mut [Scan]) -> Option<&mut Scan> {
     scans.iter_mut().filter(|scan| !scan.unscanned.is_empty()).max_by_key(|scan| scan.reached_ms)
-}
-
-async fn next_event(call: &Call, fetcher: &mut Fetcher) -> Result<FetchEvent, Failure> {
-    let mut silence = call.host().sleep_until(call.host().now().mono + SILENCE_MAX);
-    poll_fn(|context| match fetcher.poll_next(context) {
-        Poll::Ready(event) => Poll::Ready(Ok(event)),
-        Poll::Pending => silence
-            .as_mut()
-            .poll(context)
-            .map(|()| Err(Failure::new(503, "The audit topic's leader does not respond."))),
-    })
-    .await
 }

@@ -11,14 +11,14 @@ use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
 use highwater_wire::describe_groups::{self, LastRebalance};
 use highwater_wire::metadata::MetadataResponseTopic;
-use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, consumer_group_describe};
+use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, consumer_group_describe, share_group_describe};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::activity::{Activity, Lag};
 use crate::call::{Call, Outcome, ok, only, operations};
 use crate::offsets::{self, Offsets};
-use crate::topics;
+use crate::{share_groups, topics};
 
 #[derive(Serialize)]
 struct List<'a> {
@@ -31,13 +31,15 @@ struct List<'a> {
 struct Row<'a> {
     name: &'a str,
     state: &'a str,
+    #[serde(rename = "type")]
+    kind: &'a str,
     members: i64,
     topics: usize,
     /// `None` until an offset of the group has been sampled.
     lag: Option<Lag>,
 }
 
-/// The state and the members of a group of either protocol.
+/// The state and the members of a group of any type.
 #[derive(Serialize)]
 struct Membership {
     state: String,
@@ -64,7 +66,8 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     for (_, response) in &responses {
         Failure::check(response.error_code, None)?;
         for group in &response.groups {
-            let row = Row { name: &group.group_id, state: &group.group_state, ..Row::default() };
+            let row =
+                Row { name: &group.group_id, state: &group.group_state, kind: &group.group_type, ..Row::default() };
             rows.insert(row.name, row);
         }
     }
@@ -89,6 +92,14 @@ pub(crate) async fn list(call: &Call) -> Outcome {
 
 pub(crate) async fn describe(call: &Call) -> Outcome {
     let id = call.name()?;
+    if let Some(found) = share_groups::find(call, id).await? {
+        let mut group = json!(Membership::of_share_group(found));
+        group["is_share"] = true.into();
+        group["offsets"] = share_groups::partitions(call, id).await?;
+        group["series"] = json!(Activity::of_group(call, id).await?.lag_series());
+        return ok(&group);
+    }
+
     let mut group = json!(membership(call, id).await?);
     let (committed, topics) = committed(call, id).await?;
     let ends = offsets::list(call, &topics, LATEST, Isolation::ReadUncommitted).await?;
@@ -129,7 +140,7 @@ pub(crate) async fn committed(call: &Call, id: &str) -> Result<(Offsets, Vec<Met
 }
 
 /// The coordinator of a group. Without the offsets topic no group exists, and FindCoordinator would create that topic.
-async fn locate(call: &Call, id: &str) -> Result<Target, Failure> {
+pub(crate) async fn locate(call: &Call, id: &str) -> Result<Target, Failure> {
     if call.host().image().topic(OFFSETS_TOPIC).is_none() {
         return Err(Failure::new(404, "The cluster has no groups."));
     }
@@ -178,6 +189,29 @@ impl Membership {
             assignor: group.assignor_name,
             operations: operations(ResourceType::Group, group.authorized_operations),
             rebalance: group.last_rebalance.map(describe_rebalance),
+            members,
+        }
+    }
+
+    fn of_share_group(group: share_group_describe::DescribedGroup) -> Self {
+        let mut members = Vec::new();
+        for member in group.members {
+            let topics = member.assignment.topic_partitions.into_iter();
+            members.push(Member {
+                id: member.member_id,
+                instance_id: None,
+                client_id: member.client_id,
+                host: member.client_host,
+                assignment: topics.map(|topic| (topic.topic_name, topic.partitions)).collect(),
+            });
+        }
+
+        Self {
+            state: group.group_state,
+            protocol: admin::share_groups::PROTOCOL.to_owned(),
+            assignor: group.assignor_name,
+            operations: operations(ResourceType::Group, group.authorized_operations),
+            rebalance: None,
             members,
         }
     }

@@ -20,8 +20,11 @@ mod emptying;
 mod forward;
 mod groups;
 mod offsets;
+mod reader;
+mod redrive;
 mod routes;
 mod search;
+mod share_groups;
 mod topics;
 mod transactions;
 

@@ -11,7 +11,7 @@ use highwater_wire::metadata::MetadataResponseTopic;
 use serde::{Deserialize, Serialize};
 
 use crate::call::{Call, Outcome, TIMEOUT_MS, ok};
-use crate::{groups, topics};
+use crate::{groups, share_groups, topics};
 
 /// Offsets by topic and partition.
 pub(crate) type Offsets = BTreeMap<(String, i32), i64>;
@@ -83,7 +83,11 @@ pub(crate) fn required(offsets: &Offsets, key: &(String, i32)) -> Result<i64, Fa
 /// The changes that a reset of a group's offsets would make. Each new offset lies within its log.
 pub(crate) async fn preview(call: &Call) -> Outcome {
     let Reset { topic, partition, to } = call.body()?;
-    let (committed, mut topics) = groups::committed(call, call.name()?).await?;
+    let id = call.name()?;
+    let (committed, mut topics) = match share_groups::find(call, id).await? {
+        Some(_) => share_groups::start_offsets(call, id).await?,
+        None => groups::committed(call, id).await?,
+    };
     if let Some(name) = &topic {
         topics = vec![topics::named(call, name).await?];
     }
@@ -127,15 +131,26 @@ pub(crate) async fn preview(call: &Call) -> Outcome {
 
 /// Commits the rows of a [`preview`].
 pub(crate) async fn commit(call: &Call) -> Outcome {
+    let id = call.name()?;
+    let changes: Vec<Change> = call.body()?;
+    if share_groups::find(call, id).await?.is_some() {
+        let offsets = changes.into_iter().map(|change| ((change.topic, change.partition), change.to));
+        return share_groups::reset(call, id, &offsets.collect()).await;
+    }
+
     let mut commits = BTreeMap::new();
-    for change in call.body::<Vec<Change>>()? {
+    for change in changes {
         let partition = TopicPartition::new(change.topic, PartitionIndex(change.partition));
         commits.insert(partition, (Offset(change.to), None));
     }
 
     let cluster = Cluster::new(&call.proxy, &call.request.caller);
-    match cluster.commit(call.name()?, None, &commits).await {
-        Err(Failure { status: 409, .. }) => Err(Failure::new(409, "The group has members. Stop its consumers first.")),
+    match cluster.commit(id, None, &commits).await {
+        Err(Failure { status: 409, .. }) => Err(has_members()),
         outcome => outcome.and_then(|()| ok(&())),
     }
+}
+
+pub(crate) fn has_members() -> Failure {
+    Failure::new(409, "The group has members. Stop its consumers first.")
 }

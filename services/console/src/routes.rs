@@ -7,7 +7,8 @@ use highwater_rest::{Failure, Task};
 use self::Effect::{Changes, Reads, Varies};
 use crate::call::{Call, JSON, Outcome};
 use crate::{
-    access, activity, audit, brokers, cluster, emptying, forward, groups, offsets, search, topics, transactions,
+    access, activity, audit, brokers, cluster, emptying, forward, groups, offsets, redrive, search, share_groups,
+    topics, transactions,
 };
 
 /// A handler that returns a complete response.
@@ -71,6 +72,10 @@ pub(crate) const API: Api<Operation> = Api {
         route!(Delete "group", Changes, groups::delete),
         route!(Post "group/preview", Reads, offsets::preview),
         route!(Post "group/offsets", Changes, offsets::commit),
+        route!(Get "group/configs", Reads, share_groups::configs),
+        route!(Post "group/config", Changes, share_groups::set_config),
+        route!(Post "group/redrive/preview", Reads, streamed redrive::preview),
+        route!(Post "group/redrive", Changes, streamed redrive::run),
         route!(Get "transactions", Reads, transactions::list),
         route!(Post "permissions", Reads, access::permissions),
         route!(Get "users", Reads, access::users),

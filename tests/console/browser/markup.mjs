@@ -184,6 +184,8 @@ await check(async () => {
         ["POST", "topic/empty?name=orders", {}],
         ["DELETE", "group?name=nightly-report"],
         ["POST", "group/offsets?name=nightly-report", []],
+        ["POST", "group/config?name=nightly-report", { key: "share.ordering", value: "key" }],
+        ["POST", "group/redrive", { group: "nightly-report", from_beginning: false }],
         ["POST", "user?name=eve", { password: "x" }],
         ["DELETE", "user?name=alice"],
         ["POST", "quota", {}],

@@ -1,6 +1,6 @@
-// The configuration of a topic or a broker.
+// The configuration of a topic, a broker or a group.
 
-import { forward, get, path } from "../api.js";
+import { call, forward, get, path } from "../api.js";
 import { dialog } from "../dialog.js";
 import { h } from "../dom.js";
 import { bytes, duration } from "../format.js";
@@ -9,16 +9,16 @@ import { badge, button, field, input } from "../widgets.js";
 
 /** @import { View } from "../view.js" */
 /**
- * @typedef {{kind: "topic" | "broker", name: string}} Resource
+ * @typedef {{kind: "topic" | "broker" | "group", name: string}} Resource
  * @typedef {{name: string, value: string | null, source: number, is_own: boolean, is_read_only: boolean,
  *   is_sensitive: boolean, documentation: string | null}} Config
  */
 
 /**
- * By Kafka's code for the source of a value. The lowest takes precedence.
+ * By Kafka's code for the source of a value.
  * @type {Record<number, string>}
  */
-const SOURCES = { 1: "Topic", 2: "Broker", 3: "All brokers", 4: "Static" };
+const SOURCES = { 1: "Topic", 2: "Broker", 3: "All brokers", 4: "Static", 8: "Group" };
 
 /**
  * @param {View} view
@@ -28,30 +28,35 @@ const SOURCES = { 1: "Topic", 2: "Broker", 3: "All brokers", 4: "Static" };
 export async function configurationTab(view, resource, operations) {
   /** @type {{data: Config[]}} */
   const configs = await view.poll(() => get(`${resource.kind}/configs`, resource.name));
+  return () => h("div", { class: "card" }, configTable(view, resource, configs.data, operations));
+}
+
+/**
+ * @param {View} view
+ * @param {Resource} resource
+ * @param {Config[]} configs
+ * @param {string[]} operations
+ */
+export function configTable(view, resource, configs, operations) {
   const edit = (/** @type {Config} */ it) =>
     view.may("AlterConfigs", operations) &&
     !it.is_read_only &&
     !it.is_sensitive &&
     button("Edit", () => configDialog(view, resource, it), { "aria-label": `Edit ${it.name}` });
-  return () =>
-    h(
-      "div",
-      { class: "card" },
-      table(view, {
-        id: "keys",
-        rows: configs.data.toSorted((a, b) => a.source - b.source),
-        text: (it) => `${it.name} ${it.documentation}`,
-        columns: [
-          { name: "Key", cell: (it) => [h("code", {}, it.name), h("small", {}, it.documentation)] },
-          {
-            name: "Value",
-            cell: (it) => (it.is_sensitive ? badge("Hidden") : [h("code", {}, it.value), h("small", {}, readable(it))]),
-          },
-          { name: "Source", cell: (it) => badge(SOURCES[it.source] ?? "Default", it.is_own ? "good" : "neutral") },
-          { name: "Actions", kind: "actions", cell: edit },
-        ],
-      }),
-    );
+  return table(view, {
+    id: "keys",
+    rows: configs.toSorted((a, b) => Number(b.is_own) - Number(a.is_own) || a.source - b.source),
+    text: (it) => `${it.name} ${it.documentation}`,
+    columns: [
+      { name: "Key", cell: (it) => [h("code", {}, it.name), h("small", {}, it.documentation)] },
+      {
+        name: "Value",
+        cell: (it) => (it.is_sensitive ? badge("Hidden") : [h("code", {}, it.value), h("small", {}, readable(it))]),
+      },
+      { name: "Source", cell: (it) => badge(SOURCES[it.source] ?? "Default", it.is_own ? "good" : "neutral") },
+      { name: "Actions", kind: "actions", cell: edit },
+    ],
+  });
 }
 
 /** @param {Config} config */
@@ -69,7 +74,12 @@ function readable({ name, value }) {
  */
 function configDialog(view, { kind, name }, config) {
   const target = view.v3(path`/${kind}s/${name}/configs/${config.name}`);
-  const reset = async () => (await forward("rest", "DELETE", target), `${config.name} has its default again.`);
+  const store = (/** @type {string | null} */ value) => {
+    // The REST proxy has no route for the configuration of groups.
+    if (kind === "group") return call("POST", "group/config", { name, body: { key: config.name, value } });
+    return value === null ? forward("rest", "DELETE", target) : forward("rest", "PUT", target, { value });
+  };
+  const reset = async () => (await store(null), `${config.name} has its default again.`);
   const mayDelete = /^(log\.)?(retention\.|cleanup\.policy)/.test(config.name);
   dialog(view, {
     title: config.name,
@@ -81,7 +91,7 @@ function configDialog(view, { kind, name }, config) {
     ],
     actions: ({ value }) => [
       ...(config.is_own ? [{ label: "Restore default", run: reset }] : []),
-      { label: "Save", run: async () => (await forward("rest", "PUT", target, { value }), `Saved ${config.name}.`) },
+      { label: "Save", run: async () => (await store(value), `Saved ${config.name}.`) },
     ],
   });
 }

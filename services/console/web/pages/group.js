@@ -9,6 +9,7 @@ import { grid, numbers, table } from "../table.js";
 import { dateAndTime, parseTime } from "../time.js";
 import {
   address,
+  badge,
   banner,
   button,
   card,
@@ -23,17 +24,22 @@ import {
   stats,
   timeField,
 } from "../widgets.js";
+import { backlogStats, queueCards } from "./share-group.js";
 import { internalSwitch, isInternal } from "./topic.js";
 
 /** @import { View } from "../view.js" */
+/** @import { Backlog } from "./share-group.js" */
 /**
  * @typedef {{lag: number, lag_ms: number, rate: number}} Lag
- * @typedef {{name: string, state: string, members: number, topics: number, lag: Lag | null}} GroupRow
+ * @typedef {{name: string, type: string, state: string, members: number, topics: number, lag: Lag | null}} GroupRow
  * @typedef {{id: string, instance_id: string | null, client_id: string, host: string,
  *   assignment: Record<string, number[]>}} Member
  * @typedef {{topic: string, partition: number, committed: number, end: number | null, lag: number | null}} Position
  * @typedef {{state: string, protocol: string, assignor: string, operations: string[], members: Member[],
- *   rebalance: {time: number, reason: string} | null, offsets: Position[], series: (Lag & {time: number})[]}} Group
+ *   rebalance: {time: number, reason: string} | null, series: (Lag & {time: number})[]}} Membership
+ * @typedef {Membership & {is_share?: false, offsets: Position[]}} ConsumerGroup
+ * @typedef {Membership & {is_share: true, offsets: Backlog[]}} ShareGroup
+ * @typedef {ConsumerGroup | ShareGroup} Group
  * @typedef {{topic: string, partition: number, from: number | null, to: number, end: number}} Change
  */
 
@@ -68,7 +74,11 @@ export async function groupsPage(view) {
             : "A group appears with its first consumer.",
         ),
         columns: [
-          { name: "Group", cell: (it) => link("groups", it.name), sort: (it) => it.name },
+          {
+            name: "Group",
+            cell: (it) => [link("groups", it.name), it.type === "share" && badge("Share group")],
+            sort: (it) => it.name,
+          },
           { name: "State", cell: (it) => stateBadge(it.state), sort: (it) => it.state },
           numbers("Members", (it) => it.members),
           numbers("Topics", (it) => it.topics),
@@ -88,9 +98,10 @@ export async function groupsPage(view) {
 export async function groupPage(view, name) {
   /** @type {{data: Group}} */
   const group = await view.poll(() => get("group", name));
+  const hasSettings = group.data.is_share && group.data.operations.includes("DescribeConfigs");
+  const configs = hasSettings ? await view.poll(() => get("group/configs", name)) : undefined;
   view.show(() => {
-    const { state, protocol, assignor, operations, members, rebalance, offsets, series } = group.data;
-    const now = series.at(-1);
+    const { state, operations, members, rebalance, series } = group.data;
     return [
       heading(name, {
         parent: ["Groups", "groups"],
@@ -102,16 +113,7 @@ export async function groupPage(view, name) {
             button("Edit offsets", () => offsetsDialog(view, name, group), { class: "primary" }),
         ],
       }),
-      stats([
-        [
-          "Lag",
-          count(offsets.reduce((sum, it) => sum + (it.lag ?? 0), 0)),
-          `records in ${counted(offsets.length, "partition")}`,
-        ],
-        ["Behind", duration(now?.lag_ms), "age of the oldest unread record"],
-        ["Progress", rate(now?.rate), "records committed"],
-        ["Members", count(members.length), [protocol, assignor].filter(Boolean).join(", ")],
-      ]),
+      group.data.is_share ? backlogStats(group.data) : lagStats(group.data),
       h(
         "div",
         { class: "columns" },
@@ -128,9 +130,26 @@ export async function groupPage(view, name) {
           ),
         memberTable(view, members),
       ]),
-      card("Offsets", offsetTable(view, group.data)),
+      group.data.is_share
+        ? queueCards(view, name, group.data, configs?.data)
+        : card("Offsets", offsetTable(view, group.data)),
     ];
   });
+}
+
+/** @param {ConsumerGroup} group */
+function lagStats({ protocol, assignor, members, offsets, series }) {
+  const now = series.at(-1);
+  return stats([
+    [
+      "Lag",
+      count(offsets.reduce((sum, it) => sum + (it.lag ?? 0), 0)),
+      `records in ${counted(offsets.length, "partition")}`,
+    ],
+    ["Behind", duration(now?.lag_ms), "age of the oldest unread record"],
+    ["Progress", rate(now?.rate), "records committed"],
+    ["Members", count(members.length), [protocol, assignor].filter(Boolean).join(", ")],
+  ]);
 }
 
 /**
@@ -159,7 +178,7 @@ function memberTable(view, rows) {
 
 /**
  * @param {View} view
- * @param {Group} group
+ * @param {ConsumerGroup} group
  */
 function offsetTable(view, { offsets, members }) {
   const owners = new Map(
@@ -214,6 +233,8 @@ function offsetsDialog(view, name, group) {
     isWide: true,
     content: (values) => [
       group.data.members.length > 0 && banner("warning", "Offsets can be changed only while the group has no members."),
+      group.data.is_share &&
+        h("p", {}, "Every record from the new offset on is delivered, even if it was finished before."),
       h(
         "div",
         { class: "fields" },
@@ -223,7 +244,7 @@ function offsetsDialog(view, name, group) {
         values.to === "time" && timeField(0, { required: true }),
         ["offset", "shift"].includes(values.to) && field("Number", input("number", { type: "number", required: true })),
       ),
-      previewTable(changesFor(values)),
+      previewTable(changesFor(values), group.data),
     ],
     actions: (values) => {
       const { topic, partition, to, time, number } = values;
@@ -253,9 +274,13 @@ function offsetsDialog(view, name, group) {
   });
 }
 
-/** @param {Change[] | undefined} changes */
-function previewTable(changes) {
-  const effect = (/** @type {Change} */ { from, to }) => {
+/**
+ * @param {Change[] | undefined} changes
+ * @param {Group} group
+ */
+function previewTable(changes, { is_share }) {
+  const effect = (/** @type {Change} */ { from, to, end }) => {
+    if (is_share) return `Delivers ${count(end - to)}`;
     if (from === null) return "New";
     return from === to ? "No change" : to < from ? `Reads ${count(from - to)} again` : `Skips ${count(to - from)}`;
   };
@@ -281,13 +306,15 @@ function previewTable(changes) {
  * @param {string} name
  * @param {Group} group
  */
-function deleteDialog(view, name, { offsets }) {
+function deleteDialog(view, name, { offsets, is_share }) {
   confirm(view, {
     verb: "Delete",
     noun: "group",
     name,
     losesData: true,
-    consequence: `Its ${counted(offsets.length, "committed offset")} will be deleted. Its consumers then start where auto.offset.reset says.`,
+    consequence: is_share
+      ? `Its progress in ${counted(offsets.length, "partition")} will be deleted. Its consumers then start where share.auto.offset.reset says.`
+      : `Its ${counted(offsets.length, "committed offset")} will be deleted. Its consumers then start where auto.offset.reset says.`,
     run: async () => {
       await call("DELETE", "group", { name });
       view.go(address(["groups"]));
