@@ -159,7 +159,7 @@ impl Admin {
         .await
     }
 
-    /// A group's committed offsets, by topic and partition.
+    /// A group's committed offsets, by topic and partition. A share group has none.
     pub async fn group_offsets(&mut self, group: &str) -> Result<BTreeMap<(String, i32), i64>, Error> {
         let request = admin::group_offsets::fetch_all(group);
         let topics = self
