@@ -181,3 +181,16 @@ fn each_dead_letter_is_redriven_once_unless_the_run_starts_over() {
     queue.wait_for_letters();
     assert_eq!(queue.redrive(""), [1, 0, 0, 0]);
 }
+
+#[test]
+fn a_letter_does_not_redrive_a_record_of_a_recreated_topic() {
+    let queue = Queue::new();
+    queue.work(&[Reject, Accept, Accept, Accept]);
+    queue.wait_for_letters();
+
+    queue.json("topic delete jobs");
+    queue.json("topic create jobs -p 1");
+    queue.0.produce("new\n", &["jobs"]);
+    queue.json("group reset-offsets workers -t jobs --to latest");
+    assert_eq!(queue.redrive(""), [0, 0, 1, 0]);
+}
