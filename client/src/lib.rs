@@ -61,6 +61,7 @@ use highwater_client_machine::{
 #[doc(inline)]
 pub use highwater_tls as tls;
 
+pub use highwater_client_machine::{AcknowledgedRange, Acknowledgement};
 pub use highwater_serdes::{AsJson, Data, Json, Serde, SerdeError, Topic, Writable};
 use highwater_wire::{AnyRequest, DecodeError, RequestMessage};
 use tokio::sync::mpsc;
@@ -72,7 +73,7 @@ pub use self::socket::{Event, HUNG_UP, Link};
 #[cfg(not(madsim))]
 pub use self::typed::{
     Admin, Config, Consumer, ConsumerEvent, Delivery, Error, Message, NewTopic, Producer, ProducerRecord,
-    RecordMetadata, SeekTo,
+    RecordMetadata, SeekTo, ShareCommit, ShareConsumer, ShareMessage,
 };
 
 /// Capacity of the queue of connection events; when it is full, sockets are not read.

@@ -5,6 +5,8 @@ mod admin;
 mod config;
 mod consumer;
 mod producer;
+mod share;
+mod shutdown;
 mod spellings;
 
 use std::fmt;
@@ -16,6 +18,7 @@ pub use self::admin::{Admin, NewTopic};
 pub use self::config::Config;
 pub use self::consumer::{Consumer, ConsumerEvent, Message, SeekTo};
 pub use self::producer::{Delivery, Producer, ProducerRecord, RecordMetadata};
+pub use self::share::{ShareCommit, ShareConsumer, ShareMessage};
 use crate::SessionError;
 
 /// Why a call of a [`Producer`], [`Consumer`] or [`Admin`] has failed.

@@ -33,6 +33,7 @@ mod partitioner;
 mod producer;
 mod purpose;
 mod random;
+mod share;
 mod transaction;
 mod wake;
 mod writer;
@@ -42,7 +43,7 @@ use highwater_base::ids::{BrokerId, Offset, TopicId};
 use highwater_base::time::{Instant, Now};
 pub use highwater_security::sasl::Login;
 pub use highwater_wire::Isolation;
-use highwater_wire::{ActAsRequest, ErrorCode};
+use highwater_wire::{ActAsRequest, ErrorCode, ShareGroupHeartbeatRequest};
 
 use self::admin::error_of;
 pub use self::answer::Answer;
@@ -67,6 +68,10 @@ pub use self::operation::{Event, GroupConfig, Operation, OutgoingRecord, Output,
 pub use self::packed::{PackedRecord, PackedRecords};
 pub use self::partitioner::{Partitioner, partition_of_key};
 use self::purpose::Purpose;
+use self::share::Share;
+pub use self::share::{
+    AcknowledgedRange, Acknowledgement, AcquiredRecord, RecordLock, ShareConfig, ShareError, ShareEvent, ShareOperation,
+};
 pub use self::transaction::{GroupOffsets, TransactionError, TransactionStep};
 pub use self::wake::Wake;
 use self::writer::{Writer, Writers};
@@ -103,6 +108,7 @@ pub struct Client {
     consumer: Consumer,
     member: Member,
     cooperative: Cooperative,
+    share: Share,
     events: Events,
     calls: Calls,
     wake_at: Option<Instant>,
@@ -122,6 +128,7 @@ impl Client {
             consumer: Consumer::new(config),
             member: Member::new(config),
             cooperative: Cooperative::new(config),
+            share: Share::new(config),
             events: Events::default(),
             calls: Calls::new(config),
             wake_at: None,
@@ -293,6 +300,12 @@ impl Client {
         self.cooperative.coordinator()
     }
 
+    /// The share group's coordinator and the request that removes this member, for a driver that cannot go on.
+    #[doc(hidden)]
+    pub fn share_leave_request(&self) -> Option<(BrokerId, ShareGroupHeartbeatRequest)> {
+        self.share.leave_request()
+    }
+
     /// Asserts the invariants of every part.
     pub fn check(&self) {
         self.network.check();
@@ -301,6 +314,7 @@ impl Client {
         self.cooperative.check();
         self.consumer.check();
         self.member.check();
+        self.share.check();
     }
 
     fn with_outbox(&mut self, out: &mut Output, work: impl FnOnce(&mut Self, &mut Outbox)) {
@@ -314,6 +328,12 @@ impl Client {
     fn cooperative<'a>(&'a mut self, now: Instant, out: &'a mut Outbox) -> (&'a mut Cooperative, Context<'a>) {
         let Self { cooperative, consumer, metadata, network, events, .. } = self;
         (cooperative, Context { now, consumer, metadata, network, events, out })
+    }
+
+    /// The share consumer, and the other parts that it works with.
+    fn share<'a>(&'a mut self, now: Instant, out: &'a mut Outbox) -> (&'a mut Share, share::Context<'a>) {
+        let Self { share, metadata, network, events, .. } = self;
+        (share, share::Context { now, metadata, network, events, out })
     }
 
     fn on_operation(&mut self, now: Now, operation: Operation, out: &mut Outbox) {
@@ -380,6 +400,10 @@ impl Client {
             Operation::FetchOffsets { id, partitions } => member.fetch_offsets(id, partitions, &mut context),
             Operation::Attach(group) => member.attach(group),
             Operation::Leave => member.leave(&mut context),
+            Operation::Share(operation) => {
+                let (share, mut context) = self.share(now.mono, out);
+                share.handle_operation(now, operation, &mut context);
+            }
         }
     }
 
@@ -417,6 +441,7 @@ impl Client {
                     self.metadata.refresh();
                     self.writers.iter_mut().chain([&mut self.writer]).for_each(Writer::forget_coordinators);
                     self.cooperative.on_unreachable(broker, &reason);
+                    self.share.handle_unreachable(broker);
                 }
                 for purpose in purposes {
                     self.on_lost(now, purpose, &reason, out);
@@ -432,6 +457,7 @@ impl Client {
                 self.writers.iter_mut().chain([&mut self.writer]).for_each(|it| it.on_metadata(&self.metadata));
                 self.member.on_metadata(&self.metadata);
                 self.cooperative.on_metadata(&self.metadata);
+                self.share.handle_metadata(&mut self.metadata);
                 for lost in self.network.set_brokers(now, self.metadata.brokers(), out) {
                     self.on_arrival(now, lost, out);
                 }
@@ -451,6 +477,10 @@ impl Client {
                 self.member.on_answer(now, ticket, &answer, &mut self.consumer, out);
                 let (member, mut context) = self.cooperative(now, out);
                 member.on_answer(ticket, &answer, &mut context);
+            }
+            Purpose::Share(ticket) => {
+                let (share, mut context) = self.share(now, out);
+                share.handle_response(ticket, Ok(&answer), &mut context);
             }
             Purpose::Call(id) => self.calls.on_answer(id, answer, out),
         }
@@ -472,6 +502,10 @@ impl Client {
                 self.member.on_lost(now, ticket, reason);
                 self.cooperative.on_lost(now, ticket, reason);
             }
+            Purpose::Share(ticket) => {
+                let (share, mut context) = self.share(now, out);
+                share.handle_response(ticket, Err(reason), &mut context);
+            }
             Purpose::Call(id) => self.calls.on_lost(id, reason, out),
         }
     }
@@ -492,6 +526,8 @@ impl Client {
         let (consumer, metadata) = (&mut self.consumer, &mut self.metadata);
         self.member.maybe_send(now, consumer, metadata, &mut self.network, &mut wake, out);
         self.consumer.maybe_send(now, &mut self.metadata, &mut self.network, &mut wake, out);
+        let (share, mut context) = self.share(now, out);
+        share.maybe_send(&mut wake, &mut context);
         // Last, because the other parts determine which metadata is missing.
         self.metadata.maybe_send(now, &mut self.network, &mut wake, out);
         self.network.wake(&mut wake);

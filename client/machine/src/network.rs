@@ -40,6 +40,7 @@ pub(super) enum Lane {
     Main,
     Fetch,
     Group,
+    Share,
 }
 
 #[derive(Debug)]
@@ -239,6 +240,20 @@ impl<P> Network<P> {
             self.owners.remove(&connection.id());
             out.effects.push(Effect::Close { connection: connection.id() });
         }
+    }
+
+    /// Like [`abandon`](Self::abandon), for one broker.
+    pub(super) fn abandon_to(&mut self, broker: BrokerId, lane: Lane, out: &mut Outbox) {
+        let node = self.nodes.get_mut(&NodeId::Side(broker, lane));
+        if let Some(connection) = node.and_then(|node| node.connection.take()) {
+            self.owners.remove(&connection.id());
+            out.effects.push(Effect::Close { connection: connection.id() });
+        }
+    }
+
+    /// The present connection to a broker on a side lane.
+    pub(super) fn connection_on(&self, broker: BrokerId, lane: Lane) -> Option<ConnectionId> {
+        self.nodes.get(&NodeId::Side(broker, lane))?.connection.as_ref().map(Connection::id)
     }
 
     /// A number for a request's purpose that no other request has.

@@ -15,6 +15,7 @@ use super::config::ProducerConfig;
 use super::member::{Assignor, MemberError};
 use super::packed::PackedRecords;
 use super::partitioner::Partitioner;
+use super::share::{ShareEvent, ShareOperation};
 use super::transaction::{GroupOffsets, TransactionError, TransactionStep};
 
 /// What the application requests.
@@ -146,6 +147,8 @@ pub enum Operation {
     /// End a `Join`, `Subscribe` or `Attach` in any phase, after the pending commits; ends in [`Event::Left`] within
     /// seconds.
     Leave,
+    /// An operation of the share consumer. Its results are [`Event::Share`]s.
+    Share(ShareOperation),
 }
 
 /// The result of an operation, or a change in the client's group.
@@ -233,6 +236,8 @@ pub enum Event {
     },
     /// The client is no longer in its group: after [`Operation::Leave`], or because of a permanent error.
     Left(Result<(), MemberError>),
+    /// The result of an [`Operation::Share`].
+    Share(ShareEvent),
 }
 
 /// The effects and events of a batch of inputs. The driver owns and reuses it.

@@ -19,6 +19,8 @@ pub(super) enum Purpose {
     Fetch(BrokerId),
     /// Take part in a group.
     Member(Ticket),
+    /// Take part in a share group.
+    Share(Ticket),
     /// Complete a call.
     Call(CommandId),
 }
@@ -34,7 +36,7 @@ pub(super) enum ProducerPurpose {
 }
 
 /// Identifies a request whose sender may have stopped waiting for it when the response arrives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Ticket(pub u64);
 
 /// A batch in flight.

@@ -97,7 +97,7 @@ pub struct Message {
     /// Its headers.
     pub headers: Vec<(String, Option<Bytes>)>,
     /// Its offset means nothing in a later topic of the same name.
-    topic_id: Option<TopicId>,
+    pub(super) topic_id: Option<TopicId>,
 }
 
 /// A record, or a change of the consumer's partitions, each of which is a topic and a number.
@@ -453,7 +453,7 @@ fn not_assigned(name: &TopicPartition) -> Error {
     Error::NotAssigned { topic: name.topic.clone(), partition: name.index.0 }
 }
 
-fn ended() -> Error {
+pub(super) fn ended() -> Error {
     Error::Unavailable("the consumer's runtime has shut down".to_owned())
 }
 

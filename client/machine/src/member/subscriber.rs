@@ -154,6 +154,7 @@ impl Subscriber {
             | Event::Transacted { .. }
             | Event::Revoking { .. }
             | Event::OffsetsFetched { .. }
+            | Event::Share(_)
             | Event::OffsetsCommitted { .. } => context.report(event),
         }
     }

@@ -8,6 +8,7 @@ mod cooperating;
 mod membership;
 mod operating;
 mod producing;
+mod sharing;
 mod topics;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -37,6 +38,8 @@ struct Script {
     waiting: BTreeMap<ConnectionId, VecDeque<(i32, i16, AnyRequest)>>,
     /// Whether the client is driven through [`Client::operate`] and [`Client::receive`].
     operates: bool,
+    /// The share consumer's deliveries, in order.
+    locks: Vec<RecordLock>,
 }
 
 fn config() -> ClientConfig {
@@ -48,7 +51,7 @@ fn config() -> ClientConfig {
 impl Script {
     fn new(config: &ClientConfig) -> Self {
         let now = Now { mono: Instant(1), wall: WallMs(1_000) };
-        Self { client: Client::new(config), now, waiting: BTreeMap::new(), operates: false }
+        Self { client: Client::new(config), now, waiting: BTreeMap::new(), operates: false, locks: Vec::new() }
     }
 
     /// A client that is connected to broker 1 as connection 0 and knows topic `t` with `partitions` led by it.
@@ -90,6 +93,11 @@ impl Script {
         self.client.check();
         if let Some(at) = self.client.poll_timeout() {
             assert!(at > self.now.mono, "a deadline lies ahead");
+        }
+        for event in &out.events {
+            if let Event::Share(ShareEvent::Polled(Ok(records))) = event {
+                self.locks.extend(records.iter().map(|record| record.lock.clone()));
+            }
         }
         let mut lines: Vec<String> = out.effects.iter().map(|effect| self.effect(effect)).collect();
         lines.extend(out.events.iter().map(event));
@@ -198,7 +206,7 @@ fn describe(version: i16, request: &AnyRequest) -> String {
             let rows = request.topics.iter().flat_map(|topic| &topic.partitions);
             rows.map(|row| format!(" {}@{}", row.partition_index, row.committed_offset)).collect()
         }
-        _ => String::new(),
+        request => sharing::request_text(request),
     };
     format!("{} v{version}{rest}", request.key())
 }
@@ -242,6 +250,7 @@ fn event(event: &Event) -> String {
         Event::Transacted { producer, outcome } => {
             format!("transacted {} {}", producer.0, result(outcome.clone().map_err(|it| it.to_string())))
         }
+        Event::Share(inner) => sharing::event_text(inner),
         Event::RebalanceNeeded => "rebalance needed".to_owned(),
         Event::Elected { generation, members } => {
             format!("elected {generation} {}", list(members.iter().map(|(id, _)| id.clone()).collect()))

@@ -2,18 +2,14 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use highwater_client_machine::{ClientConfig, Completion, Event, Target, admin};
 use tokio::sync::Notify;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::state::State;
-use crate::typed::config::random_seed;
+use crate::typed::shutdown;
 use crate::{Connector, Error, Session, SessionError};
-
-/// How long the shutdown of a runtime waits for a member to leave its group.
-const SHUTDOWN_LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state of a consumer, for the application's calls and for the task.
 #[derive(Debug)]
@@ -143,26 +139,12 @@ impl Driver {
         !state.membership.has_ended()
     }
 
-    /// Sends the LeaveGroup of a member whose runtime shuts down, as at the end of `main`. That takes another runtime.
+    /// Sends the LeaveGroup of a member whose runtime shuts down, as at the end of `main`.
     fn leave_at_shutdown(&self) -> Option<()> {
         let identity = self.session.client.group_offsets()?;
         let coordinator = Target::Broker(self.session.client.coordinator()?);
         let request = admin::groups::leave(&identity.group, &identity.member_id);
-
-        let config = ClientConfig { seed: random_seed().ok()?, ..self.config.clone() };
-        let connector = self.connector.clone();
-        let leave = async move {
-            let mut session = Session::with_connector(&config, connector);
-            // After a failure the member's session expires instead.
-            _ = timeout(SHUTDOWN_LEAVE_TIMEOUT, session.call(coordinator, request)).await;
-        };
-        let thread = std::thread::Builder::new().spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
-            runtime.block_on(leave);
-            runtime.shutdown_background();
-            Some(())
-        });
-        thread.ok()?.join().ok()?
+        shutdown::send_leave(&self.config, &self.connector, coordinator, request)
     }
 }
 

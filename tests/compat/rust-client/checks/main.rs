@@ -1,8 +1,9 @@
-//! `client-checks BOOTSTRAP [before-broker]`: the typed clients against a broker. `../run` prepares the other clients.
+//! `client-checks BOOTSTRAP [before-broker|share]`: the typed clients against a broker. `../run` prepares the other clients.
 
 mod consuming;
 mod mixed;
 mod producing;
+mod sharing;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -27,6 +28,11 @@ async fn main() -> Result {
     if std::env::args().nth(2).as_deref() == Some("before-broker") {
         return run("before-broker", producing::a_producer_outlasts_a_missing_broker).await;
     }
+    run("share-explicit", sharing::acknowledgements_decide_what_is_delivered_again).await?;
+    run("share-implicit", sharing::members_whose_polls_are_cancelled_get_each_record_once).await?;
+    if std::env::args().nth(2).as_deref() == Some("share") {
+        return Ok(());
+    }
     run("split", producing::large_batches_are_split).await?;
     run("placement", producing::keys_go_where_librdkafka_sends_them).await?;
     run("aborts", producing::aborted_and_cancelled_transactions_copy_each_record_once).await?;
@@ -45,7 +51,7 @@ async fn run<F: Future<Output = Result> + Send + 'static>(
     topic: &'static str,
     check: impl FnOnce(Fixture) -> F,
 ) -> Result {
-    let bootstrap = std::env::args().nth(1).ok_or("usage: client-checks BOOTSTRAP [before-broker]")?;
+    let bootstrap = std::env::args().nth(1).ok_or("usage: client-checks BOOTSTRAP [before-broker|share]")?;
     let config = Config::new(&bootstrap)
         .set("group.id", topic)
         .set("isolation.level", "read_committed")
