@@ -1,5 +1,7 @@
 //! `consume`: records to standard output.
 
+mod share;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Stdout, Write};
 
@@ -24,6 +26,10 @@ use super::topic::{metadata, select_partitions};
 
 const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
 
+/// A share group's members choose neither partitions nor positions, and see no end of a partition.
+const NOT_FOR_SHARE_GROUPS: [&str; 6] =
+    ["group", "partition", "from", "from_beginning", "exit_at_end", "read_committed"];
+
 /// The flags of `consume`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = format::HELP)]
@@ -37,6 +43,16 @@ pub struct Args {
     /// Join this consumer group, resume from its committed offsets, and commit the offsets of printed records.
     #[arg(long, short, value_name = "GROUP", conflicts_with = "partition")]
     group: Option<String>,
+    /// Join this share group, and accept each record once it is printed. The group's `share.auto.offset.reset` decides
+    /// where it starts, by default at the end.
+    #[arg(long, value_name = "GROUP", conflicts_with_all = NOT_FOR_SHARE_GROUPS)]
+    share_group: Option<String>,
+    /// With --share-group: release printed records, so that they are delivered again.
+    #[arg(long, requires = "share_group", conflicts_with = "reject", conflicts_with_all = NOT_FOR_SHARE_GROUPS)]
+    release: bool,
+    /// With --share-group: reject printed records, which sends them to the group's dead-letter topic if it has one.
+    #[arg(long, requires = "share_group", conflicts_with_all = NOT_FOR_SHARE_GROUPS)]
+    reject: bool,
     /// Start position in each partition: `earliest`, `latest`, an offset, -N for N offsets before the end, or `@`
     /// followed by a time, as milliseconds since 1970 or like 2026-01-31T12:00:00Z. With --group, this applies only to
     /// partitions without a committed offset.
@@ -101,13 +117,17 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     let mut signals =
         Signals::listen().map_err(|error| CliError::Failed(format!("cannot wait for signals: {error}")))?;
     let mut session = args.client.session_with(&config);
+    let printer = Printer { args: &args, decoder, out: BufWriter::with_capacity(OUTPUT_BUFFER_BYTES, io::stdout()) };
+    if let Some(group) = &args.share_group {
+        return share::run(session, group, printer, signals).await;
+    }
+
     let unfinished = tokio::select! {
         begun = begin(&mut session, &args, config.consumer.isolation) => begun?,
         () = signals.next() => return Ok(()),
     };
-    let out = BufWriter::with_capacity(OUTPUT_BUFFER_BYTES, io::stdout());
     let warnings = Warnings::default();
-    Consuming { session, args: &args, decoder, unfinished, printed: 0, done: BTreeMap::new(), out, warnings }
+    Consuming { session, args: &args, printer, unfinished, printed: 0, done: BTreeMap::new(), warnings }
         .run(signals)
         .await
 }
@@ -163,13 +183,12 @@ async fn before_end(
 struct Consuming<'a> {
     session: Session,
     args: &'a Args,
-    decoder: Option<RecordDecoder<'a>>,
+    printer: Printer<'a>,
     /// The partitions whose end was not reached yet; `None` while the group has not assigned any.
     unfinished: Option<BTreeSet<TopicPartition>>,
     printed: u64,
     /// The next offset of each partition, for printed records that the group member does not know of yet.
     done: BTreeMap<TopicPartition, Offset>,
-    out: BufWriter<Stdout>,
     warnings: Warnings,
 }
 
@@ -204,7 +223,7 @@ impl Consuming<'_> {
 
     /// Flushes the output, then marks it as consumed. Only records that have left this process may be committed.
     fn flush(&mut self) -> Result<(), CliError> {
-        self.out.flush()?;
+        self.printer.out.flush()?;
         for (partition, next) in std::mem::take(&mut self.done) {
             self.session.command(Command::Advance { partition, next });
         }
@@ -221,7 +240,7 @@ impl Consuming<'_> {
             Completion::Fetched { partition, records, .. } => {
                 let left = self.args.count.map_or(u64::MAX, |count| count - self.printed);
                 for record in records.iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
-                    self.print(&partition, record)?;
+                    self.printer.print(&partition, record, None)?;
                     self.printed += 1;
                     if self.args.group.is_some() {
                         self.done.insert(partition.clone(), Offset(record.offset).advanced(1));
@@ -232,7 +251,7 @@ impl Consuming<'_> {
                 self.unfinished.iter_mut().for_each(|unfinished| _ = unfinished.remove(&partition));
             }
             Completion::ConsumeFailed { partition, error } => {
-                self.out.flush()?;
+                self.printer.out.flush()?;
                 return Err(CliError::consume(
                     &format!("partition {} of topic {}", partition.index, partition.topic),
                     &error,
@@ -245,7 +264,7 @@ impl Consuming<'_> {
                 self.session.command(Command::Release);
             }
             Completion::Left { outcome } => {
-                self.out.flush()?;
+                self.printer.out.flush()?;
                 return outcome
                     .map_err(|error| CliError::member(self.args.group.as_deref().unwrap_or_default(), &error));
             }
@@ -259,15 +278,30 @@ impl Consuming<'_> {
         }
         Ok(())
     }
+}
 
-    fn print(&mut self, partition: &TopicPartition, record: &Record) -> Result<(), CliError> {
+/// Writes records in the format that the flags select.
+struct Printer<'a> {
+    args: &'a Args,
+    decoder: Option<RecordDecoder<'a>>,
+    out: BufWriter<Stdout>,
+}
+
+impl Printer<'_> {
+    fn print(
+        &mut self,
+        partition: &TopicPartition,
+        record: &Record,
+        delivery_count: Option<u16>,
+    ) -> Result<(), CliError> {
         let decoded = self.decoder.as_mut().map(|decoder| decoder.decode(partition, record)).transpose()?;
         let record = decoded.as_ref().unwrap_or(record);
         if !self.args.client.json {
             return Ok(self.args.format.write(&mut self.out, partition, record)?);
         }
         let DecodeOptions { decode, decode_keys, .. } = self.args.schemas;
-        Ok(json::write_line(&mut self.out, &RecordRow::of(Some(partition), record).with_json(decode_keys, decode))?)
+        let row = RecordRow::of(Some(partition), record).with_json(decode_keys, decode);
+        Ok(json::write_line(&mut self.out, &row.with_delivery_count(delivery_count))?)
     }
 }
 

@@ -37,6 +37,8 @@ pub struct RecordRow<'a> {
     key: Option<Part<'a>>,
     value: Option<Part<'a>>,
     headers: Vec<HeaderRow<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delivery_count: Option<u16>,
 }
 
 /// A key or a value.
@@ -72,7 +74,13 @@ impl<'a> RecordRow<'a> {
             key: record.key.as_deref().map(|bytes| Part { bytes, is_json: false }),
             value: record.value.as_deref().map(|bytes| Part { bytes, is_json: false }),
             headers: record.headers.iter().map(header).collect(),
+            delivery_count: None,
         }
+    }
+
+    /// Adds the delivery count of a record from a share group.
+    pub(crate) fn with_delivery_count(self, delivery_count: Option<u16>) -> Self {
+        Self { delivery_count, ..self }
     }
 
     /// Embeds a key or a value that is JSON text as it is, instead of as a string.

@@ -25,6 +25,7 @@ mod rest_consume;
 mod rest_produce;
 mod schema_cli;
 mod serve;
+mod share_consume;
 mod share_groups;
 mod shell;
 mod tls;
