@@ -18,6 +18,7 @@ mod phantom;
 mod polls;
 mod precommitted_read;
 mod sends;
+mod share;
 mod stale;
 mod unseen;
 
@@ -56,6 +57,7 @@ pub fn check(history: &History, options: Options) -> Report {
         internal_sends::check,
         sends::check,
         cycles::check,
+        share::check,
     ];
     checks.into_iter().for_each(|check| check(&logs, &mut findings));
     let stale = stale::measure(&logs);

@@ -12,6 +12,7 @@ mod describe;
 mod interner;
 mod queries;
 mod rows;
+mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +25,8 @@ use interner::Interner;
 pub use rows::Operation;
 use rows::UNKNOWN_OFFSET;
 pub(crate) use rows::{Detail, Entry, GroupOffset, NEVER, Owned, Span, TopicOperation};
+pub use share::{Share, ShareRecord, ShareRules, ShareVerb};
+pub(crate) use share::{ShareOperation, ShareRow};
 
 macro_rules! number {
     ($name:ident, $what:literal) => {
@@ -60,6 +63,7 @@ pub struct History {
     offsets: Vec<GroupOffset>,
     ownerships: Vec<Owned>,
     topics: Vec<TopicOperation>,
+    shares: Vec<ShareOperation>,
     rebalanced: BTreeSet<(OperationId, KeyId)>,
     allowed: BTreeMap<(Anomaly, Option<KeyId>), String>,
     line: u32,
@@ -286,6 +290,11 @@ impl History {
                 self.ownerships.push(Owned { group, member, epoch: owned.epoch, request, response: Span::default() });
                 Detail::Own(number(self.ownerships.len())? - 1)
             }
+            Action::Share(verb, share) => {
+                let operation = self.share_operation(*verb, share);
+                self.shares.push(operation);
+                Detail::Share(number(self.shares.len())? - 1)
+            }
             Action::Topic(verb, topic) => {
                 let (name, request) = (self.name(&topic.name), topic.to_owned_topic());
                 self.topics.push(TopicOperation { topic: name, verb: *verb, request, response: None });
@@ -319,6 +328,12 @@ impl History {
                 let member = self.name(&owned.member);
                 let known = &mut self.ownerships[at as usize];
                 (known.response, known.member, known.epoch) = (response, member, owned.epoch);
+                request
+            }
+            (Detail::Share(at), Action::Share(verb, share)) if self.share(at).verb == *verb => {
+                if verb.is_read() {
+                    self.shares[at as usize].rows = self.share_operation(*verb, share).rows;
+                }
                 request
             }
             (Detail::Topic(at), Action::Topic(verb, topic)) if self.topics[at as usize].verb == *verb => {

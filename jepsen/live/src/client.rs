@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use highwater_base::ids::CommandId;
 use highwater_client::Session;
-use highwater_client_machine::{ClientConfig, Command, Completion, Target};
+use highwater_client_machine::{ClientConfig, Command, Completion, Event, Operation, ShareOperation, Target};
 use highwater_wire::{AnyRequest, RequestMessage};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout_at};
@@ -33,13 +33,28 @@ impl Client {
         id
     }
 
+    /// Submits operations of the share consumer.
+    pub fn share(&mut self, operations: impl IntoIterator<Item = ShareOperation>) {
+        let _inside = self.runtime.enter();
+        self.session.operate(operations.into_iter().map(Operation::Share));
+    }
+
     /// Returns the next completion, or `None` if the deadline passes first.
     pub fn next(&mut self, until: Instant) -> Option<Completion> {
+        loop {
+            if let Event::Completion(completion) = self.next_event(until)? {
+                return Some(completion);
+            }
+        }
+    }
+
+    /// Like [`next`](Self::next), for any event.
+    pub fn next_event(&mut self, until: Instant) -> Option<Event> {
         let session = &mut self.session;
         self.runtime.block_on(async {
             loop {
-                match timeout_at(until.into(), session.next()).await {
-                    Ok(Ok(completion)) => return Some(completion),
+                match timeout_at(until.into(), session.next_event()).await {
+                    Ok(Ok(event)) => return Some(event),
                     // All brokers are down; retry until the deadline.
                     Ok(Err(_)) => sleep(RETRY_BACKOFF).await,
                     Err(_) => return None,

@@ -29,6 +29,8 @@ const BALLAST: &str = "ballast";
 
 /// The broker executable.
 pub struct Program {
+    /// More lines for each broker's configuration.
+    pub settings: &'static str,
     pub path: PathBuf,
     /// The planted bug to enable.
     pub bug: Option<&'static str>,
@@ -90,8 +92,9 @@ impl Cluster {
             "node.id = {}\ncluster.id = \"{CLUSTER_ID}\"\nlog.dirs = {data:?}\n\
              listeners = \"PLAINTEXT://{outside},INTERNAL://{inside}\"\n{joins}\
              unsafe.allow.unauthenticated.nodes = true\n\
-             log.format = \"json\"\nlog.level = \"debug\"\n",
-            broker + 1
+             log.format = \"json\"\nlog.level = \"debug\"\n{}",
+            broker + 1,
+            self.program.settings
         )
     }
 

@@ -11,6 +11,7 @@ mod network;
 mod queue;
 mod recorder;
 mod run;
+mod share;
 mod topics;
 
 use std::fs::File;

@@ -12,21 +12,23 @@ use highwater_wire::records::Record;
 use crate::client::Client;
 use crate::context::{PARTITIONS, QUEUE, RunContext};
 
-/// The most records that a writer sends at once, and its longest pause afterwards.
+/// The most records that a writer sends at once.
 const RECORDS_MAX: usize = 10;
-const PAUSE_MS_MAX: usize = 20;
+
+/// The number of record keys in each partition.
+const RECORD_KEYS: usize = 32;
 
 /// The most records in flight per writer.
 const OPEN_MAX: usize = 1_000;
 
 /// How often a reader checks whether the run has ended.
-const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+pub const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The timeout of the final read.
 const AUDIT_MAX: Duration = Duration::from_secs(60);
 
 /// Produces records until the run ends.
-pub fn write(context: &RunContext, number: u64) {
+pub fn write(context: &RunContext, number: u64, pause_ms_max: u16) {
     let mut client = context.client(number);
     let mut random = Random::new(context.seed() ^ number);
     let (mut open, mut last, mut failures) = (BTreeMap::new(), 0, 0);
@@ -42,13 +44,14 @@ pub fn write(context: &RunContext, number: u64) {
             let record = NewRecord {
                 topic: QUEUE.to_owned(),
                 partition: Some(PartitionIndex(partition)),
+                key: Some(random.below(RECORD_KEYS).to_string().into()),
                 value: Some(value.to_string().into()),
                 ..NewRecord::default()
             };
             let id = client.command(|id| Command::Produce { id, record });
             open.insert(id, (operation, partition, value));
         }
-        let until = Instant::now() + Duration::from_millis(1 + random.below(PAUSE_MS_MAX) as u64);
+        let until = Instant::now() + Duration::from_millis(1 + random.below(pause_ms_max.into()) as u64);
         while let Some(completion) = client.next(until) {
             let Completion::Produced { id, outcome } = completion else { continue };
             let (operation, partition, value) = open.remove(&id).expect("each record completes once");
@@ -165,7 +168,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn polled(record: &Record) -> Polled<'static> {
+/// A record's offset and value in a history.
+pub fn polled(record: &Record) -> Polled<'static> {
     let text = String::from_utf8_lossy(record.value.as_deref().unwrap_or_default()).into_owned();
     let value = text.parse().map_or(Value::Text(text.into()), Value::Number);
     (Some(record.offset), value)
@@ -176,6 +180,7 @@ fn send(partition: i32, value: i64, offset: Option<i64>) -> Action<'static> {
     Action::Messages(Messages { steps: vec![step], ..Messages::default() })
 }
 
-fn key(partition: i32) -> String {
+/// A partition's name in a history.
+pub fn key(partition: i32) -> String {
     format!("{QUEUE}-{partition}")
 }

@@ -7,12 +7,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
+use std::thread::{self, Scope};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use highwater_base::planted::Bug;
 use highwater_client_machine::{Address, Target, admin};
+use highwater_jepsen::report::Anomaly;
 use highwater_jepsen::{Options, check, format};
 use highwater_wire::Uuid;
 
@@ -22,7 +23,7 @@ use crate::external_client::ExternalClient;
 use crate::nemesis::{Fault, Nemesis, Tally};
 use crate::network::Network;
 use crate::recorder::Recorder;
-use crate::{groups, members, queue, topics};
+use crate::{groups, members, queue, share, topics};
 
 /// The number of clients in each workload.
 const WRITERS: u64 = 3;
@@ -38,8 +39,23 @@ const INSYNC_MIN: usize = 2;
 /// How long the started brokers may take to form a cluster.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The clients that run beside the writers.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Workload {
+    /// Readers, consumer groups, offset commits and topic changes.
+    Log,
+    /// Two share groups with backoff and dead letters, one of them in order by key.
+    Share,
+}
+
 #[derive(Args)]
 pub struct Run {
+    /// The clients that run beside the writers.
+    #[arg(long, value_enum, default_value_t = Workload::Log, conflicts_with = "bootstrap")]
+    workload: Workload,
+    /// The longest pause of a writer between its sends. The default gives about 1,500 records a second.
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..))]
+    pause_ms: u16,
     /// How long the workloads run under faults, in seconds.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
@@ -102,7 +118,12 @@ impl Run {
         let mut cluster = if self.bootstrap.is_empty() { Some(self.start(recorder.clone())?) } else { None };
         let bootstrap = cluster.as_ref().map_or_else(|| self.bootstrap.clone(), Cluster::bootstrap);
         let context = RunContext::new(bootstrap.clone(), seed, is_over);
-        let topic = create_topic(&context, cluster.as_ref().map_or(1, Cluster::len))?;
+        let brokers = cluster.as_ref().map_or(1, Cluster::len);
+        let topic = create_topic(&context, brokers, QUEUE, &[])?;
+        let share_groups = match self.workload {
+            Workload::Log => Vec::new(),
+            Workload::Share => share::create_groups(&context, brokers)?,
+        };
         let spawn_client =
             |(number, program): (usize, &PathBuf)| ExternalClient::spawn(program, number, &bootstrap, &self.out);
         let external_clients =
@@ -110,20 +131,10 @@ impl Run {
         let until = Instant::now() + Duration::from_secs(self.seconds);
         let injected = thread::scope(|scope| {
             let context = &context;
-            // Each client has a unique number.
-            let mut numbers = 1..;
-            let mut take = |count: u64| numbers.by_ref().take(count as usize).collect::<Vec<u64>>();
-            take(WRITERS).into_iter().for_each(|number| _ = scope.spawn(move || queue::write(context, number)));
-            take(READERS).into_iter().for_each(|number| _ = scope.spawn(move || queue::read(context, number)));
-            take(COMMITTERS)
-                .into_iter()
-                .for_each(|number| _ = scope.spawn(move || groups::commit(context, number, topic)));
-            take(MEMBERS)
-                .into_iter()
-                .for_each(|number| _ = scope.spawn(move || members::run_member(context, number, topic)));
-            take(ADMINISTRATORS)
-                .into_iter()
-                .for_each(|number| _ = scope.spawn(move || topics::change(context, number)));
+            self.spawn_clients(scope, context, topic);
+            for group in &share_groups {
+                group.spawn_workers(scope, context);
+            }
             let injected = match &mut cluster {
                 Some(cluster) => {
                     let faults = if self.faults.is_empty() { Fault::possible(cluster) } else { self.faults.clone() };
@@ -143,11 +154,43 @@ impl Run {
         let joined = written.and_then(|written| context.merge_histories(&written).map_err(io::Error::other));
         // The history is written even if the cluster failed, since it shows what led to the failure.
         let read = match (&injected, joined) {
-            (Ok(_), Ok(())) => queue::audit(&context),
+            (Ok(_), Ok(())) => {
+                thread::scope(|scope| {
+                    for group in &share_groups {
+                        scope.spawn(|| group.drain(&context));
+                    }
+                });
+                queue::audit(&context)
+            }
             (Err(error), _) => Err(error.to_string()),
             (Ok(_), Err(error)) => Err(format!("{error}; the history lacks this client's writes")),
         };
         self.report_results(context, seed, &recorder, &injected.unwrap_or_default(), read)
+    }
+
+    fn spawn_clients<'a>(&'a self, scope: &'a Scope<'a, '_>, context: &'a RunContext, topic: Uuid) {
+        // Each client has a unique number.
+        let mut numbers = 1..;
+        let mut take = |count: u64| numbers.by_ref().take(count as usize).collect::<Vec<u64>>();
+        for number in take(WRITERS) {
+            scope.spawn(move || queue::write(context, number, self.pause_ms));
+        }
+        if self.workload != Workload::Log {
+            return;
+        }
+
+        for number in take(READERS) {
+            scope.spawn(move || queue::read(context, number));
+        }
+        for number in take(COMMITTERS) {
+            scope.spawn(move || groups::commit(context, number, topic));
+        }
+        for number in take(MEMBERS) {
+            scope.spawn(move || members::run_member(context, number, topic));
+        }
+        for number in take(ADMINISTRATORS) {
+            scope.spawn(move || topics::change(context, number));
+        }
     }
 
     fn start(&self, recorder: Recorder) -> io::Result<Cluster> {
@@ -160,7 +203,8 @@ impl Run {
         let brokers = usize::from(self.brokers);
         let is_root = rustix::process::geteuid().is_root();
         let network = if is_root { Network::namespaces(brokers)? } else { Network::loopback(brokers)? };
-        let program = Program { path: program.canonicalize()?, bug: self.plant };
+        let settings = if self.workload == Workload::Share { share::BROKER_SETTINGS } else { "" };
+        let program = Program { settings, path: program.canonicalize()?, bug: self.plant };
         let cluster = Cluster::start(program, self.out.canonicalize()?, network, recorder)?;
         let possible = Fault::possible(&cluster);
         match self.faults.iter().find(|fault| !possible.contains(fault)) {
@@ -181,7 +225,14 @@ impl Run {
         read: Result<(), String>,
     ) -> io::Result<ExitCode> {
         let (file, acknowledged) = (self.out.join("history.jsonl"), context.acknowledged());
-        let history = context.into_history();
+        let mut history = context.into_history();
+        if self.workload == Workload::Share && tallies.get(&Fault::Clock).is_some_and(|tally| tally.injections > 0) {
+            history.allow(
+                Anomaly::EarlyRedelivery,
+                None,
+                "a new leader ends backoffs by a wall clock, and one has jumped",
+            );
+        }
         format::write(&history, BufWriter::new(File::create(&file)?))?;
         let report = check(&history, Options::default());
         let page = self.out.join("timeline.html");
@@ -214,8 +265,8 @@ impl Run {
     }
 }
 
-/// Creates the workload's topic once `brokers` brokers have joined, and returns its id.
-fn create_topic(context: &RunContext, brokers: usize) -> io::Result<Uuid> {
+/// Creates a topic once `brokers` brokers have joined, and returns its id.
+pub fn create_topic(context: &RunContext, brokers: usize, name: &str, settings: &[(&str, &str)]) -> io::Result<Uuid> {
     let mut client = context.client(0);
     let begin = Instant::now();
     let replicas = loop {
@@ -231,8 +282,8 @@ fn create_topic(context: &RunContext, brokers: usize) -> io::Result<Uuid> {
     };
 
     let insync = replicas.min(INSYNC_MIN).to_string();
-    let topic =
-        admin::topics::new_topic(QUEUE, PARTITIONS, replicas as i16, [("min.insync.replicas", insync.as_str())]);
+    let settings = settings.iter().copied().chain([("min.insync.replicas", insync.as_str())]);
+    let topic = admin::topics::new_topic(name, PARTITIONS, replicas as i16, settings);
     let request = admin::topics::create(vec![topic], 30_000);
     let response = client.call(Target::Controller, request).map_err(io::Error::other)?;
     let created = response
@@ -244,7 +295,7 @@ fn create_topic(context: &RunContext, brokers: usize) -> io::Result<Uuid> {
         0 => Ok(created.topic_id),
         _ => {
             let why = created.error_message.unwrap_or_default();
-            Err(io::Error::other(format!("cannot create topic {QUEUE}: {why}")))
+            Err(io::Error::other(format!("cannot create topic {name}: {why}")))
         }
     }
 }

@@ -66,7 +66,8 @@ impl Reader {
             | Detail::Commit(_)
             | Detail::FetchOffsets(_)
             | Detail::Own(_)
-            | Detail::Topic(_) => {}
+            | Detail::Topic(_)
+            | Detail::Share(_) => {}
         }
     }
 }

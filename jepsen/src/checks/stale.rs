@@ -67,7 +67,8 @@ pub fn measure(logs: &Logs<'_>) -> Stale {
             | Detail::Commit(_)
             | Detail::FetchOffsets(_)
             | Detail::Own(_)
-            | Detail::Topic(_) => {}
+            | Detail::Topic(_)
+            | Detail::Share(_) => {}
         }
     }
     readers.iter_mut().for_each(|reader| lags.all_of(reader));

@@ -39,7 +39,8 @@ fn ends(history: &History) -> Vec<Option<OperationId>> {
             | Detail::Commit(_)
             | Detail::FetchOffsets(_)
             | Detail::Own(_)
-            | Detail::Topic(_) => {}
+            | Detail::Topic(_)
+            | Detail::Share(_) => {}
         }
     }
     ends

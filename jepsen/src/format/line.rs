@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::value::{FileStep, Members, Named};
-use crate::history::{Action, Messages, Name, Offsets, Ownership, Step, Topic, Verb};
+use crate::history::{Action, Messages, Name, Offsets, Ownership, ShareVerb, Step, Topic, Verb};
 
 /// An event as stored in a file. Unknown members are ignored.
 #[derive(Debug, Deserialize)]
@@ -93,7 +93,7 @@ struct FileTopic<'a> {
 }
 
 const FUNCTIONS: &str = "send, poll, txn, assign, subscribe, crash, commit, fetch-offsets, own, create, delete, configure, \
-                         describe or allow";
+                         describe, share-group, acquire, accept, release, reject, dead-letters, drained or allow";
 
 impl<'a> Line<'a> {
     /// The operation. A completion may leave it out and say only how it ended.
@@ -116,9 +116,14 @@ impl<'a> Line<'a> {
             "delete" => self.topic(Verb::Delete)?,
             "configure" => self.topic(Verb::Configure)?,
             "describe" => self.topic(Verb::Describe)?,
-            other => return Err(format!("unknown operation {other:?}: `f` must be {FUNCTIONS}")),
+            other => {
+                let unknown = || format!("unknown operation {other:?}: `f` must be {FUNCTIONS}");
+                let verb = ShareVerb::of_function(other).ok_or_else(unknown)?;
+                self.value()?.map(|share| Action::Share(verb, share))
+            }
         };
-        let needs_value = matches!(&*self.f, "poll" | "txn" | "fetch-offsets" | "own") && self.kind == Some(Kind::Ok);
+        let needs_value = matches!(&*self.f, "poll" | "txn" | "fetch-offsets" | "own" | "acquire" | "dead-letters")
+            && self.kind == Some(Kind::Ok);
         match action {
             None if needs_value || self.kind == Some(Kind::Invoke) => Err(format!("the {} has no `value`", self.f)),
             action => Ok(action),

@@ -98,6 +98,7 @@ fn invocation_value(history: &History, operation: &Operation) -> Json {
             ownership(history, owned, history.keys_in(owned.request))
         }
         Detail::Topic(at) => topic(&history.topic(at).request),
+        Detail::Share(at) => json!(history.share_value(at, true)),
     }
 }
 
@@ -116,6 +117,7 @@ fn completion_value(history: &History, operation: &Operation) -> Json {
             ownership(history, owned, history.keys_in(owned.response))
         }
         Detail::Topic(at) => history.topic(at).response.as_ref().map_or(Json::Null, topic),
+        Detail::Share(at) => json!(history.share_value(at, false)),
         Detail::Assign { .. }
         | Detail::Subscribe { .. }
         | Detail::Crash

@@ -2,11 +2,16 @@
 
 use std::borrow::Cow;
 
+use serde::{Deserialize, Serialize};
+
+use super::{Share, ShareVerb};
+
 /// A process, a partition, a group, a member or a topic. Numbers are written in digits.
 pub type Name<'a> = Cow<'a, str>;
 
 /// What a record holds: unique in its partition.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(untagged)]
 pub enum Value<'a> {
     /// A number.
     Number(i64),
@@ -66,6 +71,8 @@ pub enum Action<'a> {
     Own(Ownership<'a>),
     /// Something is done with a topic.
     Topic(Verb, Topic<'a>),
+    /// Something is done in a share group.
+    Share(ShareVerb, Box<Share>),
 }
 
 /// Sends and polls, in order.
@@ -169,6 +176,7 @@ impl<'a> Action<'a> {
             Action::FetchOffsets(_) => "fetch-offsets",
             Action::Own(_) => "own",
             Action::Topic(verb, _) => verb.function(),
+            Action::Share(verb, _) => verb.function(),
         }
     }
 }

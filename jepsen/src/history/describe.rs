@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use super::{
-    Detail, Entry, History, KeyId, MessageId, NEVER, Operation, OperationId, Outcome, Owned, Topic, TopicOperation,
-    Verb,
+    Detail, Entry, History, KeyId, MessageId, NEVER, Operation, OperationId, Outcome, Owned, ShareOperation, ShareRow,
+    ShareVerb, Topic, TopicOperation, Verb,
 };
 
 /// A readable description of an operation, with its lines in the file.
@@ -32,11 +32,12 @@ impl History {
             lines: lines.into_iter().filter(|line| *line != NEVER).collect(),
             process: self.process(operation.process).to_owned(),
             outcome: operation.outcome.name(),
-            what: self.what(operation, relevant),
+            what: self.what(id, relevant),
         }
     }
 
-    fn what(&self, operation: &Operation, relevant: &[MessageId]) -> String {
+    fn what(&self, id: OperationId, relevant: &[MessageId]) -> String {
+        let operation = &self[id];
         match operation.detail {
             Detail::Messages { .. } => self.describe_messages(operation, relevant),
             Detail::Assign { keys, from_beginning } => {
@@ -49,6 +50,7 @@ impl History {
             Detail::FetchOffsets(offsets) => format!("fetches {}", self.describe_offsets(offsets)),
             Detail::Own(at) => self.describe_ownership(self.ownership(at)),
             Detail::Topic(at) => describe_topic_operation(self.topic(at)),
+            Detail::Share(at) => self.describe_share(id, self.share(at), relevant),
         }
     }
 
@@ -61,6 +63,22 @@ impl History {
             (false, true) => self.describe_entries("sends", sends, relevant),
             (false, false) => format!("{}; {polls}", self.describe_entries("sends", sends, relevant)),
         }
+    }
+
+    fn describe_share(&self, operation: OperationId, share: &ShareOperation, relevant: &[MessageId]) -> String {
+        let group = self.key(share.group);
+        let verb = match share.verb {
+            ShareVerb::Configure => return format!("configures share group {group}"),
+            ShareVerb::Drained => return format!("has drained share group {group}"),
+            ShareVerb::Acquire => "acquires",
+            ShareVerb::Accept => "accepts",
+            ShareVerb::Release => "releases",
+            ShareVerb::Reject => "rejects",
+            ShareVerb::DeadLetters => "reads dead letters",
+        };
+        let entry = |row: &ShareRow| Entry { offset: row.offset, message: row.message, operation };
+        let entries: Vec<Entry> = share.rows.iter().map(entry).collect();
+        format!("{} in {group}", self.describe_entries(verb, &entries, relevant))
     }
 
     /// Such as `sends 7 to orders-0 at 3`.

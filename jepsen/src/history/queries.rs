@@ -38,7 +38,11 @@ impl History {
 
     /// The operation that sent a record, if any.
     pub(crate) fn writer(&self, message: MessageId) -> Option<OperationId> {
-        self.writers[message.at()].map(|send| self.sends[send as usize].operation)
+        self.send_of(message).map(|send| send.operation)
+    }
+
+    pub(crate) fn send_of(&self, message: MessageId) -> Option<&Entry> {
+        self.writers[message.at()].map(|send| &self.sends[send as usize])
     }
 
     /// The records that an operation has sent.
@@ -83,6 +87,7 @@ impl History {
                 self.offsets_in(offsets).iter().map(|committed| committed.key).collect()
             }
             Detail::Own(at) => self.keys_in(self.ownership(at).response).to_vec(),
+            Detail::Share(at) => self.share(at).rows.iter().map(|row| self.key_of(row.message)).collect(),
             Detail::Messages { .. } | Detail::Crash | Detail::Topic(_) => Vec::new(),
         };
         records.chain(others).map(|key| self.key(key)).collect()
@@ -115,6 +120,7 @@ impl History {
             Detail::FetchOffsets(_) => "fetch-offsets",
             Detail::Own(_) => "own",
             Detail::Topic(at) => self.topic(at).verb.function(),
+            Detail::Share(at) => self.share(at).verb.function(),
         }
     }
 }

@@ -30,6 +30,7 @@ pub(crate) enum Detail {
     FetchOffsets(Span),
     Own(u32),
     Topic(u32),
+    Share(u32),
 }
 
 /// A range of a table.

@@ -50,6 +50,12 @@ anomalies! {
     OffsetsOutOfOrder "offsets-out-of-order" "the offset commits and fetches of a group are not linearizable"
     DoubleOwnership "double-ownership" "two members of a group own a partition at the same time"
     MetadataOutOfOrder "metadata-out-of-order" "the metadata operations on a topic are not linearizable"
+    LostRecord "lost-record" "a share group ends without accepting a record or giving up on it"
+    FinishedRedelivery "finished-redelivery" "a record is delivered after its acceptance or rejection was confirmed"
+    KeyOutOfOrder "key-out-of-order" "a record is delivered before an earlier one of its key is finished"
+    MissingDeadLetter "missing-dead-letter" "a rejected or exhausted record has no dead letter"
+    UnjustifiedDeadLetter "unjustified-dead-letter" "a record has a dead letter without being rejected or exhausted"
+    EarlyRedelivery "early-redelivery" "a released record is delivered before its backoff has ended"
 }
 
 impl FromStr for Anomaly {
