@@ -217,6 +217,14 @@ pub const TOPIC_KEYS: &[Key] = &[
     )
     .from(&[Synonym::same("log.cleaner.max.compaction.lag.ms")]),
     Key::new(
+        "max.decompressed.message.bytes",
+        Kind::Int,
+        Some("2147483639"),
+        Check::Only("2147483639"),
+        "In Kafka, the maximum size of one record after decompression. Highwater instead limits a whole batch to \
+         256 MiB after decompression.",
+    ),
+    Key::new(
         "max.message.bytes",
         Kind::Int,
         Some("1048588"),
@@ -286,6 +294,22 @@ pub const TOPIC_KEYS: &[Key] = &[
     )
     .ignored()
     .from(&[Synonym::same("log.preallocate")]),
+    Key::new(
+        "remote.copy.lag.bytes",
+        Kind::Long,
+        Some("-1"),
+        Check::AtLeast(-1),
+        "In Kafka's tiered storage, the bytes of newer records after which a segment is uploaded.",
+    )
+    .ignored(),
+    Key::new(
+        "remote.copy.lag.ms",
+        Kind::Long,
+        Some("0"),
+        Check::AtLeast(-1),
+        "In Kafka's tiered storage, the age at which a segment is uploaded.",
+    )
+    .ignored(),
     Key::new(
         "remote.log.copy.disable",
         Kind::Boolean,

@@ -64,6 +64,11 @@ pub const KAFKA_KEYS: &[KafkaKeys] = &[
         "Highwater would not enforce this limit. It has max.connections and max.connections.per.ip.",
     ),
     only(
+        &["max.decompressed.message.bytes"],
+        &["2147483639"],
+        "Highwater would not enforce this limit on a record. It limits a whole batch to 256 MiB after decompression.",
+    ),
+    only(
         &["quota.consumer.default", "quota.producer.default"],
         &[LONG_MAX],
         "Highwater would not enforce this quota. Set a default quota with `highwater quota`.",
@@ -90,7 +95,14 @@ pub const KAFKA_KEYS: &[KafkaKeys] = &[
     ),
     any(&["group.streams.*"], "Streams groups are not supported."),
     any(
-        &["remote.*", "rlmm.config.*", "rsm.config.*", "log.local.retention.*", "follower.fetch.last.tiered.*"],
+        &[
+            "remote.*",
+            "rlmm.config.*",
+            "rsm.config.*",
+            "log.local.retention.*",
+            "log.remote.copy.lag.*",
+            "follower.fetch.last.tiered.*",
+        ],
         "Tiered storage is not supported. Records stay on the local disk for their whole retention.",
     ),
     any(
@@ -118,6 +130,7 @@ pub const KAFKA_KEYS: &[KafkaKeys] = &[
         &[
             "group.consumer.assignment.interval.ms",
             "group.consumer.*.assignment.interval.ms",
+            "group.consumer.assignor.offload.enable",
             "group.consumer.assignors",
             "group.consumer.regex.refresh.interval.ms",
             "group.coordinator.*",
@@ -174,6 +187,10 @@ pub const KAFKA_KEYS: &[KafkaKeys] = &[
             "sasl.oauthbearer.token.endpoint.url",
         ],
         "Nodes authenticate to each other with a certificate or a password, and fetch no tokens.",
+    ),
+    any(
+        &["sasl.oauthbearer.allow.unverified.audience", "sasl.oauthbearer.allow.unverified.issuer"],
+        "The audience and the issuer of a token are always verified, so OAUTHBEARER needs both expected values.",
     ),
     any(
         &["sasl.mechanism.controller.protocol"],

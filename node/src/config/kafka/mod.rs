@@ -226,6 +226,7 @@ mod tests {
             ("create.topic.policy.class.name=a.Policy", "would not be enforced"),
             ("listener.name.out.side.principal.builder.class=a.Builder", "other principals"),
             ("listener.name.outside.max.connections=5", "would not enforce"),
+            ("max.decompressed.message.bytes=1000", "would not enforce"),
             ("config.providers=file", "placeholders"),
             ("confluent.value.schema.validation=true", "schemas"),
             ("zookeeper.connect=z:1", "a cluster of its own"),
