@@ -26,16 +26,11 @@ pub const TOOL: Tool = Tool {
     run: |arguments| interruptible(run(arguments)),
 };
 
-/// The client APIs of Kafka 4.3 that [`ApiKey`] does not have.
+/// The client APIs of Kafka 4.4 that [`ApiKey`] does not have.
 const OTHER_APIS: &[(i16, &str)] = &[
     (34, "AlterReplicaLogDirs"),
     (71, "GetTelemetrySubscriptions"),
     (72, "PushTelemetry"),
-    (74, "ListConfigResources"),
-    (76, "ShareGroupHeartbeat"),
-    (77, "ShareGroupDescribe"),
-    (78, "ShareFetch"),
-    (79, "ShareAcknowledge"),
     (83, "InitializeShareGroupState"),
     (84, "ReadShareGroupState"),
     (85, "WriteShareGroupState"),
@@ -43,9 +38,7 @@ const OTHER_APIS: &[(i16, &str)] = &[
     (87, "ReadShareGroupStateSummary"),
     (88, "StreamsGroupHeartbeat"),
     (89, "StreamsGroupDescribe"),
-    (90, "DescribeShareGroupOffsets"),
-    (91, "AlterShareGroupOffsets"),
-    (92, "DeleteShareGroupOffsets"),
+    (93, "StreamsGroupTopologyDescriptionUpdate"),
 ];
 
 async fn run(arguments: &Arguments) -> Result<()> {
