@@ -64,7 +64,7 @@ class Tools:
 
     def run(self, tool, *words):
         """What a tool prints, and its exit code."""
-        name = tool if tool.startswith("kafka.") else PACKAGE + tool
+        name = PACKAGE + tool
         # ClusterTool's options belong to its subcommands.
         front = 1 if tool == "ClusterTool" else 0
         words = [name, *words[:front], "--bootstrap-server", self.cluster.address(), *words[front:]]
