@@ -1,6 +1,6 @@
 //! Kafka's common command line tools and Confluent's `cub`, for health checks, init containers and scripts.
 //!
-//! Standard output and exit codes are those of Kafka 4.3, except as `docs/kafka-tools.md` says. Standard error and the
+//! Standard output and exit codes are those of Kafka 4.4, except as `docs/kafka-tools.md` says. Standard error and the
 //! help are Highwater's own.
 //!
 //! Deliberately absent: settings from the `KAFKA_*` variables that configure a container's broker.

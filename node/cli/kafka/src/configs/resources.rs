@@ -1,8 +1,12 @@
 //! The configuration of topics, brokers and groups.
 
+use std::collections::BTreeSet;
+
+use highwater_client_machine::Target;
 use highwater_client_machine::admin::configs::{self, Resource};
 use highwater_terminal::sanitize::one_line;
 use highwater_terminal::table::print_line;
+use highwater_wire::ListConfigResourcesRequest;
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 
 use super::changes::Changes;
@@ -11,6 +15,9 @@ use crate::cluster::{Cluster, config_target};
 use crate::error::{Result, check, single, usage};
 use crate::groups::all_groups;
 use crate::java::{join, or_null};
+
+/// The `resource_type` of a group.
+const GROUP_TYPE: i8 = 32;
 
 /// Java's names for the values of `config_source`.
 const SOURCES: &[(i8, &str)] = &[
@@ -65,7 +72,11 @@ fn resource(kind: Kind, name: Option<&str>) -> Result<Resource<'_>> {
 async fn names(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>> {
     Ok(match kind {
         Kind::Topic => cluster.topics().await?.into_keys().collect(),
-        Kind::Group => all_groups(cluster).await?.into_keys().collect(),
+        Kind::Group => {
+            let mut groups = configured_groups(cluster).await.unwrap_or_default();
+            groups.extend(all_groups(cluster).await?.into_keys());
+            groups.into_iter().collect()
+        }
         Kind::Broker => cluster.brokers.iter().map(|broker| broker.node_id.to_string()).collect(),
         Kind::Client | Kind::User | Kind::Ip => unreachable!("these kinds have quotas instead"),
     })
@@ -74,9 +85,18 @@ async fn names(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>> {
 async fn is_missing(cluster: &mut Cluster, kind: Kind, name: &str) -> Result<bool> {
     // A group can be configured before it exists.
     if let Resource::Group(_) = resource(kind, Some(name))? {
-        return Ok(false);
+        let may_be_configured = configured_groups(cluster).await.is_none_or(|groups| groups.contains(name));
+        return Ok(!may_be_configured && !all_groups(cluster).await?.contains_key(name));
     }
     Ok(!names(cluster, kind).await?.iter().any(|existing| existing == name))
+}
+
+/// The groups that have a configuration. `None` if the broker is too old to list them, or the user may not.
+async fn configured_groups(cluster: &mut Cluster) -> Option<BTreeSet<String>> {
+    let request = ListConfigResourcesRequest { resource_types: vec![GROUP_TYPE] };
+    let response = cluster.call(Target::Any, request, |_| None).await.ok()?;
+    check(response.error_code, &None).ok()?;
+    Some(response.config_resources.into_iter().map(|group| group.resource_name).collect())
 }
 
 async fn print(cluster: &mut Cluster, kind: Kind, name: Option<&str>, shows_all: bool) -> Result<()> {

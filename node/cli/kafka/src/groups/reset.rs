@@ -116,7 +116,7 @@ impl Reset {
     fn partitions(&self, group: &str, commits: &Commits) -> Result<BTreeSet<Partition>> {
         if let Destination::Plan(plan) = &self.destination {
             if !plan.contains_key(group) {
-                announce("Error", &format!("No reset plan for group {group} found"));
+                announce("Error", &format!("No reset plan for group {group} found."));
             }
             return Ok(plan.get(group).into_iter().flat_map(Targets::keys).cloned().collect());
         }
