@@ -51,32 +51,38 @@ fn encoded<M: Message>(message: &M, version: i16) -> Bytes {
 
 macro_rules! comparisons {
     ($($name:ident = $key:literal, $module:ident, $request:ident, $response:ident, $asker:ident -> $asked:ident;)+) => {
-        $(
-            mod $module {
-                use super::*;
+        $(comparison!($name, $module, $request, $response);)+
+    };
+}
 
-                #[test]
-                fn requests_are_the_bytes_that_kafka_protocol_writes() {
-                    let versions = compare::<highwater_wire::$request, kafka_protocol::messages::$request>();
-                    assert!(!versions.is_empty(), "nothing was compared");
-                }
+macro_rules! comparison {
+    // The crate does not have this API of Kafka 4.4.
+    (UnregisterController, $($rest:tt)+) => {};
+    ($name:ident, $module:ident, $request:ident, $response:ident) => {
+        mod $module {
+            use super::*;
 
-                #[test]
-                fn responses_are_the_bytes_that_kafka_protocol_writes() {
-                    let versions = compare::<highwater_wire::$response, kafka_protocol::messages::$response>();
-                    assert!(!versions.is_empty(), "nothing was compared");
-                }
-
-                #[test]
-                fn headers_are_the_bytes_that_kafka_protocol_writes() {
-                    check_headers::<kafka_protocol::messages::$request, kafka_protocol::messages::$response>(
-                        |version| encode_request(&sample::<highwater_wire::$request>(1, version), version, 7, Some("me")),
-                        |version| encode_response(&sample::<highwater_wire::$response>(1, version), version, 7),
-                        highwater_wire::ApiKey::$name,
-                    );
-                }
+            #[test]
+            fn requests_are_the_bytes_that_kafka_protocol_writes() {
+                let versions = compare::<highwater_wire::$request, kafka_protocol::messages::$request>();
+                assert!(!versions.is_empty(), "nothing was compared");
             }
-        )+
+
+            #[test]
+            fn responses_are_the_bytes_that_kafka_protocol_writes() {
+                let versions = compare::<highwater_wire::$response, kafka_protocol::messages::$response>();
+                assert!(!versions.is_empty(), "nothing was compared");
+            }
+
+            #[test]
+            fn headers_are_the_bytes_that_kafka_protocol_writes() {
+                check_headers::<kafka_protocol::messages::$request, kafka_protocol::messages::$response>(
+                    |version| encode_request(&sample::<highwater_wire::$request>(1, version), version, 7, Some("me")),
+                    |version| encode_response(&sample::<highwater_wire::$response>(1, version), version, 7),
+                    highwater_wire::ApiKey::$name,
+                );
+            }
+        }
     };
 }
 

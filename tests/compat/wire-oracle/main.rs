@@ -11,6 +11,7 @@
 //! part of it. `oracle check` reads what Kafka has made, the same lines with a word `EXPECTED` more, and fails unless
 //! each decodes and encodes again as what is expected.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{self, BufRead, BufWriter, Write};
@@ -22,7 +23,7 @@ use highwater_wire::testing::{Sample, sample};
 use highwater_wire::transaction_records::{TransactionLogKey, TransactionLogValue};
 use highwater_wire::{
     AnyRequest, AnyResponse, ApiKey, ConsumerProtocolAssignment, ConsumerProtocolSubscription, Decoder, Encoded,
-    Encoder, ErrorCode, Message, with_kafka_apis,
+    Encoder, ErrorCode, Message, Records, ShareFetchResponse, with_kafka_apis,
 };
 
 /// Hands the messages that are of no API to a macro of the caller's.
@@ -47,6 +48,14 @@ macro_rules! with_structs {
             ConsumerGroupCurrentMemberAssignmentValue,
             ConsumerGroupRegularExpressionKey,
             ConsumerGroupRegularExpressionValue,
+            ShareGroupMetadataKey,
+            ShareGroupMetadataValue,
+            ShareGroupMemberMetadataKey,
+            ShareGroupMemberMetadataValue,
+            ShareGroupCurrentMemberAssignmentKey,
+            ShareGroupCurrentMemberAssignmentValue,
+            ShareGroupStatePartitionMetadataKey,
+            ShareGroupStatePartitionMetadataValue,
             TransactionLogKey,
             TransactionLogValue,
             ConsumerProtocolSubscription,
@@ -105,7 +114,7 @@ fn write(seeds: u64) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn write_messages<M: Message + Sample>(
+fn write_messages<M: Message + Sample + Any>(
     out: &mut impl Write,
     key: i16,
     direction: &str,
@@ -118,16 +127,27 @@ fn write_messages<M: Message + Sample>(
 }
 
 /// Random messages in every version, as hexadecimal digits.
-fn samples<M: Message + Sample>(seeds: u64) -> Result<Vec<(i16, String)>, Failure> {
+fn samples<M: Message + Sample + Any>(seeds: u64) -> Result<Vec<(i16, String)>, Failure> {
     let mut samples = Vec::new();
     for version in M::VERSIONS {
         for seed in 0..seeds {
             let mut encoder = Encoder::new();
-            sample::<M>(seed, version).encode_body(&mut encoder, version)?;
+            let mut message = sample::<M>(seed, version);
+            replace_null_records(&mut message);
+            message.encode_body(&mut encoder, version)?;
             samples.push((version, hex(&encoder.finish().into_bytes())));
         }
     }
     Ok(samples)
+}
+
+/// Only in a ShareFetch response are records not nullable, which their type does not express. The broker sends no null.
+fn replace_null_records(message: &mut dyn Any) {
+    let Some(response) = message.downcast_mut::<ShareFetchResponse>() else { return };
+    let partitions = response.responses.iter_mut().flat_map(|topic| &mut topic.partitions);
+    for partition in partitions.filter(|partition| partition.records == Records::Null) {
+        partition.records = Records::default();
+    }
 }
 
 fn check() -> Result<ExitCode, Failure> {
