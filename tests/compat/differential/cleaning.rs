@@ -2,7 +2,6 @@
 
 use std::io;
 
-use highwater_wire::ErrorCode;
 use highwater_wire::consumer_group_describe::ConsumerGroupDescribeRequest;
 use highwater_wire::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use highwater_wire::delete_groups::DeleteGroupsRequest;
@@ -10,6 +9,7 @@ use highwater_wire::describe_groups::DescribeGroupsRequest;
 use highwater_wire::find_coordinator::FindCoordinatorRequest;
 use highwater_wire::leave_group::{LeaveGroupRequest, MemberIdentity};
 use highwater_wire::list_groups::ListGroupsRequest;
+use highwater_wire::{ErrorCode, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest};
 
 use crate::side::Side;
 use crate::world::{expect_none, poll};
@@ -44,6 +44,7 @@ pub fn remove_groups(side: &mut Side) -> io::Result<()> {
     }
     let groups_names: Vec<_> = groups.into_iter().map(|group| group.group_id).collect();
     for group in &groups_names {
+        end_share_members(side, group)?;
         end_consumers(side, group)?;
         end_classic_members(side, group)?;
     }
@@ -68,6 +69,20 @@ fn end_consumers(side: &mut Side, group: &str) -> io::Result<()> {
             ..Default::default()
         };
         expect_none(side.ask(&leave, 1)?.error_code, "having a consumer leave")?;
+    }
+    Ok(())
+}
+
+fn end_share_members(side: &mut Side, group: &str) -> io::Result<()> {
+    let describe = ShareGroupDescribeRequest { group_ids: vec![group.to_owned()], ..Default::default() };
+    for member in side.ask(&describe, 1)?.groups.into_iter().flat_map(|group| group.members) {
+        let leave = ShareGroupHeartbeatRequest {
+            group_id: group.to_owned(),
+            member_id: member.member_id,
+            member_epoch: -1,
+            ..Default::default()
+        };
+        expect_none(side.ask(&leave, 1)?.error_code, "having a share consumer leave")?;
     }
     Ok(())
 }

@@ -8,8 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_wire::records::{Batches, TimestampType, records, verify_crc};
+use highwater_wire::share_fetch::PartitionData;
 use highwater_wire::testing::Tree;
-use highwater_wire::{AnyResponse, ErrorCode, Uuid};
+use highwater_wire::{AnyResponse, ErrorCode, Records, Uuid};
 
 use crate::ids::{Ids, Who};
 use crate::side::Answer;
@@ -37,7 +38,7 @@ pub fn compare(
     let mut comparison = Comparison { ids, own_words, found: Vec::new() };
     match (kafka, highwater) {
         (Answer::Response(kafka), Answer::Response(highwater)) => {
-            comparison.values("", "", &kafka.to_tree(), &highwater.to_tree());
+            comparison.values("", "", &tree_of(kafka), &tree_of(highwater));
             if fails_as_a_whole(step, kafka) {
                 let codes = comparison.found.iter_mut().filter(|found| found.path.ends_with("error_code"));
                 codes.for_each(|found| found.path = format!("{BESIDE_A_BAD_BATCH}.{}", found.path));
@@ -47,6 +48,49 @@ pub fn compare(
         _ => comparison.differ("(connection)", kind_of(kafka), kind_of(highwater)),
     }
     comparison.found
+}
+
+/// A response as it is compared. Of a ShareFetch only the acquired records count, because a consumer skips the others.
+fn tree_of(response: &AnyResponse) -> Tree {
+    let mut tree = response.to_tree();
+    let (AnyResponse::ShareFetch(fetch), Tree::Part(fields)) = (response, &mut tree) else { return tree };
+    let Some((_, Tree::List(topics))) = fields.iter_mut().find(|(name, _)| *name == "responses") else {
+        unreachable!("a ShareFetch response has topics")
+    };
+
+    let rows = topics.iter_mut().filter_map(partitions_mut).flatten();
+    for (row, data) in rows.zip(fetch.responses.iter().flat_map(|topic| &topic.partitions)) {
+        let Tree::Part(fields) = row else { unreachable!("a partition has fields") };
+        fields.retain(|(name, _)| !matches!(*name, "records" | "acquired_records"));
+        fields.push(("delivered", delivered(data).unwrap_or_else(|error| Tree::Text(error.to_string()))));
+    }
+    tree
+}
+
+/// The records that a share consumer hands to its application, with their delivery counts.
+fn delivered(partition: &PartitionData) -> Result<Tree, crate::Failure> {
+    let Records::Inline(bytes) = &partition.records else { return Ok(Tree::Null) };
+    let mut rows = Vec::new();
+    for batch in Batches(bytes.clone()) {
+        let (header, batch) = batch?;
+        verify_crc(&batch)?;
+        if header.is_control() {
+            continue;
+        }
+
+        for found in records(&batch, RECORDS_BYTES_MAX)? {
+            let found = found?;
+            let mut ranges = partition.acquired_records.iter();
+            if let Some(range) = ranges.find(|range| (range.first_offset..=range.last_offset).contains(&found.offset)) {
+                rows.push(Tree::Part(vec![
+                    ("offset", Tree::Integer(found.offset)),
+                    ("delivery_count", Tree::Integer(range.delivery_count.into())),
+                    ("record", record(found)),
+                ]));
+            }
+        }
+    }
+    Ok(Tree::List(rows))
 }
 
 fn kind_of(answer: &Answer) -> String {
@@ -245,10 +289,14 @@ impl Comparison<'_> {
     /// A value as it is compared and shown.
     fn shown(&self, who: Who, field: &str, value: &Tree) -> String {
         match (field, value) {
-            ("partition_error_code" | "error_code" | "topic_config_error_code", Tree::Integer(code)) => {
-                error_name(*code)
-            }
-            ("error_message" | "batch_index_error_message" | "documentation", Tree::Text(text)) => {
+            (
+                "partition_error_code" | "error_code" | "topic_config_error_code" | "acknowledge_error_code",
+                Tree::Integer(code),
+            ) => error_name(*code),
+            (
+                "error_message" | "acknowledge_error_message" | "batch_index_error_message" | "documentation",
+                Tree::Text(text),
+            ) => {
                 if text.is_empty() {
                     "null".to_owned()
                 } else {
@@ -260,8 +308,10 @@ impl Comparison<'_> {
                 "PORT".to_owned()
             }
             ("finalized_features_epoch", Tree::Integer(0..)) => "an offset".to_owned(),
-            // Only Highwater has this tagged field.
-            ("allocated_bytes", Tree::Integer(_)) => "optional".to_owned(),
+            // Only Highwater has these tagged fields.
+            ("allocated_bytes" | "oldest_timestamp_ms" | "retrying" | "pending_dead_letters", Tree::Integer(_)) => {
+                "optional".to_owned()
+            }
             ("total_bytes" | "usable_bytes", Tree::Integer(1..)) => "bytes".to_owned(),
             (field, Tree::Integer(time)) if TIMES.contains(&field) && is_present(*time) => "now".to_owned(),
             (_, Tree::Text(text)) => format!("{:?}", self.own_word(who, text)),
@@ -409,7 +459,7 @@ mod tests {
         PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
         TopicProduceResponse,
     };
-    use highwater_wire::{AnyRequest, ApiVersionsRequest, Records};
+    use highwater_wire::{AnyRequest, ApiVersionsRequest};
 
     use super::*;
 

@@ -44,7 +44,9 @@ fn collect(tree: &Tree, codes: &mut Vec<String>) {
         Tree::Part(fields) => {
             for (name, value) in fields {
                 match value {
-                    Tree::Integer(code) if matches!(*name, "error_code" | "partition_error_code") => {
+                    Tree::Integer(code)
+                        if matches!(*name, "error_code" | "partition_error_code" | "acknowledge_error_code") =>
+                    {
                         let known = i16::try_from(*code).ok().and_then(|code| ErrorCode::try_from(code).ok());
                         codes.push(known.map_or_else(|| code.to_string(), |code| code.name().to_owned()));
                     }

@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 
 use highwater_wire::Uuid;
 
+/// Our name for the id of a broker's cluster.
+pub const CLUSTER: &str = "CLUSTER";
+
 /// One of the two brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
@@ -36,6 +39,8 @@ pub struct Ids {
     pub sessions: Table<i32>,
     /// Of members of groups.
     pub members: Table<String>,
+    /// Of the two clusters.
+    pub clusters: [String; 2],
     /// How many sequences were played before.
     pub sequence: u32,
     /// The step that is being compared, and how many names it has given.
@@ -83,7 +88,7 @@ impl<T: Ord + Clone> Table<T> {
 impl Ids {
     /// Forgets all, for the next sequence.
     pub fn begin_sequence(&mut self) {
-        *self = Self { sequence: self.sequence + 1, ..Self::default() };
+        *self = Self { sequence: self.sequence + 1, clusters: self.clusters.clone(), ..Self::default() };
     }
 
     /// Names from now on follow from this step.

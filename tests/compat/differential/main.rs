@@ -3,10 +3,11 @@
 //! ```text
 //! differential --kafka ADDRESS --highwater ADDRESS [--seed N] [--requests N] [--steps N] [--sequence N]
 //!              [--differences FILE] [--kafka-dir DIR] [--highwater-dir DIR] [--no-shrink] [--lines] [--rules]
+//!              [--conversation NAME|all]
 //! ```
 //! A run is a row of sequences, each a function of the seed and its number and each begun on brokers without topics. What
 //! is known to differ stands in `differences.txt`, with the reason. A sequence that shows anything else is made as short
-//! as it can be and printed; the run goes on and fails at its end.
+//! as it can be and printed; the run goes on and fails at its end. Conversations with share groups follow the sequences.
 
 #![allow(clippy::print_stdout)]
 
@@ -21,6 +22,7 @@ mod ids;
 mod model;
 mod rules;
 mod run;
+mod share;
 mod shrink;
 mod side;
 mod step;
@@ -41,10 +43,14 @@ use findings::Findings;
 use generate::Served;
 use ids::Who;
 use run::Run;
+use share::Conversation;
 use side::Side;
 use world::World;
 
 type Failure = Box<dyn std::error::Error>;
+
+/// A run has one random conversation with a share group for so many `--requests`.
+const REQUESTS_PER_RANDOM_CONVERSATION: usize = 600;
 
 /// How a run was asked for.
 #[derive(Debug)]
@@ -55,6 +61,7 @@ struct Options {
     requests: usize,
     steps: u32,
     sequence: Option<u64>,
+    conversation: Option<String>,
     differences: String,
     words: Vec<(Who, String, &'static str)>,
     shrink: bool,
@@ -80,21 +87,11 @@ fn main() -> Result<ExitCode, Failure> {
     let begin = Instant::now();
     let findings = Findings::default();
     let mut run = Run { brokers: &mut world, known: &mut known, out: io::stdout(), shrink: options.shrink, findings };
-    let first = options.sequence.unwrap_or(0);
-    for sequence in first.. {
-        let how =
-            format!("--seed {} --sequence {sequence}{}", options.seed, if options.rules { " --rules" } else { "" });
-        let mut dice = Dice::new(options.seed.wrapping_mul(1_000_003).wrapping_add(sequence));
-        run.brokers.rules = options.rules.then(|| rules::draw(&mut dice));
-        run.play_sequence(&how, |model, number| {
-            (number < options.steps).then(|| match sequence % 4 {
-                3 => model.transactional.step(&mut dice, number),
-                _ => generate::step(&mut dice, model, &served, number),
-            })
-        })?;
-        if options.sequence.is_some() || run.findings.requests >= options.requests {
-            break;
-        }
+    if options.conversation.is_none() {
+        play_sequences(&mut run, &options, &served)?;
+    }
+    if options.sequence.is_none() {
+        play_conversations(&mut run, &options)?;
     }
     let findings = run.findings;
     findings.report(&mut io::stdout(), begin.elapsed())?;
@@ -104,7 +101,52 @@ fn main() -> Result<ExitCode, Failure> {
     Ok(if findings.unexplained == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
+fn play_sequences(run: &mut Run<'_, World, io::Stdout>, options: &Options, served: &Served) -> io::Result<()> {
+    let first = options.sequence.unwrap_or(0);
+    for sequence in first.. {
+        let how = options.replay(&format!("--sequence {sequence}"));
+        let mut dice = Dice::new(options.seed.wrapping_mul(1_000_003).wrapping_add(sequence));
+        run.brokers.rules = options.rules.then(|| rules::draw(&mut dice));
+        run.play_sequence(&how, |model, number| {
+            (number < options.steps).then(|| match sequence % 4 {
+                3 => model.transactional.step(&mut dice, model, number),
+                _ => generate::step(&mut dice, model, served, number),
+            })
+        })?;
+        if options.sequence.is_some() || run.findings.requests >= options.requests {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn play_conversations(run: &mut Run<'_, World, io::Stdout>, options: &Options) -> Result<(), Failure> {
+    let random_count = options.requests.div_ceil(REQUESTS_PER_RANDOM_CONVERSATION) as u64;
+    let mut conversations = Conversation::all(options.seed, random_count, options.rules);
+    if let Some(name) = options.conversation.as_ref().filter(|name| *name != "all") {
+        conversations.retain(|conversation| conversation.name == *name);
+        if conversations.is_empty() {
+            return Err(format!("there is no conversation {name}").into());
+        }
+    }
+
+    // Without one of its steps, a conversation would have the wrong epochs and wait for records that never come.
+    run.shrink = false;
+    run.brokers.rules = options.rules.then(rules::allow_all);
+    run.brokers.prepare_share_groups()?;
+    for conversation in conversations {
+        let how = options.replay(&format!("--requests {} --conversation {}", options.requests, conversation.name));
+        run.play_sequence(&how, conversation.steps())?;
+    }
+    Ok(())
+}
+
 impl Options {
+    /// The arguments that play a part of this run again.
+    fn replay(&self, part: &str) -> String {
+        format!("--seed {} {part}{}", self.seed, if self.rules { " --rules" } else { "" })
+    }
+
     fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Self, Failure> {
         let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
         let now = std::time::SystemTime::UNIX_EPOCH.elapsed()?;
@@ -115,6 +157,7 @@ impl Options {
             requests: 20_000,
             steps: 150,
             sequence: None,
+            conversation: None,
             differences: concat!(env!("CARGO_MANIFEST_DIR"), "/differences.txt").to_owned(),
             words: Vec::new(),
             shrink: true,
@@ -130,6 +173,7 @@ impl Options {
                 "--requests" => options.requests = value()?.parse()?,
                 "--steps" => options.steps = value()?.parse()?,
                 "--sequence" => options.sequence = Some(value()?.parse()?),
+                "--conversation" => options.conversation = Some(value()?),
                 "--differences" => options.differences = value()?,
                 "--kafka-dir" => options.words.push((Who::Kafka, value()?, "DIR")),
                 "--highwater-dir" => options.words.push((Who::Highwater, value()?, "DIR")),

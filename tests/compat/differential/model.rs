@@ -23,6 +23,8 @@ pub struct Model {
     pub producers: Vec<Producer>,
     /// Those with a transactional id.
     pub transactional: crate::transactions::Producers,
+    /// The members of the share group.
+    pub share: crate::share::Members,
     /// Open fetch sessions: id, the epoch that comes next, and whether they name topics by id.
     pub sessions: Vec<Session>,
     /// Groups with what they have of members.
@@ -144,6 +146,7 @@ impl Model {
     /// Takes note of what Kafka has answered.
     pub fn learn(&mut self, step: &Step, response: &AnyResponse, ids: &Ids) {
         self.transactional.learn(&step.request, response, ids);
+        self.share.learn(&step.request, response);
         let topic_name = |id: &Uuid| ids.topics.name(Who::Kafka, id).copied().filter(|id| *id != Uuid::ZERO);
         match (&step.request, response) {
             (AnyRequest::CreateTopics(request), AnyResponse::CreateTopics(response)) if !request.validate_only => {

@@ -58,6 +58,16 @@ pub fn draw(dice: &mut Dice) -> Vec<AclCreation> {
     rules
 }
 
+/// The rules that allow steps everything.
+pub fn allow_all() -> Vec<AclCreation> {
+    RESOURCES.map(|(kind, all, _)| rule(STRANGER, Permission::Allow, Operation::All, kind, all)).into()
+}
+
+/// A rule that denies steps one operation.
+pub fn denial(operation: Operation, kind: ResourceType, name: &str) -> AclCreation {
+    rule(STRANGER, Permission::Deny, operation, kind, name)
+}
+
 /// Takes away the rules, users and quotas that a sequence has left, and makes these rules.
 pub fn reset(side: &mut Side, rules: &[AclCreation]) -> io::Result<()> {
     let filters = [STRANGER.to_string(), WILDCARD.to_owned()].map(|host| DeleteAclsFilter {

@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use highwater_wire::records::{BatchHeader, Batches, crc32c};
 use highwater_wire::{AnyRequest, ApiKey, Records, Uuid};
 
-use crate::ids::{Ids, Who};
+use crate::ids::{CLUSTER, Ids, Who};
 
 /// A request, in our names, and what is done to its bytes.
 #[derive(Clone, Debug)]
@@ -106,7 +106,11 @@ fn put(frame: &mut [u8], at: usize, bytes: &[u8]) {
 fn translate(mut request: AnyRequest, who: Who, ids: &Ids) -> AnyRequest {
     let topic = |id: &mut Uuid| *id = ids.topics.id(who, id);
     crate::transactions::translate(&mut request, who, ids);
+    crate::share::translate(&mut request, who, ids);
     match &mut request {
+        AnyRequest::ApiVersions(request) if request.cluster_id.as_deref() == Some(CLUSTER) => {
+            request.cluster_id = Some(ids.clusters[who as usize].clone());
+        }
         AnyRequest::Metadata(metadata) => {
             metadata.topics.iter_mut().flatten().for_each(|wanted| topic(&mut wanted.topic_id));
         }
@@ -145,6 +149,11 @@ fn translate_groups(request: &mut AnyRequest, who: Who, ids: &Ids) {
         AnyRequest::OffsetCommit(commit) => {
             member(&mut commit.member_id);
             commit.topics.iter_mut().for_each(|committed| topic(&mut committed.topic_id));
+        }
+        AnyRequest::TxnOffsetCommit(commit) => {
+            for committed in &mut commit.topics {
+                topic(&mut committed.topic_id);
+            }
         }
         AnyRequest::OffsetFetch(fetch) => {
             for group in &mut fetch.groups {

@@ -17,6 +17,7 @@ use highwater_wire::*;
 
 use crate::dice::Dice;
 use crate::ids::{Ids, Who};
+use crate::model::Model;
 use crate::side::Side;
 use crate::step::Step;
 use crate::world::poll;
@@ -50,7 +51,7 @@ struct Draw<'a> {
 
 impl Producers {
     /// Draws the next step of such a sequence.
-    pub fn step(&self, dice: &mut Dice, number: u32) -> Step {
+    pub fn step(&self, dice: &mut Dice, model: &Model, number: u32) -> Step {
         let id = match dice.below(30) {
             0 => "x".repeat(LONG_ID_BYTES),
             1 => String::new(),
@@ -73,7 +74,7 @@ impl Producers {
             1..5 => draw.add_partitions(),
             5..11 => draw.produce(),
             11 => draw.add_offsets(),
-            12..14 => draw.commit_offsets(),
+            12..14 => draw.commit_offsets(model, number),
             14..18 => draw.end(),
             18 if is_known && draw.dice.once_in(3) => draw.abort_by_hand(&self.0[&draw.id]),
             18..22 => draw.read(),
@@ -182,9 +183,14 @@ impl Draw<'_> {
         )
     }
 
-    fn commit_offsets(&mut self) -> (AnyRequest, i16) {
+    fn commit_offsets(&mut self, model: &Model, number: u32) -> (AnyRequest, i16) {
         let (transactional_id, producer_id, producer_epoch) = self.who();
-        let version = if self.bumps { 5 } else { self.version(0, 4) };
+        let version = if self.bumps { 5 + (number % 2) as i16 } else { self.version(0, 4) };
+        let topic_id = match number % 15 {
+            0 => Uuid::ZERO,
+            1 => Uuid(0xdead_beef),
+            _ => model.topics.get(TOPIC).and_then(|topic| topic.id).unwrap_or_default(),
+        };
         let row = TxnOffsetCommitRequestPartition {
             partition_index: self.partition(),
             committed_offset: self.dice.below(100) as i64,
@@ -196,7 +202,7 @@ impl Draw<'_> {
             producer_id,
             producer_epoch,
             generation_id: if version >= 3 && self.dice.once_in(8) { 3 } else { -1 },
-            topics: vec![TxnOffsetCommitRequestTopic { name: TOPIC.to_owned(), partitions: vec![row] }],
+            topics: vec![TxnOffsetCommitRequestTopic { name: TOPIC.to_owned(), topic_id, partitions: vec![row] }],
             ..Default::default()
         };
         (request.into(), version)

@@ -22,11 +22,11 @@ use highwater_wire::{AnyRequest, AnyResponse, ErrorCode, Records};
 
 use crate::compare::compare;
 use crate::generate::BROKER_KEYS;
-use crate::ids::{Ids, Who};
+use crate::ids::{CLUSTER, Ids, Who};
 use crate::run::{Brokers, Outcome};
 use crate::side::{Answer, Side};
 use crate::step::Step;
-use crate::{cleaning, rules, transactions};
+use crate::{cleaning, rules, share, transactions};
 
 /// A topic that only the settling uses; it outlives the sequences.
 pub const BARRIER: &str = "barrier";
@@ -64,9 +64,9 @@ impl World {
             make_barrier(side)?;
         }
         world.settle()?;
-        for side in [&mut world.kafka, &mut world.highwater] {
-            let cluster = metadata(side)?.cluster_id.unwrap_or_default();
-            side.own_words.push((cluster, "CLUSTER"));
+        for (side, cluster) in [&mut world.kafka, &mut world.highwater].into_iter().zip(&mut world.ids.clusters) {
+            *cluster = metadata(side)?.cluster_id.unwrap_or_default();
+            side.own_words.push((cluster.clone(), CLUSTER));
         }
         Ok(world)
     }
@@ -76,6 +76,11 @@ impl World {
         [&mut self.kafka, &mut self.highwater]
             .into_iter()
             .try_for_each(|side| rules::take_over(side).and_then(|()| side.estrange()))
+    }
+
+    /// Waits until Kafka can store the state of share groups.
+    pub fn prepare_share_groups(&mut self) -> io::Result<()> {
+        share::wait_for_coordinator(&mut self.kafka)
     }
 
     /// Adds a word that only one broker uses.
@@ -115,6 +120,7 @@ impl Brokers for World {
         for side in [&mut self.kafka, &mut self.highwater] {
             self.rules.iter().try_for_each(|rules| rules::reset(side, rules))?;
             transactions::abort_all(side)?;
+            share::reset(side)?;
             cleaning::remove_groups(side)?;
             let clear = |name: &str| AlterConfigsResource {
                 resource_type: 4,
@@ -165,6 +171,11 @@ impl Brokers for World {
         }
         if matches!(step.request, AnyRequest::EndTxn(_) | AnyRequest::InitProducerId(_)) {
             [&mut self.kafka, &mut self.highwater].into_iter().try_for_each(transactions::wait_for_markers)?;
+        }
+        if let AnyRequest::ShareGroupHeartbeat(heartbeat) = &step.request
+            && has_success(&kafka)
+        {
+            share::wait_for_state(&mut self.kafka, heartbeat)?;
         }
         let mut ends = Vec::new();
         if step.is_silent() {

@@ -9,6 +9,7 @@ use highwater_wire::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsTopics,
 };
 use highwater_wire::unregister_broker::UnregisterBrokerRequest;
+use highwater_wire::unregister_controller::UnregisterControllerRequest;
 
 use super::Draw;
 
@@ -52,6 +53,11 @@ impl Draw<'_> {
         };
         let partitions = vec![PartitionRequest { partition_index: self.dice.pick(&[0, 0, 0, 0, 1, -1]) }];
         DescribeQuorumRequest { topics: vec![TopicRequest { topic_name, partitions }] }
+    }
+
+    /// Of a controller that is not there: the only one must stay.
+    pub(super) fn unregister_controller(&mut self) -> UnregisterControllerRequest {
+        UnregisterControllerRequest { controller_id: self.dice.pick(&[-1, 2, 99, i32::MAX]) }
     }
 
     /// Of a broker that is not there: the only one must stay.

@@ -3,6 +3,7 @@
 use highwater_wire::alter_configs::{self, AlterConfigsRequest};
 use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use highwater_wire::incremental_alter_configs::{self, IncrementalAlterConfigsRequest};
+use highwater_wire::list_config_resources::ListConfigResourcesRequest;
 
 use super::Draw;
 
@@ -19,6 +20,7 @@ const TOPIC_KEYS: &[(&str, &[&str])] = &[
     ("compression.lz4.level", &["1", "17", "0", "18"]),
     ("compression.zstd.level", &["1", "22", "23", "-131072", "-131073"]),
     ("delete.retention.ms", &["0", "1000", "-1"]),
+    ("errors.deadletterqueue.group.enable", &["true", "false", "x"]),
     ("file.delete.delay.ms", &["0", "60000", "-1", "1.5"]),
     ("flush.messages", &["1", "100", "0", "-1", "9223372036854775807"]),
     ("flush.ms", &["0", "1000", "-1"]),
@@ -28,6 +30,7 @@ const TOPIC_KEYS: &[(&str, &[&str])] = &[
     ("local.retention.bytes", &["-2", "-1", "100", "-3"]),
     ("local.retention.ms", &["-2", "-1", "100", "-3"]),
     ("max.compaction.lag.ms", &["1", "100000", "0", "-1"]),
+    ("max.decompressed.message.bytes", &["2147483639", "2147483640", "0"]),
     ("max.message.bytes", &["1048588", "1000", "100", "0", "-1", "abc", "2147483648", " 2000 ", "0x10", "1e3", "+5"]),
     ("message.timestamp.after.max.ms", &["3600000", "9223372036854775807", "0", "-1"]),
     ("message.timestamp.before.max.ms", &["9223372036854775807", "1000", "-1"]),
@@ -36,6 +39,8 @@ const TOPIC_KEYS: &[(&str, &[&str])] = &[
     ("min.compaction.lag.ms", &["0", "1000", "-1"]),
     ("min.insync.replicas", &["1", "2", "0", "-1"]),
     ("preallocate", &["false", "true", "TRUE", "yes", "1", " true"]),
+    ("remote.copy.lag.bytes", &["-1", "0", "-2"]),
+    ("remote.copy.lag.ms", &["-1", "0", "-2"]),
     ("remote.storage.enable", &["false", "true"]),
     // Nothing that would have old segments deleted: when that happens is each broker's affair.
     ("retention.bytes", &["-1", "1000000000", "1.0", ""]),
@@ -91,6 +96,12 @@ impl Draw<'_> {
             include_synonyms: self.dice.once_in(2),
             include_documentation: self.version >= 3 && self.dice.once_in(3),
         }
+    }
+
+    pub(super) fn list_config_resources(&mut self) -> ListConfigResourcesRequest {
+        let count = if self.version == 0 { 0 } else { self.dice.below(4) };
+        let types = [TOPIC, TOPIC, BROKER, BROKER, 8, 16, 32, 0, 3];
+        ListConfigResourcesRequest { resource_types: (0..count).map(|_| self.dice.pick(&types)).collect() }
     }
 
     fn described_resource(&mut self) -> DescribeConfigsResource {

@@ -14,6 +14,7 @@ use highwater_wire::heartbeat::HeartbeatRequest;
 use highwater_wire::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use highwater_wire::leave_group::{LeaveGroupRequest, MemberIdentity};
 use highwater_wire::list_groups::ListGroupsRequest;
+use highwater_wire::share_group_describe::ShareGroupDescribeRequest;
 use highwater_wire::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
 use super::Draw;
@@ -221,6 +222,10 @@ impl Draw<'_> {
     pub(super) fn consumer_group_describe(&mut self) -> ConsumerGroupDescribeRequest {
         let include_authorized_operations = self.dice.once_in(3);
         ConsumerGroupDescribeRequest { group_ids: self.group_ids(), include_authorized_operations }
+    }
+
+    pub(super) fn share_group_describe(&mut self) -> ShareGroupDescribeRequest {
+        ShareGroupDescribeRequest { group_ids: self.group_ids(), include_authorized_operations: self.dice.once_in(3) }
     }
 
     pub(super) fn consumer_group_heartbeat(&mut self) -> ConsumerGroupHeartbeatRequest {

@@ -20,6 +20,7 @@ use highwater_wire::testing::Source;
 use highwater_wire::{AnyRequest, ApiKey, Records, Uuid};
 
 use crate::dice::Dice;
+use crate::ids::CLUSTER;
 use crate::model::Model;
 use crate::step::{Damage, Step};
 
@@ -72,6 +73,9 @@ const WEIGHTS: &[(ApiKey, usize)] = &[
     (ApiKey::ListPartitionReassignments, 2),
     (ApiKey::DescribeQuorum, 2),
     (ApiKey::UnregisterBroker, 1),
+    (ApiKey::UnregisterController, 1),
+    (ApiKey::ListConfigResources, 2),
+    (ApiKey::ShareGroupDescribe, 1),
     (ApiKey::DescribeAcls, 1),
     (ApiKey::CreateAcls, 1),
     (ApiKey::DeleteAcls, 1),
@@ -141,7 +145,7 @@ fn version(dice: &mut Dice, served: &RangeInclusive<i16>) -> i16 {
 /// Spoils a frame. Where it is cut, it is cut inside its header: what a body lacks, another version may not need.
 fn damage(dice: &mut Dice, api: ApiKey, served: &RangeInclusive<i16>) -> Damage {
     match dice.below(3) {
-        0 => Damage::Key(dice.pick(&[-1, 93, 999, i16::MAX])),
+        0 => Damage::Key(dice.pick(&[-1, 95, 999, i16::MAX])),
         1 => Damage::Cut(dice.pick(&[0, 1, 3, 7, 9])),
         _ if api == ApiKey::Produce => Damage::Version(dice.pick(&[-1, served.end() + 1, i16::MAX])),
         _ => Damage::Version(dice.pick(&[-1, served.start() - 1, served.end() + 1, i16::MAX, i16::MIN])),
@@ -186,6 +190,9 @@ impl Draw<'_> {
             ApiKey::ListPartitionReassignments => self.list_partition_reassignments().into(),
             ApiKey::DescribeQuorum => self.describe_quorum().into(),
             ApiKey::UnregisterBroker => self.unregister_broker().into(),
+            ApiKey::UnregisterController => self.unregister_controller().into(),
+            ApiKey::ListConfigResources => self.list_config_resources().into(),
+            ApiKey::ShareGroupDescribe => self.share_group_describe().into(),
             ApiKey::DescribeAcls => self.describe_acls().into(),
             ApiKey::CreateAcls => self.create_acls().into(),
             ApiKey::DeleteAcls => self.delete_acls().into(),
@@ -224,6 +231,15 @@ impl Draw<'_> {
             | ApiKey::DescribeProducers
             | ApiKey::DescribeTransactions
             | ApiKey::ListTransactions
+            | ApiKey::ShareGroupHeartbeat
+            | ApiKey::ShareFetch
+            | ApiKey::ShareAcknowledge
+            | ApiKey::DescribeShareGroupOffsets
+            | ApiKey::AlterShareGroupOffsets
+            | ApiKey::DeleteShareGroupOffsets
+            | ApiKey::UpdateShareState
+            | ApiKey::DescribeBacklog
+            | ApiKey::RedriveRecords
             | ApiKey::UpdateFeatures
             | ApiKey::AddRaftVoter
             | ApiKey::RemoveRaftVoter => unreachable!("an API without a weight is not drawn"),
@@ -318,6 +334,7 @@ impl Draw<'_> {
             }
             AnyRequest::ElectLeaders(elect) => elect.timeout_ms = 30_000,
             AnyRequest::UnregisterBroker(unregister) => *unregister = self.unregister_broker(),
+            AnyRequest::UnregisterController(unregister) => *unregister = self.unregister_controller(),
             AnyRequest::DescribeAcls(describe) => *describe = self.describe_acls(),
             AnyRequest::CreateAcls(create) => *create = self.create_acls(),
             AnyRequest::DeleteAcls(delete) => *delete = self.delete_acls(),
@@ -337,7 +354,12 @@ impl Draw<'_> {
         let words = ["highwater", "1.0", "", "-", "a b", "é"];
         let good = !self.dice.once_in(4);
         let mut word = || if good { "tests-1.0".to_owned() } else { self.dice.pick(&words).to_owned() };
-        ApiVersionsRequest { client_software_name: word(), client_software_version: word(), ..Default::default() }
+        ApiVersionsRequest {
+            client_software_name: word(),
+            client_software_version: word(),
+            cluster_id: self.dice.pick(&[None, Some(CLUSTER), Some(CLUSTER), Some("other")]).map(str::to_owned),
+            node_id: self.dice.pick(&[-1, 1, 1, 2]),
+        }
     }
 
     fn init_producer_id(&mut self) -> InitProducerIdRequest {
