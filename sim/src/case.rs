@@ -32,6 +32,8 @@ pub struct Case {
     pub left_out: BTreeSet<usize>,
     /// Whether it has users, ACLs and quotas.
     pub is_secured: bool,
+    /// Whether it has share groups.
+    pub has_share_groups: bool,
     /// What it stresses.
     pub stress: Stress,
     /// When all faults are healed.
@@ -52,6 +54,7 @@ impl Case {
             rng_seed: None,
             left_out: BTreeSet::new(),
             is_secured: drawn.access.is_some(),
+            has_share_groups: drawn.shares.is_some(),
             stress: drawn.stress,
             heal_at: drawn.heal_at,
             schedule: drawn.faults,
@@ -107,7 +110,11 @@ impl Case {
     }
 
     fn drawn(&self) -> Options {
-        let variation = Variation { stress: Some(self.stress), ..self.variation.clone() };
+        let variation = Variation {
+            stress: Some(self.stress),
+            share_groups: Some(self.has_share_groups),
+            ..self.variation.clone()
+        };
         Options::draw(self.seed, &variation).with_access(self.seed, self.is_secured)
     }
 }

@@ -16,6 +16,7 @@ mod operators;
 mod overrides;
 mod replaced;
 mod secured;
+mod shares;
 mod steady;
 mod stress;
 mod transactions;
@@ -36,6 +37,7 @@ pub use self::kind::Kind;
 pub use self::library::LibraryOptions;
 pub use self::operators::Duty;
 pub use self::secured::AccessOptions;
+pub use self::shares::{Cleanup, FeederOptions, Habit, ShareGroupOptions, ShareOptions, WorkerOptions};
 pub use self::stress::{Bursts, Limits, SpaceOptions, Stress};
 pub use self::transactions::{TransactionOptions, Transactor};
 pub use self::variation::{Variation, parse_brokers};
@@ -65,6 +67,8 @@ pub struct Options {
     pub transactions: Option<TransactionOptions>,
     /// Users, ACLs and quotas, if the run is secured.
     pub access: Option<AccessOptions>,
+    /// The share groups, if there are any.
+    pub shares: Option<ShareOptions>,
     /// Whether the admin keeps creating, altering and deleting topics.
     pub admin: bool,
     /// The admin's think time.
@@ -261,6 +265,7 @@ impl Options {
             .with_write_ahead(seed, variation)
             .with_direct_io(seed, variation)
             .with_stress(seed, variation)
+            .with_share_groups(seed, variation)
             .maybe_with_access(seed, variation);
         // As a replay does, so that the options allow for the faults that were drawn last too.
         let schedule = std::mem::take(&mut options.faults);
@@ -341,6 +346,7 @@ impl Options {
             library: None,
             transactions: None,
             access: None,
+            shares: None,
             judge: Judge::Oracle,
         };
         let rng = |concern, index| Stream::new(seed, concern, index);

@@ -13,7 +13,7 @@
 //! * **FetchFenced**: a broker rejects a fetch with a leader epoch that it knows to be stale (KIP-320).
 //! * **TimestampLookup**: a lookup finds the first record at or after a timestamp.
 //! * Those of [`access`], [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`reassignments`], [`quorum`],
-//!   [`replicas`] and [`stability`].
+//!   [`replicas`], [`shares`] and [`stability`].
 
 pub mod access;
 mod audit;
@@ -35,6 +35,7 @@ mod reassignments;
 mod recreated_topics;
 mod replicas;
 mod scopes;
+pub mod shares;
 mod stability;
 mod writes;
 
@@ -120,6 +121,8 @@ pub struct Oracle {
     library: Option<LibraryGroup>,
     /// What was written in transactions.
     pub ledger: ledger::Ledger,
+    /// What the share groups have done.
+    pub shares: shares::Shares,
     images: Images,
     decisions: decisions::Decisions,
     quorum: QuorumHistory,
@@ -177,6 +180,7 @@ impl Oracle {
             groups: options.groups.iter().map(GroupHistory::new).collect(),
             library: options.library.as_ref().map(|_| LibraryGroup::default()),
             ledger: ledger::Ledger::default(),
+            shares: options.shares.as_ref().map(shares::Shares::new).unwrap_or_default(),
             images: Images::default(),
             decisions: decisions::Decisions::default(),
             quorum: QuorumHistory::default(),

@@ -137,7 +137,7 @@ pub fn cluster_of(seed: u64, variation: Variation) -> Case {
     // Only batches have checksums, so a response that is corrupted in transit may name any offset.
     let variation = Variation { without: vec![FaultClass::Noise], ..variation };
     let unstressed = Case::of_seed(seed, &Variation { stress: Some(Stress::None), ..variation.clone() });
-    let mut cluster = Case { is_secured: false, variation, ..unstressed };
+    let mut cluster = Case { is_secured: false, has_share_groups: false, variation, ..unstressed };
     // The first client creates topics, and stands for the operators. Producers and consumers would only cost time.
     cluster.left_out = cluster.clients().into_iter().skip(1).collect();
     // A few seeds draw a fault that is due after the heal, which a case file cannot express.

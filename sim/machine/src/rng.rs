@@ -44,6 +44,8 @@ pub enum Concern {
     Access,
     /// Overload, and the faults around segment recycling.
     Stress,
+    /// Whether a run has share groups, and what their clients do.
+    Shares,
 }
 
 /// The number of streams reserved for one concern.

@@ -5,6 +5,7 @@
 //! seed 158
 //! options --brokers 3
 //! secured
+//! share-groups
 //! stress overload-with-faults
 //! without-clients 0 4 5
 //! dice 2
@@ -17,6 +18,7 @@
 //!
 //! Only the seed is required. Anything not given is drawn from the seed, except the faults: a case has exactly those
 //! that its file lists. It has users, ACLs and quotas only if it says `secured`, and a stress only if it names one.
+//! It has share groups only if it says `share-groups`, or its options do.
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -60,6 +62,8 @@ impl Case {
         case.stress = stress.unwrap_or_default();
         case.schedule = Vec::new();
         case.is_secured = lines.take("secured", parse_nothing)?.is_some();
+        case.has_share_groups = lines.take("share-groups", parse_nothing)?.is_some()
+            || case.has_share_groups && variation.share_groups.is_some();
         case.rng_seed = lines.take("dice", parse_number)?.map(|(_, rng_seed)| rng_seed);
         case.shows = lines.take("shows", parse_name)?.map(|(_, property)| property);
         if let Some((_, heal_at)) = lines.take("heals", parse_time)? {
@@ -78,7 +82,8 @@ impl Case {
         let options = case.options();
         for (line, words) in lines.0 {
             if !words.starts_with(|letter: char| letter.is_ascii_digit()) {
-                let known = "a time, seed, options, secured, stress, without-clients, dice, heals or shows";
+                let known =
+                    "a time, seed, options, secured, share-groups, stress, without-clients, dice, heals or shows";
                 return Err(ParseError::at(line, format!("`{words}` begins with none of these: {known}")));
             }
             let scheduled = ScheduledFault::parse(words).map_err(|cause| ParseError::at(line, cause))?;
@@ -98,6 +103,9 @@ impl Display for Case {
         }
         if self.is_secured {
             writeln!(f, "secured")?;
+        }
+        if self.has_share_groups {
+            writeln!(f, "share-groups")?;
         }
         if self.stress != self.variation.stress.unwrap_or_default() {
             writeln!(f, "stress {}", self.stress)?;
@@ -204,6 +212,14 @@ mod tests {
     const CASE: &str =
         "seed 158\noptions --brokers 3\nsecured\nwithout-clients 0 2\ndice 7\nheals 2.5s\nshows StrongIsr\n
 1.25s broker-2 Kill down=300ms\n";
+
+    #[test]
+    fn a_case_has_share_groups_only_if_it_says_so() {
+        let mut cases = (0..).map(|seed| Case::of_seed(seed, &Variation::default()));
+        let sharing = cases.find(|case| case.has_share_groups).unwrap();
+        assert!(Case::parse(&sharing.to_string()).unwrap().options().shares.is_some());
+        assert!(Case::parse(&format!("seed {}", sharing.seed)).unwrap().options().shares.is_none());
+    }
 
     #[test]
     fn a_case_has_a_stress_only_if_it_names_one() {

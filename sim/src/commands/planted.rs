@@ -76,7 +76,23 @@ pub fn variation_of(bug: Bug) -> Variation {
         transactions: true,
         ..Variation::default()
     };
+    let with_share_groups = |brokers, kind| Variation {
+        brokers: Some(brokers),
+        kind: Some(kind),
+        share_groups: Some(true),
+        ..Variation::default()
+    };
     let (brokers, kind) = match bug {
+        Bug::ShareAckBeforeDurable
+        | Bug::ShareKeyFreedEarly
+        | Bug::ShareBackoffForgotten
+        | Bug::ShareForeignAck
+        | Bug::ShareGapFinished
+        | Bug::ShareAbortedDelivered
+        | Bug::ShareRenewalIgnored => return with_share_groups(1, Kind::Plain),
+        Bug::ShareLetterDropped | Bug::ShareDeposedDelivers | Bug::ShareWriteNotRetried => {
+            return with_share_groups(3, Kind::Ambushed);
+        }
         Bug::ProduceUnverified
         | Bug::StableOffsetOffByOne
         | Bug::TransactionsOnlyInMemory

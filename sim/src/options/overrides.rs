@@ -12,7 +12,7 @@ const ADMIN: usize = 0;
 impl Options {
     /// The number of clients at the start. They are numbered in this order: those subject to network faults, the
     /// availability probe, the users of Highwater's own client, the zombie, and the transactional ones. Those of
-    /// a secured run come last, and count as one.
+    /// a secured run follow and count as one, and then those of share groups do.
     pub(crate) fn all_clients(&self) -> usize {
         self.clients()
             + usize::from(self.has_witness)
@@ -20,6 +20,7 @@ impl Options {
             + usize::from(self.has_zombie)
             + self.transactors()
             + usize::from(self.access.is_some())
+            + usize::from(self.shares.is_some())
     }
 
     /// Leaves clients out. The others keep their numbers, and so their random streams. The first client still creates
@@ -29,7 +30,9 @@ impl Options {
             self.admin = false;
             self.duties.clear();
         }
-        let first_secured = self.all_clients() - usize::from(self.access.is_some());
+        let first_sharing = self.all_clients() - usize::from(self.shares.is_some());
+        self.shares = self.shares.filter(|_| !numbers.contains(&first_sharing));
+        let first_secured = first_sharing - usize::from(self.access.is_some());
         self.access = self.access.filter(|_| !numbers.contains(&first_secured));
         let first_transactor = first_secured - self.transactors();
         self.transactions

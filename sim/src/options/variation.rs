@@ -32,6 +32,10 @@ pub struct Variation {
     /// Add transactional clients to every run without corruption on the network. With --kind, only this flag adds them.
     #[arg(long, conflicts_with_all = ["story", "steady", "ageing"])]
     pub transactions: bool,
+    /// Whether there are share groups, in every run without ageing or corruption on the network. With --kind, only this
+    /// flag adds them.
+    #[arg(long)]
+    pub share_groups: Option<bool>,
     /// Whether topics are encrypted at rest, in every run.
     #[arg(long)]
     pub encrypted: Option<bool>,
@@ -115,6 +119,9 @@ impl fmt::Display for Variation {
         }
         if self.transactions {
             f.write_str(" --transactions")?;
+        }
+        if let Some(share_groups) = self.share_groups {
+            write!(f, " --share-groups {share_groups}")?;
         }
         if let Some(encrypted) = self.encrypted {
             write!(f, " --encrypted {encrypted}")?;

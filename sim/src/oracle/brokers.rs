@@ -73,6 +73,7 @@ impl Oracle {
         partitions: &Partitions,
     ) {
         self.replicas.note_clock(broker, at, now);
+        self.shares.note_clock(at, now);
         let scope = self.replicas.take_scope(broker, shard);
         if scope == Scope::Changed && !partitions.has_changes() {
             return;
@@ -85,6 +86,7 @@ impl Oracle {
             self.replicas.scopes.widen_all();
         }
         self.note(result);
+        self.follow_shares(at, (broker, incarnation), partitions, scope);
         self.follow_transactions((broker, incarnation), partitions, scope);
     }
 

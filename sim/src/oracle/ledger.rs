@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+pub(super) use self::logs::batches;
 use super::Violation;
 
 /// The topic that writers enter things in.

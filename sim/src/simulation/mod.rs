@@ -47,7 +47,7 @@ use highwater_wire::ApiKey;
 use crate::broker::Broker;
 use crate::client::{
     Absent, Action, Admin, Client, ClientEvent, ConnectionFlood, Consumer, Context, Garbage, LibraryMember, Member,
-    Producer, Witness, Zombie, secured, transactional,
+    Producer, Witness, Zombie, secured, sharing, transactional,
 };
 use crate::clock::SimTime;
 use crate::faults::Death;
@@ -443,6 +443,7 @@ fn clients(seed: u64, options: &Options) -> Vec<Box<dyn Client>> {
     if let Some(flood) = ConnectionFlood::of(seed, options) {
         clients.push(Box::new(flood));
     }
+    clients.extend(sharing(seed, options));
     options.left_out.iter().for_each(|number| clients[*number] = Box::new(Absent));
     clients
 }

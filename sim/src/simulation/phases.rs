@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::brokers::RESTART_AFTER;
 use super::{Event, Simulation};
-use crate::client::{Auditor, ClientEvent, ledger_auditor};
+use crate::client::{Auditor, ClientEvent, ledger_auditor, share_auditor};
 use crate::faults::Death;
 use crate::tenant::TenantEvent;
 
@@ -130,6 +130,9 @@ impl Simulation {
         self.clients.extend(
             self.options.transactions.as_ref().map(|options| ledger_auditor(self.seed, self.brokers.len(), options)),
         );
+        if phase == Phase::LastAudit {
+            self.clients.extend(share_auditor(self.seed, &self.options));
+        }
         (client..self.clients.len()).for_each(|client| self.set_alarm(client, self.queue.now()));
     }
 

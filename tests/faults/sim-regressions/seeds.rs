@@ -9,10 +9,11 @@ fn run(seed: u64) -> Outcome {
     run_seed(seed, &Variation::default(), None)
 }
 
-/// Without the clients of a secured run, which would change every later draw. So would direct I/O or a stress.
+/// Without the clients of a secured run, which would change every later draw. So would direct I/O, a stress or
+/// share groups.
 fn holds_as_it_was(seed: u64, variation: &Variation) {
     let variation = &Variation { direct_io: Some(false), stress: Some(Stress::None), ..variation.clone() };
-    Case { is_secured: false, ..Case::of_seed(seed, variation) }.run(None).assert_holds(variation);
+    Case { is_secured: false, has_share_groups: false, ..Case::of_seed(seed, variation) }.run(None).assert_holds(variation);
 }
 
 fn plan(from: u64, seeds: u64) -> Plan {

@@ -213,7 +213,7 @@ fn agree(first: Offset, known: &mut Option<ControlType>, shown: ControlType, sou
 }
 
 /// A replica's batches between two offsets. `LogMatching` reports those that cannot be read.
-fn batches(view: &ReplicaView<'_>, from: Offset, end: Offset, disk: &SimDisk) -> Vec<(BatchHeader, Bytes)> {
+pub fn batches(view: &ReplicaView<'_>, from: Offset, end: Offset, disk: &SimDisk) -> Vec<(BatchHeader, Bytes)> {
     let from = from.max(view.log.start_offset());
     let read = (from < end).then(|| disk.undisturbed(|disk| view.log.read(disk, from, end, u64::MAX, true)));
     let slices = read.and_then(Result::ok).map(|read| read.slices).unwrap_or_default();
