@@ -285,7 +285,8 @@ impl Options {
         }
         let kind = variation.kind;
         let options = options.with_lasting_fault(seed, kind);
-        let options = if kind.is_none() { options.with_ageing(seed, variation.ageing) } else { options };
+        let may_age = kind.is_none() && !variation.only_share_groups;
+        let options = if may_age { options.with_ageing(seed, variation.ageing) } else { options };
         let options = options
             .with_forgetting(seed, kind)
             .with_replaced_machine(seed, kind)

@@ -63,7 +63,7 @@ impl Case {
         case.schedule = Vec::new();
         case.is_secured = lines.take("secured", parse_nothing)?.is_some();
         case.has_share_groups = lines.take("share-groups", parse_nothing)?.is_some()
-            || case.has_share_groups && variation.share_groups.is_some();
+            || case.has_share_groups && (variation.share_groups.is_some() || variation.only_share_groups);
         case.rng_seed = lines.take("dice", parse_number)?.map(|(_, rng_seed)| rng_seed);
         case.shows = lines.take("shows", parse_name)?.map(|(_, property)| property);
         if let Some((_, heal_at)) = lines.take("heals", parse_time)? {

@@ -79,7 +79,7 @@ pub fn variation_of(bug: Bug) -> Variation {
     let with_share_groups = |brokers, kind| Variation {
         brokers: Some(brokers),
         kind: Some(kind),
-        share_groups: Some(true),
+        only_share_groups: true,
         ..Variation::default()
     };
     let (brokers, kind) = match bug {

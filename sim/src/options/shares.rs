@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_wire::records::Compression;
 
-use super::{FaultClass, Options, Range, Variation};
+use super::{FaultClass, Kind, Options, Range, Stress, Variation};
 use crate::rng::{Concern, Stream};
 
 /// Runs per mille.
@@ -136,7 +136,11 @@ impl Options {
     pub(super) fn with_share_groups(mut self, seed: u64, variation: &Variation) -> Self {
         let rng = &mut Stream::new(seed, Concern::Shares, 0);
         let is_general = variation.story.is_none() && variation.steady.is_none() && variation.kind.is_none();
-        let is_drawn = rng.chance(PER_MILLE) && is_general;
+        let is_drawn = rng.chance(PER_MILLE) && is_general || variation.only_share_groups;
+        if variation.only_share_groups {
+            self.remove_other_load();
+        }
+
         let is_noisy = self.faults.iter().any(|scheduled| scheduled.class() == FaultClass::Noise);
         if !variation.share_groups.unwrap_or(is_drawn) || is_noisy || self.is_ageing {
             return self;
@@ -149,11 +153,15 @@ impl Options {
             ("group.share.min.partition.max.record.locks", 1),
             ("group.share.min.heartbeat.interval.ms", 1),
             ("group.share.min.session.timeout.ms", 1),
-            ("group.share.heartbeat.interval.ms", rng.between(150, 400)),
+            ("group.share.heartbeat.interval.ms", rng.between(250, 600)),
             ("group.share.session.timeout.ms", rng.between(1_000, 3_000)),
         ]);
         if self.transactions.is_none() {
             self.configure_brokers(&[("transaction.state.log.num.partitions", 1)]);
+        }
+
+        if self.stress == Stress::None && matches!(self.kind, Kind::Plain | Kind::Ambushed) {
+            self.lighten_other_load();
         }
 
         // The usual skew of seconds would excuse every early delivery.
@@ -163,6 +171,31 @@ impl Options {
             }
         }
         self
+    }
+
+    /// The share groups' clients then take the low numbers, which network partitions name.
+    fn remove_other_load(&mut self) {
+        self.producers.clear();
+        self.consumers.clear();
+        self.groups.clear();
+        self.library = None;
+        self.transactions = None;
+        self.garbage_think = None;
+        self.has_zombie = false;
+        self.admin = false;
+        self.faults.retain(|scheduled| scheduled.class() != FaultClass::Noise);
+    }
+
+    /// Makes up for some of the time that share groups add to a run.
+    fn lighten_other_load(&mut self) {
+        const FACTOR: u32 = 2;
+        for producer in &mut self.producers {
+            producer.batches /= FACTOR;
+            producer.think = producer.think.slowed(FACTOR);
+        }
+        for consumer in &mut self.consumers {
+            consumer.think = consumer.think.slowed(FACTOR);
+        }
     }
 }
 
@@ -219,7 +252,7 @@ impl WorkerOptions {
             is_strict: version > 1 && rng.chance(500),
             bytes_max: rng.skewed(100, 1 << 20) as i32,
             bytes_min: if rng.chance(850) { 1 } else { rng.skewed(1, 2_000) as i32 },
-            wait_ms_max: rng.skewed(30, 400) as i32,
+            wait_ms_max: rng.skewed(100, 800) as i32,
             think: Range::of_millis(10, rng.between(20, 100)),
             has_second_connection: rng.chance(400),
             failure_per_mille: *rng.pick(&[50, 200, 500]),

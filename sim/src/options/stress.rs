@@ -35,7 +35,7 @@ impl Options {
     /// Applies the requested stress if the run allows it, or draws one. With `--kind`, none is drawn.
     pub(super) fn with_stress(mut self, seed: u64, variation: &Variation) -> Self {
         let drawn = match Stream::new(seed, Concern::Stress, 0).below(100) {
-            _ if variation.kind.is_some() || !variation.with.is_empty() => Stress::None,
+            _ if variation.kind.is_some() || variation.only_share_groups || !variation.with.is_empty() => Stress::None,
             0..10 => Stress::Overload,
             10..30 => Stress::OverloadWithFaults,
             30..50 => Stress::Recycling,

@@ -36,6 +36,9 @@ pub struct Variation {
     /// flag adds them.
     #[arg(long)]
     pub share_groups: Option<bool>,
+    /// Add share groups, and leave out all other producers and consumers, which makes a run faster.
+    #[arg(long, conflicts_with_all = ["share_groups", "story", "steady", "ageing", "stress", "transactions"])]
+    pub only_share_groups: bool,
     /// Whether topics are encrypted at rest, in every run.
     #[arg(long)]
     pub encrypted: Option<bool>,
@@ -122,6 +125,9 @@ impl fmt::Display for Variation {
         }
         if let Some(share_groups) = self.share_groups {
             write!(f, " --share-groups {share_groups}")?;
+        }
+        if self.only_share_groups {
+            f.write_str(" --only-share-groups")?;
         }
         if let Some(encrypted) = self.encrypted {
             write!(f, " --encrypted {encrypted}")?;

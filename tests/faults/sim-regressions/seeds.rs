@@ -16,6 +16,11 @@ fn holds_as_it_was(seed: u64, variation: &Variation) {
     Case { is_secured: false, has_share_groups: false, ..Case::of_seed(seed, variation) }.run(None).assert_holds(variation);
 }
 
+fn holds_without_share_groups(seed: u64) {
+    let variation = Variation { share_groups: Some(false), ..Variation::default() };
+    run_seed(seed, &variation, None).assert_holds(&variation);
+}
+
 fn plan(from: u64, seeds: u64) -> Plan {
     Plan { from, seeds, at_most: None, stop_at_failure: false, variation: Variation::default() }
 }
@@ -70,13 +75,13 @@ fn seeds_of_clusters_that_once_failed_hold() {
 /// A follower with `flush=page-cache` started over, and counted its records before its start offset was synced.
 #[test]
 fn a_log_that_starts_over_loses_no_counted_record_in_a_kill() {
-    run(10190).assert_holds(&Variation::default());
+    holds_without_share_groups(10190);
 }
 
 /// Each change of `flush` began a leader epoch, in which a stalled follower counted as caught up again.
 #[test]
 fn a_series_of_leader_epochs_keeps_no_stalled_follower_in_the_isr() {
-    run(5_701_344).assert_holds(&Variation::default());
+    holds_without_share_groups(5_701_344);
 }
 
 #[test]

@@ -157,6 +157,12 @@ impl Session {
         if !due.is_empty() && (renews(&due) || profile.rng.chance(300)) {
             return self.acknowledge(profile, &due, context);
         }
+        // These fetches do not wait, so one in every step would dominate the run.
+        let is_polling = matches!(profile.options.habit, Habit::Flooding | Habit::Foreign);
+        if is_polling && due.is_empty() && profile.rng.chance(850) {
+            return;
+        }
+
         self.fetch(profile, wanted, &due, context);
         if profile.options.habit == Habit::Flooding && profile.rng.chance(150) {
             for _ in 1..FLOOD_FETCHES {
