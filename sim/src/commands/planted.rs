@@ -76,9 +76,9 @@ pub fn variation_of(bug: Bug) -> Variation {
         transactions: true,
         ..Variation::default()
     };
-    let with_share_groups = |brokers, kind| Variation {
+    let with_share_groups = |brokers| Variation {
         brokers: Some(brokers),
-        kind: Some(kind),
+        kind: Some(Kind::Plain),
         only_share_groups: true,
         ..Variation::default()
     };
@@ -89,9 +89,9 @@ pub fn variation_of(bug: Bug) -> Variation {
         | Bug::ShareForeignAck
         | Bug::ShareGapFinished
         | Bug::ShareAbortedDelivered
-        | Bug::ShareRenewalIgnored => return with_share_groups(1, Kind::Plain),
+        | Bug::ShareRenewalIgnored => return with_share_groups(1),
         Bug::ShareLetterDropped | Bug::ShareDeposedDelivers | Bug::ShareWriteNotRetried => {
-            return with_share_groups(3, Kind::Ambushed);
+            return with_share_groups(3);
         }
         Bug::ProduceUnverified
         | Bug::StableOffsetOffByOne

@@ -1,5 +1,7 @@
 //! Runs with share groups. They have their own topics and random streams, so a seed without them is unaffected.
 
+mod faults;
+
 use std::time::Duration;
 
 use highwater_wire::records::Compression;
@@ -94,6 +96,8 @@ pub struct WorkerOptions {
     pub think: Range,
     /// Whether it acknowledges on a second connection while a fetch waits.
     pub has_second_connection: bool,
+    /// Whether it keeps a leader until that returns an error or closes the connection.
+    pub keeps_leaders: bool,
     /// How often it releases or rejects a record.
     pub failure_per_mille: u32,
     /// How often it crashes, stalls, leaves or sends a bad request.
@@ -162,6 +166,11 @@ impl Options {
 
         if self.stress == Stress::None && matches!(self.kind, Kind::Plain | Kind::Ambushed) {
             self.lighten_other_load();
+        }
+
+        if variation.only_share_groups && variation.with.is_empty() && self.kind == Kind::Plain && rng.chance(600) {
+            self.aim_faults_at_shares(rng);
+            self.faults.retain(|scheduled| variation.allows(scheduled.class()));
         }
 
         // The usual skew of seconds would excuse every early delivery.
@@ -255,6 +264,7 @@ impl WorkerOptions {
             wait_ms_max: rng.skewed(100, 800) as i32,
             think: Range::of_millis(10, rng.between(20, 100)),
             has_second_connection: rng.chance(400),
+            keeps_leaders: rng.chance(400),
             failure_per_mille: *rng.pick(&[50, 200, 500]),
             mishap_per_mille: *rng.pick(&[0, 10, 40]),
         }

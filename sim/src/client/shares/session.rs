@@ -78,7 +78,7 @@ impl Session {
         if [&self.first, &self.second].iter().any(|link| link.is_overdue(profile.patience(), context.now)) {
             let linger = profile.rng.chance(500).then_some(profile.lock);
             self.hang_up(linger, context);
-            profile.leaders.clear();
+            profile.doubt_leaders();
         }
         if wanted.is_empty() && self.held.is_empty() {
             return;

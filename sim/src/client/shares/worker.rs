@@ -18,7 +18,7 @@ use crate::rng::Stream;
 const MEMBERS_PER_WORKER: u32 = 1_000;
 
 /// How often a step refreshes the leaders although no request has failed.
-const REFRESH_PER_MILLE: u32 = 30;
+const REFRESH_PER_MILLE: u32 = 150;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -76,7 +76,7 @@ impl Worker {
         profile.topic_id = Uuid(topic.id.0);
         self.membership.maybe_heartbeat(profile, &image, context);
         if profile.rng.chance(REFRESH_PER_MILLE) {
-            profile.leaders.clear();
+            profile.doubt_leaders();
         }
 
         let mut wanted = BTreeMap::<usize, BTreeSet<i32>>::new();
@@ -140,6 +140,12 @@ impl Profile {
     /// The request timeout. One that is too short for a slow run counts as a fault.
     pub fn patience(&self) -> Duration {
         Duration::from_millis(if self.is_healed { 5_000 } else { 1_500 })
+    }
+
+    pub fn doubt_leaders(&mut self) {
+        if self.is_healed || !self.options.keeps_leaders {
+            self.leaders.clear();
+        }
     }
 
     pub fn has_mishap(&mut self) -> bool {
