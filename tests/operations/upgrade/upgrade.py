@@ -2,24 +2,28 @@
 
 import base64
 import itertools
+import json
 import os
 import signal
+import subprocess
 import sys
 import threading
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, wait
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from live import FINISH_S, READY_S
 from local_cluster import LocalCluster, has_ended
+from share_groups import configure_group, total_lag
 
 BROKERS = 1, 2, 3
 PARTITIONS = 3
 TOPICS = {"plain": {}, "encrypted": {"encryption": "on"}, "transactional": {"encryption": "on"}}
 # Each stage lasts until every client has handled this many more records.
 STAGE_RECORDS = 100
+SHARE_GROUP = "queue"
 
 
 def wait_until(what, condition, seconds=FINISH_S):
@@ -147,6 +151,31 @@ def check_records(cluster, load):
         assert found == expected, f"{topic}: lost {expected - found}, unexpected {found - expected}"
 
 
+def share_versions(cluster: LocalCluster) -> list[int]:
+    """The level of share.version with each broker as the bootstrap server, or 0 where it is absent."""
+    levels = []
+    for address in cluster.bootstrap.split(","):
+        output = subprocess.check_output([cluster.binary, "feature", "list", "--json", "--bootstrap", address])
+        features = {row["feature"]: row["level"] for row in map(json.loads, output.splitlines())}
+        levels.append(features.get("share.version") or 0)
+    return levels
+
+
+def check_share_group(cluster: LocalCluster, admin: AdminClient, load: Load) -> None:
+    config = {"share.auto.offset.reset": "earliest", "share.isolation.level": "read_committed"}
+    configure_group(admin, SHARE_GROUP, config)
+    delivered = set()
+    with ShareConsumer({**load.config, "group.id": SHARE_GROUP}) as consumer:
+        consumer.subscribe(list(TOPICS))
+
+        def is_drained() -> bool:
+            delivered.update((record.topic(), record.value()) for record in consumer.poll(0.2))
+            return delivered >= load.consumed and total_lag(cluster.bootstrap, SHARE_GROUP) == 0
+
+        wait_until("the share group has accepted every record", is_drained)
+    assert delivered == load.consumed, f"the share group read aborted records: {sorted(delivered - load.consumed)[:5]}"
+
+
 def main(old, new):
     os.environ["HIGHWATER_ENCRYPTION_MASTER_KEYS"] = base64.b64encode(os.urandom(32)).decode()
     with LocalCluster(old) as cluster:
@@ -161,6 +190,7 @@ def main(old, new):
             first, last = (broker for broker in BROKERS if broker != controller)
             # SIGKILL leaves a WAL of the old version for the new one to replay.
             for broker, stop in (first, signal.SIGKILL), (controller, signal.SIGTERM), (last, signal.SIGTERM):
+                assert not any(share_versions(cluster)), f"share.version is set before broker {broker} is upgraded"
                 pid = cluster.pid(broker)
                 cluster.signal(broker, stop)
                 wait_until(f"broker {broker} has stopped", lambda pid=pid: has_ended(pid))
@@ -171,12 +201,15 @@ def main(old, new):
                 load.wait_for_progress()
                 assert all(map(cluster.is_running, BROKERS)), "a broker has exited"
                 print(f"broker {broker} upgraded after {stop.name}; controller {cluster.controller()}", flush=True)
+            wait_until("share.version is set", lambda: all(share_versions(cluster)))
             load.finish()
         check_records(cluster, load)
+        check_share_group(cluster, admin, load)
         cluster.kill(*BROKERS)
         cluster.start()
         wait_until("all replicas are in sync", lambda: all_in_sync(admin))
         check_records(cluster, load)
+        wait_until("the share group has its state again", lambda: total_lag(cluster.bootstrap, SHARE_GROUP) == 0)
         print(f"upgrade: {len(load.consumed)} acknowledged records, none lost, duplicated or aborted")
 
 
