@@ -45,6 +45,8 @@ def main(bootstrap: str, group: str, topic: str, url: str) -> None:
         "share.acknowledgement.mode": "explicit",
         # All records of a poll must be done within share.record.lock.duration.ms. A producer's batch may exceed this.
         "max.poll.records": 5,
+        # The client fetches from one broker at a time, so an idle broker delays the others by this much.
+        "fetch.wait.max.ms": 50,
     }
     with suppress(KeyboardInterrupt), ShareConsumer(config) as consumer:
         consumer.subscribe([topic])
