@@ -80,8 +80,10 @@ def run_scenario(cluster: LocalCluster, name: str, scenario: Callable[[Queue], N
 
 
 def run_cluster(binary: str, settings: list[str], scenarios: Scenarios) -> None:
+    # This order alternates the clients. JVMs that all start at once would use up their scenarios' time.
+    names = sorted(scenarios, key=lambda name: name.rpartition("-")[2])
     with LocalCluster(binary, settings=SETTINGS + settings) as cluster, ThreadPoolExecutor(CONCURRENCY) as pool:
-        runs = {name: pool.submit(run_scenario, cluster, name, scenario) for name, scenario in scenarios.items()}
+        runs = {name: pool.submit(run_scenario, cluster, name, scenarios[name]) for name in names}
         failed = [name for name, run in runs.items() if not run.result()]
         assert all(map(cluster.is_running, (1, 2, 3))), "a broker has exited"
         assert not failed, f"failed: {' '.join(failed)}"
