@@ -41,7 +41,7 @@ fn target_ranks(index: usize, partitions: usize, subscribers: usize) -> impl Ite
 }
 
 impl Member {
-    fn subscribes_to(&self, topic: &Topic) -> bool {
+    pub(super) fn subscribes_to(&self, topic: &Topic) -> bool {
         self.metadata.subscribed_topic_names.binary_search_by_key(&&*topic.name, String::as_str).is_ok()
     }
 

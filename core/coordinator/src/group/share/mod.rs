@@ -164,10 +164,12 @@ impl<'d, 'c> GroupDraft<'d, 'c> {
     /// Lists those of the topics that are new to the group.
     fn add_topics<'t>(&mut self, topics: impl IntoIterator<Item = &'t Topic>) {
         let is_new = |topic: &&Topic| !self.group.topics.contains_key(&topic.id);
+        // A topic that was created while the group waited for it has only added partitions.
+        let was_awaited = |topic: &Topic| self.group.members.values().any(|member| member.subscribes_to(topic));
         let describe = |topic: &Topic| TopicPartitionsInfo {
             topic_id: Uuid(topic.id.0),
             topic_name: topic.name.to_string(),
-            partitions: topic.partitions().map(|(index, _)| index.0).collect(),
+            partitions: if was_awaited(topic) { Vec::new() } else { (0..topic.partition_count() as i32).collect() },
         };
         let added: Vec<_> = topics.into_iter().filter(is_new).map(describe).collect();
         if !added.is_empty() {

@@ -115,3 +115,13 @@ fn compaction_leaves_nothing_of_a_deleted_group() {
         assert_eq!(compacted.values().flatten().count(), 0);
     }
 }
+
+/// The records between a topic's creation and the next heartbeat were skipped silently.
+#[test]
+fn a_topic_that_is_created_again_under_a_member_is_read_from_its_beginning() {
+    let (mut world, load) = world();
+    world.delete_topic("t");
+    let topic = world.create_topic("t", 1);
+    assert_eq!(heartbeat(&mut world, "a", 2), Ok(vec![0]));
+    assert_eq!(update(&mut world, 1, StateUpdate { topic_id: Uuid(topic.0), ..load }).end_offset, 0);
+}
