@@ -34,13 +34,15 @@ impl Queue {
             }
         }
 
-        let storing_before = self.runs.counts().storing;
         for (offsets, kind) in ranges {
             for (first, run) in self.runs.take(offsets) {
                 self.apply_acknowledgement(now, first, run, kind);
             }
         }
-        let must_wait = self.runs.counts().storing > storing_before && !planted::is(Bug::ShareAckBeforeDurable);
+
+        // Ignored offsets wait too, since the change that has skipped them may not be stored yet.
+        let only_renews = batches.iter().flat_map(by_type).all(|(_, kind)| kind == AcknowledgeType::Renew);
+        let must_wait = !only_renews && !planted::is(Bug::ShareAckBeforeDurable);
         Ok(if must_wait { self.journal.end() } else { 0 })
     }
 
