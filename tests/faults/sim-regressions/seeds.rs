@@ -13,7 +13,9 @@ fn run(seed: u64) -> Outcome {
 /// share groups.
 fn holds_as_it_was(seed: u64, variation: &Variation) {
     let variation = &Variation { direct_io: Some(false), stress: Some(Stress::None), ..variation.clone() };
-    Case { is_secured: false, has_share_groups: false, ..Case::of_seed(seed, variation) }.run(None).assert_holds(variation);
+    Case { is_secured: false, has_share_groups: false, ..Case::of_seed(seed, variation) }
+        .run(None)
+        .assert_holds(variation);
 }
 
 fn holds_without_share_groups(seed: u64) {

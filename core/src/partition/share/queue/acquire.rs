@@ -13,6 +13,10 @@ use crate::partition::share::journal::Entry;
 use crate::partition::share::runs::{Owner, Run, State};
 use crate::time::{Instant, Now};
 
+/// A fetch exceeds its limit to finish a batch, but not by more. A slow worker could not finish a large batch before
+/// its locks expire, while the others would be idle.
+const OVERSHOOT_RECORDS_MAX: i64 = 200;
+
 /// The shortest wait of a fetch that is cut short.
 const SHORT_WAIT_MIN: Duration = Duration::from_millis(2);
 
@@ -52,7 +56,7 @@ impl Queue {
 
     /// Notes a member's fetch.
     pub fn attach(&mut self, now: Instant, id: &MemberId, session: ShareSessionId, is_strict: bool) {
-        self.has_strict_member |= is_strict;
+        self.splits_batches |= is_strict;
         if let Some(member) = self.members.get_mut(id) {
             member.session = session;
             member.fetched_at = now;
@@ -88,7 +92,8 @@ impl Queue {
             }
 
             let is_exact = budget.is_strict || self.config.orders_by_key || halvings > 0;
-            let end = if is_exact { run.end.min(first + allowed) } else { run.end };
+            let limit = run.end.min(first + allowed);
+            let end = if is_exact { limit } else { self.align_to_batch(first..run.end, limit) };
             let Some(locked) = self.lock_front(now.mono, owner, first..end, budget, &mut selection) else { break };
             allowed -= locked;
         }
@@ -104,6 +109,15 @@ impl Queue {
     /// Whether nothing but a lack of records keeps fetches waiting.
     pub(super) fn is_delivering(&self) -> bool {
         self.journal.is_confirmed(self.held_until) && self.runs.counts().locked < self.config.locks_max
+    }
+
+    /// The end of the first batch among the `ready` offsets, or `limit` if that is much lower.
+    fn align_to_batch(&mut self, ready: Range<i64>, limit: i64) -> i64 {
+        let Some(chunk) = self.chunks.at(ready.start) else { return limit };
+        let (front, _) = chunk.front_of(ready);
+        let must_split = front.end > limit + OVERSHOOT_RECORDS_MAX;
+        self.splits_batches |= must_split;
+        if must_split { limit } else { front.end }
     }
 
     /// Locks the first of these ready offsets that are in one batch, and returns their number. `None` if the fetch must
@@ -156,7 +170,7 @@ impl Queue {
     /// it starts at half the delivery limit, and the last delivery is of one record.
     fn halvings(&self, run: &Run) -> u32 {
         let limit = self.config.deliveries_max;
-        let threshold = ((limit + 1) / 2).max(2);
+        let threshold = (limit + 1) / 2;
         match run.deliveries - threshold {
             ..0 => 0,
             _ if run.deliveries + 1 >= limit => u32::BITS,

@@ -54,8 +54,8 @@ pub(super) struct Queue {
     held_until: Mark,
     /// No available record is below this offset.
     skipped_below: i64,
-    /// Whether a member has asked for an exact number of records.
-    has_strict_member: bool,
+    /// Whether fetches take parts of batches.
+    splits_batches: bool,
     members: BTreeMap<MemberId, Member>,
     next_owner: Owner,
 }
@@ -82,7 +82,7 @@ impl Queue {
             end: None,
             held_until: 0,
             skipped_below: 0,
-            has_strict_member: false,
+            splits_batches: false,
             members: BTreeMap::new(),
             next_owner: 0,
         }

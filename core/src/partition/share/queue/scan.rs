@@ -85,7 +85,7 @@ impl Queue {
 
     /// Whether a job must index the batches that it reads.
     pub fn needs_index(&self) -> bool {
-        self.scans_records() || self.has_strict_member || self.dead_runs().next().is_some()
+        self.scans_records() || self.splits_batches || self.dead_runs().next().is_some()
     }
 
     /// The first offset that a fetch could get.

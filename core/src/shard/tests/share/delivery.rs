@@ -121,3 +121,26 @@ fn deleted_records_are_skipped_with_a_warning_and_free_their_keys() {
     assert_eq!(group.fetch("a", 9), [(3, 1)]);
     assert_eq!(group.warnings(), [ShareWarning::Deleted(3)]);
 }
+
+/// With a limit of two, one poisonous record took its whole batch to the dead letters.
+#[test]
+fn the_second_of_two_deliveries_is_of_one_record() {
+    let mut group = Group::new(&["share.delivery.count.limit=2"]);
+    group.produce("--");
+    group.fetch("a", 9);
+    group.acknowledge("a", &[(0, 1, Release)]);
+    assert_eq!(group.fetch("a", 9), [(0, 2)]);
+}
+
+/// One worker got all 6,000 records of a batch, and its locks expired again and again.
+#[test]
+fn a_fetch_finishes_a_small_batch_and_splits_a_large_one() {
+    for (records, last_offset) in [(100, 99), (6000, 9)] {
+        let mut group = Group::new(&[]);
+        group.produce(&"-".repeat(records));
+        let request = ShareFetchRequest { max_records: 10, max_bytes: 1 << 20, ..group.request("a", &[]) };
+        group.world.send(request, 2);
+        group.world.sync_all();
+        assert_eq!(group.last_row().acquired_records[0].last_offset, last_offset);
+    }
+}
