@@ -27,6 +27,10 @@ use crate::outbox::Flow;
 /// The acquire mode in which `max_records` is exact.
 const RECORD_LIMIT: i8 = 1;
 
+/// How long a fetch waits if none of its partitions can be read. A client may retry at once and queue every error for
+/// its application, which then sees errors long after their cause is gone.
+const ERROR_WAIT_MAX: Duration = Duration::from_millis(500);
+
 /// A request in progress.
 pub(in crate::gateway) enum DeliveryCall {
     Joining(Joining),
@@ -236,6 +240,11 @@ impl Serving {
                 (None, None) => self.owners.push((shard, vec![id])),
                 (error, _) => self.rows.entry(id).or_default().fetch_error = error,
             }
+        }
+
+        if self.owners.is_empty() && count > 0 {
+            self.owners.push((context.share_sessions.shard, Vec::new()));
+            self.fetch.deadline = self.fetch.deadline.min(Some(context.now.mono + ERROR_WAIT_MAX));
         }
     }
 

@@ -144,3 +144,15 @@ fn a_fetch_finishes_a_small_batch_and_splits_a_large_one() {
         assert_eq!(group.last_row().acquired_records[0].last_offset, last_offset);
     }
 }
+
+/// A Python worker that was denied for 6 s was still reading those errors 40 s later.
+#[test]
+fn a_fetch_that_can_read_nothing_waits_before_it_fails() {
+    let mut group = Group::new(&[]);
+    let mut request = ShareFetchRequest { max_records: 1, max_bytes: 1, max_wait_ms: 9000, ..group.request("a", &[]) };
+    request.topics[0].topic_id = Uuid(7);
+    group.world.send(request, 2);
+    assert_eq!(group.world.answers, []);
+    group.wait(500);
+    assert_eq!(group.last_row().error_code, ErrorCode::UnknownTopicId.code());
+}
