@@ -165,14 +165,7 @@ impl ShareConsumer {
         let unique = random.next() ^ random.next();
         let member_id = Uuid(u128::from(unique) << 64 | u128::from(now.wall.0.cast_unsigned())).to_string();
 
-        let fetch_template = ShareFetchRequest {
-            group_id: Some(share.group.clone()),
-            member_id: Some(member_id.clone()),
-            min_bytes: config.consumer.fetch_bytes_min,
-            max_bytes: config.consumer.fetch_bytes_max.max(1),
-            share_acquire_mode: i8::from(!share.acquires_whole_batches),
-            ..Default::default()
-        };
+        let fetch_template = session::fetch_template(config, &share, &member_id);
         Self {
             config: config.clone(),
             poll_interval_max: share.poll_interval_max,

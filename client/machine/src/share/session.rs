@@ -17,7 +17,7 @@ use highwater_wire::share_acknowledge::{
 use highwater_wire::share_fetch::{FetchPartition, FetchTopic, ForgottenTopic};
 use highwater_wire::{Records, ShareAcknowledgeRequest, ShareFetchRequest, ShareFetchResponse, Uuid};
 
-use super::boundary::{Origin, ShareError};
+use super::boundary::{Origin, ShareConfig, ShareError};
 use super::budget::{Allowance, SHORT_WAIT};
 use super::fetched::{Decoded, Fetched};
 use super::locks::{Locks, Pending};
@@ -147,7 +147,7 @@ impl Session {
         None
     }
 
-    /// Returns how many records it has asked for. `template` has the fields that all of the member's fetches share.
+    /// Returns how many records it has asked for.
     pub fn maybe_fetch(
         &mut self,
         template: &ShareFetchRequest,
@@ -336,6 +336,18 @@ impl Session {
 }
 
 type Outcomes = BTreeMap<PartitionId, Result<(), ShareError>>;
+
+/// The fields that all of a member's fetches share.
+pub(super) fn fetch_template(config: &ClientConfig, share: &ShareConfig, member_id: &str) -> ShareFetchRequest {
+    ShareFetchRequest {
+        group_id: Some(share.group.clone()),
+        member_id: Some(member_id.to_owned()),
+        min_bytes: config.consumer.fetch_bytes_min,
+        max_bytes: config.consumer.fetch_bytes_max.max(1),
+        share_acquire_mode: i8::from(!share.acquires_whole_batches),
+        ..Default::default()
+    }
+}
 
 fn acknowledge_request(identity: &Identity, epoch: i32, pending: &[Pending]) -> ShareAcknowledgeRequest {
     let batch = |range: &Pending| AcknowledgementBatch {
