@@ -139,6 +139,6 @@ mod tests {
     #[test]
     fn an_unsupported_version_is_answered_with_one_row() {
         let response = unsupported_version();
-        assert_eq!(response.api_keys, [ApiVersion { api_key: 18, min_version: 0, max_version: 4 }]);
+        assert_eq!(response.api_keys, [ApiVersion { api_key: 18, min_version: 0, max_version: 5 }]);
     }
 }

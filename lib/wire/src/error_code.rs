@@ -235,6 +235,6 @@ mod tests {
             assert_eq!(expected.code(), code);
         }
         assert_eq!(ErrorCode::try_from(-2), Err(-2));
-        assert_eq!(ErrorCode::try_from(134), Err(134));
+        assert_eq!(ErrorCode::try_from(137), Err(137));
     }
 }

@@ -537,7 +537,12 @@ fn a_groups_configuration_is_its_own_whether_it_exists_or_not() {
     let session = "consumer.session.timeout.ms";
     check("", (SET, session, Some("50000")), InvalidRequest, "a group resource must have a group id");
     check("g", (SET, session, Option::None), InvalidRequest, "consumer.session.timeout.ms has no value");
-    check("g", (SET, "share.isolation.level", Some("1")), InvalidConfig, "unknown key share.isolation.level");
+    check(
+        "g",
+        (SET, "streams.num.standby.replicas", Some("1")),
+        InvalidConfig,
+        "unknown key streams.num.standby.replicas",
+    );
     check(
         "g",
         (APPEND, session, Some("1")),

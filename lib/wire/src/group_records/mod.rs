@@ -205,7 +205,7 @@ mod tests {
         let key = OffsetCommitKey { group: "g".into(), topic: "t".into(), partition: 3 };
         let record = GroupRecord::OffsetCommit(key.clone(), None);
         assert_eq!(GroupRecord::decode(&versioned(0, &key, 0).unwrap(), None), Ok(Some(record)));
-        for unknown in [11, 17, -1, i16::MAX] {
+        for unknown in [12, 17, -1, i16::MAX] {
             assert_eq!(GroupRecord::decode(&versioned(unknown, &key, 0).unwrap(), None), Ok(None));
         }
     }

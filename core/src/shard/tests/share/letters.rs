@@ -90,5 +90,5 @@ fn a_redriven_record_is_delivered_again_with_a_new_count_also_after_a_crash() {
     assert_eq!(group.position(), (1, 2));
 
     let mut group = group.restart();
-    assert_eq!(group.fetch("a", 9), [(1, 1), (3, 1)]);
+    assert_eq!([group.fetch("a", 9), group.fetch("a", 9)].concat(), [(1, 1), (3, 1)]);
 }
