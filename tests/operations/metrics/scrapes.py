@@ -84,10 +84,13 @@ def main(binary, screenshot=None):
         prometheus, began = Prometheus(Path(cluster.dir), ports[1:], ports[0], rules), time.monotonic()
         subprocess.run(command("topic", "create", "orders", "--partitions", "6", "--replication-factor", "3"), check=True)
         subprocess.run(command("group", "reset-offsets", "billing", "--topic", "orders", "--to", "earliest"), check=True)
+        for group in "idle", "workers":
+            subprocess.run(command("group", "reset-offsets", group, "--share", "--topic", "orders", "--to", "earliest"), check=True)
         subprocess.run(command("bench", "write", "orders", "--rate", "600", "--seconds", "1", "--warm-up", "0"), check=True)
-        with running(prometheus.command):
+        with running(prometheus.command), running(command("consume", "orders", "--share-group", "workers")):
             # Two thirds of that lie in partitions which the group's coordinator does not lead.
             prometheus.expect(LAG, [600])
+            prometheus.expect("highwater_share_lag_records", [0, 600])
             for port in ports[1:]:
                 subprocess.run(["promtool", "check", "metrics"], input=get(port, "/metrics?partitions=true"), check=True)
             with running(command("bench", "write", "orders", "--rate", "600", "--seconds", "300")):
