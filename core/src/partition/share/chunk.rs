@@ -1,7 +1,8 @@
 //! Stretches of a log in memory, from which a share partition delivers.
 //!
 //! A job reads, decrypts and checks a chunk, drops its markers and aborted batches, and decompresses it if single
-//! records are needed. The shard then serves many small fetches from it without parsing anything again.
+//! records are needed. The shard then serves many small fetches from it without parsing anything again. Of a batch that
+//! decompresses to more than a chunk, only a part is kept.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -63,7 +64,7 @@ impl ChunkRead {
         for batch in stored.into_iter().flat_map(SoundBatches) {
             let (header, bytes) = batch.map_err(invalid)?;
             if chunk.bytes > stored_bytes + CHUNK_BYTES {
-                chunk.offsets.end = header.base_offset;
+                chunk.offsets.end = chunk.offsets.end.min(header.base_offset);
                 break;
             }
             while let Some(begun) = self.aborted.pop_if(|aborted| aborted.first_offset <= header.last_offset()) {
@@ -93,10 +94,14 @@ impl Chunk {
     }
 
     fn push(&mut self, mut batch: Batch, needs_index: bool, codecs: &mut Codecs) -> Result<(), BatchError> {
-        let offsets = batch.header.base_offset..batch.header.next_offset();
+        let mut offsets = batch.header.base_offset..batch.header.next_offset();
         let has_gaps = i64::from(batch.header.record_count) != offsets.end - offsets.start;
         if needs_index || has_gaps {
-            let index = index_of(&batch.bytes, codecs)?;
+            let index = index_of(&batch.bytes, self.offsets.start, codecs)?;
+            offsets = index.offsets();
+            if offsets.end < batch.header.next_offset() {
+                self.offsets.end = offsets.end;
+            }
             self.bytes += size_of::<IndexedBatch>() + index.extra_bytes();
             batch.index = Some(index);
         }
@@ -125,14 +130,20 @@ impl Batch {
     /// The batch's index; `None` if the shard would have to decompress for it.
     pub fn index(&mut self) -> Option<&Arc<IndexedBatch>> {
         if self.index.is_none() && self.header.compression() == Ok(Compression::None) {
-            self.index = index_of(&self.bytes, &mut Codecs::default()).ok();
+            self.index = index_of(&self.bytes, self.header.base_offset, &mut Codecs::default()).ok();
         }
         self.index.as_ref()
     }
 
+    /// The first offset of the part that is indexed, unless that is the whole batch.
+    pub fn part_start(&self) -> Option<i64> {
+        let offsets = self.index.as_ref()?.offsets();
+        (offsets != (self.header.base_offset..self.header.next_offset())).then_some(offsets.start)
+    }
+
     /// The size of a batch that has the records at `offsets`, of which there are some.
     pub fn bytes_for(&mut self, offsets: &Range<i64>) -> usize {
-        let whole = self.bytes.len();
+        let whole = if self.part_start().is_some() { usize::MAX } else { self.bytes.len() };
         if offsets.end - offsets.start == i64::from(self.header.record_count) {
             return whole;
         }
@@ -141,9 +152,10 @@ impl Batch {
 
     /// A batch with just the records in `ranges`, or this one if that would be no smaller.
     pub fn select(self, ranges: &[Range<i64>]) -> Bytes {
+        let is_part = self.part_start().is_some();
         let Some(index) = self.index else { return self.bytes };
         let selected: usize = ranges.iter().map(|offsets| index.bytes_of(offsets)).sum();
-        if BatchHeader::LEN + selected < self.bytes.len() { index.select(ranges) } else { self.bytes }
+        if is_part || BatchHeader::LEN + selected < self.bytes.len() { index.select(ranges) } else { self.bytes }
     }
 }
 
@@ -183,6 +195,6 @@ impl Chunks {
     }
 }
 
-fn index_of(batch: &Bytes, codecs: &mut Codecs) -> Result<Arc<IndexedBatch>, BatchError> {
-    IndexedBatch::new(codecs, batch, DECOMPRESSED_BATCH_BYTES_MAX as u32).map(Arc::new)
+fn index_of(batch: &Bytes, offset: i64, codecs: &mut Codecs) -> Result<Arc<IndexedBatch>, BatchError> {
+    IndexedBatch::part(codecs, batch, DECOMPRESSED_BATCH_BYTES_MAX as u32, offset, CHUNK_BYTES).map(Arc::new)
 }

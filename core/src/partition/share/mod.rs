@@ -55,6 +55,9 @@ use crate::metadata::{Checked, Image};
 use crate::outbox::Outbox;
 use crate::time::{Instant, Now, Reason};
 
+/// A timestamp that is further ahead is wrong: its record's delay counts from now, and it has no age.
+const CLOCK_SKEW_MS_MAX: i64 = 10_000;
+
 /// The queues of one shard.
 const QUEUES_MAX: usize = 50_000;
 

@@ -123,11 +123,18 @@ impl Log {
         Ok(end)
     }
 
-    /// The first timestamp of the first batch from `from` up to `end` that has records and is not aborted.
+    /// The first timestamp of the first batch from `from` up to `end` that has records and is not aborted. Timestamps
+    /// above `timestamp_max` are skipped.
     ///
     /// # Errors
     /// An I/O error.
-    pub fn first_timestamp(&self, disk: &dyn Disk, from: Offset, end: Offset) -> io::Result<Option<i64>> {
+    pub fn first_timestamp(
+        &self,
+        disk: &dyn Disk,
+        from: Offset,
+        end: Offset,
+        timestamp_max: i64,
+    ) -> io::Result<Option<i64>> {
         let mut next = from.max(self.start);
         for _ in 0..TRAILING_BATCHES_MAX {
             let base = self.segments.range(..=next).next_back().map_or(next, |(base, _)| *base);
@@ -135,7 +142,9 @@ impl Log {
             let Some((_, segment)) = found.filter(|_| next < end) else { break };
 
             next = match Headers::new(disk, segment.file, segment.size).at(segment.locate(disk, next)?)? {
-                Some(header) if self.has_live_records(&header) => return Ok(Some(header.first_timestamp())),
+                Some(header) if self.has_live_records(&header) && header.first_timestamp() <= timestamp_max => {
+                    return Ok(Some(header.first_timestamp()));
+                }
                 Some(header) => Offset(header.next_offset()),
                 None => segment.next,
             };

@@ -1,17 +1,22 @@
 //! A batch that is decompressed once, and from which smaller batches are cut many times, as share groups need.
 
+use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::compression::seal;
-use super::record::{take_slice, take_varlong};
+use super::compression::{decompressor, seal};
+use super::record::{Fault, split, take_slice, take_varlong};
 use super::{BatchError, BatchHeader, Codecs, Compression, records_with};
 
-/// The uncompressed records of a batch, with the position of each.
+/// The longest encoding of a record's length.
+const LENGTH_BYTES_MAX: usize = 5;
+
+/// The uncompressed records of a batch or of a part of it, with the position of each.
 #[derive(Clone, Debug)]
 pub struct IndexedBatch {
     header: BatchHeader,
+    offsets: Range<i64>,
     records: Bytes,
     /// Each record's offset delta and position.
     index: Vec<(i32, u32)>,
@@ -41,13 +46,60 @@ impl IndexedBatch {
         let mut expected = header.base_offset..header.next_offset();
         for number in 0..header.record_count {
             let position = (all.rest.len() - rest.len()) as u32;
-            let record = IndexedRecord::take(&header, &mut rest)
-                .filter(|record| expected.contains(&record.offset))
-                .ok_or(BatchError::Record { index: number, reason: "it is malformed or out of order" })?;
-            expected.start = record.offset + 1;
-            index.push(((record.offset - header.base_offset) as i32, position));
+            index.push((take_offset_delta(&header, number, &mut expected, &mut rest)?, position));
         }
-        Ok(Self { header, records: all.rest, index })
+        Ok(Self { header, offsets: header.base_offset..header.next_offset(), records: all.rest, index })
+    }
+
+    /// Divides a compressed batch into parts of about `part_bytes` of records, and indexes the one that has `offset`.
+    /// No more than that is in memory at a time. An uncompressed batch is indexed whole.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn part(
+        codecs: &mut Codecs,
+        batch: &Bytes,
+        limit: u32,
+        offset: i64,
+        part_bytes: usize,
+    ) -> Result<Self, BatchError> {
+        let (header, body) = split(batch)?;
+        let mut source = match header.compression()? {
+            Compression::None => return Self::new(codecs, batch, limit),
+            codec => decompressor(&mut codecs.decoder, codec, body, limit.into()),
+        };
+
+        let mut offsets = header.base_offset..header.next_offset();
+        let mut expected = offsets.clone();
+        let mut records = Vec::new();
+        let mut index = Vec::new();
+        for number in 0..header.record_count {
+            if records.len() >= part_bytes {
+                if offset < expected.start {
+                    offsets.end = expected.start;
+                    break;
+                }
+                offsets.start = expected.start;
+                records.clear();
+                index.clear();
+            }
+            let position = records.len();
+            copy_record(&mut source, &mut records)
+                .map_err(|error| Fault::from(error).into_error(number, limit.into()))?;
+            index
+                .push((take_offset_delta(&header, number, &mut expected, &mut &records[position..])?, position as u32));
+        }
+
+        // A decoder that stops within a frame cannot be used again.
+        let is_drained = source.fill_buf().is_ok_and(<[u8]>::is_empty);
+        drop(source);
+        codecs.decoder.take_if(|_| !is_drained);
+        Ok(Self { header, offsets, records: Bytes::copy_from_slice(&records), index })
+    }
+
+    /// The offsets whose records it has.
+    pub fn offsets(&self) -> Range<i64> {
+        self.offsets.clone()
     }
 
     /// The memory that it needs in addition to the batch.
@@ -102,6 +154,34 @@ impl<'a> IndexedRecord<'a> {
         let offset = header.base_offset.checked_add(take_varlong(&mut fields)?)?;
         Some(Self { offset, timestamp, key: take_slice(&mut fields)? })
     }
+}
+
+/// Takes the record with this `number`, which must be at one of the `expected` offsets, and narrows those.
+fn take_offset_delta(
+    header: &BatchHeader,
+    number: i32,
+    expected: &mut Range<i64>,
+    rest: &mut &[u8],
+) -> Result<i32, BatchError> {
+    let record = IndexedRecord::take(header, rest)
+        .filter(|record| expected.contains(&record.offset))
+        .ok_or(BatchError::Record { index: number, reason: "it is malformed or out of order" })?;
+    expected.start = record.offset + 1;
+    Ok((record.offset - header.base_offset) as i32)
+}
+
+/// Appends the next record with its length to `out`, as far as `source` has it.
+fn copy_record(source: &mut dyn BufRead, out: &mut Vec<u8>) -> io::Result<()> {
+    let position = out.len();
+    for byte in (&mut *source).bytes().take(LENGTH_BYTES_MAX) {
+        let byte = byte?;
+        out.push(byte);
+        if byte < 0x80 {
+            break;
+        }
+    }
+    let length = take_varlong(&mut &out[position..]).and_then(|length| u64::try_from(length).ok());
+    source.take(length.unwrap_or(0)).read_to_end(out).map(drop)
 }
 
 #[cfg(test)]

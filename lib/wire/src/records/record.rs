@@ -89,7 +89,7 @@ pub fn walk(
     }
 }
 
-fn split(batch: &[u8]) -> Result<(BatchHeader, &[u8]), BatchError> {
+pub(super) fn split(batch: &[u8]) -> Result<(BatchHeader, &[u8]), BatchError> {
     let header = BatchHeader::parse(batch)?;
     let (have, need) = (batch.len(), header.size_in_bytes());
     let body = batch.get(BatchHeader::LEN..need).ok_or(BatchError::Truncated { have, need })?;

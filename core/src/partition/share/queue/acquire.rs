@@ -138,7 +138,7 @@ impl Queue {
 
         let records = offsets.end - offsets.start;
         let bytes = batch.bytes_for(&offsets) as i64;
-        if budget.is_used && bytes > budget.bytes {
+        if budget.is_used && bytes > budget.bytes || selection.has_other_part_of(batch) {
             return None;
         }
         budget.spend(records, bytes);
@@ -180,6 +180,13 @@ impl Queue {
 }
 
 impl Selection {
+    /// A response has each batch only once.
+    fn has_other_part_of(&self, batch: &Batch) -> bool {
+        self.batches.last().is_some_and(|(last, _)| {
+            last.header.base_offset == batch.header.base_offset && last.part_start() != batch.part_start()
+        })
+    }
+
     fn push(&mut self, batch: &Batch, offsets: Range<i64>, delivery_count: i16) {
         let last_offset = offsets.end - 1;
         match self.ranges.last_mut() {

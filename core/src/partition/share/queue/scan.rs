@@ -8,13 +8,11 @@ use highwater_wire::update_share_state::{StateRange, Status};
 
 use super::{Queue, instant_of, wall_ms_after};
 use crate::event::ShareWarning;
+use crate::partition::share::CLOCK_SKEW_MS_MAX;
 use crate::partition::share::chunk::Chunk;
 use crate::partition::share::journal::Entry;
 use crate::partition::share::runs::{Key, Run, State};
 use crate::time::{Instant, Now};
-
-/// A timestamp that is further ahead is wrong, and its record's delay counts from now.
-const CLOCK_SKEW_MS_MAX: i64 = 10_000;
 
 /// Scans pause while so many changes are unconfirmed, since every gap adds one.
 const JOURNAL_ENTRIES_MAX: usize = 4096;

@@ -64,6 +64,23 @@ fn a_key_waits_for_its_earlier_records_also_after_a_crash() {
     assert_eq!(group.fetch("a", 9), [(2, 1)]);
 }
 
+/// Each read decompressed the whole batch, and 24 partitions with batches of 30 MB took a gigabyte.
+#[test]
+fn a_batch_that_decompresses_to_several_chunks_is_delivered_in_parts() {
+    let mut group = Group::new(&["share.ordering=key"]);
+    let record = Record { value: Some(vec![0; 600_000].into()), ..Default::default() };
+    group.produce_records(&vec![record; 5]);
+    group.produce("-");
+
+    let mut delivered = Vec::new();
+    for _ in 0..6 {
+        let records = group.fetch("a", 9);
+        assert!(records.len() <= 2, "{records:?}");
+        delivered.extend(records);
+    }
+    assert_eq!(delivered, (0..6).map(|offset| (offset, 1)).collect::<Vec<_>>());
+}
+
 #[test]
 fn members_get_equal_shares_of_the_keys() {
     let mut group = Group::new(&["share.ordering=key"]);
