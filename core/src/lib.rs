@@ -32,6 +32,7 @@ pub use highwater_client_machine as client;
 use highwater_coordinator::pattern;
 pub use highwater_coordinator::{group, txn};
 pub use highwater_metadata::{self as metadata, config, replicated};
+pub use highwater_remote as remote;
 pub use highwater_storage::{disk, encryption, log, wal};
 pub use outbox::{Input, Outbox};
 pub use time::Now;

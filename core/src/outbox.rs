@@ -25,6 +25,7 @@ use crate::ids::{ConnectionId, JobId, ShardId, SyncToken, Ticket};
 use crate::measure::{Answered, Measures};
 use crate::message::ShardMessage;
 use crate::metadata::validation::{RecordValidator, ValidationRequest, Verdict};
+use crate::remote::store::{StoreId, StoreRequest, StoreResult};
 use crate::replicated::{Replay, ReplayError};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::TxnRecord;
@@ -87,6 +88,8 @@ pub enum Input {
     Activity(Vec<Arc<ActivitySample>>),
     /// The response to one of [`Outbox::validations`].
     Validated(Ticket, Vec<Verdict>),
+    /// The result of one of [`Outbox::store`].
+    Stored(StoreId, Box<StoreResult>),
     /// The time of `poll_timeout` has come.
     Timeout,
     /// The driver wants [`Outbox::measures`]. Nothing else comes of it.
@@ -139,6 +142,8 @@ pub struct Outbox {
     pub peers: Vec<Effect>,
     /// Batches whose schemas must be looked up. A request that gets no response times out.
     pub validations: Vec<ValidationRequest>,
+    /// Requests to the object store, from data shards. They may complete in any order.
+    pub store: Vec<StoreRequest>,
     /// Changes of how connections are read.
     pub flow: Vec<(ConnectionId, Flow)>,
     /// The broker must stop; the first reason counts.
@@ -164,6 +169,7 @@ impl Outbox {
             && self.shards.is_empty()
             && self.peers.is_empty()
             && self.validations.is_empty()
+            && self.store.is_empty()
             && self.flow.is_empty()
             && self.halt.is_none()
             && self.events.is_empty()

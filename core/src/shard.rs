@@ -273,6 +273,7 @@ impl Machine for Shard {
             Input::SigningKeys { listener, keys } => self.gateway.set_signing_keys(listener, keys),
             Input::Validator(validator) => self.gateway.set_validator(validator),
             Input::Validated(ticket, verdicts) => self.gateway.handle_validated(now, ticket, verdicts, out),
+            Input::Stored(..) => unreachable!("no part of a shard uses the store"),
             Input::Timeout => {
                 self.gateway.handle_timeout(now, out);
                 let events = self.leaders.handle_timeout(now.mono, out);

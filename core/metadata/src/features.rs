@@ -39,11 +39,13 @@ pub enum CapabilityLevel {
     SyncReports = 7,
     /// Share groups: an older coordinator would skip their records, and an older leader lacks their APIs.
     ShareGroups = 8,
+    /// Tiered storage: an older broker stops when it reads its records.
+    TieredStorage = 9,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::ShareGroups;
+    pub const OWN: Self = Self::TieredStorage;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -61,7 +63,8 @@ impl CapabilityLevel {
             5 => Self::DiskSpace,
             6 => Self::Audit,
             7 => Self::SyncReports,
-            8.. => Self::OWN,
+            8 => Self::ShareGroups,
+            9.. => Self::OWN,
         }
     }
 }
@@ -89,6 +92,11 @@ pub fn tracks_full_disks(image: &Image) -> bool {
 /// Whether every broker supports [`CapabilityLevel::Audit`].
 pub fn protects_audit_topic(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Audit)
+}
+
+/// Whether every broker supports [`CapabilityLevel::TieredStorage`].
+pub fn has_tiered_storage(image: &Image) -> bool {
+    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::TieredStorage)
 }
 
 /// Whether share groups are served.

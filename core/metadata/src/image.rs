@@ -16,6 +16,7 @@ mod broker;
 mod changes;
 mod journal;
 mod partition;
+mod remote;
 mod settings;
 mod totals;
 
@@ -41,6 +42,7 @@ use crate::config::{
     BrokerConfig, Configs, Layers, MemberTimes, ShareGroupConfig, TopicConfig, TopicDefaults, Value, resolve_group,
     topic_key,
 };
+use crate::remote::{Bucket, LogId, RemoteLog};
 
 /// Brokers, topics, partitions and configuration as of one offset of the metadata log.
 #[derive(Clone, Debug, PartialEq)]
@@ -60,6 +62,8 @@ pub struct Image {
     next_producer_id: i64,
     access: Arc<Access>,
     roster: Arc<Roster>,
+    bucket: Bucket,
+    retired_logs: Map<LogId, Offset>,
     totals: Totals,
     journal: Journal,
     keys_retired_at: Option<Offset>,
@@ -82,6 +86,7 @@ pub struct Topic {
     /// Its data keys, if it is encrypted.
     pub keys: Option<Arc<TopicKeys>>,
     partitions: Map<PartitionIndex, Arc<Partition>>,
+    remote_logs: Map<PartitionIndex, Arc<RemoteLog>>,
 }
 
 /// A group with a configuration of its own.
@@ -110,6 +115,8 @@ impl Image {
             next_producer_id: 0,
             access: Arc::default(),
             roster: Arc::default(),
+            bucket: Bucket::default(),
+            retired_logs: Map::new_sync(),
             totals: Totals::default(),
             journal: Journal::new(),
             keys_retired_at: None,
@@ -330,6 +337,7 @@ impl Image {
             let next_producer_id = self.next_producer_id;
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next_producer_id }));
         }
+        records.extend(self.remote_records());
         records.extend(self.access.to_records());
         records
     }
@@ -374,6 +382,9 @@ impl Image {
             Record::DataKey(record) => self.apply_data_key(record),
             Record::KeysRetired(record) => self.keys_retired_at = Some(Offset(record.offset)),
             Record::Roster(roster) => self.roster = Arc::new(roster.clone()),
+            Record::Bucket(bucket) => self.bucket = *bucket,
+            Record::RemoteLog(log) => self.apply_remote_log(log),
+            Record::RetiredLog(retired) => self.apply_retired_log(retired),
             Record::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
             Record::Credential(record) => Arc::make_mut(&mut self.access).apply_credential(record),
             Record::Acl(record) => Arc::make_mut(&mut self.access).apply_acl(record),
@@ -421,7 +432,15 @@ impl Image {
         self.collision_keys.insert_mut(collision_key(&name).into(), id);
         self.ids.insert_mut(Arc::clone(&name), id);
         let config = Arc::clone(self.topic_defaults.config());
-        let topic = Topic { id, name, configs: Arc::default(), config, keys: None, partitions: Map::new_sync() };
+        let topic = Topic {
+            id,
+            name,
+            configs: Arc::default(),
+            config,
+            keys: None,
+            partitions: Map::new_sync(),
+            remote_logs: Map::new_sync(),
+        };
         self.put_topic(topic, Touched::Topic(id));
     }
 
@@ -448,7 +467,8 @@ impl Image {
     }
 
     fn apply_remove_topic(&mut self, record: &RemoveTopicRecord) {
-        let topic = self.known_topic(record.topic_id.into()).clone();
+        let mut topic = self.known_topic(record.topic_id.into()).clone();
+        self.retire_logs(&mut topic);
         self.totals.set_topic(&topic, false);
         self.journal.push(Touched::Topic(topic.id));
         self.topics.remove_mut(&topic.id);
@@ -469,6 +489,9 @@ impl Image {
         let mut topic = self.known_topic(id).clone();
         set(Arc::make_mut(&mut topic.configs), record);
         topic.config = self.topic_defaults.resolve(&topic.configs);
+        if topic.config.tier.is_none() {
+            self.retire_logs(&mut topic);
+        }
         self.put_topic(topic, Touched::Topic(id));
     }
 

@@ -18,6 +18,7 @@ pub mod lag;
 mod memoized;
 pub mod quota;
 pub mod record;
+pub mod remote;
 pub mod replicated;
 mod roster;
 pub mod validation;

@@ -12,6 +12,7 @@ use prost::Message;
 
 pub use self::access::{AclRecord, CredentialKeys, CredentialRecord, QuotaRecord, Token, TokenRecord};
 use super::{DataKeyRecord, KeysRetiredRecord, Roster};
+use crate::remote::{Bucket, RemoteLog, RetiredLog};
 use crate::replicated::{LogRecord, RecordError};
 
 /// One change of the cluster's metadata.
@@ -68,6 +69,15 @@ pub enum Record {
     /// The full set of node keys and pending invitations.
     #[prost(message, tag = "20")]
     Roster(Roster),
+    /// The cluster's use of its bucket has changed.
+    #[prost(message, tag = "21")]
+    Bucket(Bucket),
+    /// The new pointer of a tiered partition.
+    #[prost(message, tag = "22")]
+    RemoteLog(RemoteLog),
+    /// A retired log awaits the deletion of its objects, or no longer does.
+    #[prost(message, tag = "23")]
+    RetiredLog(RetiredLog),
 }
 
 /// The bootstrap of the cluster.
@@ -324,7 +334,7 @@ pub struct FeatureRecord {
 }
 
 /// 128 random bits.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub struct Id {
     /// The upper half.
     #[prost(fixed64, tag = "1")]
@@ -373,7 +383,7 @@ impl From<Id> for Incarnation {
 /// The protobuf message that wraps a record in the log.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
-    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20")]
+    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 22, 23")]
     record: Option<Record>,
 }
 

@@ -661,6 +661,7 @@ impl Machine for ControllerShard {
             | Input::SigningKeys { .. }
             | Input::Validator(_)
             | Input::Activity(_)
+            | Input::Stored(..)
             | Input::Validated(..)
             | Input::JobDone { .. }
             | Input::Overwritten(..) => {

@@ -149,6 +149,7 @@ fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<
         | Asked::BrokerRegistration(_)
         | Asked::BrokerHeartbeat(_)
         | Asked::AdmitNode(_)
+        | Asked::AlterRemoteStorage(_)
         | Asked::AllocateProducerIds(_) => Operation::ClusterAction,
     };
     context.require(operation, Resource::CLUSTER)?;

@@ -62,6 +62,30 @@ bugs! {
     ShareDeposedDelivers = "share-deposed-delivers",
     /// A failed write of a share group's state is not retried.
     ShareWriteNotRetried = "share-write-not-retried",
+    /// Size retention counts uploaded records that are still on the disk twice.
+    TierBytesCountedTwice = "tier-bytes-counted-twice",
+    /// Size retention counts the bytes of uploads that have failed.
+    TierFailedUploadCounted = "tier-failed-upload-counted",
+    /// Local retention deletes segments that are not uploaded.
+    TierEvictedBeforeUpload = "tier-evicted-before-upload",
+    /// The sweep deletes extents that only the manifest's pages name.
+    TierReferencedDeleted = "tier-referenced-deleted",
+    /// An extent's footer omits the aborted transactions whose markers lie after it.
+    TierLaterAbortOmitted = "tier-later-abort-omitted",
+    /// A new manifest resets the log start offset to its first extent.
+    TierDeletionUndone = "tier-deletion-undone",
+    /// The controller commits the pointer of a deposed leader.
+    TierDeposedCommits = "tier-deposed-commits",
+    /// A leader uploads records above the last stable offset.
+    TierUploadsUnstable = "tier-uploads-unstable",
+    /// A manifest is committed although one of its objects was not stored.
+    TierFailedPutCommitted = "tier-failed-put-committed",
+    /// A block from the store is served without a check of its checksum.
+    TierBlockUnverified = "tier-block-unverified",
+    /// A failed read from the store is reported as OFFSET_OUT_OF_RANGE.
+    TierErrorOutOfRange = "tier-error-out-of-range",
+    /// A new leader does not look for the objects that its predecessors have left.
+    TierOrphansKept = "tier-orphans-kept",
     /// Back-pressure also holds the requests that would relieve it, such as followers' fetches.
     BackPressureHoldsAll = "back-pressure-holds-all",
     /// Records go to the WAL before their segment's directory entry is durable.

@@ -111,6 +111,7 @@ macro_rules! with_apis {
             UpdateShareState = 10013, update_share_state, UpdateShareStateRequest, UpdateShareStateResponse, Brokers -> Broker;
             DescribeBacklog = 10014, describe_backlog, DescribeBacklogRequest, DescribeBacklogResponse, Brokers -> Broker;
             RedriveRecords = 10015, redrive_records, RedriveRecordsRequest, RedriveRecordsResponse, Clients -> Broker;
+            AlterRemoteStorage = 10016, alter_remote_storage, AlterRemoteStorageRequest, AlterRemoteStorageResponse, Brokers -> Controller;
         }
     };
 }

@@ -82,6 +82,7 @@ impl Machine for Echo {
             | Input::SigningKeys { .. }
             | Input::Validator(_)
             | Input::Activity(_)
+            | Input::Stored(..)
             | Input::Validated(..)
             | Input::Shard(..)
             | Input::Overwritten(..)

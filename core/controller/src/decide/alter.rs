@@ -172,6 +172,9 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed:
         .map(|(k, v)| (k.clone(), v.clone()))
         .collect();
     owner.check(draft.image(), &changed, &after)?;
+    if let Owner::Topic(_) | Owner::MissingTopic = owner {
+        super::remote::check_configs(draft.image(), name, &after)?;
+    }
     if let Owner::Topic(id) = owner {
         audit_topic::check_configs(name, &before, &after)?;
         schemas_topic::check_configs(draft.image(), name, &before, &after)?;

@@ -17,6 +17,7 @@ mod placement;
 mod quotas;
 mod reassignment;
 mod registration;
+mod remote;
 mod roster;
 mod schemas_topic;
 mod tokens;
@@ -218,6 +219,7 @@ impl Controller {
             Req::IncrementalAlterConfigs(request) => {
                 Resp::IncrementalAlterConfigs(alter::decide_incremental(draft, request, seed))
             }
+            Req::AlterRemoteStorage(request) => Resp::AlterRemoteStorage(remote::decide(draft, request)),
             Req::AllocateProducerIds(request) => {
                 Resp::AllocateProducerIds(registration::decide_producer_ids(draft, request))
             }
@@ -282,6 +284,7 @@ pub fn reject_request(request: &ControllerRequest, error: &ApiError) -> Controll
         Req::IncrementalAlterConfigs(request) => {
             Resp::IncrementalAlterConfigs(alter::reject_incremental(request, error))
         }
+        Req::AlterRemoteStorage(_) => Resp::AlterRemoteStorage(remote::response(error.code)),
         Req::AllocateProducerIds(_) => Resp::AllocateProducerIds(registration::reject_producer_ids(error.code)),
         Req::AlterPartition(_) => Resp::AlterPartition(isr::reject_alter(error)),
         Req::BrokerRegistration(_) => Resp::BrokerRegistration(registration::reject_registration(error.code)),

@@ -6,6 +6,7 @@ mod fetch;
 mod http;
 mod network;
 mod node;
+mod remote;
 mod replication;
 mod share;
 mod topics;
@@ -31,6 +32,7 @@ const SUBJECTS: &[&[Key]] = &[
     http::KEYS,
     network::KEYS,
     node::KEYS,
+    remote::KEYS,
     replication::KEYS,
     share::KEYS,
     topics::KEYS,

@@ -32,6 +32,7 @@ mod listener_keys;
 mod log_keys;
 mod machines;
 mod quorum;
+mod remote;
 mod schema_validation;
 mod scrub;
 mod share;
@@ -66,6 +67,7 @@ pub use machines::{
     MigrationPolicy, TransactionConfig,
 };
 pub use quorum::ListedNode;
+pub use remote::{REMOTE_ENABLE, REMOTE_URL, RemoteConfig, TierConfig, deletes_on_disable};
 pub use schema_validation::{SchemaValidation, SubjectNameStrategy};
 pub use scrub::ScrubConfig;
 pub use share::{DEAD_LETTERS_ENABLE, OffsetReset, ShareGroupConfig, ShareSettings};

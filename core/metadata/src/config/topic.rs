@@ -13,6 +13,7 @@ use super::error::Refusal;
 use super::key::{Key, Value, parse_in};
 use super::layers::{Layers, effective};
 use super::reader::{Reader, known};
+use super::remote::{TIERED_SEGMENT_BYTES_MAX, TierConfig, check_tiering};
 use super::schema_validation::SchemaValidation;
 use super::topic_keys::{TOPIC_KEYS, topic_key};
 
@@ -135,6 +136,8 @@ pub struct TopicConfig {
     pub segment_bytes: u32,
     /// `segment.ms`.
     pub segment_ms: u64,
+    /// `remote.storage.enable` and its siblings, if the topic is tiered.
+    pub tier: Option<TierConfig>,
     /// `unclean.leader.election.enable`.
     pub unclean_leader_election_enable: bool,
 }
@@ -212,6 +215,7 @@ impl TopicConfig {
             },
             segment_ms: read.integer("segment.ms"),
             takes_dead_letters: read.boolean(super::DEAD_LETTERS_ENABLE),
+            tier: TierConfig::read(&read),
             unclean_leader_election_enable: read.boolean("unclean.leader.election.enable"),
         }
     }
@@ -221,7 +225,7 @@ impl TopicConfig {
         let fixed = |codec, level| CompressionPolicy::Fixed { codec, level };
         LogConfig {
             direct_bytes_min: None,
-            segment_bytes: self.segment_bytes,
+            segment_bytes: self.segment_bytes.min(self.tier.map_or(u32::MAX, |_| TIERED_SEGMENT_BYTES_MAX)),
             segment_ms: millis(self.segment_ms),
             index_interval_bytes: self.index_interval_bytes,
             retention_ms: self.retention_ms.map(millis),
@@ -280,7 +284,7 @@ pub fn check_topic_configs(topic: &Configs, defaults: &TopicDefaults) -> Result<
     if resolved.key_version.is_none() && topic.get(KEY_VERSION).is_some_and(|version| version.trim() != "1") {
         return Err(Refusal::contradiction(KEY_VERSION, ENCRYPTION, "only an encrypted topic has a key version"));
     }
-    Ok(())
+    check_tiering(&resolved)
 }
 
 fn compression_type(name: &str) -> CompressionType {

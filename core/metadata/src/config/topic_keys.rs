@@ -196,17 +196,19 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some("-2"),
         Check::AtLeast(-2),
-        "In Kafka's tiered storage, the size limit of the segments on the broker.",
+        "The size in bytes above which a tiered partition's oldest uploaded segments are deleted from the disk. -2 \
+         means retention.bytes, and -1 no limit.",
     )
-    .ignored(),
+    .from(&[Synonym::same("log.local.retention.bytes")]),
     Key::new(
         "local.retention.ms",
         Kind::Long,
         Some("-2"),
         Check::AtLeast(-2),
-        "In Kafka's tiered storage, the time for which a segment remains on the broker.",
+        "The age in milliseconds at which a tiered partition's uploaded segments are deleted from the disk. -2 means \
+         retention.ms, and -1 no limit.",
     )
-    .ignored(),
+    .from(&[Synonym::same("log.local.retention.ms")]),
     Key::new(
         "max.compaction.lag.ms",
         Kind::Long,
@@ -299,37 +301,37 @@ pub const TOPIC_KEYS: &[Key] = &[
         Kind::Long,
         Some("-1"),
         Check::AtLeast(-1),
-        "In Kafka's tiered storage, the bytes of newer records after which a segment is uploaded.",
-    )
-    .ignored(),
+        "The bytes of newer records after which a segment is uploaded, unless remote.copy.lag.ms is reached first. -1 \
+         means local.retention.bytes.",
+    ),
     Key::new(
         "remote.copy.lag.ms",
         Kind::Long,
         Some("0"),
         Check::AtLeast(-1),
-        "In Kafka's tiered storage, the age at which a segment is uploaded.",
-    )
-    .ignored(),
+        "The age in milliseconds at which a segment is uploaded, unless remote.copy.lag.bytes is reached first. -1 \
+         means local.retention.ms.",
+    ),
     Key::new(
         "remote.log.copy.disable",
         Kind::Boolean,
         Some("false"),
-        Check::Only("false"),
-        "In Kafka, stops uploads to remote storage. Highwater does not support tiered storage.",
+        Check::Any,
+        "Stops the uploads of a tiered topic. Its uploaded records stay readable.",
     ),
     Key::new(
         "remote.log.delete.on.disable",
         Kind::Boolean,
         Some("false"),
-        Check::Only("false"),
-        "In Kafka, deletes remote data when tiered storage is disabled. Highwater does not support tiered storage.",
+        Check::Any,
+        "Allows remote.storage.enable to be turned off, which deletes the records in the bucket.",
     ),
     Key::new(
         "remote.storage.enable",
         Kind::Boolean,
         Some("false"),
-        Check::Only("false"),
-        "In Kafka, enables tiered storage. Highwater does not support tiered storage.",
+        Check::Any,
+        "Whether records are uploaded to the broker's remote.storage.url, so that retention can exceed the disks.",
     ),
     Key::new(
         "retention.bytes",

@@ -48,8 +48,9 @@ impl Topic {
 
     /// Whether it differs from `old` in partitions that were changed or added, and in nothing else.
     fn differs_only_in_partitions(&self, old: &Self) -> bool {
-        let Self { id: _, name, configs, config, keys, partitions } = self;
+        let Self { id: _, name, configs, config, keys, partitions, remote_logs } = self;
         (name, configs, config, keys) == (&old.name, &old.configs, &old.config, &old.keys)
+            && *remote_logs == old.remote_logs
             && partitions.size() >= old.partitions.size()
     }
 

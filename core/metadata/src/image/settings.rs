@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Image;
-use crate::config::{CleanerConfig, Layers, ShareSettings};
+use crate::config::{CleanerConfig, Layers, RemoteConfig, ShareSettings};
 
 /// Their effective values on this broker.
 #[derive(Clone, Debug, PartialEq)]
@@ -12,6 +12,7 @@ pub(super) struct Settings {
     producer_id_expiration_ms: i64,
     /// For all shards together.
     cleaner: CleanerConfig,
+    remote: Arc<RemoteConfig>,
     share: Arc<ShareSettings>,
 }
 
@@ -22,6 +23,7 @@ impl Settings {
             replication_rates: (rate("leader.replication.throttled.rate"), rate("follower.replication.throttled.rate")),
             producer_id_expiration_ms: layers.integer("producer.id.expiration.ms"),
             cleaner: layers.cleaner(),
+            remote: Arc::new(RemoteConfig::resolve(layers)),
             share: Arc::new(ShareSettings::resolve(layers)),
         }
     }
@@ -36,6 +38,11 @@ impl Image {
     /// The effective `producer.id.expiration.ms` on this broker.
     pub fn producer_id_expiration_ms(&self) -> i64 {
         self.settings.producer_id_expiration_ms
+    }
+
+    /// This broker's settings for tiered storage.
+    pub fn remote_config(&self) -> &RemoteConfig {
+        &self.settings.remote
     }
 
     /// This broker's settings for all share groups.

@@ -138,6 +138,7 @@ impl Audit {
             ListConfigResources ShareGroupDescribe DescribeShareGroupOffsets
             // Between nodes. The request in an envelope is reported by the broker that has forwarded it.
             Envelope ActAs AlterPartition BrokerRegistration BrokerHeartbeat AllocateProducerIds RaftMessages
+            AlterRemoteStorage
             JoinQuorum ProbeNode UpdateShareState DescribeBacklog
         }
     }

@@ -65,8 +65,8 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
             &[CLUSTER]
         }
         DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode | RevokeNode | CheckAccess => &[CLUSTER],
-        AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AllocateProducerIds | RaftMessages
-        | JoinQuorum | ProbeNode | ActAs | AdmitNode | UpdateShareState | DescribeBacklog => {
+        AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AlterRemoteStorage | AllocateProducerIds
+        | RaftMessages | JoinQuorum | ProbeNode | ActAs | AdmitNode | UpdateShareState | DescribeBacklog => {
             unreachable!("only nodes are served {api}")
         }
     }

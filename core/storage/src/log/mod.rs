@@ -10,6 +10,7 @@
 //! * `N.index`: the segment's offset and timestamp index (`index`).
 //! * `N.G.log`, `N.G.index`: the same after the `G`th rewrite by compaction. The checkpoint names the valid generation.
 //! * `N.snapshot`: the producers' state before `N`.
+//! * `initial-producers`: the same before the first record of a replica of a tiered partition (`tiering`).
 //! * `N.spare`, `log-end`: a deleted segment that is kept for reuse, and where the log ends meanwhile (`recycling`).
 //! * `checkpoint`, `log-start-offset`, `tombstones-from`: small files with a version and a checksum.
 //!
@@ -30,6 +31,7 @@ mod direct;
 mod durability;
 mod encryption;
 mod end_file;
+mod export;
 mod history;
 mod index;
 pub mod inspect;
@@ -49,6 +51,7 @@ mod search;
 mod segment;
 pub mod small_file;
 mod tail_sync;
+mod tiering;
 mod tombstones;
 mod transactions;
 mod truncation;
@@ -66,6 +69,7 @@ use direct::DirectAppends;
 pub use direct::{SyncContext, WritePolicy};
 use durability::Durability;
 pub use durability::{Dirty, Tail};
+pub use export::Export;
 use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::{Instant, Now};
@@ -84,6 +88,7 @@ pub use scrub::{Corruption, Scrub, ScrubStep, ScrubStepDone};
 pub use search::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use segment::Segment;
 pub use tail_sync::SyncNeed;
+pub use tiering::{AgeLimit, LogStart};
 use transactions::EndedTransactions;
 pub use transactions::{ProducerTxnStatus, TransactionEnd};
 pub use validate::{AppendError, RecordError, Rejection};
@@ -179,6 +184,11 @@ impl Log {
         if start > Offset(0) {
             disk.replace(&dir.join(names::START), &retention::start_to_bytes(start))?;
         }
+        Self::create_segment(disk, dir, config, start)
+    }
+
+    /// Creates the first segment in a new directory.
+    fn create_segment(disk: &mut dyn Disk, dir: LogPath, config: LogConfig, start: Offset) -> io::Result<Self> {
         let first = Segment::create(disk, &dir, start)?;
         let mut durability = Durability::new(Offset(0));
         durability.touch(first.file);

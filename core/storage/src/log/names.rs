@@ -8,6 +8,8 @@ use crate::disk::LogPath;
 
 /// Where the log starts, when that is not where its first segment does.
 pub(super) const START: &str = "log-start-offset";
+/// Where the log was created, and the producers' state there, if it was created with one.
+pub(super) const INITIAL_PRODUCERS: &str = "initial-producers";
 /// What recovery need not read again.
 pub(super) const CHECKPOINT: &str = "checkpoint";
 /// Where the log ends, while it recycles segments.

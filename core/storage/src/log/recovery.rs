@@ -49,6 +49,7 @@ use super::retention::{Removing, remove_if_there, start_from_bytes};
 use super::scan::{Scanned, Scanner};
 use super::segment::Segment;
 use super::small_file::SmallFileError;
+use super::tiering::initial_producers;
 use super::tombstones::tombstones_from_bytes;
 use super::transactions::EndedTransactions;
 use crate::disk::{Disk, LogPath, OpenMode, read_file};
@@ -331,6 +332,11 @@ impl Opening {
                 self.require_originals()?;
                 // A log that was made to start later has had no segments before.
                 let first = self.unread.first().map(|(base, _)| *base);
+                let initial = initial_producers(disk, &self.dir, first.unwrap_or_default());
+                if let Some(producers) = initial.map_err(|error| self.io(error))? {
+                    self.producers = producers;
+                    self.start = self.start.max(first);
+                }
                 self.next = first.filter(|first| self.start.is_some_and(|start| *first <= start)).unwrap_or_default();
             }
         }

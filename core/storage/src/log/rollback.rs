@@ -18,11 +18,12 @@ use super::names::{self, Generation};
 use super::producers::Producers;
 use super::recovery::marked_segment;
 use super::scan::Headers;
+use super::tiering::initial_producers;
 use super::{Log, Segment};
 use crate::disk::{Disk, LogPath, Pin, read_file};
 
 /// Bytes of a snapshot that is worth reading.
-const SNAPSHOT_BYTES_MAX: u64 = 256 * 1024 * 1024;
+pub(super) const SNAPSHOT_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// A truncation may wait for the disk to read or free so many direct appends.
 const INLINE_APPENDS_MAX: u64 = 16;
@@ -177,8 +178,9 @@ impl Log {
             let path = names::snapshot(&self.dir, base);
             let producers = match read_file(disk, &path, SNAPSHOT_BYTES_MAX)? {
                 Some(bytes) => Producers::from_bytes(&bytes, base).ok(),
-                // A log begins without a snapshot, and without producers.
-                None => (Some(base) == first).then(Producers::default),
+                // A log begins without a snapshot.
+                None if Some(base) == first => Some(initial_producers(disk, &self.dir, base)?.unwrap_or_default()),
+                None => None,
             };
             match producers {
                 Some(producers) => return Ok((base, EarlierProducers { producers, unusable_snapshot })),

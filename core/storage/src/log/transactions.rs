@@ -26,6 +26,7 @@ use highwater_wire::describe_producers::ProducerState;
 use highwater_wire::fetch::AbortedTransaction;
 use highwater_wire::records::{BatchHeader, ControlType, Marker};
 
+use super::export::AbortedRange;
 use super::producers::Producers;
 use super::scan::Headers;
 use super::small_file::{Contents, SmallFileError};
@@ -258,6 +259,12 @@ impl EndedTransactions {
     pub fn aborted_batches(&self, end: Offset) -> AbortedBatches {
         let aborted = self.aborted_between(Offset(0), end).filter(|_| !planted::is(Bug::AbortedRecordsCompacted));
         AbortedBatches(aborted.map(|ended| ((ended.producer, ended.marker), ended.first)).collect())
+    }
+
+    /// The aborted transactions that reach into these offsets.
+    pub fn aborted_ranges(&self, offsets: std::ops::Range<Offset>) -> Vec<AbortedRange> {
+        let aborted = self.aborted_between(offsets.start, offsets.end);
+        aborted.map(|ended| (ended.producer, ended.first..=ended.marker)).collect()
     }
 
     pub fn has_aborted(&self) -> bool {

@@ -202,6 +202,7 @@ impl Draw<'_> {
             ApiKey::DescribeClientQuotas => self.describe_quotas().into(),
             ApiKey::AlterPartition
             | ApiKey::Envelope
+            | ApiKey::AlterRemoteStorage
             | ApiKey::AllocateProducerIds
             | ApiKey::RaftMessages
             | ApiKey::JoinQuorum

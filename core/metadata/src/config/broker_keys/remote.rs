@@ -1,0 +1,96 @@
+//! The broker keys for tiered storage.
+
+use crate::config::key::{Check, Key, Kind};
+
+pub(super) const KEYS: &[Key] = &[
+    Key::new(
+        "log.local.retention.bytes",
+        Kind::Long,
+        Some("-2"),
+        Check::AtLeast(-2),
+        "The default for the topic key local.retention.bytes.",
+    ),
+    Key::new(
+        "log.local.retention.ms",
+        Kind::Long,
+        Some("-2"),
+        Check::AtLeast(-2),
+        "The default for the topic key local.retention.ms.",
+    ),
+    Key::new(
+        "remote.log.manager.copy.max.bytes.per.second",
+        Kind::Long,
+        Some("9223372036854775807"),
+        Check::AtLeast(1),
+        "The rate at which this broker uploads the records of tiered topics.",
+    ),
+    Key::new(
+        "remote.log.manager.fetch.max.bytes.per.second",
+        Kind::Long,
+        Some("9223372036854775807"),
+        Check::AtLeast(1),
+        "The rate at which this broker downloads records from tiered storage.",
+    ),
+    Key::new(
+        "remote.storage.cache.bytes",
+        Kind::Long,
+        Some("268435456"),
+        Check::AtLeast(1 << 10),
+        "The memory for records and indexes that were read from tiered storage, divided among the shards. Highwater's \
+         own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.delete.delay.ms",
+        Kind::Long,
+        Some("600000"),
+        Check::Between(0, 31_536_000_000),
+        "The time in milliseconds for which an object stays in the bucket after nothing refers to it any more, so \
+         that reads in progress can finish. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.extent.bytes",
+        Kind::Long,
+        Some("16777216"),
+        Check::Between(64, 64 << 20),
+        "The size of the objects in which records are uploaded. They are read back in eighths. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.page.entries",
+        Kind::Int,
+        Some("256"),
+        Check::Between(2, 4096),
+        "The number of extents in one page of a partition's manifest. Highwater's own key.",
+    )
+    .read_only()
+    .internal(),
+    Key::new(
+        "remote.storage.request.timeout.ms",
+        Kind::Int,
+        Some("30000"),
+        Check::AtLeast(1),
+        "The time in milliseconds after which a request to the object store is abandoned and retried. Highwater's own \
+         key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.upload.interval.ms",
+        Kind::Int,
+        Some("600000"),
+        Check::AtLeast(1),
+        "The time in milliseconds after which committed records are uploaded although they fill neither an extent nor \
+         a segment. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.url",
+        Kind::String,
+        None,
+        Check::Any,
+        "The store for tiered topics and restore points: s3://BUCKET/PREFIX, or file:///FOLDER. All nodes need the \
+         same. Highwater's own key.",
+    )
+    .read_only(),
+];

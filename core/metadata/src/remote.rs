@@ -1,0 +1,239 @@
+//! What the metadata knows of tiered storage: the cluster's place in the bucket, and one pointer for each partition.
+//!
+//! Invariants:
+//! * Every object that a pointer leads to was stored before the pointer was committed.
+//! * A pointer's start, end and version never decrease.
+//! * While a partition has a pointer, that alone says where the partition starts.
+
+use highwater_base::ids::{LeaderEpoch, Offset, PartitionId, PartitionIndex};
+
+use crate::record::Id;
+
+/// A restore raises leader epochs by at least so much, beyond all that the lost cluster may have used.
+pub const RESTORE_EPOCH_STEP: i32 = 1 << 16;
+
+/// The most leader epochs in a pointer.
+pub const EPOCHS_MAX: usize = 16;
+
+/// The cluster's use of the bucket.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Bucket {
+    /// The prefix under which this cluster writes; 0 until it has claimed one. Later generations are higher.
+    #[prost(fixed64, tag = "1")]
+    pub generation: u64,
+    /// Restore points may name the objects of every pointer that was current at this metadata offset or later.
+    #[prost(int64, optional, tag = "2")]
+    pub retained_since: Option<i64>,
+}
+
+/// A partition, during one period in which it is tiered.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+pub struct LogId {
+    /// Its topic.
+    #[prost(message, required, tag = "1")]
+    pub topic_id: Id,
+    /// Its number in the topic.
+    #[prost(int32, tag = "2")]
+    pub index: i32,
+    /// The metadata offset at which the period began.
+    #[prost(int64, tag = "3")]
+    pub series: i64,
+}
+
+/// The pointer to a partition's records in the bucket.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RemoteLog {
+    /// The partition.
+    #[prost(message, required, tag = "1")]
+    pub id: LogId,
+    /// The log start offset, of both tiers together. It may lie beyond the manifest's end.
+    #[prost(int64, tag = "2")]
+    pub start: i64,
+    /// The current manifest.
+    #[prost(message, required, tag = "3")]
+    pub manifest: ManifestRef,
+}
+
+/// A version of a manifest, with what must be known without reading it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ManifestRef {
+    /// Counts the manifests of the log.
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    /// The root, if there are extents.
+    #[prost(message, optional, tag = "2")]
+    pub root: Option<ObjectId>,
+    /// All extents. Without any, only the end has a meaning.
+    #[prost(message, required, tag = "3")]
+    pub total: Span,
+    /// The first extent.
+    #[prost(message, required, tag = "4")]
+    pub oldest: Span,
+    /// Where the uploaded leader epochs begin, in order. Beyond [`EPOCHS_MAX`] old ones are omitted.
+    #[prost(message, repeated, tag = "5")]
+    pub epochs: Vec<EpochStart>,
+}
+
+/// One of a log's objects.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+pub struct ObjectId {
+    /// The generation that wrote it.
+    #[prost(fixed64, tag = "1")]
+    pub generation: u64,
+    /// The version of the manifest for which it was written.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// The epoch of the leader that wrote it.
+    #[prost(int32, tag = "3")]
+    pub leader_epoch: i32,
+    /// Random bits.
+    #[prost(fixed64, tag = "4")]
+    pub nonce: u64,
+}
+
+/// A summary of consecutive batches.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Span {
+    /// Their first offset.
+    #[prost(int64, tag = "1")]
+    pub base: i64,
+    /// The offset after them.
+    #[prost(int64, tag = "2")]
+    pub end: i64,
+    /// Their stored size.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// Their largest timestamp, or -1.
+    #[prost(sint64, tag = "4")]
+    pub max_timestamp: i64,
+    /// The time from which retention counts: the largest timestamp, or the time of the upload if there is none.
+    #[prost(int64, tag = "5")]
+    pub newest_ms: i64,
+}
+
+/// The first offset of a leader epoch.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct EpochStart {
+    /// The epoch.
+    #[prost(int32, tag = "1")]
+    pub epoch: i32,
+    /// The offset.
+    #[prost(int64, tag = "2")]
+    pub offset: i64,
+}
+
+/// A log whose topic was deleted or is no longer tiered.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct RetiredLog {
+    /// The log.
+    #[prost(message, required, tag = "1")]
+    pub id: LogId,
+    /// The metadata offset at which it was retired; absent once its objects are deleted.
+    #[prost(int64, optional, tag = "2")]
+    pub since: Option<i64>,
+}
+
+/// What a broker asks of the controller with AlterRemoteStorage. It learns the outcome from the image.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct RemoteChanges {
+    /// The generation whose claim was stored. It applies if the cluster has none.
+    #[prost(fixed64, optional, tag = "1")]
+    pub generation: Option<u64>,
+    /// Changes of pointers.
+    #[prost(message, repeated, tag = "2")]
+    pub logs: Vec<LogChange>,
+    /// Retired logs whose objects are deleted.
+    #[prost(message, repeated, tag = "3")]
+    pub purged: Vec<LogId>,
+}
+
+/// A leader's change of its pointer.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct LogChange {
+    /// The log. Series 0 asks for a pointer, if the partition has none.
+    #[prost(message, required, tag = "1")]
+    pub id: LogId,
+    /// The epoch in which the broker leads.
+    #[prost(int32, tag = "2")]
+    pub leader_epoch: i32,
+    /// The log start offset, if it is higher than the pointer's.
+    #[prost(int64, tag = "3")]
+    pub start: i64,
+    /// A new manifest. It applies if its version is the next.
+    #[prost(message, optional, tag = "4")]
+    pub manifest: Option<ManifestRef>,
+}
+
+impl Bucket {
+    /// Whether no restore point names the objects that no pointer led to at this metadata offset.
+    pub fn has_released(&self, offset: Offset) -> bool {
+        self.retained_since.is_none_or(|since| offset.0 <= since)
+    }
+}
+
+impl LogId {
+    /// The log of a partition with this series.
+    pub fn new(partition: PartitionId, series: i64) -> Self {
+        Self { topic_id: partition.topic.into(), index: partition.index.0, series }
+    }
+
+    /// Its partition.
+    pub fn partition(self) -> PartitionId {
+        PartitionId { topic: self.topic_id.into(), index: PartitionIndex(self.index) }
+    }
+}
+
+impl RemoteLog {
+    /// The offset below which every record is uploaded or deleted.
+    pub fn end(&self) -> Offset {
+        Offset(self.manifest.total.end.max(self.start))
+    }
+
+    /// Whether the bucket has records at or above the log start offset.
+    pub fn has_records(&self) -> bool {
+        self.start < self.manifest.total.end
+    }
+
+    /// The epoch of an uploaded record, or an older one if that was omitted.
+    pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.manifest.epochs.iter().rfind(|start| start.offset <= offset.0).map(|start| LeaderEpoch(start.epoch))
+    }
+}
+
+impl ManifestRef {
+    /// Adds a newer epoch. Those that a restore began are omitted last: readers detect lost offsets by them.
+    pub fn push_epoch(&mut self, epoch: LeaderEpoch, offset: Offset) {
+        self.epochs.push(EpochStart { epoch: epoch.0, offset: offset.0 });
+        if self.epochs.len() > EPOCHS_MAX {
+            let mut pairs = self.epochs[..EPOCHS_MAX].windows(2);
+            let ordinary = pairs.position(|pair| pair[1].epoch - pair[0].epoch < RESTORE_EPOCH_STEP);
+            self.epochs.remove(ordinary.map_or(0, |before| before + 1));
+        }
+    }
+}
+
+impl Span {
+    /// The summary of these batches and the next ones.
+    #[must_use]
+    pub fn followed_by(self, next: Self) -> Self {
+        Self {
+            base: self.base,
+            end: next.end,
+            bytes: self.bytes.saturating_add(next.bytes),
+            max_timestamp: self.max_timestamp.max(next.max_timestamp),
+            newest_ms: self.newest_ms.max(next.newest_ms),
+        }
+    }
+}
+
+impl RemoteChanges {
+    /// The form in the request.
+    pub fn to_bytes(&self) -> bytes::Bytes {
+        prost::Message::encode_to_vec(self).into()
+    }
+
+    /// Parses that form.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        prost::Message::decode(bytes).ok()
+    }
+}

@@ -1,0 +1,15 @@
+//! What tiered storage keeps in a bucket, and the requests by which it gets there.
+//!
+//! A partition's records are in [extents](extent), which a [manifest] lists. The metadata has one
+//! [pointer](highwater_metadata::remote::RemoteLog) to the manifest's root. Objects are immutable, and their [names] are
+//! never reused, so the [store] needs no conditional writes.
+//!
+//! Deliberately absent: when to upload, read and delete. The partitions of a shard decide that.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod extent;
+pub mod framing;
+pub mod manifest;
+pub mod names;
+pub mod store;
