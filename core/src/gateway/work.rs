@@ -96,6 +96,10 @@ impl Work {
                 context.ask_quorum(QuorumRequest::Probe(request));
                 Self::Quorum(None)
             }
+            AnyRequest::TakeRestorePoint(_) => {
+                let error_code = highwater_wire::ErrorCode::UnsupportedVersion.code();
+                return Err(highwater_wire::TakeRestorePointResponse { error_code, ..Default::default() }.into());
+            }
             AnyRequest::Envelope(request) => Self::Envelope(EnvelopeCall::begin(context, &request)?),
             AnyRequest::ActAs(request) => return Err(authentication::act_as(&request)),
             AnyRequest::SaslHandshake(request) => return Err(authentication::handshake(context, &request)),

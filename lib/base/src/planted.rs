@@ -86,6 +86,14 @@ bugs! {
     TierErrorOutOfRange = "tier-error-out-of-range",
     /// A new leader does not look for the objects that its predecessors have left.
     TierOrphansKept = "tier-orphans-kept",
+    /// Transactions commit while the logs are cut for a restore point.
+    RestoreCommitsNotHeld = "restore-commits-not-held",
+    /// A restore point cuts the groups' offsets after the topics.
+    RestoreOffsetsCutLast = "restore-offsets-cut-last",
+    /// A restore point is stored although a leader was deposed during its cut.
+    RestoreDeposedCounts = "restore-deposed-counts",
+    /// A restore writes no markers for the transactions that are open at the cut.
+    RestoreOpenNotAborted = "restore-open-not-aborted",
     /// Back-pressure also holds the requests that would relieve it, such as followers' fetches.
     BackPressureHoldsAll = "back-pressure-holds-all",
     /// Records go to the WAL before their segment's directory entry is durable.

@@ -112,6 +112,7 @@ macro_rules! with_apis {
             DescribeBacklog = 10014, describe_backlog, DescribeBacklogRequest, DescribeBacklogResponse, Brokers -> Broker;
             RedriveRecords = 10015, redrive_records, RedriveRecordsRequest, RedriveRecordsResponse, Clients -> Broker;
             AlterRemoteStorage = 10016, alter_remote_storage, AlterRemoteStorageRequest, AlterRemoteStorageResponse, Brokers -> Controller;
+            TakeRestorePoint = 10017, take_restore_point, TakeRestorePointRequest, TakeRestorePointResponse, Brokers -> Broker;
         }
     };
 }

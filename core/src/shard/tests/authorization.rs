@@ -66,7 +66,8 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         }
         DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode | RevokeNode | CheckAccess => &[CLUSTER],
         AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AlterRemoteStorage | AllocateProducerIds
-        | RaftMessages | JoinQuorum | ProbeNode | ActAs | AdmitNode | UpdateShareState | DescribeBacklog => {
+        | RaftMessages | JoinQuorum | ProbeNode | ActAs | AdmitNode | UpdateShareState | DescribeBacklog
+        | TakeRestorePoint => {
             unreachable!("only nodes are served {api}")
         }
     }

@@ -203,6 +203,7 @@ impl Draw<'_> {
             ApiKey::AlterPartition
             | ApiKey::Envelope
             | ApiKey::AlterRemoteStorage
+            | ApiKey::TakeRestorePoint
             | ApiKey::AllocateProducerIds
             | ApiKey::RaftMessages
             | ApiKey::JoinQuorum
