@@ -6,6 +6,7 @@ mod wait;
 mod audit;
 mod integrity;
 mod share;
+mod tiering;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use highwater_security::sasl::Mechanism;
 pub use self::audit::{Change, Requester};
 pub use self::integrity::IntegrityEvent;
 pub use self::share::{ShareEvent, ShareWarning};
+pub use self::tiering::{TieringEvent, TieringTask};
 pub use self::wait::Wait;
 use crate::controller::quorum::QuorumEvent;
 use crate::controller::{ControllerEvent, HostEvent};
@@ -323,6 +325,8 @@ pub enum Event {
     Group(GroupEvent),
     /// A share group needs attention.
     Share(Box<ShareEvent>),
+    /// Something about tiered storage.
+    Tiering(TieringEvent),
     /// The active controller has made a decision or rejected a request.
     Controller(ControllerEvent),
     /// Something has happened in the quorum that keeps the metadata.

@@ -41,6 +41,8 @@ pub struct Measures {
     pub groups: Vec<KnownGroups>,
     /// The share partitions that are loaded here.
     pub shares: Vec<ShareMeasures>,
+    /// The tiered partitions that are led here.
+    pub tiers: Vec<TierMeasures>,
     /// The newest metadata, once this start is registered in them.
     pub image: Option<Arc<Image>>,
 }
@@ -68,6 +70,10 @@ pub enum Gauge {
     DamagedReplicas,
     /// Those of them that reject clients.
     OfflineReplicas,
+    /// The memory of the cache of tiered storage.
+    RemoteCacheBytes,
+    /// Tasks of tiered storage that fail or are delayed.
+    RemoteProblems,
     /// 1 on the node that leads the metadata's quorum, else 0.
     ActiveController,
 }
@@ -124,6 +130,19 @@ pub struct LogMeasures {
     pub high_watermark: Option<Offset>,
     /// Bytes of all batches.
     pub bytes: u64,
+}
+
+/// The metrics of a tiered partition.
+#[derive(Clone, Copy, Debug)]
+pub struct TierMeasures {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The size of its records in the store.
+    pub remote_bytes: u64,
+    /// About the size of its committed records that are not uploaded.
+    pub upload_lag_bytes: u64,
+    /// How long this leader has known the oldest of those that may be uploaded.
+    pub upload_lag: Duration,
 }
 
 /// The metrics of one share group in a partition that is led here.
@@ -186,6 +205,7 @@ impl Measures {
         other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
         self.space = self.space.or(other.space);
         self.logs.append(&mut other.logs);
+        self.tiers.append(&mut other.tiers);
         self.shares.append(&mut other.shares);
         self.groups.append(&mut other.groups);
         self.image = self.image.take().or(other.image);

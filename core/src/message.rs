@@ -268,6 +268,8 @@ pub enum PartitionResponse {
     Share(ShareResponse),
     /// To `DescribeLogDirs`.
     LogDirs {
+        /// The state of tiered storage.
+        remote: Option<Box<highwater_wire::describe_log_dirs::RemoteStatus>>,
         /// Bytes of each log that the shard has open.
         sizes: Vec<(PartitionId, u64)>,
         /// The disk space, if it is known.

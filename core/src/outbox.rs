@@ -287,6 +287,8 @@ pub enum Job {
     ScanForRollback(Box<crate::log::RollbackScan>),
     /// Read for a share group.
     Share(Box<crate::partition::ShareJob>),
+    /// Read or check records for tiered storage.
+    Tier(Box<crate::partition::TierJob>),
     /// Hash a password, or check a signature.
     CheckCredentials(Check),
 }
@@ -310,6 +312,8 @@ pub enum JobOutput {
     ScannedForRollback(Option<Box<crate::log::RollbackPoint>>),
     /// The result of [`Job::Share`].
     Share(io::Result<crate::partition::ShareJobOutput>),
+    /// The result of [`Job::Tier`].
+    Tier(Box<crate::partition::TierJobOutput>),
     /// The response to [`Job::CheckCredentials`].
     CredentialsChecked(Step),
 }
@@ -329,6 +333,7 @@ impl Job {
             }
             Self::ScanForRollback(scan) => JobOutput::ScannedForRollback(scan.run()),
             Self::Share(job) => JobOutput::Share(job.run()),
+            Self::Tier(job) => JobOutput::Tier(Box::new(job.run())),
             Self::CheckCredentials(check) => JobOutput::CredentialsChecked(check.run()),
         }
     }

@@ -70,6 +70,7 @@ impl Shard {
             fetcher: config.fetcher(),
             replica_lag_max: config.replica_lag_time_max,
             space: config.space,
+            remote: config.remote(),
             write_ahead_bytes: config.log_write_ahead_bytes,
             write_ahead_bulk_bytes_per_s: config.log_write_ahead_bulk_bytes_per_s,
             direct_io: config.direct_io.filter(|_| disk.has_direct_io()),
@@ -273,7 +274,7 @@ impl Machine for Shard {
             Input::SigningKeys { listener, keys } => self.gateway.set_signing_keys(listener, keys),
             Input::Validator(validator) => self.gateway.set_validator(validator),
             Input::Validated(ticket, verdicts) => self.gateway.handle_validated(now, ticket, verdicts, out),
-            Input::Stored(..) => unreachable!("no part of a shard uses the store"),
+            Input::Stored(id, result) => self.partitions.handle_stored(now, id, *result, out),
             Input::Timeout => {
                 self.gateway.handle_timeout(now, out);
                 let events = self.leaders.handle_timeout(now.mono, out);
@@ -283,7 +284,7 @@ impl Machine for Shard {
             }
             Input::Activity(samples) => return self.gateway.set_activity(samples),
             Input::Measure => {
-                let mut measures = self.partitions.measures();
+                let mut measures = self.partitions.measures(now.mono);
                 self.gateway.measure(&mut measures);
                 return out.measures.push(measures);
             }

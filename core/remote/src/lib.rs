@@ -8,8 +8,12 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod block;
+pub mod cache;
 pub mod extent;
 pub mod framing;
 pub mod manifest;
 pub mod names;
+pub mod pacer;
+mod pool;
 pub mod store;

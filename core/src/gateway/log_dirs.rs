@@ -9,7 +9,7 @@ use highwater_security::acl::{Operation, Resource};
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
-    DescribeLogDirsTopic,
+    DescribeLogDirsTopic, RemoteStatus,
 };
 
 use super::call::{Context, Outcome};
@@ -23,6 +23,7 @@ pub(super) struct LogDirsCall {
     wanted: Option<BTreeSet<(String, i32)>>,
     sizes: Vec<(PartitionId, u64)>,
     space: Option<SpaceReport>,
+    remote: Option<RemoteStatus>,
     missing: u16,
 }
 
@@ -43,13 +44,19 @@ impl LogDirsCall {
         for shard in 1..=context.shards {
             context.ask(ShardId(shard), PartitionRequest::DescribeLogDirs);
         }
-        Ok(Self { wanted, sizes: Vec::new(), space: None, missing: context.shards })
+        Ok(Self { wanted, sizes: Vec::new(), space: None, remote: None, missing: context.shards })
     }
 
     /// Takes the sizes of one shard's logs.
-    pub(super) fn place(&mut self, sizes: Vec<(PartitionId, u64)>, space: Option<SpaceReport>) {
+    pub(super) fn place(
+        &mut self,
+        sizes: Vec<(PartitionId, u64)>,
+        space: Option<SpaceReport>,
+        remote: Option<RemoteStatus>,
+    ) {
         self.sizes.extend(sizes);
         self.space = self.space.or(space);
+        self.remote = self.remote.take().into_iter().chain(remote).reduce(RemoteStatus::merged);
         self.missing -= 1;
     }
 
@@ -88,6 +95,7 @@ impl LogDirsCall {
             usable_bytes: self.space.map_or(-1, |report| bytes(report.space.usable)),
             allocated_bytes: self.space.and_then(|report| report.allocated).map_or(-1, bytes),
             is_full: self.space.is_some_and(|report| report.level == SpaceLevel::Full),
+            remote: self.remote,
             is_cordoned: context.image.broker(context.config.node_id).is_some_and(|broker| broker.is_drained),
         };
         DescribeLogDirsResponse { results: vec![result], ..Default::default() }

@@ -155,7 +155,9 @@ impl Work {
                 call.handle(context, ticket, ShareInput::Partitions(response))
             }
             (Self::Offsets(call), response) => call.place(ticket, response),
-            (Self::LogDirs(call), PartitionResponse::LogDirs { sizes, space }) => call.place(sizes, space),
+            (Self::LogDirs(call), PartitionResponse::LogDirs { sizes, space, remote }) => {
+                call.place(sizes, space, remote.map(|status| *status))
+            }
             (_, response) => unreachable!("not an answer to what was asked: {response:?}"),
         }
     }

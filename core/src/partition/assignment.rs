@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::PartitionsConfig;
 use super::replica::{Counting, PartitionState};
 use super::replication::ThrottledSides;
+use super::{PartitionsConfig, Tier};
 use crate::config::Flush;
 use crate::encryption::PartitionKeys;
-use crate::ids::{BrokerId, PartitionId, PartitionIndex, ShardId};
+use crate::ids::{BrokerId, PartitionId, ShardId};
 use crate::log::LogConfig;
 use crate::metadata::{Image, Partition, Topic};
 
@@ -42,7 +42,7 @@ impl Assignment {
             let direct_bytes_min = direct.map(|direct| direct.bytes_min);
             let log = LogConfig { direct_bytes_min, ..topic.config.log(producer_id_expiration_ms) };
             let keys = topic.keys.as_ref().map(|keys| keys.of_partition(id.index));
-            Some((id, Self { state: state(config.broker, topic, id.index, partition), log, keys }))
+            Some((id, Self { state: state(image, config.broker, topic, id, partition), log, keys }))
         };
         partitions
             .iter()
@@ -52,7 +52,7 @@ impl Assignment {
     }
 }
 
-fn state(broker: BrokerId, topic: &Topic, index: PartitionIndex, partition: &Partition) -> PartitionState {
+fn state(image: &Image, broker: BrokerId, topic: &Topic, id: PartitionId, partition: &Partition) -> PartitionState {
     PartitionState {
         topic: Arc::clone(&topic.name),
         leader: partition.leader,
@@ -67,6 +67,7 @@ fn state(broker: BrokerId, topic: &Topic, index: PartitionIndex, partition: &Par
             Flush::Sync => Counting::Synced,
             Flush::PageCache => Counting::Written,
         },
-        throttled: ThrottledSides::of(topic, index, broker),
+        throttled: ThrottledSides::of(topic, id.index, broker),
+        tier: topic.config.tier.map(|config| Box::new(Tier { config, pointer: image.remote_log(id).cloned() })),
     }
 }

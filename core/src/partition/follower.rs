@@ -172,7 +172,8 @@ impl Follower {
 
     /// Whether a consumer can read here.
     pub(super) fn admit(&self, target: &FetchTarget) -> Result<(), ErrorCode> {
-        if target.leader_only || target.replica.is_some() {
+        let may_be_tiered = self.replica.state.tier.is_some() && target.offset < self.replica.log.start_offset();
+        if target.leader_only || target.replica.is_some() || may_be_tiered {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let (high_watermark, end) = (self.replica.high_watermark, self.replica.log.end_offset());

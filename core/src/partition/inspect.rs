@@ -10,6 +10,7 @@ use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::log::Log;
 use crate::measure::{Gauge, LogMeasures, Measures};
 use crate::metadata::Image;
+use crate::time::Instant;
 
 /// One replica of a partition.
 pub struct ReplicaView<'a> {
@@ -21,6 +22,8 @@ pub struct ReplicaView<'a> {
     pub state: &'a PartitionState,
     /// Its records.
     pub log: &'a Log,
+    /// The first offset that can be read from the log or from tiered storage.
+    pub start_offset: Offset,
     /// The end of what consumers may see.
     pub high_watermark: Offset,
     /// Whether its broker has found corruption in it.
@@ -38,10 +41,10 @@ impl Partitions {
     }
 
     /// The partitions' share of the shard's metrics.
-    pub fn measures(&self) -> Measures {
+    pub fn measures(&self, now: Instant) -> Measures {
         let log = |(partition, replica): (PartitionId, &Replica)| LogMeasures {
             partition,
-            start: replica.log.start_offset(),
+            start: replica.start_offset(),
             end: replica.log.end_offset(),
             high_watermark: self
                 .replicas
@@ -56,14 +59,19 @@ impl Partitions {
             (Gauge::DamagedReplicas, count(|replica| replica.damage().is_some())),
             (Gauge::OfflineReplicas, count(Replica::is_offline)),
         ];
+        let remote = [
+            (Gauge::RemoteCacheBytes, self.replicas.cache.bytes() as usize),
+            (Gauge::RemoteProblems, self.remote_status(now).map_or(0, |status| status.problems.len())),
+        ];
         Measures {
-            gauges: self.gauges().into_iter().chain(integrity).collect(),
+            gauges: self.gauges().into_iter().chain(integrity).chain(remote).collect(),
             scrubbed_bytes: self.scrubber.bytes(),
             syncs: self.replicas.lane.latencies().clone(),
             wal_writes: self.durability.wal().latencies().clone(),
             traffic: self.traffic.clone(),
             logs: self.replicas.iter().map(log).collect(),
             shares: self.shares.measures(&self.replicas),
+            tiers: self.tiering.measures(now, &self.replicas),
             groups: self.coordinators.known_groups(),
             ..Measures::default()
         }
@@ -111,6 +119,7 @@ impl Partitions {
             leads: leader.is_some(),
             state: &replica.state,
             log: &replica.log,
+            start_offset: replica.start_offset(),
             high_watermark: replica.high_watermark,
             is_damaged: replica.damage().is_some(),
             awaits_truncation: self.durability.truncations().is_truncating(id),

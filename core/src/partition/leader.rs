@@ -211,6 +211,7 @@ impl Leader {
             Acks::None | Acks::Leader => self.commit_lag.throttle_time(now, self.replica.counted()),
             Acks::All => Duration::ZERO,
         };
+        let appended = Appended { log_start_offset: self.replica.start_offset(), ..appended };
         let parked = Parked { produce, index, produced: produced(now, &appended, throttle_time) };
         let is_parked = !(appended.duplicate && planted::is(Bug::DuplicateAnsweredAtOnce))
             && self.maybe_park(acks, appended.last_offset.advanced(1), parked);
@@ -379,7 +380,17 @@ impl Leader {
         let counts = candidates.any(|&candidate| candidate == reader.broker) || self.pending.contains(reader.broker);
         !counts
             && self.replica.check_epoch(target.current_leader_epoch).is_ok()
-            && (self.misses_tombstones(reader, target.offset) || self.ends_in_deleted_epoch(reader, target))
+            && (self.misses_tombstones(reader, target.offset)
+                || self.ends_in_deleted_epoch(reader, target)
+                || self.should_skip_tiered(reader, target))
+    }
+
+    /// Whether a follower would copy uploaded records into an empty log, or has records that this log cannot verify.
+    fn should_skip_tiered(&self, reader: &FetchingReplica, target: &FetchTarget) -> bool {
+        let Some(tail) = self.replica.tail_offset() else { return false };
+        let is_empty = reader.log_start_offset == target.offset;
+        is_empty && target.offset < tail
+            || target.last_fetched_epoch.is_some_and(|last| self.replica.log.starts_after(last))
     }
 
     /// Whether a follower returns from before tombstones that have been dropped here, so that it may hold records which
@@ -415,7 +426,7 @@ impl Leader {
             end >= self.replica.high_watermark && (end >= self.epoch_start || planted::is(Bug::JoinsBeforeEpochStart))
         };
         // Deletions did not wait for a replica that was offline. If elected, it would expose the deleted records again.
-        let start = Some(self.replica.log.start_offset());
+        let start = Some(self.replica.start_offset());
         let has_deleted =
             |replica| self.followers.log_start_of(replica) >= start || planted::is(Bug::JoinsWithDeletedRecords);
         let joins = |&(replica, end): &(BrokerId, Offset)| {
@@ -516,7 +527,8 @@ impl Leader {
         self.pending.handle_response(now, partition_epoch, response)
     }
 
-    /// Deletes the records below `offset`, or all that readers can see.
+    /// Deletes the records below `offset`, or all that readers can see. Returns the new log start offset, which a tiered
+    /// partition has only once its pointer is committed.
     ///
     /// # Errors
     /// `offset` is negative or lies beyond the high watermark, or the disk fails.
@@ -524,26 +536,30 @@ impl Leader {
         &mut self,
         disk: &mut dyn Disk,
         offset: Option<Offset>,
-    ) -> Result<(), DeleteRecordsError> {
+    ) -> Result<Offset, DeleteRecordsError> {
         let high_watermark = self.high_watermark();
         let offset = offset.unwrap_or(high_watermark);
         if refuses("DeleteRecords above the high watermark", offset > high_watermark || offset < Offset(0)) {
             return Err(DeleteRecordsError::OutOfRange { end: high_watermark });
         }
-        self.replica.log.delete_records_before(disk, offset)
+        if self.state().tier.is_none() {
+            self.replica.log.delete_records_before(disk, offset)?;
+        }
+        Ok(offset.max(self.replica.start_offset()))
     }
 
     /// Whether a consumer can read at `target` from this follower, too.
     pub(super) fn can_serve(&self, follower: BrokerId, target: &FetchTarget) -> bool {
         let has_it = self.followers.end_of(follower).is_some_and(|end| end >= target.offset);
         let is_fit = self.state().isr.contains(&follower) && !self.repairs.is_damaged(follower);
-        has_it && is_fit && self.replica.position(target).is_ok()
+        let has_evicted = self.state().tier.is_some() && self.followers.log_start_of(follower) > Some(target.offset);
+        has_it && !has_evicted && is_fit && self.replica.position(target).is_ok()
     }
 
     /// The lowest log start offset of the replicas that are online (KIP-107) or electable. `None` until all have
     /// reported theirs. `elr` are the partition's eligible leader replicas.
     pub(super) fn low_watermark(&self, image: &Image, elr: &[BrokerId]) -> Option<Offset> {
-        let own = self.replica.log.start_offset();
+        let own = self.replica.log.start_offset().min(self.replica.start_offset());
 
         let electable: Vec<BrokerId> = elr.iter().chain(self.proposed()).copied().collect();
         let lowest = self.followers.lowest_log_start(image, &electable)?;

@@ -12,6 +12,7 @@
 //! | `scrubber` | reading the logs back to find corruption, which `damage` records |
 //! | `coordinators` | the group and transaction coordinators of the internal topics' partitions led here |
 //! | `share` | the locks, acknowledgements and dead letters of share groups |
+//! | `tiering` | uploads to the object store, local retention, and the deletion of objects |
 //! | `requests` | produce, fetch, offset lookups, record deletion, transaction verification |
 //!
 //! No part has access to [`Partitions`]. Each borrows what it needs as arguments, and returns any work that is left for
@@ -40,6 +41,7 @@ mod requests;
 mod rpc;
 mod scrubber;
 mod share;
+mod tiering;
 mod tracked_map;
 
 use std::collections::BTreeMap;
@@ -64,9 +66,13 @@ pub use rpc::{BrokerRpc, RpcPurpose};
 use scrubber::Scrubber;
 use share::Shares;
 pub use share::{ShareJob, ShareJobOutput};
+use tiering::Tiering;
+pub use tiering::{Tier, TierJob, TierJobOutput};
 pub use tracked_map::Scope;
 
-use crate::config::{CleanerConfig, DirectIoConfig, FetcherConfig, GroupConfig, ScrubConfig, TransactionConfig};
+use crate::config::{
+    CleanerConfig, DirectIoConfig, FetcherConfig, GroupConfig, RemoteConfig, ScrubConfig, TransactionConfig,
+};
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::{SpaceConfig, SpaceLevel};
 use crate::disk::{Disk, LogPath};
@@ -77,6 +83,7 @@ use crate::measure::Traffic;
 use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::{Halt, Outbox};
+use crate::remote::cache::Cache;
 use crate::time::{Instant, Now, Reason};
 use crate::timeouts::earliest;
 
@@ -111,6 +118,8 @@ pub struct PartitionsConfig {
     pub write_ahead_bulk_bytes_per_s: u64,
     /// The threshold of free disk space, and the reserve.
     pub space: SpaceConfig,
+    /// The static settings of tiered storage.
+    pub remote: RemoteConfig,
     /// The settings of direct I/O, if it is enabled and the disk has it.
     pub direct_io: Option<DirectIoConfig>,
 }
@@ -128,6 +137,7 @@ pub struct Partitions {
     scrubber: Scrubber,
     coordinators: HostedCoordinators,
     shares: Shares,
+    tiering: Tiering,
     requests: Requests,
     jobs: JobIds,
     /// The measured level of free space that the controller's shard knows of.
@@ -153,6 +163,7 @@ enum Secret {
     Serials = 1,
     Salt = 2,
     FirstScrubbed = 3,
+    ObjectNames = 4,
 }
 
 impl Secret {
@@ -192,7 +203,8 @@ impl Partitions {
         disk.create_dir(&LogPath::root().join(directory::PARTITIONS))
             .map_err(|error| halt_of("cannot create", directory::PARTITIONS, error))?;
         let durability = Durability::open(&config, &mut disk, Secret::Salt.stream(seed), now.mono)?;
-        let mut replicas = Replicas::new(disk, Secret::Serials.stream(seed));
+        let cache = Cache::new(config.remote.cache_bytes / u64::from(config.shards), config.remote.request_timeout);
+        let mut replicas = Replicas::new(disk, cache, Secret::Serials.stream(seed));
         replicas.lane.mark_directory(LogPath::root());
         Ok(Self {
             image: None,
@@ -204,6 +216,7 @@ impl Partitions {
             scrubber: Scrubber::new(config.scrub, Secret::FirstScrubbed.stream(seed).next_u64(), now.mono),
             coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
             shares: Shares::default(),
+            tiering: Tiering::new(&config, Secret::ObjectNames.stream(seed), now.mono),
             requests: Requests::default(),
             jobs: JobIds::default(),
             reported_space: SpaceLevel::Ample,
@@ -227,6 +240,7 @@ impl Partitions {
             self.scrubber.poll_timeout(&self.replicas).filter(|_| is_ready),
             self.coordinators.poll_timeout().filter(|_| !self.is_stopping()),
             self.shares.poll_timeout(),
+            self.tiering.poll_timeout(&self.replicas.cache).filter(|_| is_ready),
             self.requests.poll_timeout(),
         ])
     }
@@ -256,6 +270,9 @@ impl Partitions {
         if self.readiness == Readiness::Ready {
             self.compaction().handle_timeout(now, out);
             self.scrubber.handle_timeout(now.mono, &mut self.replicas, &mut self.jobs, out);
+        }
+        if self.tiering.poll_timeout(&self.replicas.cache).is_some_and(|(due, _)| due <= now.mono) {
+            self.advance_tiering(now, out);
         }
         self.durability.submit_due(now.mono, &mut self.replicas, out);
         self.requests.watches.handle_timeout();

@@ -12,6 +12,7 @@ use highwater_wire::{ErrorCode, Isolation};
 use super::damage::Damage;
 use super::replication::ThrottledSides;
 use super::requests::WatchId;
+use super::tiering::Tier;
 use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use crate::log::{Log, RemovedSegment};
@@ -54,6 +55,8 @@ pub struct PartitionState {
     pub counting: Counting,
     /// The sides on which replication to out-of-sync replicas is throttled.
     pub throttled: ThrottledSides,
+    /// Its settings and its pointer, if it is tiered.
+    pub tier: Option<Box<Tier>>,
 }
 
 /// The fetches that wait for more data in a partition.

@@ -27,11 +27,14 @@ use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::log::{Log, LogConfig};
 use crate::outbox::{Halt, Outbox};
 use crate::planted::{self, Bug};
+use crate::remote::cache::Cache;
 use crate::time::Now;
 
 /// See the [module](self).
 pub(super) struct Replicas {
     pub(super) disk: DiskWithReserve,
+    /// What was read from tiered storage.
+    pub(super) cache: Cache,
     pub(super) leaders: TrackedMap<Leader>,
     pub(super) followers: TrackedMap<Follower>,
     /// Partitions whose logs could not be opened for lack of disk space or file descriptors.
@@ -53,9 +56,10 @@ pub(super) struct Replicas {
 
 impl Replicas {
     /// Creates a store with no open replica.
-    pub(super) fn new(disk: DiskWithReserve, serials: ChaCha12Rng) -> Self {
+    pub(super) fn new(disk: DiskWithReserve, cache: Cache, serials: ChaCha12Rng) -> Self {
         Self {
             disk,
+            cache,
             leaders: TrackedMap::new(),
             followers: TrackedMap::new(),
             unopened: BTreeMap::new(),
@@ -81,6 +85,12 @@ impl Replicas {
     }
 
     /// A partition's replica, leader or follower.
+    pub(super) fn get(&self, id: PartitionId) -> Option<&Replica> {
+        let led = self.leaders.get(&id).map(|leader| &leader.replica);
+        led.or_else(|| Some(&self.followers.get(&id)?.replica))
+    }
+
+    /// The same, to change it.
     pub(super) fn get_mut(&mut self, id: PartitionId) -> Option<&mut Replica> {
         self.on_disk(id).map(|(replica, _)| replica)
     }

@@ -68,7 +68,13 @@ impl Cleaning {
         true
     }
 
-    /// Deletes segments. Only the leader applies the time and size limits; followers follow its log start offset.
+    /// Whether the agreed time may be used to delete records.
+    pub(super) fn is_time_known(&self, now: Instant, image: Option<&Image>) -> bool {
+        image.is_none_or(|image| image.brokers().nth(1).is_none()) || self.clocks.are_compared(now)
+    }
+
+    /// Deletes segments. Only the leader applies the time and size limits; followers follow its log start offset. The
+    /// start of a tiered log is left to `tiering`.
     pub(super) fn apply_retention(
         &mut self,
         now: Now,
@@ -78,9 +84,8 @@ impl Cleaning {
         out: &mut Outbox,
     ) {
         let now = self.clocks.agreed(now);
-        let is_alone = image.is_none_or(|image| image.brokers().nth(1).is_none());
-        let is_time_known = is_alone || self.clocks.are_compared(now.mono);
-        let decides = replicas.leaders.contains_key(&id) && is_time_known;
+        let is_time_known = self.is_time_known(now.mono, image);
+        let decides = is_time_known && replicas.leaders.get(&id).is_some_and(|leader| leader.state().tier.is_none());
         let (replica, disk) = replicas.on_disk(id).expect("retention applies to open logs");
         if is_time_known {
             replica.log.note_time(now);

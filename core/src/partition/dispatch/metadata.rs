@@ -8,8 +8,8 @@ use highwater_wire::ErrorCode;
 
 use crate::disk::{LogPath, is_resource_exhausted};
 use crate::event::Event;
-use crate::ids::{Offset, PartitionId};
-use crate::log::OpenLogError;
+use crate::ids::PartitionId;
+use crate::log::{LogStart, OpenLogError};
 use crate::metadata::{Image, Topic};
 use crate::outbox::{Halt, Outbox};
 use crate::partition::follower::Follower;
@@ -37,6 +37,9 @@ impl Partitions {
         // Logs that could not be opened are retried with every image.
         changed.extend(self.replicas.unopened.keys());
         let assigned = Assignment::of(image, &changed, &self.config);
+        for &id in &changed {
+            self.tiering.assign(now.mono, id, assigned.get(&id).is_some_and(|assigned| assigned.state.tier.is_some()));
+        }
         let stays = |id: &PartitionId| image.partition(*id).is_some() && planted::is(Bug::MovedReplicaKept);
         for &id in changed.iter().filter(|id| !assigned.contains_key(id) && !stays(id)) {
             if self.replicas.get_mut(id).is_some() || self.durability.truncations().is_removing(id) {
@@ -79,6 +82,7 @@ impl Partitions {
             false => changed.into_iter().filter(|id| self.replicas.is_replicated(*id)).collect(),
         };
         self.review_followers(now, &reviewed, image, out);
+        self.advance_tiering(now, out);
         self.respond_to_deletions(now, out);
         self.respond_to_changed_watches(now, out);
     }
@@ -157,7 +161,9 @@ impl Partitions {
         self.requests.watches.mark_changed(&replica.watchers);
         replica.state = state;
         self.begin_leading(now, id, replica, out);
-        self.advance_leader(now, id, out);
+        if self.replicas.leaders.contains_key(&id) {
+            self.advance_leader(now, id, out);
+        }
     }
 
     fn keep_following(&mut self, id: PartitionId, state: PartitionState, out: &mut Outbox) {
@@ -177,8 +183,16 @@ impl Partitions {
         self.follow_leader(id, out);
     }
 
-    fn begin_leading(&mut self, now: Now, id: PartitionId, replica: Replica, out: &mut Outbox) {
+    fn begin_leading(&mut self, now: Now, id: PartitionId, mut replica: Replica, out: &mut Outbox) {
         self.replication.fetchers_mut().remove(id);
+        if let Some(start) = replica.required_restart() {
+            return self.replace_log(id, replica, start.into(), out);
+        }
+        if let Some(pointer) = replica.pointer() {
+            // Only committed records are uploaded or deleted.
+            replica.high_watermark = replica.high_watermark.max(pointer.end());
+        }
+
         let leader = Leader::new(replica, self.config.broker, self.config.replica_lag_max, now.mono);
         self.replicas.leaders.insert(id, leader);
         if self.replicas.is_replicated(id) {
@@ -204,8 +218,8 @@ impl Partitions {
         }
     }
 
-    fn open_partition(&mut self, now: Now, id: PartitionId, assignment: Assignment, out: &mut Outbox) {
-        self.open_partition_at(now, id, assignment, Offset(0), out);
+    pub(super) fn open_partition(&mut self, now: Now, id: PartitionId, assignment: Assignment, out: &mut Outbox) {
+        self.open_partition_at(now, id, assignment, &LogStart::default(), out);
     }
 
     /// Opens a log, or creates one that starts at `at`, and begins to lead or follow.
@@ -214,7 +228,7 @@ impl Partitions {
         now: Now,
         id: PartitionId,
         assignment: Assignment,
-        at: Offset,
+        at: &LogStart,
         out: &mut Outbox,
     ) {
         let is_starting = matches!(self.readiness, Readiness::Waiting | Readiness::Recovered);

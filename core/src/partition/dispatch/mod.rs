@@ -10,6 +10,7 @@ mod rpcs;
 mod share;
 mod space;
 mod storage;
+mod tiering;
 mod transactions;
 
 use super::Partitions;

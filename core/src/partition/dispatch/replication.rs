@@ -4,6 +4,7 @@ use highwater_wire::fetch::FetchResponse;
 
 use crate::controller::ControllerResponse;
 use crate::ids::{BrokerId, Offset, PartitionId, Ticket};
+use crate::log::LogStart;
 use crate::outbox::Outbox;
 use crate::partition::replica::Replica;
 use crate::partition::replication::{FetchApplier, FollowUp};
@@ -53,8 +54,12 @@ impl Partitions {
         self.replication.fetchers_mut().handle_failure(now.mono, leader, number);
     }
 
-    /// Handles the controller's response to an AlterPartition request.
+    /// Handles the controller's response to AlterPartition or AlterRemoteStorage.
     pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse, out: &mut Outbox) {
+        if let ControllerResponse::AlterRemoteStorage(_) = response {
+            self.tiering.handle_controller(ticket);
+            return self.advance_tiering(now, out);
+        }
         let ControllerResponse::AlterPartition(response) = response else {
             unreachable!("partitions send the controller no other request")
         };
@@ -84,11 +89,16 @@ impl Partitions {
     }
 
     /// Begins to replace a follower's log with an empty one that starts at `start`, and pauses its fetches meanwhile.
-    pub(in crate::partition) fn restart_log(&mut self, id: PartitionId, start: Offset, out: &mut Outbox) {
+    pub(in crate::partition) fn restart_log(&mut self, id: PartitionId, start: LogStart, out: &mut Outbox) {
         self.replication.fetchers_mut().pause(id);
         let follower = self.replicas.followers.remove(&id).expect("only followers start over");
         self.requests.watches.mark_changed(&follower.replica.watchers);
-        let Replica { log, state, .. } = follower.into_replica();
+        self.replace_log(id, follower.into_replica(), start, out);
+    }
+
+    /// Begins to replace the log of a replica that neither leads nor follows.
+    pub(super) fn replace_log(&mut self, id: PartitionId, replica: Replica, start: LogStart, out: &mut Outbox) {
+        let Replica { log, state, .. } = replica;
         let log = log.into_inner();
         let assignment = Assignment { log: log.config().clone(), keys: log.keys().cloned(), state };
         self.remove_log(id, log, out);

@@ -58,7 +58,14 @@ impl Partitions {
                 reader.handle_read(now, caller, &targets, out);
             }
             PartitionRequest::ListOffsets { targets } => {
-                self.requests.searches.handle_request(caller, &targets, &mut self.replicas, &mut self.jobs, out);
+                self.requests.searches.handle_request(
+                    now.mono,
+                    caller,
+                    &targets,
+                    &mut self.replicas,
+                    &mut self.jobs,
+                    out,
+                );
             }
             PartitionRequest::ConfirmLatest(target) => self.handle_confirm_latest(now, caller, target, out),
             PartitionRequest::EpochEnds { targets } => {
@@ -71,7 +78,8 @@ impl Partitions {
             PartitionRequest::Share(request) => self.handle_share_request(now, caller, *request, out),
             PartitionRequest::DescribeLogDirs => {
                 let sizes = self.replicas.iter().map(|(id, replica)| (id, replica.log.size_bytes())).collect();
-                respond(caller, PartitionResponse::LogDirs { sizes, space: self.replicas.disk.report() }, out);
+                let remote = self.remote_status(now.mono).map(Box::new);
+                respond(caller, PartitionResponse::LogDirs { sizes, remote, space: self.replicas.disk.report() }, out);
             }
         }
         self.respond_to_changed_watches(now, out);
@@ -258,13 +266,18 @@ impl Partitions {
     ) {
         let delete = |&(id, offset): &(PartitionId, Option<Offset>)| {
             let start = requests::delete_records(id, offset, &mut self.replicas, &mut self.requests.watches, out);
-            if start.is_ok() {
-                self.apply_retention(now, id, out);
+            match start {
+                Ok(start) if self.replicas.state_of(id).tier.is_some() => {
+                    self.with_tiering(now, out, |tiering, host| tiering.delete_records(host, id, start));
+                }
+                Ok(_) => self.apply_retention(now, id, out),
+                Err(_) => {}
             }
             (id, start)
         };
         let rows = targets.iter().map(delete).collect();
         self.requests.deletions.insert(caller, deadline, rows);
         self.replicas.lane.notify_after_sync(caller);
+        self.advance_tiering(now, out);
     }
 }

@@ -6,7 +6,7 @@ use crate::controller::page_cache;
 use crate::disk::{SyncPostponed, TailSlot};
 use crate::event::Event;
 use crate::group::GroupCoordinator;
-use crate::ids::{JobId, Offset, PartitionId, SyncToken};
+use crate::ids::{JobId, PartitionId, SyncToken};
 use crate::log::Log;
 use crate::outbox::{JobOutput, Outbox};
 use crate::partition::durability::Removal;
@@ -117,6 +117,10 @@ impl Partitions {
                 coordinators.handle_loaded::<GroupCoordinator>(now, job, loaded, &mut host, out);
             }
             JobOutput::Share(output) => self.with_shares(now, out, |shares, host| shares.handle_job(host, job, output)),
+            JobOutput::Tier(output) => {
+                self.with_tiering(now, out, |tiering, host| tiering.handle_job(host, *output));
+                self.advance_tiering(now, out);
+            }
             JobOutput::CredentialsChecked(_) => unreachable!("authentication jobs belong to the gateway"),
         }
     }
@@ -144,7 +148,7 @@ impl Partitions {
         }
         while let Some(id) = self.durability.portions_mut().take_next() {
             if let Some(assignment) = self.replicas.unopened.remove(&id) {
-                self.open_partition_at(now, id, assignment, Offset(0), out);
+                self.open_partition(now, id, assignment, out);
             }
         }
     }
@@ -172,9 +176,9 @@ impl Partitions {
         }
         let Some((assignment, start)) = removal.into_replacement() else { return };
         let topic = assignment.state.topic.to_string();
-        self.open_partition_at(now, id, assignment, start.unwrap_or_default(), out);
-        if let Some(at) = start {
-            out.events.push(Event::ReplicaStartedOver { partition: id, topic, at });
+        self.open_partition_at(now, id, assignment, &start.clone().unwrap_or_default(), out);
+        if let Some(start) = start {
+            out.events.push(Event::ReplicaStartedOver { partition: id, topic, at: start.offset });
         }
     }
 }

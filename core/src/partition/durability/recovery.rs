@@ -7,7 +7,7 @@ use crate::disk::space::Purpose;
 use crate::disk::{Disk, LogPath};
 use crate::event::Event;
 use crate::ids::{Offset, PartitionId, ShardId};
-use crate::log::{Log, OpenLogError, RecoveryPoints, RecoveryPointsError};
+use crate::log::{Log, LogStart, OpenLogError, RecoveryPoints, RecoveryPointsError};
 use crate::metadata::{METADATA_PARTITION, is_internal};
 use crate::outbox::{Halt, Outbox};
 use crate::partition::replicas::Replicas;
@@ -22,7 +22,7 @@ impl Durability {
         now: Now,
         id: PartitionId,
         assignment: &Assignment,
-        at: Offset,
+        at: &LogStart,
         replicas: &mut Replicas,
         out: &mut Outbox,
     ) -> Result<Option<Log>, OpenLogError> {
@@ -40,7 +40,7 @@ impl Durability {
             let purpose = if is_internal(topic) { Purpose::Coordination } else { Purpose::Records };
             return replicas
                 .disk
-                .for_purpose(purpose, |disk| Log::create_at(disk, path.clone(), config, at))
+                .for_purpose(purpose, |disk| Log::create_from(disk, path.clone(), config, at))
                 .map(Some)
                 .map_err(io);
         }

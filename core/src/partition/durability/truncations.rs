@@ -23,7 +23,7 @@ use crate::disk::{Disk, LogPath, is_resource_exhausted};
 use crate::event::{Event, IntegrityEvent};
 use crate::ids::{JobId, Offset, PartitionId};
 use crate::limits::FULL_DISK_RETRY;
-use crate::log::RollbackPoint;
+use crate::log::{LogStart, RollbackPoint};
 use crate::outbox::{Job, Outbox};
 use crate::partition::replicas::Replicas;
 use crate::partition::{Assignment, JobIds, damage, directory, halt_of};
@@ -55,7 +55,7 @@ pub(in crate::partition) struct Removal {
     /// The latest assignment, for the log that is created afterwards. `None` if the partition has left this broker.
     assignment: Option<Assignment>,
     /// The start offset of that log, if the leader has reported one.
-    start: Option<Offset>,
+    start: Option<LogStart>,
     /// The directory, while the disk is too full to rename it. The preparation begins after that.
     unrenamed: Option<LogPath>,
     /// Directories that were renamed and remain to be deleted.
@@ -188,7 +188,7 @@ impl Truncations {
         &mut self,
         id: PartitionId,
         assignment: Assignment,
-        start: Offset,
+        start: LogStart,
     ) {
         let removal = self.removals.get_mut(&id).expect("the caller began the removal");
         (removal.assignment, removal.start) = (Some(assignment), Some(start));
@@ -197,7 +197,7 @@ impl Truncations {
     /// Updates the assignment of a partition whose log is being removed. `None` if it has left this broker.
     pub(in crate::partition) fn reassign(&mut self, id: PartitionId, assignment: Option<Assignment>) {
         let removal = self.removals.get_mut(&id).expect("checked by the caller");
-        removal.start = removal.start.filter(|_| assignment.is_some());
+        removal.start.take_if(|_| assignment.is_none());
         if assignment.is_none() && planted::is(Bug::AsideDirectoryForgotten) {
             removal.directories.clear();
         }
@@ -324,7 +324,7 @@ impl Removal {
     }
 
     /// The assignment of the log that replaces the removed one, and its start offset if the leader has reported one.
-    pub(in crate::partition) fn into_replacement(self) -> Option<(Assignment, Option<Offset>)> {
+    pub(in crate::partition) fn into_replacement(self) -> Option<(Assignment, Option<LogStart>)> {
         Some((self.assignment?, self.start))
     }
 }

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | an error | retries after a backoff |
 //! | OFFSET_OUT_OF_RANGE with a log start offset | discards its log, and restarts at that offset |
+//! | OFFSET_MOVED_TO_TIERED_STORAGE | does the same, with the producers' state that comes with it |
 //! | a batch that begins before the follower's empty log | does the same |
 //! | dropped tombstones or markers ahead of an empty log that has producer state | does the same |
 //! | a diverging epoch | truncates to the [divergence](crate::partition::follower::Follower::divergence) |
@@ -26,7 +27,7 @@ use crate::disk::space::Purpose;
 use crate::event::Event;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId};
 use crate::limits;
-use crate::log::{AppendError, Appended, History};
+use crate::log::{AppendError, Appended, History, LogStart};
 use crate::metadata::is_internal;
 use crate::outbox::Outbox;
 use crate::partition::durability::Wal;
@@ -47,12 +48,12 @@ pub(in crate::partition) struct FetchApplier<'a> {
 }
 
 /// What a fetch response requires of another part of the shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::partition) enum FollowUp {
     /// Truncate the log to this offset, or to the start of the batch that contains it.
     Truncate(Offset),
     /// Replace the log with an empty one that starts at this offset.
-    Restart(Offset),
+    Restart(LogStart),
     /// The log start offset has advanced: delete the segments below it.
     DeleteSegments,
 }
@@ -68,7 +69,11 @@ impl FetchApplier<'_> {
         match ErrorCode::try_from(data.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange if data.log_start_offset >= 0 => {
-                return Some(FollowUp::Restart(Offset(data.log_start_offset)));
+                return Some(FollowUp::Restart(Offset(data.log_start_offset).into()));
+            }
+            ErrorCode::OffsetMovedToTieredStorage if data.log_start_offset >= 0 => {
+                let producers = History::from_wire(data.history).producers;
+                return Some(FollowUp::Restart(LogStart { offset: Offset(data.log_start_offset), producers }));
             }
             _ => {
                 self.fetchers.back_off(now.mono, id);
@@ -102,7 +107,7 @@ impl FetchApplier<'_> {
         let log = &follower.replica.log;
         // The state before a dropped tombstone or marker cannot be restored. Only an unclean election goes back so far.
         if offset < log.tombstones_from() || offset < log.start_offset() && !planted::is(Bug::CutBelowStart) {
-            return Some(FollowUp::Restart(Offset(data.log_start_offset.max(0))));
+            return Some(FollowUp::Restart(Offset(data.log_start_offset.max(0)).into()));
         }
         Some(FollowUp::Truncate(offset))
     }
@@ -130,7 +135,7 @@ impl FetchApplier<'_> {
             && (0..sent.offset.0).contains(&first.base_offset)
         {
             let at = Offset(data.log_start_offset.clamp(0, first.base_offset));
-            return Some(FollowUp::Restart(at));
+            return Some(FollowUp::Restart(at.into()));
         }
         let history = History::from_wire(data.history);
         // The leader takes an empty log for a new one, which needs none of the markers that it has dropped.
@@ -138,7 +143,7 @@ impl FetchApplier<'_> {
             && self.replicas.followers[&id].replica.log.has_only_producer_state()
             && !planted::is(Bug::EmptyLogCountsAsNew)
         {
-            return Some(FollowUp::Restart(sent.offset));
+            return Some(FollowUp::Restart(sent.offset.into()));
         }
         if !records.is_empty() {
             let is_usable = self.follow_tombstones(now, id, sent, &history, out)

@@ -20,7 +20,7 @@ pub(super) fn report(
             return None;
         }
         Some(log) => LogRange {
-            start_offset: log.start_offset().0,
+            start_offset: replicas.followers[&id].replica.start_offset().0,
             end_offset: log.end_offset().0,
             last_epoch: log.epoch_at(Offset(log.end_offset().0 - 1)).map_or(-1, |epoch| epoch.0),
         },

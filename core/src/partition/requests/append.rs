@@ -135,7 +135,7 @@ pub(in crate::partition) fn finish_append(
             Ok(accepted.response)
         }
         Err(rejected) => {
-            let log_start = replicas.leaders[&id].replica.log.start_offset();
+            let log_start = replicas.leaders[&id].replica.start_offset();
             Err(rejection(rejected, log_start).unwrap_or_else(|error| {
                 let is_full = error.kind() == io::ErrorKind::StorageFull;
                 let message = is_full.then(|| "the leader's disk is full".to_owned());

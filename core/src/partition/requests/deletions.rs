@@ -90,10 +90,10 @@ pub(in crate::partition) fn delete_records(
 ) -> Result<Offset, ErrorCode> {
     let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.absent(id)) };
     match replicas.disk.for_purpose(Purpose::Cleanup, |disk| leader.delete_records_before(disk, offset)) {
-        Ok(()) => {
+        Ok(start) => {
             replicas.lane.mark_dirty(id);
             watches.mark_appended(&leader.replica.watchers);
-            Ok(leader.replica.log.start_offset())
+            Ok(start)
         }
         Err(DeleteRecordsError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange),
         Err(DeleteRecordsError::Io(error)) => {

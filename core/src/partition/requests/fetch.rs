@@ -9,6 +9,8 @@
 //! Source: KIP-227 (sessions live in the gateway), KIP-320 (epochs of readers), KIP-392 (followers), KIP-595
 //! (divergence).
 
+mod tiered;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -119,13 +121,16 @@ impl<'a> Reader<'a> {
         target.replica.is_some_and(is_due)
     }
 
-    fn probe(&self, now: Now, targets: &[FetchTarget]) -> Vec<ProbeOutcome> {
+    fn probe(&mut self, now: Now, targets: &[FetchTarget]) -> Vec<ProbeOutcome> {
         let probe = |target: &FetchTarget| match self.readable(now, target) {
             // These responses must not wait for data.
             Ok(_) if self.preferred_replica(target).is_some() || must_start_over(target, self.image, self.replicas) => {
                 ProbeOutcome::Refused
             }
-            Ok((replica, end)) => replica.probe(target, end, self.is_check_pending(target)),
+            Ok((replica, end)) => match replica.remote_source_of(target) {
+                Some(source) => self.probe_tiered(now, &source, target),
+                None => replica.probe(target, end, self.is_check_pending(target)),
+            },
             Err(_) => ProbeOutcome::Refused,
         };
         targets.iter().map(probe).collect()
@@ -155,6 +160,9 @@ impl<'a> Reader<'a> {
             let outcome = self.read(now, &read.within_budget(target), out);
             self.replicas.disk.set_nonblocking(false);
             match outcome {
+                Ok(outcome) if outcome.code == ErrorCode::OffsetMovedToTieredStorage => {
+                    read.push(self.with_producers(target, outcome, &read.outcomes, out));
+                }
                 Ok(outcome) => read.push(outcome),
                 Err(CacheMiss(slice)) => {
                     let job = self.jobs.issue();
@@ -174,7 +182,10 @@ impl<'a> Reader<'a> {
                 Ok(ReadOutcome { preferred_replica, ..replica.empty_read() })
             }
             Ok((replica, _)) if must_start_over(target, self.image, self.replicas) => Ok(replica.reject_position()),
-            Ok((replica, end)) => replica.read(&self.replicas.disk, target, end),
+            Ok((replica, end)) => match replica.remote_source_of(target) {
+                Some(source) => return Ok(self.read_tiered(now, &source, target, end)),
+                None => replica.read(&self.replicas.disk, target, end),
+            },
             Err(code) => Ok(ReadOutcome::refused(code)),
         };
         let outcome = match read {
@@ -248,7 +259,7 @@ impl Replica {
 
     /// Whether a follower can advance its log start offset.
     fn has_deleted_more_than(&self, replica: &FetchingReplica) -> bool {
-        replica.log_start_offset < self.log.start_offset().min(replica.high_watermark)
+        replica.log_start_offset < self.start_offset().min(replica.high_watermark)
     }
 
     /// The records for a reader at `target` that may read up to `end`.
@@ -265,7 +276,8 @@ impl Replica {
             Err(InvalidPosition::Diverges(epoch, end)) => {
                 outcome.diverging_epoch = Some((epoch, end));
                 if target.replica.is_some() {
-                    outcome.log_start_offset = self.log.start_batch_offset();
+                    // A tiered follower that starts over at 0 is then sent to the tail, with the producers' state.
+                    outcome.log_start_offset = self.pointer().map_or(self.log.start_batch_offset(), |_| Offset(0));
                 }
             }
             Ok(()) if target.offset < end => {
@@ -293,6 +305,9 @@ impl Replica {
 
     /// The out-of-range error for a follower, with the offset at which it can restart its log.
     fn reject_position(&self) -> ReadOutcome {
+        if let Some(log_start_offset) = self.tail_offset() {
+            return ReadOutcome { log_start_offset, ..ReadOutcome::refused(ErrorCode::OffsetMovedToTieredStorage) };
+        }
         let log_start_offset = self.log.start_batch_offset();
         ReadOutcome { log_start_offset, ..ReadOutcome::refused(ErrorCode::OffsetOutOfRange) }
     }
@@ -302,7 +317,7 @@ impl Replica {
             code: ErrorCode::None,
             high_watermark: self.high_watermark,
             last_stable_offset: self.last_stable_offset(),
-            log_start_offset: self.log.start_offset(),
+            log_start_offset: self.start_offset(),
             diverging_epoch: None,
             preferred_replica: None,
             history: History::default(),
@@ -315,7 +330,7 @@ impl Replica {
     pub(in crate::partition) fn position(&self, target: &FetchTarget) -> Result<(), InvalidPosition> {
         self.check_epoch(target.current_leader_epoch).map_err(InvalidPosition::Rejected)?;
         if let Some(last) = target.last_fetched_epoch {
-            let (epoch, end) = self.log.end_offset_for_epoch(last).ok_or(InvalidPosition::OUT_OF_RANGE)?;
+            let (epoch, end) = self.end_offset_for_epoch(last).ok_or(InvalidPosition::OUT_OF_RANGE)?;
             let epoch = if epoch != last && planted::is(Bug::EpochEndWithoutEpoch) { last } else { epoch };
             if epoch < last || end < target.offset {
                 return Err(InvalidPosition::Diverges(epoch, end));
@@ -323,7 +338,7 @@ impl Replica {
         }
         // A follower's log begins with a whole batch.
         let is_follower = target.replica.is_some();
-        let start = if is_follower { self.log.start_batch_offset() } else { self.log.start_offset() };
+        let start = if is_follower { self.log.start_batch_offset() } else { self.start_offset() };
         if refuses("Fetch offset out of range", target.offset < start || target.offset > self.log.end_offset()) {
             return Err(InvalidPosition::OUT_OF_RANGE);
         }

@@ -2,16 +2,16 @@
 //!
 //! Sources: KIP-79 and KIP-734 (ListOffsets), KIP-207 (after an election), KIP-405 and KIP-1005 (local and tiered
 //! offsets), KIP-101 (epochs).
-//! Deliberately absent: tiered storage; its special timestamps find no offset.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::time::Duration;
 
 use highwater_wire::{ErrorCode, Isolation};
 
 use super::{Caller, respond};
 use crate::disk::Disk;
-use crate::ids::{JobId, LeaderEpoch, Offset};
+use crate::ids::{JobId, LeaderEpoch, Offset, PartitionId};
 use crate::log::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use crate::message::{EpochEndTarget, ListOffsetsTarget, ListedOffset, PartitionResponse};
 use crate::metadata::lag::RECORDS_END;
@@ -19,6 +19,11 @@ use crate::outbox::{Job, Outbox};
 use crate::partition::JobIds;
 use crate::partition::leader::Leader;
 use crate::partition::replicas::Replicas;
+use crate::remote::cache::{Cache, Miss};
+use crate::time::Instant;
+
+/// How long a lookup waits for tiered storage. Later responses on its connection wait behind it.
+const REMOTE_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Serves one partition of an OffsetForLeaderEpoch request.
 ///
@@ -30,12 +35,11 @@ pub(in crate::partition) fn epoch_end(
 ) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
     let leader = replicas.leader(target.partition)?;
     leader.replica.check_epoch(target.current_leader_epoch)?;
-    let log = &leader.replica.log;
     // A client that knows no epoch sends -1.
     let known = Some(target.leader_epoch).filter(|epoch| epoch.0 != -1);
-    let end = known.and_then(|epoch| log.end_offset_for_epoch(epoch));
+    let end = known.and_then(|epoch| leader.replica.end_offset_for_epoch(epoch));
     // An epoch begins with a whole batch, but clients see only the part from the log start offset on.
-    Ok(end.map(|(epoch, end)| (epoch, end.max(log.start_offset()))))
+    Ok(end.map(|(epoch, end)| (epoch, end.max(leader.replica.start_offset()))))
 }
 
 /// Special timestamps of ListOffsets.
@@ -56,6 +60,8 @@ enum Lookup {
     Done(Listed),
     /// A segment has to be read.
     Search(TimestampSearch),
+    /// It must be repeated when more has been read from tiered storage.
+    Loading,
 }
 
 impl Leader {
@@ -63,27 +69,37 @@ impl Leader {
     ///
     /// # Errors
     /// An I/O error.
-    fn list_offset(&self, disk: &dyn Disk, target: &ListOffsetsTarget) -> io::Result<Lookup> {
+    fn list_offset(
+        &self,
+        now: Instant,
+        disk: &dyn Disk,
+        cache: &mut Cache,
+        target: &ListOffsetsTarget,
+    ) -> io::Result<Lookup> {
         if let Err(code) = self.replica.check_epoch(target.current_leader_epoch) {
             return Ok(Lookup::Done(Err(code)));
         }
-        let found = match target.timestamp {
+        let at = |offset: Option<Offset>| {
+            let found = offset.map(|offset| listed(offset, self.replica.epoch_at(offset)));
+            Ok(Lookup::Done(Ok(found.unwrap_or(ListedOffset::NONE))))
+        };
+        let uploaded = self.replica.pointer().filter(|pointer| pointer.manifest.total.end > 0);
+        let timestamp = match target.timestamp {
             special::LATEST => return Ok(Lookup::Done(self.latest_offset(target))),
             RECORDS_END => return self.records_end(disk).map(Lookup::Done),
-            special::EARLIEST | special::EARLIEST_LOCAL => {
-                let start = self.replica.log.start_offset();
-                return Ok(Lookup::Done(Ok(listed(start, self.replica.log.epoch_at(start)))));
-            }
-            special::LATEST_TIERED | special::EARLIEST_PENDING_UPLOAD => {
-                return Ok(Lookup::Done(Ok(ListedOffset::NONE)));
-            }
-            special::MAX_TIMESTAMP => self.replica.log.max_timestamp(disk)?,
+            special::EARLIEST => return at(Some(self.replica.start_offset())),
+            special::EARLIEST_LOCAL => return at(Some(self.replica.log.start_offset())),
+            special::LATEST_TIERED => return at(uploaded.map(|pointer| Offset(pointer.manifest.total.end - 1))),
+            special::EARLIEST_PENDING_UPLOAD => return at(self.replica.pointer().map(|pointer| pointer.end())),
+            special::MAX_TIMESTAMP => self.replica.largest_timestamp().max(0),
             timestamp if timestamp < 0 => return Ok(Lookup::Done(Err(ErrorCode::UnsupportedVersion))),
-            timestamp => self.replica.log.find_timestamp(disk, timestamp)?,
+            timestamp => timestamp,
         };
-        Ok(match found {
-            TimestampAnswer::Search(search) => Lookup::Search(search),
-            TimestampAnswer::NotFound => Lookup::Done(self.visible(None, target.isolation)),
+        Ok(match self.replica.find_timestamp(now, disk, cache, timestamp)? {
+            Ok(TimestampAnswer::Search(search)) => Lookup::Search(search),
+            Ok(TimestampAnswer::NotFound) => Lookup::Done(self.visible(None, target.isolation)),
+            Err(Miss::Pending) => Lookup::Loading,
+            Err(Miss::Failed) => Lookup::Done(Err(ErrorCode::KafkaStorageError)),
         })
     }
 
@@ -100,7 +116,7 @@ impl Leader {
         if !self.is_caught_up() {
             return Ok(Err(ErrorCode::OffsetNotAvailable));
         }
-        let end = self.replica.log.records_end(disk, self.high_watermark())?;
+        let end = self.replica.records_end(disk)?;
         Ok(Ok(ListedOffset { timestamp: RECORDS_END, ..listed(end, None) }))
     }
 
@@ -124,12 +140,22 @@ fn listed(offset: Offset, leader_epoch: Option<LeaderEpoch>) -> ListedOffset {
     ListedOffset { timestamp: -1, offset: offset.0, leader_epoch }
 }
 
-/// The ListOffsets requests of a shard that wait for jobs.
+/// The ListOffsets requests of a shard that wait for jobs or for tiered storage.
 #[derive(Default)]
 pub(in crate::partition) struct Searches {
     pending: BTreeMap<u64, Pending>,
-    jobs: BTreeMap<JobId, (u64, usize, ListOffsetsTarget)>,
+    jobs: BTreeMap<JobId, Row>,
+    loading: Vec<Row>,
     next_request: u64,
+}
+
+/// One partition of a request.
+#[derive(Clone, Copy)]
+struct Row {
+    request: u64,
+    index: usize,
+    target: ListOffsetsTarget,
+    deadline: Instant,
 }
 
 struct Pending {
@@ -142,54 +168,53 @@ impl Searches {
     /// Handles a ListOffsets request.
     pub(in crate::partition) fn handle_request(
         &mut self,
+        now: Instant,
         caller: Caller,
         targets: &[ListOffsetsTarget],
         replicas: &mut Replicas,
         jobs: &mut JobIds,
         out: &mut Outbox,
     ) {
-        let mut lookups = Vec::with_capacity(targets.len());
-        for target in targets {
-            let lookup = match replicas.leader(target.partition) {
-                Ok(leader) => leader.list_offset(&replicas.disk, target),
-                Err(code) => Ok(Lookup::Done(Err(code))),
-            };
-            lookups.push(
-                lookup.unwrap_or_else(|error| {
-                    Lookup::Done(Err(replicas.handle_read_error(target.partition, error, out)))
-                }),
-            );
-        }
-        self.begin(jobs, caller, targets, lookups, out);
-    }
-
-    /// Responds if all lookups are complete, and otherwise submits the searches as jobs.
-    fn begin(
-        &mut self,
-        jobs: &mut JobIds,
-        caller: Caller,
-        targets: &[ListOffsetsTarget],
-        lookups: Vec<Lookup>,
-        out: &mut Outbox,
-    ) {
         let request = self.next_request;
         self.next_request += 1;
-        let mut pending = Pending { caller, listed: Vec::with_capacity(lookups.len()), missing: 0 };
-        for (index, lookup) in lookups.into_iter().enumerate() {
-            let listed = match lookup {
-                Lookup::Done(listed) => Some(listed),
-                Lookup::Search(search) => {
-                    let job = jobs.issue();
-                    self.jobs.insert(job, (request, index, targets[index]));
-                    out.jobs.push((job, Job::FindTimestamp(search)));
-                    pending.missing += 1;
-                    None
-                }
-            };
-            pending.listed.push(listed);
-        }
-        self.pending.insert(request, pending);
+        self.pending.insert(request, Pending { caller, listed: vec![None; targets.len()], missing: targets.len() });
         self.maybe_respond(request, out);
+        for (index, &target) in targets.iter().enumerate() {
+            self.look_up(now, Row { request, index, target, deadline: now + REMOTE_WAIT_MAX }, replicas, jobs, out);
+        }
+    }
+
+    /// Repeats the lookups that wait for tiered storage, if their partition is `woken` or their time is up.
+    pub(in crate::partition) fn resume(
+        &mut self,
+        now: Instant,
+        woken: &BTreeSet<PartitionId>,
+        replicas: &mut Replicas,
+        jobs: &mut JobIds,
+        out: &mut Outbox,
+    ) {
+        let is_due = |row: &mut Row| woken.contains(&row.target.partition) || row.deadline <= now;
+        for row in self.loading.extract_if(.., is_due).collect::<Vec<_>>() {
+            self.look_up(now, row, replicas, jobs, out);
+        }
+    }
+
+    fn look_up(&mut self, now: Instant, row: Row, replicas: &mut Replicas, jobs: &mut JobIds, out: &mut Outbox) {
+        let id = row.target.partition;
+        let lookup = match replicas.leaders.get(&id) {
+            Some(leader) => leader.list_offset(now, &replicas.disk, &mut replicas.cache, &row.target),
+            None => Ok(Lookup::Done(Err(replicas.absent(id)))),
+        };
+        match lookup.unwrap_or_else(|error| Lookup::Done(Err(replicas.handle_read_error(id, error, out)))) {
+            Lookup::Done(listed) => self.complete(row, listed, out),
+            Lookup::Search(search) => {
+                let job = jobs.issue();
+                self.jobs.insert(job, row);
+                out.jobs.push((job, Job::FindTimestamp(search)));
+            }
+            Lookup::Loading if now < row.deadline => self.loading.push(row),
+            Lookup::Loading => self.complete(row, Err(ErrorCode::KafkaStorageError), out),
+        }
     }
 
     /// Handles the result of a timestamp search.
@@ -200,14 +225,18 @@ impl Searches {
         replicas: &mut Replicas,
         out: &mut Outbox,
     ) {
-        let ListOffsetsTarget { partition: id, isolation, .. } = self.jobs.get(&job).expect("a job ends once").2;
+        let row = self.jobs.remove(&job).expect("a job ends once");
+        let ListOffsetsTarget { partition: id, isolation, .. } = row.target;
         let listed = match (found, replicas.leaders.get(&id)) {
             (Ok(found), Some(leader)) => leader.visible(found, isolation),
             (Ok(_), None) => Err(ErrorCode::NotLeaderOrFollower),
             (Err(error), _) => Err(replicas.handle_read_error(id, error, out)),
         };
-        let (request, index, _) = self.jobs.remove(&job).expect("a job ends once");
-        let pending = self.pending.get_mut(&request).expect("a request is pending while a job of it runs");
+        self.complete(row, listed, out);
+    }
+
+    fn complete(&mut self, Row { request, index, .. }: Row, listed: Listed, out: &mut Outbox) {
+        let pending = self.pending.get_mut(&request).expect("a request is pending until all its rows are complete");
         pending.listed[index] = Some(listed);
         pending.missing -= 1;
         self.maybe_respond(request, out);

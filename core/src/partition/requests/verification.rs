@@ -157,7 +157,7 @@ impl Verifications {
     ) -> Result<(), ProduceRejection> {
         verdict.map_err(rejection)?;
         if is_unknown && self.first_rejected.get(&key).is_some_and(|first| *first < sequence) {
-            let log_start_offset = Some(replicas.leaders[&key.0].replica.log.start_offset());
+            let log_start_offset = Some(replicas.leaders[&key.0].replica.start_offset());
             return Err(ProduceRejection { log_start_offset, ..ErrorCode::OutOfOrderSequenceNumber.into() });
         }
         Ok(())

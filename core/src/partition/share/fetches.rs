@@ -137,7 +137,7 @@ impl Shares {
             let before = hosted.queue.runs.counts();
             let journal_end = hosted.queue.journal.end();
             hosted.queue.attach(host.now.mono, &member.id, *session, budget.is_strict);
-            hosted.queue.skip_deleted(host.now.mono, leader.replica.log.start_offset().0);
+            hosted.queue.skip_deleted(host.now.mono, leader.replica.start_offset().0);
 
             // Below `min.insync.replicas`, no leadership check succeeds.
             let may_acquire = has_enough && !leader.is_under_minimum();

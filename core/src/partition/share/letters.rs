@@ -187,11 +187,11 @@ impl Hosted {
         offset: i64,
     ) -> Option<Result<Record, &'static str>> {
         const DELETED: &str = "The record was deleted from its topic.";
-        let log = &host.replicas.leaders[&id.0].replica.log;
-        if log.keys().is_some() && topic.keys.is_none() {
+        let replica = &host.replicas.leaders[&id.0].replica;
+        if replica.log.keys().is_some() && topic.keys.is_none() {
             return Some(Err("The record is encrypted, and the dead-letter topic is not."));
         }
-        if offset < log.start_offset().0 {
+        if offset < replica.start_offset().0 {
             return Some(Err(DELETED));
         }
 

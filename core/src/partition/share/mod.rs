@@ -184,6 +184,11 @@ impl Shares {
         self.dirty.extend(queues.filter(|(_, hosted)| is_awaited(hosted)).map(|(id, _)| *id));
     }
 
+    /// Wakes the queues of a partition, of which more has been read from tiered storage.
+    pub fn note_loaded(&mut self, partition: PartitionId) {
+        self.dirty.extend(self.queues.range(QueueId::all_of(partition)).map(|(id, _)| *id));
+    }
+
     /// Applies the groups' settings in a new image.
     pub fn adopt(&mut self, image: &Image) {
         for (id, hosted) in &mut self.queues {
@@ -330,7 +335,7 @@ impl Shares {
         }
         hosted.queue.is_over_quota = is_crowded && hosted.runs >= RUNS_GUARANTEED;
         hosted.queue.handle_timeout(host.now);
-        hosted.queue.skip_deleted(host.now.mono, host.replicas.leaders[&id.0].replica.log.start_offset().0);
+        hosted.queue.skip_deleted(host.now.mono, host.replicas.leaders[&id.0].replica.start_offset().0);
 
         // What a write has made available goes out before a scan can hold it back again.
         self.complete_updates(host, id);

@@ -15,6 +15,7 @@ use crate::limits::CACHE_MISSES_MAX;
 use crate::log::{ReadError, TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use crate::outbox::Job;
 use crate::planted::{self, Bug};
+use crate::remote::cache::{Miss, Source};
 
 /// The jobs of one shard at a time.
 const JOBS_MAX: usize = 4;
@@ -126,7 +127,10 @@ impl Shares {
         }
 
         let planned = match wanted {
-            Some(offsets) => hosted.plan_read(host, id, offsets, self.reads.chunk_bytes()).map(Some),
+            Some(offsets) => match host.replicas.leaders[&id.0].replica.remote_source(Offset(offsets.start)) {
+                Some(source) => hosted.plan_tiered_read(host, id, &source, offsets.start, self.reads.chunk_bytes()),
+                None => hosted.plan_read(host, id, offsets, self.reads.chunk_bytes()).map(Some),
+            },
             None => hosted.plan_start(host, id),
         };
         match planned {
@@ -176,7 +180,7 @@ impl Hosted {
     /// The visible offsets that a dead letter or a fetch needs next.
     fn wanted_offsets(&self, host: &Host<'_>, id: QueueId) -> Option<Range<i64>> {
         let replica = &host.replicas.leaders[&id.0].replica;
-        let visible = replica.log.start_offset().0..replica.visible_end(self.queue.config.isolation).0;
+        let visible = replica.start_offset().0..replica.visible_end(self.queue.config.isolation).0;
         let for_letter = self.letters.missing_record.map(|offset| self.queue.tracked_from(offset));
         let for_fetch = self.queue.next_read().filter(|_| self.is_fetched());
         for_letter.into_iter().chain(for_fetch).find(|offsets| visible.contains(&offsets.start))
@@ -214,10 +218,34 @@ impl Hosted {
         }
     }
 
+    /// `None` while the records are being downloaded.
+    fn plan_tiered_read(
+        &self,
+        host: &mut Host<'_>,
+        id: QueueId,
+        source: &Source,
+        from: i64,
+        chunk_bytes: usize,
+    ) -> Result<Option<ShareJob>, ErrorCode> {
+        let isolation = self.queue.config.isolation;
+        let end = host.replicas.leaders[&id.0].replica.visible_end(isolation).0;
+        let read = match host.replicas.cache.read(host.now.mono, source, from..end, chunk_bytes as u64, true) {
+            Ok(read) if !read.slices.is_empty() => read,
+            Ok(_) | Err(Miss::Pending) => return Ok(None),
+            Err(Miss::Failed) => return Err(ErrorCode::KafkaStorageError),
+        };
+        Ok(Some(ShareJob::Read(ChunkRead {
+            offsets: from..read.end,
+            slices: read.slices,
+            aborted: if isolation == Isolation::ReadCommitted { read.aborted } else { Vec::new() },
+            needs_index: self.queue.needs_index(),
+        })))
+    }
+
     fn locate(&self, host: &Host<'_>, id: QueueId, within: Range<Offset>, bytes_max: u64) -> io::Result<ChunkRead> {
         let log = &host.replicas.leaders[&id.0].replica.log;
         let disk = &host.replicas.disk;
-        let read = match log.read(disk, within.start, within.end, bytes_max, true) {
+        let read = match log.read(disk, within.start.max(log.start_offset()), within.end, bytes_max, true) {
             Ok(read) => read,
             Err(ReadError::OutOfRange { .. }) => unreachable!("only visible offsets are read"),
             Err(ReadError::Io(error)) => return Err(error),
@@ -241,17 +269,21 @@ impl Hosted {
         let leader = &host.replicas.leaders[&id.0];
         let end = leader.replica.visible_end(self.queue.config.isolation);
         let start = match self.queue.config.offset_reset {
-            OffsetReset::Earliest => leader.replica.log.start_offset(),
+            OffsetReset::Earliest => leader.replica.start_offset(),
             OffsetReset::Latest | OffsetReset::ByDuration(_) if !leader.is_caught_up() => return Ok(None),
             OffsetReset::Latest => end,
             OffsetReset::ByDuration(age_ms) => {
-                match leader
-                    .replica
-                    .log
-                    .find_timestamp(&host.replicas.disk, host.now.wall.0.saturating_sub(age_ms).max(0))
-                {
-                    Ok(TimestampAnswer::Search(search)) => return Ok(Some(ShareJob::FindStart(search, end))),
-                    Ok(TimestampAnswer::NotFound) => end,
+                let timestamp = host.now.wall.0.saturating_sub(age_ms).max(0);
+                match leader.replica.find_timestamp(
+                    host.now.mono,
+                    &host.replicas.disk,
+                    &mut host.replicas.cache,
+                    timestamp,
+                ) {
+                    Ok(Ok(TimestampAnswer::Search(search))) => return Ok(Some(ShareJob::FindStart(search, end))),
+                    Ok(Ok(TimestampAnswer::NotFound)) => end,
+                    Ok(Err(Miss::Pending)) => return Ok(None),
+                    Ok(Err(Miss::Failed)) => return Err(ErrorCode::KafkaStorageError),
                     Err(error) => return Err(host.replicas.handle_read_error(id.0, error, host.out)),
                 }
             }

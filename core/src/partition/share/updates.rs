@@ -60,7 +60,7 @@ impl Shares {
     ) {
         let mut outcomes = Vec::new();
         let awaited = self.open(host, group, partition).map(|id| {
-            let log_start = host.replicas.leaders[&partition].replica.log.start_offset().0;
+            let log_start = host.replicas.leaders[&partition].replica.start_offset().0;
             let hosted = self.touch(id);
             hosted.has_demand |= !hosted.queue.is_started();
             let queue = &mut hosted.queue;

@@ -165,10 +165,10 @@ impl Shares {
         }
 
         // After an unclean election or a restore, offsets that the group has finished are given to other records.
-        let log = &host.replicas.leaders[&id.0].replica.log;
+        let replica = &host.replicas.leaders[&id.0].replica;
         let epoch = Some(LeaderEpoch(state.end_epoch)).filter(|epoch| epoch.0 >= 0);
-        let epoch_end = epoch.and_then(|epoch| log.end_offset_for_epoch(epoch)).map(|(_, end)| end);
-        let end = state.end_offset.min(epoch_end.unwrap_or(log.end_offset()).max(log.start_offset()).0);
+        let epoch_end = epoch.and_then(|epoch| replica.end_offset_for_epoch(epoch)).map(|(_, end)| end);
+        let end = state.end_offset.min(epoch_end.unwrap_or(replica.log.end_offset()).max(replica.start_offset()).0);
         hosted.queue.load(host.now, end, &state.unfinished);
         if end < state.end_offset {
             hosted.queue.warnings.raise(host.now.mono, ShareWarning::Truncated(end));

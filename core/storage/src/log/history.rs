@@ -8,6 +8,7 @@
 //!
 //! Deliberately absent: repair. A replica that was built without a history keeps the epochs that it derived.
 
+use bytes::Bytes;
 use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_base::limits::EPOCHS_PER_RESPONSE_MAX;
 use highwater_base::planted::{self, Bug};
@@ -25,6 +26,8 @@ pub struct History {
     pub producers_from: Offset,
     /// The leader's log lacks tombstones below ([`Log::tombstones_from`]).
     pub tombstones_from: Offset,
+    /// For a replica that must start over: the result of [`Log::producers_at`] there.
+    pub producers: Bytes,
 }
 
 impl Log {
@@ -34,7 +37,12 @@ impl Log {
         let epochs = self.epochs.after(last_epoch).filter(|(_, start)| is_told && *start < self.end_offset());
         let producers_from = Some(self.producers_from).filter(|from| *from > offset).unwrap_or_default();
         let tombstones_from = self.tombstones_from;
-        History { epochs: epochs.take(EPOCHS_PER_RESPONSE_MAX).collect(), producers_from, tombstones_from }
+        History {
+            epochs: epochs.take(EPOCHS_PER_RESPONSE_MAX).collect(),
+            producers_from,
+            tombstones_from,
+            ..History::default()
+        }
     }
 }
 
@@ -48,20 +56,23 @@ impl History {
     pub fn into_wire(self) -> Option<LogHistory> {
         let start = |(epoch, start): (LeaderEpoch, Offset)| EpochStart { epoch: epoch.0, start_offset: start.0 };
         let is_empty = self == Self::default();
-        let Self { epochs, producers_from, tombstones_from } = self;
+        let Self { epochs, producers_from, tombstones_from, producers } = self;
         (!is_empty).then(|| LogHistory {
             epochs: epochs.into_iter().map(start).collect(),
             producers_from: producers_from.0,
             tombstones_from: tombstones_from.0,
+            producers,
         })
     }
 
     /// Parses the wire form. A leader that sends none has no more information.
     pub fn from_wire(history: Option<LogHistory>) -> Self {
-        let Some(LogHistory { epochs, producers_from, tombstones_from }) = history else { return Self::default() };
+        let Some(LogHistory { epochs, producers_from, tombstones_from, producers }) = history else {
+            return Self::default();
+        };
         let start = |EpochStart { epoch, start_offset }| (LeaderEpoch(epoch), Offset(start_offset));
         let epochs = epochs.into_iter().map(start).collect();
-        Self { epochs, producers_from: Offset(producers_from), tombstones_from: Offset(tombstones_from) }
+        Self { epochs, producers_from: Offset(producers_from), tombstones_from: Offset(tombstones_from), producers }
     }
 }
 

@@ -43,6 +43,8 @@ pub struct TimestampSearch {
     keys: Option<PartitionKeys>,
     timestamp: i64,
     start: Offset,
+    /// The search in later records, if this one finds nothing.
+    next: Option<Box<Self>>,
 }
 
 impl Log {
@@ -67,22 +69,26 @@ impl Log {
             keys: self.keys().cloned(),
             timestamp,
             start: self.start,
+            next: None,
         }))
     }
 
-    /// Looks for the first record that has the log's largest timestamp.
-    ///
-    /// # Errors
-    /// An I/O error.
-    pub fn max_timestamp(&self, disk: &dyn Disk) -> io::Result<TimestampAnswer> {
-        match self.segments.values().map(|segment| segment.max_timestamp).max() {
-            Some(max) if max >= 0 => self.find_timestamp(disk, max),
-            _ => Ok(TimestampAnswer::NotFound),
-        }
+    /// The largest timestamp of any record; -1 if there is none.
+    pub fn largest_timestamp(&self) -> i64 {
+        self.segments.values().map(|segment| segment.max_timestamp).max().unwrap_or(-1)
     }
 }
 
 impl TimestampSearch {
+    /// A search from `start` on in unencrypted batches that precede those of a log.
+    pub fn before(log: TimestampAnswer, slices: Vec<FileSlice>, timestamp: i64, start: Offset) -> Self {
+        let next = match log {
+            TimestampAnswer::Search(search) => Some(Box::new(search)),
+            TimestampAnswer::NotFound => None,
+        };
+        Self { slices, keys: None, timestamp, start, next }
+    }
+
     /// Finds the first record whose timestamp is at least the one asked for.
     ///
     /// # Errors
@@ -93,7 +99,7 @@ impl TimestampSearch {
                 return Ok(Some(found));
             }
         }
-        Ok(None)
+        self.next.map_or(Ok(None), |next| next.run())
     }
 
     fn search(&self, slice: &FileSlice) -> io::Result<Option<TimestampAndOffset>> {

@@ -69,9 +69,10 @@ impl Log {
         self.active().base
     }
 
-    /// The largest timestamp of any record; -1 if there is none.
-    pub fn largest_timestamp(&self) -> i64 {
-        self.segments.values().map(|segment| segment.max_timestamp).max().unwrap_or(-1)
+    /// Whether segments below the start, or their files, are yet to be removed.
+    pub fn has_deleted_segments(&self) -> bool {
+        let is_deleted = |first: &Segment| !first.is_empty() && first.next <= self.start;
+        !self.removing.is_empty() || self.segments.values().next().is_some_and(is_deleted)
     }
 
     /// The end of the oldest segments that have reached `limit` and end at or below `end`, or the log's start.

@@ -185,6 +185,11 @@ impl Log {
         self.producers.stalled(silent_ms)
     }
 
+    /// The producer and first offset of the oldest open transaction.
+    pub fn oldest_transaction(&self) -> Option<(ProducerId, Offset)> {
+        self.producers.oldest_transaction()
+    }
+
     /// Writes the end of a transaction, as the leader in `epoch`. One that was written before gets the log's last
     /// offset.
     ///

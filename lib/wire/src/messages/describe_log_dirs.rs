@@ -58,6 +58,39 @@ pub struct DescribeLogDirsResult {
     /// Whether the broker rejects records for lack of space.
     #[field(versions = 5.., tag = 10_001, ignorable, own)]
     pub is_full: bool,
+    /// Highwater's own: the state of tiered storage, if the broker has a store.
+    #[field(versions = 5.., tag = 10_002, ignorable, own)]
+    pub remote: Option<RemoteStatus>,
+}
+
+/// The state of tiered storage for the partitions that a broker leads.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct RemoteStatus {
+    /// The size of their records in the store.
+    pub remote_bytes: i64,
+    /// The size of their committed records that are not uploaded.
+    pub upload_lag_bytes: i64,
+    /// How long the oldest of those have waited.
+    pub upload_lag_ms: i64,
+    /// The age of the cluster's last restore point; -1 if this broker knows of none.
+    #[field(default = -1)]
+    pub restore_point_age_ms: i64,
+    /// What fails or is delayed at present, and why.
+    pub problems: Vec<String>,
+}
+
+impl RemoteStatus {
+    /// The state of two shards or brokers together.
+    #[must_use]
+    pub fn merged(mut self, mut other: Self) -> Self {
+        self.remote_bytes = self.remote_bytes.saturating_add(other.remote_bytes);
+        self.upload_lag_bytes = self.upload_lag_bytes.saturating_add(other.upload_lag_bytes);
+        self.upload_lag_ms = self.upload_lag_ms.max(other.upload_lag_ms);
+        self.restore_point_age_ms = self.restore_point_age_ms.max(other.restore_point_age_ms);
+        other.problems.retain(|problem| !self.problems.contains(problem));
+        self.problems.append(&mut other.problems);
+        self
+    }
 }
 
 /// The partitions of one topic in it.

@@ -192,6 +192,9 @@ pub struct LogHistory {
     pub producers_from: i64,
     /// Tombstones below may be missing.
     pub tombstones_from: i64,
+    /// With OFFSET_MOVED_TO_TIERED_STORAGE: the producers' state at the offset where the replica is to start.
+    #[field(tag = 0)]
+    pub producers: bytes::Bytes,
 }
 
 /// Where a leader epoch began.

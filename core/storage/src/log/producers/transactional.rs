@@ -59,8 +59,11 @@ impl Producers {
 
     /// The oldest open transaction, if its producer has been idle for so long.
     pub fn stalled(&self, silent_ms: i64) -> Option<(ProducerId, Offset)> {
-        let (first, id) = self.open.first_key_value()?;
-        (self.states[id].silent_ms > Some(silent_ms)).then_some((*id, *first))
+        self.oldest_transaction().filter(|(id, _)| self.states[id].silent_ms > Some(silent_ms))
+    }
+
+    pub fn oldest_transaction(&self) -> Option<(ProducerId, Offset)> {
+        self.open.first_key_value().map(|(first, id)| (*id, *first))
     }
 
     pub fn txn_status_of(&self, producer: Producer) -> ProducerTxnStatus {

@@ -47,12 +47,12 @@ proptest! {
 fn the_largest_timestamp_is_that_of_its_first_record() {
     let mut disk = MemoryDisk::new();
     let mut log = Log::create(&mut disk, dir(), small()).unwrap();
-    assert_eq!(find(log.max_timestamp(&disk).unwrap()), None);
+    assert_eq!(find(log.find_timestamp(&disk, log.largest_timestamp().max(0)).unwrap()), None);
     for time in [10, 500, 20, 500, 30, 40, 50, 60, 70] {
         append(&mut log, &mut disk, &batch(2, time));
     }
     assert!(log.segment_count() > 1);
-    assert_eq!(find(log.max_timestamp(&disk).unwrap()), Some((500, 2)));
+    assert_eq!(find(log.find_timestamp(&disk, log.largest_timestamp().max(0)).unwrap()), Some((500, 2)));
 }
 
 #[test]

@@ -1,0 +1,70 @@
+//! The inputs of tiered storage.
+
+use highwater_wire::describe_log_dirs::RemoteStatus;
+
+use crate::outbox::Outbox;
+use crate::partition::tiering::{Host, TierJob, Tiering};
+use crate::partition::{Partitions, Readiness};
+use crate::remote::store::{StoreId, StoreResult, StoreUser};
+use crate::time::{Instant, Now};
+
+impl Partitions {
+    /// Handles the result of a request to the object store.
+    pub fn handle_stored(&mut self, now: Now, id: StoreId, result: StoreResult, out: &mut Outbox) {
+        self.with_tiering(now, out, |tiering, host| match id.user {
+            StoreUser::Claim => tiering.handle_claim_result(host, id, result),
+            StoreUser::Uploads => tiering.handle_upload_result(host, id, result),
+            StoreUser::Collector => tiering.handle_collector_result(host, id, result),
+            StoreUser::Reads => {
+                if let Some(job) = host.replicas.cache.handle_stored(now.mono, id, result) {
+                    host.submit(TierJob::Block(job));
+                }
+            }
+        });
+        self.advance_tiering(now, out);
+    }
+
+    /// This shard's part of the broker's state of tiered storage, if the broker has a store.
+    pub(in crate::partition) fn remote_status(&self, now: Instant) -> Option<RemoteStatus> {
+        self.tiering.is_active().then(|| self.tiering.status(now, &self.replicas))
+    }
+
+    /// Runs a step of tiering with what it borrows, unless the shard is stopping.
+    pub(super) fn with_tiering<T>(
+        &mut self,
+        now: Now,
+        out: &mut Outbox,
+        step: impl FnOnce(&mut Tiering, &mut Host<'_>) -> T,
+    ) -> Option<T> {
+        if self.is_stopping() || out.halt.is_some() {
+            return None;
+        }
+        let Self { tiering, config, image, replicas, durability, jobs, cleaning, .. } = self;
+        let image = image.as_deref()?;
+        let now = cleaning.clocks_mut().agreed(now);
+        let is_time_known = cleaning.is_time_known(now.mono, Some(image));
+        let truncations = durability.truncations();
+        Some(step(tiering, &mut Host { now, is_time_known, config, image, replicas, truncations, jobs, out }))
+    }
+
+    /// Lets tiering do what is due, and wakes the readers that have waited for the store.
+    pub(in crate::partition) fn advance_tiering(&mut self, now: Now, out: &mut Outbox) {
+        if !self.tiering.is_active() || self.readiness != Readiness::Ready {
+            return;
+        }
+        let woken = self.replicas.cache.take_woken(now.mono);
+        for id in self.with_tiering(now, out, |tiering, host| tiering.advance(host, &woken)).unwrap_or_default() {
+            self.apply_retention(now, id, out);
+        }
+
+        for &id in &woken {
+            if let Some(leader) = self.replicas.leaders.get(&id) {
+                self.requests.watches.mark_changed(&leader.replica.watchers);
+                self.shares.note_loaded(id);
+            }
+        }
+        self.requests.searches.resume(now.mono, &woken, &mut self.replicas, &mut self.jobs, out);
+        self.respond_to_changed_watches(now, out);
+        self.replicas.cache.send_due(now.mono, &mut out.store);
+    }
+}

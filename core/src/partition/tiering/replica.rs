@@ -1,0 +1,99 @@
+//! A replica's view of both tiers. Without a pointer, each method gives what the log alone does.
+
+use std::io;
+use std::sync::Arc;
+
+use crate::config::TierConfig;
+use crate::disk::Disk;
+use crate::ids::{LeaderEpoch, Offset};
+use crate::log::{TimestampAnswer, TimestampSearch};
+use crate::metadata::remote::RemoteLog;
+use crate::partition::replica::Replica;
+use crate::remote::cache::{Cache, Miss, Source};
+use crate::time::Instant;
+
+/// What the metadata says of a tiered partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tier {
+    /// Its topic's settings.
+    pub config: TierConfig,
+    /// Its committed pointer, once its leader has asked for one.
+    pub pointer: Option<Arc<RemoteLog>>,
+}
+
+impl Replica {
+    pub(in crate::partition) fn pointer(&self) -> Option<&Arc<RemoteLog>> {
+        self.state.tier.as_ref()?.pointer.as_ref()
+    }
+
+    /// The first offset that can be read from either tier.
+    pub(in crate::partition) fn start_offset(&self) -> Offset {
+        self.pointer().map_or(self.log.start_offset(), |pointer| Offset(pointer.start).min(self.high_watermark))
+    }
+
+    /// The tiered records, if only they have `offset`.
+    pub(in crate::partition) fn remote_source(&self, offset: Offset) -> Option<Source> {
+        let local_start = self.log.start_offset().0;
+        let has_it = |pointer: &&Arc<RemoteLog>| {
+            (pointer.start..local_start.min(pointer.manifest.total.end)).contains(&offset.0)
+        };
+        let log = Arc::clone(self.pointer().filter(has_it)?);
+        Some(Source { log, keys: self.log.keys().cloned(), local_start })
+    }
+
+    /// The epoch of the record at `offset`.
+    pub(in crate::partition) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.log.epoch_at(offset).or_else(|| self.pointer()?.epoch_at(offset))
+    }
+
+    /// As [`Log::end_offset_for_epoch`](crate::log::Log::end_offset_for_epoch). For an epoch whose successor the pointer
+    /// omits, the end is too high.
+    pub(in crate::partition) fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
+        let local = self.log.end_offset_for_epoch(epoch)?;
+        let Some(pointer) = self.pointer().filter(|_| self.log.starts_after(epoch)) else { return Some(local) };
+        let next = pointer.manifest.epochs.iter().find(|start| start.epoch > epoch.0);
+        Some(next.map_or(local, |next| (epoch, Offset(next.offset))))
+    }
+
+    /// As [`Log::records_end`](crate::log::Log::records_end). All tiered batches count as records.
+    pub(in crate::partition) fn records_end(&self, disk: &dyn Disk) -> io::Result<Offset> {
+        let remote_end = self.remote_source(self.start_offset()).map_or(0, |source| source.local_start);
+        Ok(self.log.records_end(disk, self.high_watermark)?.max(Offset(remote_end)))
+    }
+
+    /// The largest timestamp of any record; -1 if there is none.
+    pub(in crate::partition) fn largest_timestamp(&self) -> i64 {
+        let remote =
+            self.remote_source(self.start_offset()).map_or(-1, |source| source.log.manifest.total.max_timestamp);
+        self.log.largest_timestamp().max(remote)
+    }
+
+    /// Looks for the first record whose timestamp is at least `timestamp`.
+    pub(in crate::partition) fn find_timestamp(
+        &self,
+        now: Instant,
+        disk: &dyn Disk,
+        cache: &mut Cache,
+        timestamp: i64,
+    ) -> io::Result<Result<TimestampAnswer, Miss>> {
+        let local = self.log.find_timestamp(disk, timestamp)?;
+        let start = self.start_offset();
+        let Some(source) = self.remote_source(start) else { return Ok(Ok(local)) };
+        let blocks = cache.blocks_with(now, &source, timestamp);
+        Ok(blocks.map(|slices| TimestampAnswer::Search(TimestampSearch::before(local, slices, timestamp, start))))
+    }
+
+    /// Where a follower of this leader starts a new log.
+    pub(in crate::partition) fn tail_offset(&self) -> Option<Offset> {
+        Some(self.log.snapshot_offset(self.pointer()?.end()))
+    }
+
+    /// Where this replica must start again before it can lead, if its log does not continue the bucket's.
+    pub(in crate::partition) fn required_restart(&self) -> Option<Offset> {
+        let pointer = self.pointer()?;
+        let last = pointer.end().advanced(-1);
+        let overlaps = pointer.has_records() && self.log.start_offset() <= last;
+        let diverges = overlaps && self.log.epoch_at(last) != pointer.epoch_at(last);
+        (diverges || self.log.end_offset() < pointer.end()).then(|| pointer.end())
+    }
+}

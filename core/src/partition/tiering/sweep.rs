@@ -1,0 +1,56 @@
+//! Finds a partition's garbage, by comparing its objects with one version of its manifest.
+//!
+//! Every later manifest names only objects of that version, and objects that were written for a later version in the
+//! same or a later leader epoch. The result therefore holds even if this broker has been deposed meanwhile.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::ids::{LeaderEpoch, Offset};
+use crate::metadata::remote::{ObjectId, RemoteLog};
+use crate::planted::{self, Bug};
+use crate::remote::cache::{Cache, Miss};
+use crate::time::Instant;
+
+/// See the [module](self).
+pub(super) struct Sweep {
+    pub pointer: Arc<RemoteLog>,
+    /// The offset of the image that had the pointer.
+    pub image_offset: Offset,
+    /// The last name that has been listed.
+    pub listed: Option<String>,
+    epoch: LeaderEpoch,
+    /// The parts of the manifest that are yet to be read.
+    unread: Vec<ObjectId>,
+    /// The nonces of the objects that it names.
+    referenced: BTreeSet<u64>,
+}
+
+impl Sweep {
+    pub fn new(pointer: Arc<RemoteLog>, epoch: LeaderEpoch, image_offset: Offset) -> Self {
+        let unread = Vec::from_iter(pointer.manifest.root);
+        let referenced = unread.iter().map(|root| root.nonce).collect();
+        Self { pointer, image_offset, listed: None, epoch, unread, referenced }
+    }
+
+    /// Reads the rest of the manifest.
+    pub fn mark(&mut self, now: Instant, cache: &mut Cache) -> Result<(), Miss> {
+        while let Some(&object) = self.unread.last() {
+            let manifest = cache.manifest(now, self.pointer.id, object)?;
+            self.unread.pop();
+            for entry in &manifest.entries {
+                self.referenced.insert(entry.object.nonce);
+                if entry.is_page() && !planted::is(Bug::TierReferencedDeleted) {
+                    self.unread.push(entry.object);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub fn is_garbage(&self, object: &ObjectId) -> bool {
+        assert!(self.unread.is_empty(), "the manifest is read before objects are listed");
+        let is_decided = object.leader_epoch < self.epoch.0 || object.version <= self.pointer.manifest.version;
+        is_decided && !self.referenced.contains(&object.nonce)
+    }
+}

@@ -1,0 +1,177 @@
+//! One change of a partition's manifest: expired extents are dropped at its front, and new ones added at its end.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::policy::Expiry;
+use crate::ids::{LeaderEpoch, Offset, PartitionId};
+use crate::log::{Export, Log};
+use crate::metadata::remote::{ManifestRef, ObjectId, RemoteLog, Span};
+use crate::remote::cache::{Cache, Miss};
+use crate::remote::extent::Extent;
+use crate::remote::framing::Framed;
+use crate::remote::manifest::Manifest;
+use crate::time::{Instant, WallMs};
+
+/// A partition, and the number of one of the shard's uploads.
+pub(super) type UploadId = (PartitionId, u64);
+
+/// An upload in progress.
+pub(super) struct Upload {
+    pub number: u64,
+    /// The pointer that it continues.
+    pub before: Arc<RemoteLog>,
+    pub root: Manifest,
+    /// The end of the extents that it drops.
+    pub expired_end: Offset,
+    /// The objects that become garbage with its commit.
+    pub dropped: Vec<ObjectId>,
+    /// The objects that are garbage without its commit.
+    pub written: Vec<ObjectId>,
+    /// How many of those are not stored yet.
+    pub unstored: usize,
+    /// The new manifest, once the extents are read.
+    next: Option<ManifestRef>,
+}
+
+/// The job that reads the extents of an upload.
+#[derive(Debug)]
+pub struct ExtentsJob {
+    pub(super) upload: UploadId,
+    pub(super) source: Export,
+    pub(super) count: u64,
+    pub(super) extent_bytes: u64,
+    pub(super) now: WallMs,
+}
+
+/// The result of an [`ExtentsJob`].
+#[derive(Debug)]
+pub struct ExtentsRead {
+    pub(super) upload: UploadId,
+    pub(super) reserved_bytes: u64,
+    pub(super) extents: io::Result<Vec<Extent>>,
+}
+
+impl Upload {
+    /// Begins with the current root, less what has expired. It unpacks at most one page for that.
+    pub fn begin(
+        now: Instant,
+        number: u64,
+        before: &Arc<RemoteLog>,
+        mut expiry: Expiry,
+        cache: &mut Cache,
+    ) -> Result<Self, Miss> {
+        let mut dropped = Vec::from_iter(before.manifest.root);
+        let mut entries = match before.manifest.root {
+            Some(root) => cache.manifest(now, before.id, root)?.entries.clone(),
+            None => Vec::new(),
+        };
+
+        let mut expired = 0;
+        let mut has_unpacked = false;
+        while entries.get(expired).is_some_and(|oldest| expiry.take(&oldest.span)) {
+            let next = expired + 1;
+            if let Some(page) = entries.get(next).filter(|entry| entry.is_page()).map(|entry| entry.object) {
+                if has_unpacked {
+                    break;
+                }
+                has_unpacked = true;
+                entries.splice(next..=next, cache.manifest(now, before.id, page)?.entries.iter().copied());
+                dropped.push(page);
+            }
+            expired = next;
+        }
+
+        let expired_end = Offset(entries[..expired].last().map_or(0, |last| last.span.end));
+        dropped.extend(entries.drain(..expired).map(|entry| entry.object));
+        let root = Manifest { entries };
+        Ok(Self {
+            number,
+            before: Arc::clone(before),
+            root,
+            expired_end,
+            dropped,
+            written: Vec::new(),
+            unstored: 0,
+            next: None,
+        })
+    }
+
+    /// Completes the manifest with extents from `log`. Returns the objects to store, which get their ids from `new_id`.
+    pub fn complete(
+        &mut self,
+        extents: Vec<Extent>,
+        log: &Log,
+        page_entries: usize,
+        mut new_id: impl FnMut() -> ObjectId,
+    ) -> Vec<(ObjectId, Vec<Bytes>)> {
+        let mut next = self.before.manifest.clone();
+        if let Some(added) = extents.iter().map(Extent::span).reduce(Span::followed_by) {
+            add_epochs(&mut next, log, &added);
+        }
+
+        let mut objects = Vec::new();
+        for extent in extents {
+            let (entry, parts) = extent.into_object(new_id());
+            self.root.entries.push(entry);
+            objects.push((entry.object, parts));
+        }
+        let page_id = new_id();
+        objects.extend(self.root.maybe_pack(page_entries, page_id).map(|page| (page_id, vec![page.to_bytes()])));
+
+        let empty = Span { base: next.total.end, end: next.total.end, ..Span::default() };
+        next.version += 1;
+        next.total = self.root.span().unwrap_or(empty);
+        next.oldest = self.root.entries.first().map_or(empty, |first| first.span);
+        next.root = (!self.root.entries.is_empty()).then(new_id);
+        objects.extend(next.root.map(|root| (root, vec![self.root.to_bytes()])));
+
+        self.next = Some(next);
+        self.written = objects.iter().map(|(id, _)| *id).collect();
+        self.unstored = objects.len();
+        objects
+    }
+
+    /// The manifest to commit, once all its objects are stored.
+    pub fn proposal(&self) -> Option<&ManifestRef> {
+        self.next.as_ref().filter(|_| self.unstored == 0)
+    }
+}
+
+impl ExtentsJob {
+    pub(super) fn reserved_bytes(&self) -> u64 {
+        self.count * self.extent_bytes
+    }
+
+    pub(super) fn run(mut self) -> ExtentsRead {
+        ExtentsRead { upload: self.upload, reserved_bytes: self.reserved_bytes(), extents: self.read() }
+    }
+
+    fn read(&mut self) -> io::Result<Vec<Extent>> {
+        let mut extents = Vec::new();
+        let mut bytes = 0;
+        // An extent exceeds its size if a batch does.
+        while (extents.len() as u64) < self.count
+            && bytes < self.reserved_bytes()
+            && let Some(extent) = Extent::read(&mut self.source, self.extent_bytes, self.now.0)?
+        {
+            bytes += extent.span().bytes;
+            extents.push(extent);
+        }
+        Ok(extents)
+    }
+}
+
+/// Extends a manifest's epochs over the records that are added.
+fn add_epochs(manifest: &mut ManifestRef, log: &Log, added: &Span) {
+    // Once all uploaded records are deleted, an uncleanly elected leader may continue with older epochs.
+    if let Some(first) = log.epoch_at(Offset(added.base).max(log.start_offset())) {
+        manifest.epochs.retain(|start| start.epoch <= first.0);
+    }
+    let last = manifest.epochs.last().map(|start| LeaderEpoch(start.epoch));
+    for (epoch, start) in log.epochs_after(last).take_while(|(_, start)| start.0 < added.end) {
+        manifest.push_epoch(epoch, start.max(Offset(manifest.total.end)));
+    }
+}
