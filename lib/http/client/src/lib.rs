@@ -14,12 +14,14 @@ mod endpoint;
 mod fetch;
 mod https;
 pub mod oauth;
+mod origin;
 mod pool;
 
 pub use crate::blocking::FetchError;
 pub use crate::credentials::Credentials;
 pub use crate::endpoint::{Endpoint, NoResponse};
 pub use crate::fetch::{get, is_private, path_of, post_form};
+pub use crate::origin::{Origin, OriginError, in_origin_form};
 pub use crate::pool::{Pool, SendError};
 
 /// Whether a status says that the same request may succeed later.

@@ -10,20 +10,29 @@ use std::sync::{Mutex, PoisonError};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Body;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::task::AbortHandle;
 
-/// The most idle connections to one server.
+/// The most idle connections to one server, by default.
 const IDLE_MAX: usize = 8;
 
-/// The idle connections to each server. Requests with equal values of `Server` share them.
+/// The idle connections to each server. Requests with equal values of `Server` share them. `B` is the
+/// type of their bodies.
 #[derive(Debug)]
-pub struct Pool<Server> {
-    idle: Mutex<BTreeMap<Server, Vec<Connection>>>,
+pub struct Pool<Server, B = Full<Bytes>> {
+    idle: Mutex<BTreeMap<Server, Vec<Connection<B>>>>,
+    idle_max: usize,
 }
 
-type Connection = SendRequest<Full<Bytes>>;
+/// Dropping it closes the socket and frees the request, even if the server has stopped reading.
+#[derive(Debug)]
+struct Connection<B> {
+    sender: SendRequest<B>,
+    driver: AbortHandle,
+}
 
 /// Why a request has no complete response. `E` is the error of the function that connects.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +51,15 @@ pub enum SendError<E> {
     Body(Box<dyn std::error::Error + Send + Sync>),
 }
 
-impl<Server: Clone + Ord> Pool<Server> {
+impl<Server: Clone + Ord, B> Pool<Server, B>
+where
+    B: Body<Data = Bytes, Error: std::error::Error + Send + Sync> + Send + 'static,
+{
+    /// A pool that keeps up to `idle_max` connections to each server.
+    pub fn new(idle_max: usize) -> Self {
+        Self { idle: Mutex::default(), idle_max }
+    }
+
     /// Sends a request that has a `Host` header and a URI without a host. Any status is a success.
     ///
     /// `connect` opens a connection to `server`. It is awaited only if no idle connection takes the request.
@@ -53,23 +70,23 @@ impl<Server: Clone + Ord> Pool<Server> {
         &self,
         server: &Server,
         connect: impl Future<Output = Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static, E>>,
-        request: Request<Bytes>,
+        request: Request<impl Into<B>>,
         response_bytes_max: usize,
     ) -> Result<Response<Bytes>, SendError<E>> {
-        let mut request = request.map(Full::new);
+        let mut request = request.map(Into::into);
         let (connection, response) = loop {
             let Some(mut connection) = self.take(server) else {
                 let stream = connect.await.map_err(SendError::Connect)?;
-                let mut connection = handshake(stream).await.map_err(SendError::Handshake)?;
-                let response = connection.send_request(request).await.map_err(SendError::Request)?;
+                let mut connection = Self::handshake(stream).await.map_err(SendError::Handshake)?;
+                let response = connection.sender.send_request(request).await.map_err(SendError::Request)?;
                 break (connection, response);
             };
 
             // The server may close an idle connection at any moment.
-            if connection.ready().await.is_err() {
+            if connection.sender.ready().await.is_err() {
                 continue;
             }
-            match connection.try_send_request(request).await {
+            match connection.sender.try_send_request(request).await {
                 Ok(response) => break (connection, response),
                 Err(mut error) => match error.take_message() {
                     Some(unsent) => request = unsent,
@@ -84,17 +101,26 @@ impl<Server: Clone + Ord> Pool<Server> {
         Ok(Response::from_parts(head, body.to_bytes()))
     }
 
-    fn take(&self, server: &Server) -> Option<Connection> {
+    async fn handshake(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> hyper::Result<Connection<B>> {
+        let (sender, driver) = http1::handshake(TokioIo::new(stream)).await?;
+        let mut connection = Connection { sender, driver: tokio::spawn(driver).abort_handle() };
+
+        // If the connection has failed already, its first request reports that.
+        _ = connection.sender.ready().await;
+        Ok(connection)
+    }
+
+    fn take(&self, server: &Server) -> Option<Connection<B>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).get_mut(server)?.pop()
     }
 
-    fn put_back(&self, server: &Server, connection: Connection) {
+    fn put_back(&self, server: &Server, connection: Connection<B>) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         // Servers that have gone would otherwise accumulate.
-        idle.retain(|_, connections| connections.iter().any(|connection| !connection.is_closed()));
+        idle.retain(|_, connections| connections.iter().any(|connection| !connection.sender.is_closed()));
 
         let connections = idle.entry(server.clone()).or_default();
-        if connections.len() < IDLE_MAX {
+        if connections.len() < self.idle_max {
             connections.push(connection);
         }
     }
@@ -102,17 +128,14 @@ impl<Server: Clone + Ord> Pool<Server> {
 
 impl<Server> Default for Pool<Server> {
     fn default() -> Self {
-        Self { idle: Mutex::default() }
+        Self { idle: Mutex::default(), idle_max: IDLE_MAX }
     }
 }
 
-async fn handshake(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> hyper::Result<Connection> {
-    let (mut connection, driver) = http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(driver);
-
-    // If the connection has failed already, its first request reports that.
-    _ = connection.ready().await;
-    Ok(connection)
+impl<B> Drop for Connection<B> {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
 }
 
 #[cfg(test)]
@@ -141,7 +164,7 @@ mod tests {
     }
 
     async fn send(pool: &Pool<char>, server: char, responses: &'static [&str]) -> Result<Bytes, SendError<()>> {
-        pool.send(&server, scripted(responses), Request::default(), 2).await.map(Response::into_body)
+        pool.send(&server, scripted(responses), Request::new(Bytes::new()), 2).await.map(Response::into_body)
     }
 
     #[tokio::test]

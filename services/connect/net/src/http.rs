@@ -1,7 +1,6 @@
 //! HTTP to the hosts that the operator allows. There are no redirects and no proxy, so a request reaches only the host
 //! that was checked.
 
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ pub use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, 
 use bytes::Bytes;
 use highwater_connect_api::{Access, Error, Properties, Result};
 pub use highwater_http_client::is_transient;
-use highwater_http_client::{Pool, SendError};
+use highwater_http_client::{Origin, Pool, SendError, in_origin_form};
 
 use crate::{Stream, Tls, connect};
 
@@ -30,14 +29,7 @@ pub struct Limits {
 struct Shared {
     access: Arc<Access>,
     tls: OnceLock<Result<Tls>>,
-    pool: Pool<Server>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Server {
-    is_https: bool,
-    host: String,
-    port: u16,
+    pool: Pool<Origin>,
 }
 
 impl Client {
@@ -50,8 +42,8 @@ impl Client {
 
     /// Sends a request with an absolute URI. Any status is a success. It is not retried once it may have been sent.
     pub async fn send(&self, request: Request<Bytes>, limits: Limits) -> Result<Response<Bytes>> {
-        let server = Server::of(request.uri())?;
-        let request = in_origin_form(request)?;
+        let server = Origin::of(request.uri()).map_err(Error::config)?;
+        let request = in_origin_form(request).map_err(Error::config)?;
 
         let exchange = self.0.pool.send(&server, self.open(&server), request, limits.response_bytes_max);
         let Ok(outcome) = tokio::time::timeout(limits.timeout, exchange).await else {
@@ -67,7 +59,7 @@ impl Client {
         })
     }
 
-    async fn open(&self, server: &Server) -> Result<Box<dyn Stream>> {
+    async fn open(&self, server: &Origin) -> Result<Box<dyn Stream>> {
         let socket = connect(&self.0.access, &server.host, server.port).await?;
         if !server.is_https {
             return Ok(Box::new(socket));
@@ -82,68 +74,6 @@ impl Client {
 /// may hold a secret.
 pub fn parse_url(access: &Access, url: &str) -> Result<Uri> {
     let uri = url.parse().map_err(|error| Error::config(format_args!("invalid URL: {error}")))?;
-    access.check_host(Server::of(&uri)?.host.trim_matches(['[', ']']))?;
+    access.check_host(Origin::of(&uri).map_err(Error::config)?.host.trim_matches(['[', ']']))?;
     Ok(uri)
-}
-
-impl Server {
-    fn of(uri: &Uri) -> Result<Self> {
-        let (Some(scheme @ ("http" | "https")), Some(host)) = (uri.scheme_str(), uri.host()) else {
-            return Err(Error::config("the URL must start with http:// or https:// and a host"));
-        };
-        let is_https = scheme == "https";
-
-        // `Uri` reports an invalid port as absent.
-        let port = match host_and_port(uri).strip_prefix(host) {
-            Some("" | ":") if is_https => 443,
-            Some("" | ":") => 80,
-            _ => uri.port_u16().ok_or_else(|| Error::config("the URL's port must be a number up to 65535"))?,
-        };
-        Ok(Self { is_https, host: host.to_owned(), port })
-    }
-}
-
-impl fmt::Display for Server {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.host, self.port)
-    }
-}
-
-/// Moves the URI's host to the `Host` header, and drops its user information.
-fn in_origin_form(request: Request<Bytes>) -> Result<Request<Bytes>> {
-    let (mut head, body) = request.into_parts();
-    let host = HeaderValue::from_str(host_and_port(&head.uri)).map_err(Error::config)?;
-    head.headers.entry(header::HOST).or_insert(host);
-
-    let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-    head.uri = format!("{}{query}", head.uri.path()).parse().map_err(Error::config)?;
-    Ok(Request::from_parts(head, body))
-}
-
-/// The URI's authority without its user information.
-fn host_and_port(uri: &Uri) -> &str {
-    uri.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A URL with an invalid port was sent to the default port of its scheme.
-    #[test]
-    fn only_a_url_without_a_port_gets_the_default() {
-        for (url, expected) in [
-            ("http://host/", Some(80)),
-            ("http://host:/", Some(80)),
-            ("https://me:1@host/", Some(443)),
-            ("http://[::1]/", Some(80)),
-            ("http://[::1]:65535/", Some(65535)),
-            ("http://host:99999/", None),
-            ("https://host:44x/", None),
-            ("http://[::1]:65536/", None),
-        ] {
-            let server = url.parse().ok().and_then(|uri| Server::of(&uri).ok());
-            assert_eq!(server.map(|server| server.port), expected, "{url}");
-        }
-    }
 }
