@@ -32,7 +32,7 @@ use crate::acceptor::{Acceptor, Bound};
 use crate::disk::{DiskWaits, Storage};
 use crate::disk_watch::DiskWatch;
 use crate::exit::Exit;
-use crate::host::{self, OpenSockets, Signals};
+use crate::host::{self, OpenSockets, Signals, Store};
 use crate::limits::ConnectionLimits;
 use crate::shard::{self, ConnectionConfig, Inbox, InboxSender, Message, Report, ShardContext, inbox};
 use crate::tls::Tls;
@@ -63,6 +63,8 @@ pub struct Setup {
     /// Where it serves the schema registry.
     #[cfg(not(madsim))]
     pub http: Vec<crate::services::HttpSocket>,
+    /// The store of its tiered topics.
+    pub store: Store,
     /// Its TLS.
     pub tls: Tls,
     /// The process's clocks.
@@ -238,6 +240,7 @@ impl Broker {
             reports: self.reporter.clone(),
             images: self.images.clone(),
             validations: self.validations.clone(),
+            store: setup.store.clone(),
             clock: setup.clock,
             connections: ConnectionConfig {
                 request_bytes_max: setup.config.socket_request_max_bytes,

@@ -1,4 +1,4 @@
-//! The platform below the broker, except for the disk: threads, sockets and shutdown signals.
+//! The platform below the broker, except for the disk: threads, sockets, the object store and shutdown signals.
 //!
 //! Two implementations export the same names, so that the rest of the crate does not know where it runs. Normal builds
 //! use the operating system. A build with `--cfg madsim` uses a simulated host without threads or descriptors, on which

@@ -14,6 +14,7 @@ use highwater_core::controller::ControllerShard;
 use highwater_core::ids::BootId;
 use highwater_core::outbox::Halt;
 use highwater_core::shard::Shard;
+use highwater_store::{Location, Store};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use slog::{Logger, debug, info, warn};
 
@@ -61,6 +62,9 @@ pub fn run(args: &ServeArgs) -> Exit {
 
 /// `--check`: the settings, whose secrets are hidden, and then the notes as comments.
 fn print_checked(loaded: &Loaded) -> Exit {
+    if let Some(Err(error)) = loaded.config.remote().url.as_deref().map(Location::parse) {
+        return fail_without_log(error, Exit::Usage);
+    }
     let settings = loaded.config.settings.iter().map(|(key, value)| format!("{key}={value}\n"));
     let notes = loaded.ignored_note().into_iter().chain(loaded.warnings.clone()).map(|note| format!("# {note}\n"));
     match io::stdout().write_all(settings.chain(notes).collect::<String>().as_bytes()) {
@@ -98,7 +102,12 @@ fn prepare(
     for key in config.encryption.master_keys.iter() {
         info!(log, "master key loaded"; "master_key" => %key.id());
     }
+    let store = Store::open(&config)?;
     let directory = DataDir::lock(Path::new(&config.log_dir))?;
+    // For any other node, a missing folder may be a volume that is not mounted.
+    if directory.owner().is_none() {
+        store.create_folder()?;
+    }
     listeners::listed::find_node_id(&mut config, directory.owner().map(|(_, node)| node), log)?;
     listeners::advertise_towards_nodes(&mut config);
     exposure::narrow(&mut config, log);
@@ -139,6 +148,7 @@ fn prepare(
         bound,
         metrics,
         http,
+        store,
         tls,
         clock: Clock::start(),
         log: log.clone(),

@@ -17,7 +17,8 @@ pub const NAMES_MAX: usize = 1000;
 pub const WHOLE_OBJECT_BYTES_MAX: u64 = 256 << 20;
 
 /// The pauses before the retries of a request.
-const RETRY_PAUSES: [Duration; 3] = [Duration::from_millis(50), Duration::from_millis(200), Duration::from_millis(800)];
+pub const RETRY_PAUSES: [Duration; 3] =
+    [Duration::from_millis(50), Duration::from_millis(200), Duration::from_millis(800)];
 
 /// Identifies a request within a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

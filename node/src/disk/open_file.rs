@@ -64,9 +64,9 @@ impl OpenFile {
     /// The open file behind a pin.
     ///
     /// # Panics
-    /// If the pin came from another kind of disk: a process has one kind.
+    /// If the pin did not come from this process's disk.
     pub fn of(pin: &Pin) -> &Self {
-        pin.as_any().downcast_ref().expect("every pin of this process is an open file")
+        pin.as_any().downcast_ref().expect("every pin of the disk is an open file")
     }
 
     /// Calls `read` with the location of the first of `len` bytes at `pos`. The location is valid until it returns.

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use highwater_core::disk::FileSlice;
+use highwater_core::remote::store::{Operation, StoreError, StoreResult};
 use madsim::rand::random;
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -32,6 +33,17 @@ const PIECE_BYTES_MAX: usize = 256 * 1024;
 /// How many of a thousand writes find a socket full, and for how long at most.
 const FULL_PER_MILLE: u32 = 50;
 const FULL_MAX: Duration = Duration::from_millis(5);
+
+/// The object store, which this host lacks.
+#[derive(Clone, Debug, Default)]
+pub struct Store(());
+
+impl Store {
+    /// Rejects a request.
+    pub fn submit(&self, _operation: Operation, _timeout: Duration, complete: impl FnOnce(StoreResult)) {
+        complete(Err(StoreError::Rejected("remote.storage.url is not supported under madsim".to_owned())));
+    }
+}
 
 /// Begins to accept on an address.
 pub fn listen(reserved: Reserved) -> io::Result<TcpListener> {

@@ -30,6 +30,7 @@ use highwater_core::message::ShardMessage;
 use highwater_core::metadata::Image;
 use highwater_core::metadata::validation::ValidationRequest;
 use highwater_core::outbox::{Halt, Job, Machine};
+use highwater_core::remote::store::StoreRequest;
 use highwater_core::{Input, Outbox};
 use slog::Logger;
 use tokio::sync::mpsc::{self, UnboundedSender};
@@ -47,6 +48,7 @@ use self::sync_worker::SyncWorkers;
 use self::wal_worker::WalWorkers;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
 use crate::events;
+use crate::host::Store;
 use crate::repeats::Repeats;
 
 /// Messages of other threads that one batch takes.
@@ -92,6 +94,8 @@ pub struct ShardContext {
     pub images: watch::Sender<Option<Arc<Image>>>,
     /// Where it sends the batches whose schemas must be looked up.
     pub validations: mpsc::Sender<(ShardId, ValidationRequest)>,
+    /// Where it sends the requests of tiered storage.
+    pub store: Store,
     /// The process's clocks.
     pub clock: Clock,
     /// How connections are served.
@@ -289,6 +293,9 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         for (id, job) in std::mem::take(&mut self.out.jobs) {
             self.start_job(id, job);
         }
+        for request in std::mem::take(&mut self.out.store) {
+            self.start_store_request(request);
+        }
         for request in self.out.validations.drain(..) {
             // Without verdicts, the batches fail with a retriable error.
             let failure = Message::Input(Input::Validated(request.ticket, Vec::new()));
@@ -323,6 +330,13 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         let inbox = self.context.peers[usize::from(self.context.id.0)].clone();
         tokio::task::spawn_blocking(move || {
             inbox.send(Message::Input(Input::JobDone { job: id, output: job.run().into() }));
+        });
+    }
+
+    fn start_store_request(&self, StoreRequest { id, operation, timeout }: StoreRequest) {
+        let inbox = self.context.peers[usize::from(self.context.id.0)].clone();
+        self.context.store.submit(operation, timeout, move |result| {
+            inbox.send(Message::Input(Input::Stored(id, Box::new(result))));
         });
     }
 

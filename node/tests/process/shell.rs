@@ -115,6 +115,7 @@ fn start(root: &Path) -> (SocketAddr, JoinHandle<Exit>) {
         data_shards: DATA_SHARDS,
         bound,
         metrics: None,
+        store: highwater::host::Store::default(),
         http: Vec::new(),
         tls: Tls::default(),
         clock: Clock::start(),

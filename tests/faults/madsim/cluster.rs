@@ -176,6 +176,7 @@ async fn live(broker: usize, disk: SimDisk, boot: BootId) -> Exit {
         data_shards: SHARDS,
         bound,
         metrics: None,
+        store: highwater::host::Store::default(),
         tls: Tls::default(),
         clock,
         log,

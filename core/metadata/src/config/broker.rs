@@ -24,6 +24,7 @@ use super::listener::Listener;
 use super::listener_keys::{self, ListenerKey};
 use super::quorum::{self, ListedNode};
 use super::reader::{Reader, known};
+use super::s3::S3Config;
 use super::topic::TopicDefaults;
 use super::topic_keys::topic_key;
 use super::{AccessConfig, AuditConfig, Configs, CoordinatorTopicConfig, TlsConfig, TransactionConfig};
@@ -150,6 +151,8 @@ pub struct BrokerConfig {
     pub http: HttpConfig,
     /// The audit topic.
     pub audit: AuditConfig,
+    /// The keys that begin with `remote.storage.s3.`.
+    pub s3: S3Config,
     /// `metrics.listener`; `None` if it is disabled.
     pub metrics_listener: Option<SocketAddr>,
     /// `request.slow.ms`.
@@ -272,6 +275,7 @@ impl BrokerConfig {
             encryption: EncryptionConfig::read(&read)?,
             http: HttpConfig::read(&read, &listeners, &inter_broker_listener_name)?,
             audit: AuditConfig::read(&read),
+            s3: S3Config::read(&read)?,
             node_id: BrokerId(read.integer("node.id")),
             rack: read.maybe_text("broker.rack"),
             is_broker: read.list("process.roles").iter().any(|role| role == "broker"),

@@ -33,6 +33,7 @@ mod log_keys;
 mod machines;
 mod quorum;
 mod remote;
+mod s3;
 mod schema_validation;
 mod scrub;
 mod share;
@@ -68,6 +69,7 @@ pub use machines::{
 };
 pub use quorum::ListedNode;
 pub use remote::{REMOTE_ENABLE, REMOTE_URL, RemoteConfig, TierConfig, deletes_on_disable};
+pub use s3::S3Config;
 pub use schema_validation::{SchemaValidation, SubjectNameStrategy};
 pub use scrub::ScrubConfig;
 pub use share::{DEAD_LETTERS_ENABLE, OffsetReset, ShareGroupConfig, ShareSettings};

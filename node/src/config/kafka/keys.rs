@@ -96,14 +96,15 @@ pub const KAFKA_KEYS: &[KafkaKeys] = &[
     any(&["group.streams.*"], "Streams groups are not supported."),
     any(
         &[
-            "remote.*",
+            "remote.fetch.*",
+            "remote.list.*",
+            "remote.log.*",
             "rlmm.config.*",
             "rsm.config.*",
-            "log.local.retention.*",
             "log.remote.copy.lag.*",
             "follower.fetch.last.tiered.*",
         ],
-        "Tiered storage is not supported. Records stay on the local disk for their whole retention.",
+        "Tiered storage is built in, and needs no plug-in. Name the store in remote.storage.url.",
     ),
     any(
         &["alter.log.dirs.*", "cordoned.log.dirs", "log.dir.failure.timeout.ms", "num.replica.alter.log.dirs.threads"],

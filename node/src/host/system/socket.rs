@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bytes::{BufMut as _, BytesMut};
+use bytes::{BufMut as _, Bytes, BytesMut};
 use highwater_core::disk::FileSlice;
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, sockopt};
@@ -99,8 +99,13 @@ impl Socket {
         slice: &FileSlice,
         more: bool,
     ) -> Poll<Result<usize, SendError>> {
+        let Some(file) = slice.bytes.as_any().downcast_ref::<OpenFile>() else {
+            let bytes = in_memory(slice).map_err(SendError::File)?;
+            return self.poll_write(cx, &[IoSlice::new(&bytes)], more).map_err(SendError::Socket);
+        };
+
         let len = usize::try_from(slice.len).expect("one call's bytes fit");
-        let sent = OpenFile::of(&slice.bytes).with_source(slice.pos, len, |source| match source {
+        let sent = file.with_source(slice.pos, len, |source| match source {
             Source::File(file, len) => self.poll_send(cx, |socket| send_file(socket, file, slice.pos, len)),
             Source::Memory(pieces) => self.poll_write(cx, pieces, more),
         });
@@ -139,5 +144,13 @@ fn send_file(socket: &TcpStream, file: &File, pos: u64, len: usize) -> io::Resul
             Ok(rustix::net::send(socket, &bytes[..read], SendFlags::NOSIGNAL)?)
         }
         sent => Ok(sent?),
+    }
+}
+
+/// The bytes of a slice that has no file, such as a cached block of tiered storage. [`Bytes`] are not copied.
+fn in_memory(slice: &FileSlice) -> io::Result<Bytes> {
+    match slice.bytes.as_any().downcast_ref::<Bytes>() {
+        Some(block) => Ok(block.slice(slice.pos as usize..(slice.pos + slice.len) as usize)),
+        None => slice.read(),
     }
 }

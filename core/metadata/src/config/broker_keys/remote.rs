@@ -76,6 +76,78 @@ pub(super) const KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "remote.storage.s3.access.key.id",
+        Kind::Password,
+        None,
+        Check::Any,
+        "The id of the access key for the bucket. Without it and without remote.storage.s3.credentials.file, the \
+         variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN apply, and then \
+         AWS_SHARED_CREDENTIALS_FILE. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.ca.file",
+        Kind::String,
+        None,
+        Check::Any,
+        "A PEM file with the CAs that are trusted for the store's certificate. The default is AWS_CA_BUNDLE, and then \
+         the system's CAs. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.checksum",
+        Kind::String,
+        Some("crc64nvme"),
+        Check::OneOf(&["crc64nvme", "sha256"]),
+        "How the store verifies an upload. Use sha256, which needs more CPU time, if the store rejects or ignores \
+         crc64nvme. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.credentials.file",
+        Kind::String,
+        None,
+        Check::Any,
+        "A file in the format of ~/.aws/credentials, of which the profile AWS_PROFILE or default is used. A change \
+         applies within a second, so keys can be replaced without a restart. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.endpoint",
+        Kind::String,
+        None,
+        Check::Any,
+        "The URL of an S3-compatible store, to which the bucket is appended as a path. The default is \
+         AWS_ENDPOINT_URL_S3, then AWS_ENDPOINT_URL, and then Amazon S3. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.instance.credentials.enable",
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Whether a node without an access key uses the role of its pod, container or instance. Only then is the \
+         cloud's metadata service contacted. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.region",
+        Kind::String,
+        None,
+        Check::Any,
+        "The bucket's region. The default is AWS_REGION, then AWS_DEFAULT_REGION, and then us-east-1. Highwater's own \
+         key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.secret.access.key",
+        Kind::Password,
+        None,
+        Check::Any,
+        "The secret of remote.storage.s3.access.key.id. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
         "remote.storage.upload.interval.ms",
         Kind::Int,
         Some("600000"),

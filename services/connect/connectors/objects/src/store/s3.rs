@@ -8,7 +8,6 @@
 //! * A restricted configuration never uses the access key in the worker's environment, nor sends the token of the
 //!   worker's role to a host of its own choice.
 
-mod role;
 #[cfg(test)]
 mod tests;
 
@@ -17,9 +16,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use highwater_connect_api::{Access, Config, Error, Problem, Result, with_prefix};
+use highwater_connect_api::{Access, Config, Error, Problem, Properties, Result, with_prefix};
 use highwater_connect_net::http::{Client, parse_url};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredential, AwsCredentialProvider};
+use highwater_s3::role::{self, RoleError};
+use highwater_s3::{ErrorResponse, KEY_VARIABLES, access_key, find_cause, is_printable, is_url_part};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredentialProvider};
+use object_store::client::HttpClient;
 use object_store::path::Path;
 use object_store::{
     BackoffConfig, ObjectStore, ObjectStoreExt, PutMode, RetryConfig, StaticCredentialProvider, UpdateVersion,
@@ -121,7 +123,7 @@ impl Bucket {
         let variable = |name: &str| (!access.is_restricted()).then(|| environment.variable(name)).flatten();
         let configured = ["aws.access.key.id", "aws.secret.access.key", "aws.session.token"];
         let keys = access_key(configured.map(|key| nonempty(config, key).map(str::to_owned)))
-            .or_else(|| access_key(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"].map(variable)));
+            .or_else(|| access_key(KEY_VARIABLES.map(variable)));
         if let Some(keys) = keys {
             return Ok(Arc::new(StaticCredentialProvider::new(keys)));
         }
@@ -136,15 +138,18 @@ impl Bucket {
             let remedy = format!("{KEYS_REMEDY} Or name this store in the worker's variable AWS_ENDPOINT_URL_S3.");
             return Err(Error::config("the instance's credentials are not sent to a store.url").with_remedy(remedy));
         }
-        role::provider(self, &environment)
+
+        // The provider has its own HTTP client, since the connector's must not reach the credential services.
+        let client = Client::new(Arc::new(environment.services.clone()), &Properties::new())?;
+        let agent = HttpClient::new(Transport(client.clone()));
+        role::provider(self.builder(client), agent, &|name| environment.variable(name)).map_err(explain_role)
     }
 }
 
 /// The value of a required key that becomes part of a URL. It may have letters, digits and `punctuation`.
 fn url_part(config: &Config, key: &str, punctuation: &str) -> std::result::Result<String, Problem> {
     let value = nonempty(config, key).ok_or_else(|| Problem::new(key, "is required"))?;
-    let is_allowed = |character: char| character.is_ascii_alphanumeric() || punctuation.contains(character);
-    if value.starts_with('.') || !value.chars().all(is_allowed) {
+    if !is_url_part(value, punctuation) {
         return Err(Problem::new(key, format_args!("must have only letters, digits and {punctuation}")));
     }
     Ok(value.to_owned())
@@ -162,16 +167,6 @@ fn endpoint(url: &str, host_prefix: &str, access: &Access) -> Result<String> {
         return Err(Error::config("the URL must have no user, query or fragment"));
     }
     Ok(uri.to_string().trim_end_matches('/').to_owned())
-}
-
-fn access_key([key_id, secret_key, token]: [Option<String>; 3]) -> Option<AwsCredential> {
-    let printable = |text: String| Some(text.trim().to_owned()).filter(|text| is_printable(text));
-    Some(AwsCredential { key_id: printable(key_id?)?, secret_key: secret_key?, token: token.and_then(printable) })
-}
-
-/// Whether the text can be part of a header.
-fn is_printable(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
 /// The client of one bucket.
@@ -199,14 +194,12 @@ impl S3 {
     }
 
     fn explain(&self, error: &object_store::Error) -> Error {
-        let mut causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
+        let own = find_cause::<Error>(error).cloned().or_else(|| find_cause(error).cloned().map(explain_role));
         let text = error.to_string();
-        let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
 
-        let explained = match (causes.find_map(|cause| cause.downcast_ref::<Error>()), element("Code")) {
-            (Some(own), _) => own.clone(),
-            // The rest of the response may repeat the request with its token.
-            (None, Some(code)) => explain_code(code, element("Message").unwrap_or_default()),
+        let explained = match (own, ErrorResponse::find(&text)) {
+            (Some(own), _) => own,
+            (None, Some(response)) => explain_code(response.code, response.message),
             (None, None) => Error::failed(format_args!("{text:.500}")).with_remedy("Check store.url and s3.region."),
         };
         explained.about(format_args!("bucket {}", self.bucket))
@@ -273,6 +266,15 @@ fn parse(path: &str) -> Result<Path> {
 fn without_conditions() -> Error {
     Error::config("the store does not support conditional writes")
         .with_remedy("Upgrade it, or set s3.conditional.writes=false for at-least-once delivery.")
+}
+
+fn explain_role(error: RoleError) -> Error {
+    match error {
+        RoleError::Rejected(cause) => {
+            Error::config(cause).with_remedy(format_args!("{KEYS_REMEDY} Or correct the worker's role."))
+        }
+        RoleError::Unavailable(cause) => Error::unavailable(cause),
+    }
 }
 
 /// Classifies S3's error code, and adds a remedy.

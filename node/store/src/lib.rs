@@ -1,0 +1,208 @@
+//! Performs the requests of tiered storage, on S3 or in a folder. [`highwater_remote::store`] has the contract.
+//!
+//! Invariants:
+//! * All I/O runs on the store's own threads, so a store that hangs blocks no caller beyond its timeout.
+//! * Only a missing object is [`StoreError::NotFound`]. A missing bucket or folder is [`StoreError::Rejected`].
+//!
+//! Deliberately absent: a limit on the requests in progress, and quotas. Both are the core's.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod folder;
+mod location;
+mod s3;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::time::Duration;
+use std::{io, thread};
+
+use highwater_metadata::config::{BrokerConfig, REMOTE_URL};
+use highwater_remote::store::{Operation, RETRY_PAUSES, StoreError, StoreResult};
+use highwater_s3::role::ReadVariable;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+
+use self::folder::Folder;
+pub use self::location::Location;
+use self::s3::Bucket;
+
+/// The most threads for file I/O and name resolution.
+const BLOCKING_THREADS_MAX: usize = 16;
+
+/// The store that `remote.storage.url` names. Clones share it. The default has no URL, and rejects every request.
+#[derive(Clone, Debug, Default)]
+pub struct Store(Option<Arc<Driver>>);
+
+/// Why a store cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// A setting is invalid. The text does not repeat its value, which may hold a secret.
+    #[error("invalid {key}: {reason}")]
+    Invalid {
+        /// The broker key.
+        key: &'static str,
+        /// What is wrong.
+        reason: String,
+    },
+    /// There are no usable credentials.
+    #[error("no credentials for the bucket of remote.storage.url: {0}")]
+    Credentials(String),
+    /// A thread cannot be spawned.
+    #[error("cannot start the threads of tiered storage: {0}")]
+    Thread(#[from] io::Error),
+}
+
+/// The totals of one kind of operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// The completed requests.
+    pub requests: u64,
+    /// Those that have failed.
+    pub errors: u64,
+    /// The payload of those that have succeeded.
+    pub bytes: u64,
+}
+
+#[derive(Debug)]
+struct Driver {
+    backend: Backend,
+    /// The timeout of [`Store::execute`].
+    timeout: Duration,
+    counts: Mutex<BTreeMap<&'static str, Counts>>,
+    runtime: Handle,
+    /// The thread ends when this is dropped.
+    _running: oneshot::Sender<()>,
+}
+
+#[derive(Debug)]
+enum Backend {
+    Bucket(Bucket),
+    Folder(Arc<Folder>),
+}
+
+impl Store {
+    /// Opens the store of a configuration and of the `AWS_*` variables. It sends no request.
+    ///
+    /// # Errors
+    /// A setting is invalid, or a bucket has no credentials.
+    pub fn open(config: &BrokerConfig) -> Result<Self, OpenError> {
+        Self::open_with(config, &|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+    }
+
+    fn open_with(config: &BrokerConfig, variable: ReadVariable<'_>) -> Result<Self, OpenError> {
+        let remote = config.remote();
+        let Some(url) = &remote.url else { return Ok(Self::default()) };
+        let backend = match Location::parse(url)? {
+            Location::Bucket { name, prefix } => Backend::Bucket(Bucket::new(name, prefix, &config.s3, variable)?),
+            Location::Folder(root) => Backend::Folder(Arc::new(Folder::new(root))),
+        };
+
+        let (running, dropped) = oneshot::channel();
+        Ok(Self(Some(Arc::new(Driver {
+            backend,
+            timeout: remote.request_timeout,
+            counts: Mutex::new(["put", "get", "delete", "list"].map(|kind| (kind, Counts::default())).into()),
+            runtime: start_thread(dropped)?,
+            _running: running,
+        }))))
+    }
+
+    /// Creates the store's folder on this thread, if the URL names one. No request does that.
+    ///
+    /// # Errors
+    /// The folder cannot be created.
+    pub fn create_folder(&self) -> Result<(), OpenError> {
+        let Some(Driver { backend: Backend::Folder(folder), .. }) = self.0.as_deref() else { return Ok(()) };
+        folder
+            .create()
+            .map_err(|error| OpenError::invalid(REMOTE_URL, format_args!("cannot create the folder: {error}")))
+    }
+
+    /// Starts one attempt. `complete` is called once within the timeout, on any thread, and must not block.
+    pub fn submit(&self, operation: Operation, timeout: Duration, complete: impl FnOnce(StoreResult) + Send + 'static) {
+        let Some(driver) = &self.0 else {
+            return complete(Err(StoreError::Rejected(format!("{REMOTE_URL} is not set on this node"))));
+        };
+        let shared = Arc::clone(driver);
+        driver.runtime.spawn(async move { complete(shared.perform(operation, timeout).await) });
+    }
+
+    /// Performs an operation for an offline command. It blocks, and retries as a broker does.
+    ///
+    /// # Errors
+    /// Those of the last attempt.
+    pub fn execute(&self, operation: Operation) -> StoreResult {
+        for pause in RETRY_PAUSES {
+            let result = self.attempt(operation.clone());
+            if !matches!(result, Err(StoreError::Unavailable(_))) {
+                return result;
+            }
+            thread::sleep(pause);
+        }
+        self.attempt(operation)
+    }
+
+    /// The totals by kind of operation; none without a URL.
+    pub fn counts(&self) -> BTreeMap<&'static str, Counts> {
+        let Some(driver) = &self.0 else { return BTreeMap::new() };
+        driver.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn attempt(&self, operation: Operation) -> StoreResult {
+        let timeout = self.0.as_ref().map(|driver| driver.timeout).unwrap_or_default();
+        let (sender, receiver) = mpsc::channel();
+        self.submit(operation, timeout, move |result| drop(sender.send(result)));
+        receiver.recv().expect("every request completes")
+    }
+}
+
+impl OpenError {
+    fn invalid(key: &'static str, reason: impl ToString) -> Self {
+        Self::Invalid { key, reason: reason.to_string() }
+    }
+}
+
+impl Driver {
+    async fn perform(&self, operation: Operation, timeout: Duration) -> StoreResult {
+        let (kind, sent_bytes) = match &operation {
+            Operation::Put { parts, .. } => ("put", parts.iter().map(|part| part.len()).sum()),
+            Operation::Get { .. } => ("get", 0),
+            Operation::Delete(_) => ("delete", 0),
+            Operation::List { .. } => ("list", 0),
+        };
+
+        let result = match &self.backend {
+            Backend::Bucket(bucket) => tokio::time::timeout(timeout, bucket.perform(operation)).await,
+            Backend::Folder(folder) => tokio::time::timeout(timeout, Arc::clone(folder).perform(operation)).await,
+        };
+        let late =
+            |_| StoreError::Unavailable(format!("the store did not complete a {kind} request within {timeout:?}"));
+        let result = result.map_err(late).flatten();
+
+        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let counts = counts.entry(kind).or_default();
+        counts.requests += 1;
+        match &result {
+            Ok(response) => counts.bytes += (sent_bytes + response.body.len()) as u64,
+            Err(_) => counts.errors += 1,
+        }
+        result
+    }
+}
+
+/// Runs a runtime on a new thread, until the sender of `dropped` is gone.
+fn start_thread(dropped: oneshot::Receiver<()>) -> io::Result<Handle> {
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .thread_name("store-io")
+        .max_blocking_threads(BLOCKING_THREADS_MAX)
+        .thread_keep_alive(Duration::MAX)
+        .build()?;
+    let handle = runtime.handle().clone();
+    thread::Builder::new().name("store".to_owned()).spawn(move || drop(runtime.block_on(dropped)))?;
+
+    // Tokio panics if it has no blocking thread and cannot create one, so the first is created now and kept.
+    handle.spawn_blocking(|| ());
+    Ok(handle)
+}

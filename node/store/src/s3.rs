@@ -1,0 +1,138 @@
+//! A bucket of S3, or of a store that speaks its protocol.
+//!
+//! Deliberately absent: multipart uploads, since objects are small; bulk deletion, which some stores lack; proxies.
+
+mod credentials;
+mod errors;
+#[cfg(test)]
+mod tests;
+mod transport;
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use futures_util::{TryStreamExt as _, stream};
+use highwater_http_client::Origin;
+use highwater_metadata::config::{REMOTE_URL, S3Config};
+use highwater_remote::store::{NAMES_MAX, Operation, StoreError, StoreResponse, StoreResult};
+use highwater_s3::role::ReadVariable;
+use highwater_s3::{find_cause, is_url_part};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
+use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectStore as _, ObjectStoreExt as _, Result, RetryConfig};
+
+use self::transport::Transport;
+use crate::OpenError;
+
+const ENDPOINT: &str = "remote.storage.s3.endpoint";
+
+/// The objects that one operation deletes at a time.
+const CONCURRENT_DELETES_MAX: usize = 32;
+
+#[derive(Debug)]
+pub(crate) struct Bucket {
+    client: AmazonS3,
+    name: String,
+    prefix: String,
+}
+
+impl Bucket {
+    pub(crate) fn new(
+        name: String,
+        prefix: String,
+        config: &S3Config,
+        variable: ReadVariable<'_>,
+    ) -> Result<Self, OpenError> {
+        let setting =
+            |value: &Option<String>, names: &[&str]| value.clone().or_else(|| names.iter().copied().find_map(variable));
+        let region = setting(&config.region, &["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or("us-east-1".to_owned());
+        if !is_url_part(&region, "-_") {
+            return Err(OpenError::invalid("remote.storage.s3.region", "it must consist of letters, digits and -_"));
+        }
+
+        let no_retries = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+        let builder = AmazonS3Builder::new().with_bucket_name(&name).with_retry(no_retries);
+        let credentials = credentials::provider(config, builder.clone(), variable)?;
+        let mut builder = builder
+            .with_credentials(credentials)
+            .with_region(region)
+            .with_http_connector(Transport::new(setting(&config.ca_file, &["AWS_CA_BUNDLE"]))?)
+            .with_disable_bulk_delete(true);
+
+        builder = match setting(&config.endpoint, &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]) {
+            Some(url) => builder.with_endpoint(check_endpoint(&url)?).with_allow_http(true),
+            // Amazon's wildcard certificate does not cover a bucket with a dot.
+            None => builder.with_virtual_hosted_style_request(!name.contains('.')),
+        };
+        if !config.signs_payloads {
+            builder = builder.with_unsigned_payload(true).with_checksum_algorithm(Checksum::CRC64NVME);
+        }
+        Ok(Self { client: builder.build().map_err(|error| OpenError::invalid(REMOTE_URL, error))?, name, prefix })
+    }
+
+    pub(crate) async fn perform(&self, operation: Operation) -> StoreResult {
+        let empty = StoreResponse::default();
+        let result = match operation {
+            Operation::Put { name, parts } => self.put(&name, parts).await.map(|()| empty),
+            Operation::Get { name, range } => self.get(&name, range).await.map(|body| StoreResponse { body, ..empty }),
+            Operation::Delete(names) => {
+                let names = stream::iter(names.into_iter().map(Ok).collect::<Vec<_>>());
+                names.try_for_each_concurrent(CONCURRENT_DELETES_MAX, |name| self.delete(name)).await.map(|()| empty)
+            }
+            Operation::List { prefix, after } => {
+                self.list(&prefix, after).await.map(|names| StoreResponse { names, ..empty })
+            }
+        };
+        result.map_err(|error| errors::explain(&self.name, &error))
+    }
+
+    async fn put(&self, name: &str, parts: Vec<Bytes>) -> Result<()> {
+        self.client.put(&self.path_of(name)?, parts.into_iter().collect()).await.map(drop)
+    }
+
+    async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes> {
+        let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
+        self.client.get_opts(&self.path_of(name)?, options).await?.bytes().await
+    }
+
+    async fn delete(&self, name: String) -> Result<()> {
+        match self.client.delete(&self.path_of(&name)?).await {
+            Err(error) if find_cause(&error) == Some(&StoreError::NotFound) => Ok(()),
+            result => result,
+        }
+    }
+
+    /// A store may return a short page although more names follow. The request's timeout bounds the loop.
+    async fn list(&self, prefix: &str, after: Option<String>) -> Result<Vec<String>> {
+        let prefix = format!("{}{prefix}", self.prefix);
+        let offset = after.map(|name| format!("{}{name}", self.prefix));
+        let mut options = PaginatedListOptions { offset, max_keys: Some(NAMES_MAX), ..Default::default() };
+        let mut names = Vec::new();
+        loop {
+            let page = self.client.list_paginated(Some(&prefix), options.clone()).await?;
+            let keys = page.result.objects.iter().map(|object| object.location.as_ref());
+            names.extend(keys.filter(|key| key.starts_with(&prefix)).map(|key| key[self.prefix.len()..].to_owned()));
+
+            options.page_token = page.page_token.filter(|token| !token.is_empty());
+            if options.page_token.is_none() || names.len() >= NAMES_MAX {
+                names.truncate(NAMES_MAX);
+                return Ok(names);
+            }
+        }
+    }
+
+    fn path_of(&self, name: &str) -> Result<Path> {
+        Ok(Path::parse(format!("{}{name}", self.prefix))?)
+    }
+}
+
+/// Returns the URL without a final slash.
+fn check_endpoint(url: &str) -> Result<&str, OpenError> {
+    if url.contains(['@', '?', '#']) {
+        return Err(OpenError::invalid(ENDPOINT, "the URL must have no user, query or fragment"));
+    }
+    let uri = url.parse().map_err(|error| OpenError::invalid(ENDPOINT, error))?;
+    Origin::of(&uri).map_err(|error| OpenError::invalid(ENDPOINT, error))?;
+    Ok(url.trim_end_matches('/'))
+}
