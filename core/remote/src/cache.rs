@@ -45,7 +45,9 @@ pub struct Cache {
     woken: BTreeSet<PartitionId>,
     /// The partitions whose loads could not begin, and when they are woken.
     denied: BTreeMap<PartitionId, Instant>,
-    failures: Vec<(PartitionId, String)>,
+    /// What has failed to load most recently.
+    failed: Option<Key>,
+    reports: Vec<(PartitionId, Result<(), String>)>,
 }
 
 /// The job that verifies and decrypts a block.
@@ -87,7 +89,8 @@ impl Cache {
             windows: BTreeMap::new(),
             woken: BTreeSet::new(),
             denied: BTreeMap::new(),
-            failures: Vec::new(),
+            failed: None,
+            reports: Vec::new(),
         }
     }
 
@@ -167,9 +170,9 @@ impl Cache {
         std::mem::take(&mut self.woken)
     }
 
-    /// The loads that have failed since the last call, with their reasons.
-    pub fn take_failures(&mut self) -> Vec<(PartitionId, String)> {
-        std::mem::take(&mut self.failures)
+    /// The loads that have failed since the last call, and the success of the most recent one's retry.
+    pub fn take_reports(&mut self) -> Vec<(PartitionId, Result<(), String>)> {
+        std::mem::take(&mut self.reports)
     }
 
     fn footer(&mut self, now: Instant, log: LogId, entry: &Entry, need: Need) -> Result<Arc<Footer>, Miss> {
@@ -217,7 +220,10 @@ impl Cache {
         let partition = location.log.partition();
         self.woken.insert(partition);
         if let Err(error) = &result {
-            self.failures.push((partition, format!("{}: {error}", location.name())));
+            self.failed = Some(location.key);
+            self.reports.push((partition, Err(format!("{}: {error}", location.name()))));
+        } else if self.failed.take_if(|key| *key == location.key).is_some() {
+            self.reports.push((partition, Ok(())));
         }
         result.ok()
     }

@@ -50,6 +50,7 @@ mod random_requests;
 mod secured;
 mod share;
 mod stale_image;
+mod tiering;
 mod tokens;
 mod transactions;
 mod validation;

@@ -105,10 +105,26 @@ impl Collector {
         }
     }
 
-    /// Takes the result of a request. A failed one is repeated later.
-    pub fn handle_stored(&mut self, host: &Host<'_>, id: StoreId, result: StoreResult) -> Result<(), StoreError> {
-        let Some((step, result)) = self.store.complete(host.now.mono, id, result) else { return Ok(()) };
-        let names = result.inspect_err(|_| self.backoff.note_failure(host.now.mono))?.names;
+    /// Takes the result of a request. Returns the outcome of its step once that is complete; a failed one is repeated
+    /// later.
+    pub fn handle_stored(
+        &mut self,
+        host: &Host<'_>,
+        id: StoreId,
+        result: StoreResult,
+    ) -> Option<Result<(), StoreError>> {
+        let (step, result) = self.store.complete(host.now.mono, id, result)?;
+        match result {
+            Ok(response) => self.handle_success(host, step, response.names),
+            Err(error) => {
+                self.backoff.note_failure(host.now.mono);
+                return Some(Err(error));
+            }
+        }
+        (self.store.in_progress() == 0).then_some(Ok(()))
+    }
+
+    fn handle_success(&mut self, host: &Host<'_>, step: Step, names: Vec<String>) {
         match step {
             Step::Delete(count) => {
                 self.garbage.drain(..count);
@@ -118,7 +134,6 @@ impl Collector {
             Step::ListRetired(log) if names.is_empty() => drop(self.purged.insert(log)),
             Step::ListRetired(_) => self.store.submit(host.now.mono, Step::Delete(0), Operation::Delete(names)),
         }
-        Ok(())
     }
 
     fn next_deletion(&self, host: &Host<'_>) -> Option<(Step, Operation)> {

@@ -172,8 +172,8 @@ impl Tiering {
 
     /// Does all that is due. Returns the logs that have deleted segments to remove.
     pub fn advance(&mut self, host: &mut Host<'_>, woken: &BTreeSet<PartitionId>) -> Vec<PartitionId> {
-        for (id, reason) in host.replicas.cache.take_failures() {
-            self.problems.raise(host, TieringTask::Read, Some(id), &reason);
+        for (id, outcome) in host.replicas.cache.take_reports() {
+            self.problems.record(host, TieringTask::Read, Some(id), outcome);
         }
         let mut due = self.uploads.take_due();
         due.extend(woken);
@@ -211,8 +211,8 @@ impl Tiering {
     }
 
     pub fn handle_collector_result(&mut self, host: &mut Host<'_>, id: StoreId, result: StoreResult) {
-        if let Err(error) = self.collector.handle_stored(host, id, result) {
-            self.problems.raise(host, TieringTask::Delete, None, &error.to_string());
+        if let Some(outcome) = self.collector.handle_stored(host, id, result) {
+            self.problems.record(host, TieringTask::Delete, None, outcome.map_err(|error| error.to_string()));
         }
     }
 

@@ -26,6 +26,19 @@ struct Problem {
 }
 
 impl Problems {
+    pub fn record(
+        &mut self,
+        host: &mut Host<'_>,
+        task: TieringTask,
+        partition: Option<PartitionId>,
+        outcome: Result<(), String>,
+    ) {
+        match outcome {
+            Ok(()) => self.clear(host, task, partition),
+            Err(reason) => self.raise(host, task, partition, &reason),
+        }
+    }
+
     pub fn raise(&mut self, host: &mut Host<'_>, task: TieringTask, partition: Option<PartitionId>, reason: &str) {
         let now = host.now.mono;
         let named = partition.and_then(|id| Some((host.image.topic_by_id(id.topic)?, id.index)));
