@@ -234,6 +234,62 @@ pub const METRICS: &[Metric] = &[
         "{{ $labels.instance }} leads {{ $value }} partitions that reject writes with acks=all: too few replicas \
          are in sync. Restart the brokers that are down.",
     ),
+    gauge(
+        "highwater_tiered_bytes",
+        &[],
+        "Size in the object store of the partitions that this broker leads.",
+        |it, out| {
+            out.put(&[], it.measures.tiers.iter().map(|tier| tier.remote_bytes).sum::<u64>());
+        },
+    ),
+    gauge(
+        "highwater_tiered_upload_lag_bytes",
+        &[],
+        "Committed records of tiered partitions that are not uploaded yet.",
+        |it, out| {
+            out.put(&[], it.measures.tiers.iter().map(|tier| tier.upload_lag_bytes).sum::<u64>());
+        },
+    ),
+    gauge(
+        "highwater_tiered_upload_lag_seconds",
+        &[],
+        "Longest wait of records for their upload. Up to remote.storage.upload.interval.ms is normal.",
+        |it, out| out.put(&[], it.measures.tiers.iter().map(|tier| tier.upload_lag.as_secs()).max().unwrap_or(0)),
+    )
+    .alerts(
+        "UploadsAreBehind",
+        "$ > 1800",
+        "5m",
+        "Records have waited {{ $value }} s for their upload on {{ $labels.instance }}, and fill its disk. Run \
+         'highwater cluster health'.",
+    ),
+    gauge(
+        "highwater_tiered_partition_upload_lag_bytes",
+        &["topic", "partition"],
+        "Committed records of a tiered partition that are not uploaded yet.",
+        |it, out| {
+            for tier in &it.measures.tiers {
+                it.of_partition(out, &[], tier.partition, tier.upload_lag_bytes);
+            }
+        },
+    ),
+    gauge("highwater_tiered_cache_bytes", &[], "Memory of the cache for reads from the object store.", |it, out| {
+        it.gauge(out, Gauge::RemoteCacheBytes);
+    }),
+    gauge(
+        "highwater_tiered_problems",
+        &[],
+        "Tasks of tiered storage that fail or are blocked, summed over the shards.",
+        |it, out| {
+            it.gauge(out, Gauge::RemoteProblems);
+        },
+    )
+    .alerts(
+        "TieredStorageFails",
+        "$ > 0",
+        "5m",
+        "{{ $labels.instance }} cannot use its object store as it should. 'highwater cluster health' names the cause.",
+    ),
     gauge("highwater_damaged_replicas", &[], "Replicas on this broker in which corruption was found.", |it, out| {
         it.gauge(out, Gauge::DamagedReplicas);
     })

@@ -9,6 +9,7 @@ use highwater_security::acl::ResourceType;
 use highwater_security::sasl::Mechanism;
 use highwater_wire::describe_activity::ActivitySample;
 use highwater_wire::describe_cluster::DescribeClusterResponse;
+use highwater_wire::describe_log_dirs::{DescribeLogDirsResult, RemoteStatus};
 use highwater_wire::describe_quorum::ReplicaState;
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde_json::{Value, json};
@@ -63,11 +64,13 @@ pub(crate) async fn overview(call: &Call) -> Outcome {
     let topics = topics::all(call).await?;
     let activity = Activity::read(call).await?;
     let may_describe = may_describe(&cluster);
+    let log_dirs = if may_describe { log_dirs(call).await? } else { BTreeMap::new() };
 
     let or_error =
         |outcome: Result<Value, Failure>| outcome.unwrap_or_else(|failure| json!({"error": failure.message}));
     let mut body = health(&topics);
-    body["brokers"] = brokers(call, &cluster, &topics, &activity, may_describe).await?;
+    body["brokers"] = brokers(call, &cluster, &topics, &activity, &log_dirs);
+    body["tiered_storage"] = tiered_storage(log_dirs).into();
     body["silent"] = activity.silent.into();
     if may_describe {
         body["quorum"] = or_error(quorum(call).await);
@@ -121,15 +124,14 @@ fn health(topics: &[MetadataResponseTopic]) -> Value {
     })
 }
 
-async fn brokers(
+fn brokers(
     call: &Call,
     cluster: &DescribeClusterResponse,
     topics: &[MetadataResponseTopic],
     activity: &Activity,
-    may_describe: bool,
-) -> Result<Value, Failure> {
+    log_dirs: &BTreeMap<i32, DescribeLogDirsResult>,
+) -> Value {
     let loads = loads(topics);
-    let disks = if may_describe { disks(call).await? } else { BTreeMap::new() };
 
     // The session's metadata has the inter-broker addresses, which are of no use to a client.
     let image = call.host().image();
@@ -140,6 +142,7 @@ async fn brokers(
         let id = broker.broker_id;
         let Load { leaders, replicas } = loads.get(&id).copied().unwrap_or_default();
         let address = image.broker(BrokerId(id)).and_then(|registration| registration.endpoint(listener)?.address());
+        let disk = log_dirs.get(&id).filter(|disk| disk.total_bytes > 0);
         let samples = activity.brokers.iter().filter(|(sampled, _)| *sampled == id).flat_map(|(_, samples)| samples);
         json!({
             "id": id,
@@ -148,11 +151,11 @@ async fn brokers(
             "is_fenced": broker.is_fenced,
             "leaders": leaders,
             "replicas": replicas,
-            "disk": disks.get(&id),
+            "disk": disk.map(|disk| json!({"total": disk.total_bytes, "free": disk.usable_bytes})),
             "series": samples.filter_map(point).collect::<Value>(),
         })
     });
-    Ok(rows.collect())
+    rows.collect()
 }
 
 fn loads(topics: &[MetadataResponseTopic]) -> BTreeMap<i32, Load> {
@@ -166,17 +169,22 @@ fn loads(topics: &[MetadataResponseTopic]) -> BTreeMap<i32, Load> {
     loads
 }
 
-/// The size and the free space of the disk of each broker that reports them.
-async fn disks(call: &Call) -> Result<BTreeMap<i32, Value>, Failure> {
+/// The log directory of each broker that responds, without its partitions.
+async fn log_dirs(call: &Call) -> Result<BTreeMap<i32, DescribeLogDirsResult>, Failure> {
     let (responses, _silent) = call.send_to_all(cluster::describe_log_dirs(Some(BTreeMap::new()))).await?;
+    Ok(responses.into_iter().filter_map(|(broker, mut response)| Some((broker, response.results.pop()?))).collect())
+}
 
-    let mut disks = BTreeMap::new();
-    for (broker, response) in responses {
-        if let Some(disk) = response.results.first().filter(|disk| disk.total_bytes > 0) {
-            disks.insert(broker, json!({"total": disk.total_bytes, "free": disk.usable_bytes}));
-        }
-    }
-    Ok(disks)
+/// The totals of the brokers that have an object store.
+fn tiered_storage(log_dirs: BTreeMap<i32, DescribeLogDirsResult>) -> Option<Value> {
+    let total = log_dirs.into_values().filter_map(|log_dir| log_dir.remote).reduce(RemoteStatus::merged)?;
+    Some(json!({
+        "remote_bytes": total.remote_bytes,
+        "upload_lag_bytes": total.upload_lag_bytes,
+        "upload_lag_ms": total.upload_lag_ms,
+        "restore_point_age_ms": u64::try_from(total.restore_point_age_ms).ok(),
+        "problems": total.problems,
+    }))
 }
 
 /// One point of a broker's charts. A negative latency is unknown.

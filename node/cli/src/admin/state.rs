@@ -11,6 +11,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 use highwater_wire::describe_log_dirs::DescribeLogDirsResponse;
+use highwater_wire::describe_log_dirs::RemoteStatus;
 
 use super::Admin;
 use crate::error::{CliError, check, error_of};
@@ -56,6 +57,8 @@ pub struct Storage {
     pub allocated_bytes: Option<u64>,
     /// Whether the broker rejects records for lack of space.
     pub is_full: bool,
+    /// The state of tiered storage, if the broker has a store.
+    pub remote: Option<RemoteStatus>,
     /// Whether a directory is offline.
     pub has_failed: bool,
     /// Whether the broker takes no new replicas: it is drained, or in Kafka's terms cordoned.
@@ -198,6 +201,7 @@ impl Storage {
         for dir in response.results {
             storage.has_failed |= dir.error_code != 0;
             storage.is_full |= dir.is_full;
+            storage.remote = dir.remote;
             storage.allocated_bytes = u64::try_from(dir.allocated_bytes).ok();
             if let (Ok(total @ 1..), Ok(free)) = (u64::try_from(dir.total_bytes), u64::try_from(dir.usable_bytes)) {
                 storage.disks.push((total, free.min(total)));

@@ -22,6 +22,8 @@ import { watchFailures } from "./failures.js";
  * @property {number} under_replicated
  * @property {{topic: string, partition: number, leader: number, replicas: number[], isr: number[]}[]} unhealthy
  * @property {number[]} silent
+ * @property {{remote_bytes: number, upload_lag_bytes: number, upload_lag_ms: number,
+ *   restore_point_age_ms: number | null, problems: string[]} | null} tiered_storage
  * @property {{error?: string, epoch: number, nodes: {id: number, role: string, behind: number | null}[]}} [quorum]
  * @property {{error?: string, count: number,
  *   partitions: {topic: string, partition: number, adding: number[], removing: number[]}[]}} [reassignments]
@@ -29,6 +31,9 @@ import { watchFailures } from "./failures.js";
 
 /** A disk with less than this share free is a problem. */
 const FREE_MIN = 0.1;
+
+/** In an outage of the object store, every shard reports much the same. */
+const STORE_PROBLEMS_MAX = 3;
 
 /** @param {View} view */
 export async function clusterPage(view) {
@@ -58,6 +63,7 @@ export async function clusterPage(view) {
       quorum ? trafficCharts(view, series) : card("Throughput, latency and quorum", denied("Describe")),
       cluster.data.unhealthy.length > 0 && card("Unhealthy partitions", unhealthyTable(view, cluster.data)),
       card("Brokers", brokerTable(view, brokers)),
+      cluster.data.tiered_storage && tieredStorageStats(cluster.data.tiered_storage),
       quorum && h("div", { class: "columns" }, quorumCard(quorum), reassignmentCard(view, cluster.data)),
     ];
   });
@@ -112,7 +118,7 @@ function totals(brokers) {
 }
 
 /** @param {Cluster} cluster */
-function problemsOf({ brokers, offline, under_replicated, quorum }) {
+function problemsOf({ brokers, offline, under_replicated, quorum, tiered_storage }) {
   return [
     quorum?.error && "The metadata quorum does not respond.",
     offline > 0 && `${counted(offline, "partition")} without a leader.`,
@@ -122,6 +128,7 @@ function problemsOf({ brokers, offline, under_replicated, quorum }) {
       ({ id, disk }) =>
         disk && disk.free < FREE_MIN * disk.total && `Broker ${id} has ${bytes(disk.free)} of disk left.`,
     ),
+    ...(tiered_storage?.problems ?? []).slice(0, STORE_PROBLEMS_MAX).map((problem) => `Tiered storage: ${problem}.`),
   ].filter(Boolean);
 }
 
@@ -167,6 +174,15 @@ function unhealthyTable(view, { unhealthy }) {
       { name: "Out of sync", cell: (it) => it.replicas.filter((id) => !it.isr.includes(id)).join(", ") },
     ],
   });
+}
+
+/** @param {NonNullable<Cluster["tiered_storage"]>} tiered */
+function tieredStorageStats({ remote_bytes, upload_lag_bytes, upload_lag_ms, restore_point_age_ms }) {
+  return stats([
+    ["In tiered storage", bytes(remote_bytes)],
+    ["Waiting for upload", bytes(upload_lag_bytes), `for up to ${duration(upload_lag_ms)}`],
+    ["Last restore point", restore_point_age_ms === null ? "None" : `${duration(restore_point_age_ms)} ago`],
+  ]);
 }
 
 /** @param {NonNullable<Cluster["quorum"]>} quorum */

@@ -2,6 +2,7 @@
 
 mod observe;
 mod report;
+mod tiered;
 
 use std::time::Duration;
 
@@ -105,6 +106,9 @@ fn print(report: &Report) -> std::io::Result<()> {
         }
         None => "Quorum: unknown".to_owned(),
     })?;
+    if let Some(tiered) = &report.tiered_storage {
+        print_line(&format!("Tiered storage: {tiered}"))?;
+    }
     let Some(stop) = &report.can_stop else { return Ok(()) };
     let noun = if stop.nodes.len() == 1 { "Node" } else { "Nodes" };
     let verb = if stop.safe { "can" } else { "cannot" };

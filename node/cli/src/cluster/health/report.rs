@@ -8,6 +8,7 @@ use highwater_terminal::table::{counted, list};
 use serde::{Serialize, Serializer};
 
 use super::observe::{Observation, SCHEMAS_SETTINGS};
+use super::tiered::{self, TieredRow};
 use crate::admin::{Broker, Partition, Storage};
 
 /// Partitions that one sentence names. The JSON form lists all.
@@ -28,6 +29,8 @@ pub struct Report {
     pub brokers: Vec<BrokerRow>,
     pub partitions: Partitions,
     pub quorum: Option<QuorumRow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tiered_storage: Option<TieredRow>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub can_stop: Option<Stop>,
 }
@@ -110,6 +113,7 @@ impl Report {
         problems.extend(name_partitions("below min.insync.replicas", &partitions.under_min_isr));
         problems.extend(name_partitions("under-replicated", &partitions.under_replicated));
         problems.extend(name_partitions("rejecting records for lack of disk space", &partitions.disk_full));
+        problems.extend(tiered::problems(cluster));
         problems.extend(schemas_problems(cluster));
         problems.extend(hidden_topics(cluster));
         let is_available = quorum.is_some()
@@ -122,7 +126,16 @@ impl Report {
             (true, true) => Status::Healthy,
         };
         let (cluster_id, brokers) = (cluster.cluster_id.clone(), broker_rows(cluster));
-        Self { cluster_id, status, problems, brokers, partitions, quorum, can_stop: None }
+        Self {
+            cluster_id,
+            status,
+            problems,
+            brokers,
+            partitions,
+            quorum,
+            tiered_storage: TieredRow::of(cluster),
+            can_stop: None,
+        }
     }
 }
 
