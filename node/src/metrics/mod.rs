@@ -26,6 +26,7 @@ use highwater_core::config::BrokerConfig;
 use highwater_core::measure::Measures;
 use highwater_http::Response;
 use highwater_rest::Rejections;
+use highwater_store::Store;
 use slog::{Logger, info, warn};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -89,6 +90,7 @@ pub fn serve(
     let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
     let (shards, is_serving, log) = (shards.to_vec(), Arc::clone(is_serving), setup.log.clone());
     let clock = setup.clock;
+    let store = setup.store.clone();
     host::start_thread("metrics", move || {
         let ends = HighWatermarks::new(config, connector, &shards[1..]);
         let broker = Observed {
@@ -97,6 +99,7 @@ pub fn serve(
             issuers,
             rest_rejections,
             audit,
+            store,
             ends,
             lags: RefCell::default(),
             share_totals: RefCell::default(),
@@ -117,6 +120,7 @@ struct Observed {
     issuers: Issuers,
     rest_rejections: Arc<Rejections>,
     audit: SharedJournal,
+    store: Store,
     ends: HighWatermarks,
     lags: RefCell<Lags>,
     share_totals: RefCell<ShareTotals>,
@@ -184,6 +188,7 @@ impl Observed {
             share_totals: &self.share_totals.borrow(),
             rest_rejections: &self.rest_rejections,
             audit: &self.audit,
+            store: &self.store,
             with_partitions,
         }))
     }

@@ -13,6 +13,7 @@ use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, ShareCounters
 use highwater_core::metadata::Image;
 use highwater_metrics::{Family, Kind};
 use highwater_rest::Rejections;
+use highwater_store::Store;
 
 use super::lag::Lag;
 use super::series::Series;
@@ -53,6 +54,7 @@ pub(super) struct Scrape<'a> {
     pub(super) share_totals: &'a ShareTotals,
     pub(super) rest_rejections: &'a Rejections,
     pub(super) audit: &'a SharedJournal,
+    pub(super) store: &'a Store,
     pub(super) with_partitions: bool,
 }
 
@@ -520,6 +522,36 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Audit records that were logged, but will not reach the audit topic.",
         |scrape, out| out.put(&[], scrape.audit.lock().dropped()),
+    ),
+    counter(
+        "highwater_store_requests_total",
+        &["operation"],
+        "Completed requests to the store of tiered topics: put, get, list, or delete of up to 1,000 objects.",
+        |scrape, out| {
+            for (operation, counts) in scrape.store.counts() {
+                out.put(&[operation], counts.requests);
+            }
+        },
+    ),
+    counter(
+        "highwater_store_errors_total",
+        &["operation"],
+        "Requests to the store of tiered topics that failed, timed out or found no object.",
+        |scrape, out| {
+            for (operation, counts) in scrape.store.counts() {
+                out.put(&[operation], counts.errors);
+            }
+        },
+    ),
+    counter(
+        "highwater_store_bytes_total",
+        &["operation"],
+        "Bytes written to and read from the store of tiered topics.",
+        |scrape, out| {
+            for (operation, counts) in scrape.store.counts() {
+                out.put(&[operation], counts.bytes);
+            }
+        },
     ),
     counter(
         "highwater_rest_rejections_total",
