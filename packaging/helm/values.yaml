@@ -46,6 +46,18 @@ nodeTls:
   # The subject of that certificate, such as CN=logs-nodes. It becomes a super user.
   subject: ""
 
+# The bucket for tiered topics and restore points.
+tieredStorage:
+  # s3://BUCKET/PREFIX, with a prefix that no other cluster uses. Empty for none.
+  url: ""
+  # The URL of an S3-compatible store. Empty for Amazon S3.
+  endpoint: ""
+  region: ""
+  # The name of a Secret whose entry `credentials` has the format of ~/.aws/credentials. A change needs no restart.
+  secret: ""
+  # Or the name of an existing service account with a cloud role, which the brokers then run as.
+  serviceAccountName: ""
+
 # Each broker's rack is a label of its Kubernetes node, and the brokers are spread evenly over the label's values.
 racks:
   enabled: false

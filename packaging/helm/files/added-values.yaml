@@ -2,6 +2,7 @@
 # older one lacks, unless they are empty. The suite `chart` compares them with values.yaml.
 security: {tlsSecrets: {}}
 nodeTls: {mode: disabled}
+tieredStorage: {}
 racks: {topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule}
 external: {type: LoadBalancer, firstNodePort: 30094}
 ingress: {hosts: {}}

@@ -31,6 +31,18 @@ http.allowed.hosts: {{ append (include "highwater.hosts" $broker | fromJsonArray
 {{- range include "highwater.servers" . | fromJsonArray | rest }}
 http.console.{{ . }}.url: {{ include "highwater.url" (list $ .) }}
 {{- end }}
+{{- with .Values.tieredStorage }}
+  {{- range $key, $value := dict "url" .url "s3.endpoint" .endpoint "s3.region" .region }}
+    {{- if $value }}
+remote.storage.{{ $key }}: {{ quote $value }}
+    {{- end }}
+  {{- end }}
+  {{- if .secret }}
+remote.storage.s3.credentials.file: /etc/highwater/bucket/credentials
+  {{- else if .serviceAccountName }}
+remote.storage.s3.instance.credentials.enable: true
+  {{- end }}
+{{- end }}
 {{- if ne .Values.nodeTls.mode "disabled" }}
 listener.name.internal.ssl.keystore.location: /etc/highwater/node-tls/tls-combined.pem
 listener.name.internal.ssl.truststore.location: /etc/highwater/node-tls/ca.crt

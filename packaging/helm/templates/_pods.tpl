@@ -17,7 +17,9 @@ terminationGracePeriodSeconds: 45
 imagePullSecrets: {{ toJson $values.imagePullSecrets }}
 nodeSelector: {{ toJson $values.nodeSelector }}
 tolerations: {{ toJson $values.tolerations }}
-{{- if and (eq (last .) "broker") $values.racks.enabled }}
+{{- if and (eq (last .) "broker") $values.tieredStorage.serviceAccountName }}
+serviceAccountName: {{ quote $values.tieredStorage.serviceAccountName }}
+{{- else if and (eq (last .) "broker") $values.racks.enabled }}
 serviceAccountName: {{ (first .).Release.Name }}-brokers
 {{- else }}
 # Without the field, Kubernetes would keep the account of an earlier revision.
@@ -155,6 +157,9 @@ volumeMounts:
 {{- define "highwater.brokerVolumes" }}
 {{- if ne .Values.nodeTls.mode "disabled" }}
   {{- include "highwater.secretVolume" (list "node-tls" (include "highwater.nodeTlsSecret" .) "tls-combined.pem" "ca.crt") }}
+{{- end }}
+{{- with .Values.tieredStorage.secret }}
+  {{- include "highwater.secretVolume" (list "bucket" . "credentials") }}
 {{- end }}
 {{- if .Values.racks.enabled }}
 - name: api

@@ -54,4 +54,7 @@ spec:
             {{- if ne .Values.nodeTls.mode "disabled" }}
             - {name: node-tls, mountPath: /etc/highwater/node-tls, readOnly: true}
             {{- end }}
+            {{- if .Values.tieredStorage.secret }}
+            - {name: bucket, mountPath: /etc/highwater/bucket, readOnly: true}
+            {{- end }}
   volumeClaimTemplates: {{- include "highwater.volumeClaim" .Values.storage | nindent 4 }}

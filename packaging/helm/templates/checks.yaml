@@ -23,6 +23,9 @@
     {{- $_ := set $owners . "security" }}
   {{- end }}
 {{- end }}
+{{- if .Values.tieredStorage.url }}
+  {{- $_ := set $owners "remote.storage.url" "tieredStorage" }}
+{{- end }}
 {{- range $key, $owner := $owners }}
   {{- if not (kindIs "invalid" (index $config $key)) }}
     {{- fail (printf "remove %s from config: it conflicts with the value %s" $key $owner) }}
@@ -35,6 +38,15 @@
 {{- range $servers }}
   {{- if ne (empty (get $security.tlsSecrets .)) (empty $security.tlsSecrets.broker) }}
     {{- fail (printf "set security.tlsSecrets for all of %s, or for none" (join ", " $servers)) }}
+  {{- end }}
+{{- end }}
+
+{{- with .Values.tieredStorage }}
+  {{- if and (not .url) (values . | compact) }}
+    {{- fail "tieredStorage names no bucket: set tieredStorage.url" }}
+  {{- end }}
+  {{- if and .url (eq (empty .secret) (empty .serviceAccountName)) }}
+    {{- fail "the bucket needs one source of credentials: set either tieredStorage.secret or tieredStorage.serviceAccountName" }}
   {{- end }}
 {{- end }}
 

@@ -19,4 +19,7 @@ kind: ClusterRoleBinding
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $role }}}
 subjects:
   - {kind: ServiceAccount, name: {{ .Release.Name }}-brokers, namespace: {{ quote .Release.Namespace }}}
+  {{- with .Values.tieredStorage.serviceAccountName }}
+  - {kind: ServiceAccount, name: {{ quote . }}, namespace: {{ quote $.Release.Namespace }}}
+  {{- end }}
 {{- end }}

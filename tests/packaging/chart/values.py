@@ -1,5 +1,6 @@
 """What the chart accepts and refuses, without a cluster."""
 
+import base64
 import json
 import shutil
 import subprocess
@@ -10,7 +11,11 @@ from cluster import CHART
 SECURED = "security.enabled=true"
 EXTERNAL = "external.enabled=true,external.type=NodePort"
 INGRESS = "ingress.enabled=true,ingress.hosts.broker=console.test"
+BUCKET = "tieredStorage.url=s3://lake/logs"
 REFUSED = [
+    ("tieredStorage.url=file:///bucket,tieredStorage.secret=keys", "url"),
+    ("tieredStorage.secret=keys", "set tieredStorage.url"),
+    (BUCKET, "one source of credentials"),
     ("security.enable=true", "enable"),
     ("nodeTls.mode=on", "mode"),
     ("connect.topicPrefixes[0]=a b", "topicPrefixes"),
@@ -55,12 +60,33 @@ def manifests(*arguments, **options):
     return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(result.stdout) if item}
 
 
+def check_tiered_storage(helm):
+    def brokers(flags):
+        rendered = manifests(helm, CHART, f"{BUCKET},{flags}")
+        properties = base64.b64decode(rendered["Secret", "logs-broker-properties"]["data"]["server.properties"])
+        keys = {line for line in properties.decode().splitlines() if line.startswith("remote.storage.")}
+        return keys, rendered["StatefulSet", "logs"]["spec"]["template"]["spec"]
+
+    url = "remote.storage.url=s3://lake/logs"
+    keys, pod = brokers("tieredStorage.secret=keys,tieredStorage.endpoint=https://s3.test")
+    (volume,) = (volume for volume in pod["volumes"] if volume.get("secret", {}).get("secretName") == "keys")
+    (mount,) = (mount for mount in pod["containers"][0]["volumeMounts"] if mount["name"] == volume["name"])
+    assert keys == {url, "remote.storage.s3.endpoint=https://s3.test",
+                    f"remote.storage.s3.credentials.file={mount['mountPath']}/credentials"}, keys
+
+    keys, pod = brokers("tieredStorage.serviceAccountName=archiver,racks.enabled=true")
+    assert keys == {url, "remote.storage.s3.instance.credentials.enable=true"}, keys
+    assert pod["serviceAccountName"] == "archiver"
+
+
 def check(helm, released_chart):
     subprocess.run([helm, "lint", "--quiet", "--strict", "--kube-version=1.28.0", CHART], check=True)
 
     for flags, reason in REFUSED:
         result = render(helm, CHART, flags)
         assert result.returncode != 0 and reason in result.stderr, (flags, result.stderr)
+
+    check_tiered_storage(helm)
 
     for values in RELEASED:
         before = manifests(helm, released_chart, values=values)
