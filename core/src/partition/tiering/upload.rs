@@ -12,13 +12,14 @@ use crate::metadata::remote::{ManifestRef, ObjectId, RemoteLog, Span};
 use crate::remote::cache::{Cache, Miss};
 use crate::remote::extent::Extent;
 use crate::remote::framing::Framed;
-use crate::remote::manifest::Manifest;
+use crate::remote::manifest::{Entry, Manifest};
 use crate::time::{Instant, WallMs};
 
 /// A partition, and the number of one of the shard's uploads.
 pub(super) type UploadId = (PartitionId, u64);
 
 /// An upload in progress.
+#[derive(Default)]
 pub(super) struct Upload {
     pub number: u64,
     /// The pointer that it continues.
@@ -28,6 +29,9 @@ pub(super) struct Upload {
     pub expired_end: Offset,
     /// The objects that become garbage with its commit.
     pub dropped: Vec<ObjectId>,
+    /// Whether it also drops extents whose names could not be read.
+    pub needs_sweep: bool,
+    has_unpacked_page: bool,
     /// The objects that are garbage without its commit.
     pub written: Vec<ObjectId>,
     /// How many of those are not stored yet.
@@ -63,40 +67,26 @@ impl Upload {
         mut expiry: Expiry,
         cache: &mut Cache,
     ) -> Result<Self, Miss> {
-        let mut dropped = Vec::from_iter(before.manifest.root);
-        let mut entries = match before.manifest.root {
-            Some(root) => cache.manifest(now, before.id, root)?.entries.clone(),
-            None => Vec::new(),
-        };
+        let mut upload = Self { number, before: Arc::clone(before), ..Self::default() };
+        let Some(root) = before.manifest.root else { return Ok(upload) };
+        upload.root.entries = upload.unpack(now, root, &before.manifest.total, cache)?;
 
         let mut expired = 0;
-        let mut has_unpacked = false;
-        while entries.get(expired).is_some_and(|oldest| expiry.take(&oldest.span)) {
-            let next = expired + 1;
-            if let Some(page) = entries.get(next).filter(|entry| entry.is_page()).map(|entry| entry.object) {
-                if has_unpacked {
-                    break;
-                }
-                has_unpacked = true;
-                entries.splice(next..=next, cache.manifest(now, before.id, page)?.entries.iter().copied());
-                dropped.push(page);
-            }
-            expired = next;
+        while upload.root.entries.get(expired).is_some_and(|oldest| expiry.take(&oldest.span))
+            && upload.make_extent_at(now, expired + 1, cache)?
+        {
+            expired += 1;
         }
+        for entry in upload.root.entries.drain(..expired) {
+            upload.expired_end = Offset(entry.span.end);
+            upload.dropped.push(entry.object);
+        }
+        Ok(upload)
+    }
 
-        let expired_end = Offset(entries[..expired].last().map_or(0, |last| last.span.end));
-        dropped.extend(entries.drain(..expired).map(|entry| entry.object));
-        let root = Manifest { entries };
-        Ok(Self {
-            number,
-            before: Arc::clone(before),
-            root,
-            expired_end,
-            dropped,
-            written: Vec::new(),
-            unstored: 0,
-            next: None,
-        })
+    /// Whether it changes the manifest even without new extents.
+    pub fn drops_extents(&self) -> bool {
+        self.expired_end > Offset(0) || self.needs_sweep
     }
 
     /// Completes the manifest with extents from `log`. Returns the objects to store, which get their ids from `new_id`.
@@ -137,6 +127,35 @@ impl Upload {
     /// The manifest to commit, once all its objects are stored.
     pub fn proposal(&self) -> Option<&ManifestRef> {
         self.next.as_ref().filter(|_| self.unstored == 0)
+    }
+
+    /// Unpacks the entry at `index` if it is a page. Returns whether the root may then begin there.
+    fn make_extent_at(&mut self, now: Instant, index: usize, cache: &mut Cache) -> Result<bool, Miss> {
+        while let Some(page) = self.root.entries.get(index).copied().filter(Entry::is_page) {
+            if std::mem::replace(&mut self.has_unpacked_page, true) {
+                return Ok(false);
+            }
+            let extents = match self.unpack(now, page.object, &page.span, cache) {
+                // Retention must wait for a lost page, but new extents need not.
+                Err(Miss::Failed) => return Ok(false),
+                unpacked => unpacked?,
+            };
+            self.root.entries.splice(index..=index, extents);
+        }
+        Ok(true)
+    }
+
+    /// Drops a root or a page, and returns its entries. It may be unreadable if all its records are deleted.
+    fn unpack(&mut self, now: Instant, object: ObjectId, span: &Span, cache: &mut Cache) -> Result<Vec<Entry>, Miss> {
+        let entries = match cache.manifest(now, self.before.id, object) {
+            Err(Miss::Failed) if span.end <= self.before.start => {
+                self.needs_sweep = true;
+                Vec::new()
+            }
+            manifest => manifest?.entries.clone(),
+        };
+        self.dropped.push(object);
+        Ok(entries)
     }
 }
 

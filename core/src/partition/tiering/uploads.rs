@@ -51,6 +51,8 @@ pub(super) struct Uploads {
     line: VecDeque<PartitionId>,
     /// The memory of the jobs and requests in progress.
     bytes: u64,
+    /// Their limit, in extents. Failures halve it, since on a slow link parallel requests would all time out.
+    extents_max: u64,
     last_number: u64,
 }
 
@@ -87,6 +89,7 @@ impl Uploads {
             due: BTreeSet::new(),
             line: VecDeque::new(),
             bytes: 0,
+            extents_max: EXTENTS_MAX,
             last_number: 0,
         }
     }
@@ -175,13 +178,14 @@ impl Tiering {
         let is_committed = upload.proposal() == Some(&pointer.manifest);
         let led = self.uploads.led(id);
         led.backoff = Backoff::default();
-        if std::mem::take(&mut led.failed_bytes) > 0 || !is_committed {
+        if std::mem::take(&mut led.failed_bytes) > 0 || upload.needs_sweep || !is_committed {
             self.collector.schedule_sweep(host, id);
         }
         if !is_committed {
             return;
         }
 
+        self.uploads.extents_max = EXTENTS_MAX.min(self.uploads.extents_max + 1);
         self.problems.clear(host, TieringTask::Upload, Some(id));
         self.collector.add(host, pointer.id, &upload.dropped, host.image.offset());
         if let Some(root) = pointer.manifest.root {
@@ -255,6 +259,9 @@ impl Tiering {
     pub fn handle_upload_result(&mut self, host: &mut Host<'_>, id: StoreId, result: StoreResult) {
         let Some((put, result)) = self.uploads.store.complete(host.now.mono, id, result) else { return };
         self.uploads.bytes -= put.bytes;
+        if result.is_err() {
+            self.uploads.extents_max = self.uploads.extents_max.div_ceil(2);
+        }
         let Some(upload) = self.uploads.upload(put.upload) else {
             return self.collector.add(host, put.log, &[put.object], Offset(0));
         };
@@ -284,6 +291,9 @@ impl Tiering {
         self.uploads.last_number += 1;
         let number = self.uploads.last_number;
         let upload = Upload::begin(host.now.mono, number, pointer, expiry, &mut host.replicas.cache)?;
+        if offsets.is_none() && !upload.drops_extents() {
+            return Err(Miss::Failed);
+        }
         if let Some(offsets) = offsets.as_ref().filter(|offsets| pointer.has_records() && offsets.start > pointer.end())
         {
             let topic = replica.state.topic.to_string();
@@ -304,11 +314,10 @@ impl Tiering {
         let (id, _) = upload;
         let log = &host.replicas.leaders[&id].replica.log;
         let extent_bytes = host.config.remote.extent_bytes;
-        let bytes = log.bytes_between(offsets.start, offsets.end).min(host.image.remote_config().copy_bytes_per_s);
-        let count = (bytes / extent_bytes).clamp(1, self.free_extents(host));
-        self.uploads
-            .pacer
-            .record(host.now.mono, log.bytes_between(offsets.start, offsets.end).min(count * extent_bytes));
+        let bytes = log.bytes_between(offsets.start, offsets.end);
+        let count =
+            (bytes.min(host.image.remote_config().copy_bytes_per_s) / extent_bytes).clamp(1, self.free_extents(host));
+        self.uploads.pacer.record(host.now.mono, bytes.min(count * extent_bytes));
 
         match log.export(&host.replicas.disk, offsets, count * extent_bytes) {
             Ok(source) => {
@@ -357,7 +366,7 @@ impl Tiering {
     }
 
     fn free_extents(&self, host: &Host<'_>) -> u64 {
-        EXTENTS_MAX.saturating_sub(self.uploads.bytes.div_ceil(host.config.remote.extent_bytes))
+        self.uploads.extents_max.saturating_sub(self.uploads.bytes.div_ceil(host.config.remote.extent_bytes))
     }
 }
 

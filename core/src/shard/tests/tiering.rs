@@ -137,6 +137,15 @@ impl Tiered {
         ask!(self.world, IncrementalAlterConfigs, request, 1).responses[0].error_code
     }
 
+    fn delete_records_below(&mut self, offset: i64) {
+        let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
+        let request = DeleteRecordsRequest {
+            topics: vec![DeleteRecordsTopic { name: "t".into(), partitions }],
+            timeout_ms: 1000,
+        };
+        assert_eq!(ask!(self.world, DeleteRecords, request, 2).topics[0].partitions[0].low_watermark, offset);
+    }
+
     fn problems(&mut self) -> String {
         let mut response = ask!(self.world, DescribeLogDirs, DescribeLogDirsRequest::default(), 5);
         response.results.remove(0).remote.unwrap().problems.join("\n")
@@ -212,15 +221,26 @@ fn a_corrupt_extent_fails_only_its_own_reads() {
 fn records_are_deleted_without_the_store() {
     let mut tiered = Tiered::new();
     tiered.is_down = true;
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 7 }];
-    let request =
-        DeleteRecordsRequest { topics: vec![DeleteRecordsTopic { name: "t".into(), partitions }], timeout_ms: 1000 };
-    assert_eq!(ask!(tiered.world, DeleteRecords, request, 2).topics[0].partitions[0].low_watermark, 7);
+    tiered.delete_records_below(7);
 
     let mut tiered = Tiered { is_down: false, ..tiered.restart() };
     assert_eq!(tiered.consume(6), Err(ErrorCode::OffsetOutOfRange.code()));
     assert_eq!(tiered.consume(7), Ok((7..20).collect()));
     assert_eq!(tiered.offset_at(FIRST_MS), 7);
+}
+
+#[test]
+fn uploads_resume_when_the_records_of_a_lost_manifest_are_deleted() {
+    let mut tiered = Tiered::new().restart();
+    tiered.objects.retain(|_, object| !object.starts_with(b"HWmf"));
+    tiered.produce(20..21);
+    tiered.wait_s(5);
+    assert_eq!(tiered.offset_at(EARLIEST_LOCAL), 20);
+
+    tiered.delete_records_below(20);
+    tiered.wait_s(15);
+    assert_eq!((tiered.offset_at(EARLIEST_LOCAL), tiered.log_objects()), (21, 2));
+    assert_eq!(tiered.consume(20), Ok(vec![20]));
 }
 
 #[test]
