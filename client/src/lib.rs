@@ -52,7 +52,7 @@ mod typed;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use highwater_base::ids::{CommandId, ConnectionId};
+use highwater_base::ids::{CommandId, ConnectionId, LeaderEpoch, Offset};
 use highwater_client_machine::Event as ClientEvent;
 use highwater_client_machine::{
     Address, Answer, CallError, Client, ClientConfig, Command, Completion, Effect, Input, Operation, Output,
@@ -225,6 +225,16 @@ impl Session {
     /// See [`Client::lag`]. Records in events that were not taken yet do not count.
     pub fn lag(&self, partition: &TopicPartition) -> Option<u64> {
         self.client.lag(partition)
+    }
+
+    /// See [`Client::position_epoch`].
+    pub fn position_epoch(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
+        self.client.position_epoch(partition)
+    }
+
+    /// See [`Client::restored_end`].
+    pub fn restored_end(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.client.restored_end(partition)
     }
 
     /// The next completion if there is one already. Other events before it are dropped.

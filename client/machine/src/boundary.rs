@@ -336,7 +336,8 @@ pub enum ConsumeError {
     /// [`OutOfRange::Fail`](super::OutOfRange::Fail).
     #[error("offset {0} is out of range")]
     OutOfRange(Offset),
-    /// The fetched records are corrupt.
+    /// The fetched records are corrupt, or a restore of the cluster has lost records before the position: see
+    /// [`Client::restored_end`](super::Client::restored_end).
     #[error("damaged records from offset {offset} on: {reason}")]
     Damaged {
         /// Where reading stopped.

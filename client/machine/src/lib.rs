@@ -33,13 +33,14 @@ mod partitioner;
 mod producer;
 mod purpose;
 mod random;
+pub mod restore;
 mod share;
 mod transaction;
 mod wake;
 mod writer;
 
 pub use highwater_base::Address;
-use highwater_base::ids::{BrokerId, Offset, TopicId};
+use highwater_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use highwater_base::time::{Instant, Now};
 pub use highwater_security::sasl::Login;
 pub use highwater_wire::Isolation;
@@ -283,6 +284,22 @@ impl Client {
         self.consumer.topic_id(partition)
     }
 
+    /// A partition's leader epoch in the cached metadata.
+    pub fn leader_epoch(&self, topic: &str, index: PartitionIndex) -> Option<LeaderEpoch> {
+        self.metadata.leader_epoch(topic, index)
+    }
+
+    /// The leader epoch to store with an assigned partition's position, for [`Operation::SetPositionEpoch`].
+    pub fn position_epoch(&self, partition: &TopicPartition) -> Option<LeaderEpoch> {
+        self.consumer.position_epoch(partition)
+    }
+
+    /// After a [`Completion::ConsumeFailed`]: where a [`restore`] has ended the log, if the position was beyond that.
+    /// An `Assign` of a later offset fails again, unless an `Unassign` precedes it.
+    pub fn restored_end(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.consumer.restored_end(partition)
+    }
+
     /// The brokers in the latest metadata.
     pub fn brokers(&self) -> impl Iterator<Item = (BrokerId, &Address)> {
         self.metadata.brokers().iter().map(|(broker, address)| (*broker, address))
@@ -381,6 +398,7 @@ impl Client {
                 let step = TransactionStep::Commit(Some(offsets));
                 self.on_operation(now, Operation::Transact { producer, step }, out);
             }
+            Operation::SetPositionEpoch(partition, epoch) => self.consumer.set_position_epoch(&partition, epoch),
             Operation::Pause(partitions) => self.consumer.pause(partitions),
             Operation::Resume(partitions) => self.consumer.resume(&partitions),
             Operation::SuspendFetching(is_paused) => self.consumer.is_paused = is_paused,
@@ -472,6 +490,7 @@ impl Client {
             Purpose::ListOffsets(partitions) => {
                 self.consumer.on_offsets(now, &partitions, &answer, &mut self.metadata, out)
             }
+            Purpose::Validate(asked) => self.consumer.on_validated(now, asked, Some(&answer), &mut self.metadata, out),
             Purpose::Fetch(broker) => self.consumer.on_fetched(now, broker, &answer, &mut self.metadata, out),
             Purpose::Member(ticket) => {
                 self.member.on_answer(now, ticket, &answer, &mut self.consumer, out);
@@ -497,6 +516,7 @@ impl Client {
                 }
             }
             Purpose::ListOffsets(partitions) => self.consumer.on_offsets_lost(now, &partitions, &mut self.metadata),
+            Purpose::Validate(asked) => self.consumer.on_validated(now, asked, None, &mut self.metadata, out),
             Purpose::Fetch(broker) => self.consumer.on_fetch_lost(now, broker, &mut self.metadata),
             Purpose::Member(ticket) => {
                 self.member.on_lost(now, ticket, reason);

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_base::Address;
-use highwater_base::ids::{BrokerId, LeaderEpoch, TopicId};
+use highwater_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use highwater_base::time::Instant;
 use highwater_wire::metadata::{MetadataRequest, MetadataResponse, MetadataResponseTopic};
 use highwater_wire::{AnyRequest, ErrorCode};
@@ -161,6 +161,11 @@ impl Metadata {
 
     pub fn topic_id(&self, name: &str) -> Option<TopicId> {
         Some(self.topics.get(name)?.topic_id).filter(|id| *id != TopicId::default())
+    }
+
+    pub fn leader_epoch(&self, topic: &str, index: PartitionIndex) -> Option<LeaderEpoch> {
+        let (_, epoch) = *self.topics.get(topic)?.partitions.get(usize::try_from(index.0).ok()?)?;
+        (epoch >= 0).then_some(LeaderEpoch(epoch))
     }
 
     pub fn leader(&self, partition: &TopicPartition) -> Option<Leader> {

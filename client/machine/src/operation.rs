@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::ids::{CommandId, Offset, PartitionIndex, TopicId};
+use highwater_base::ids::{CommandId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use highwater_base::time::WallMs;
 
 use super::boundary::{Command, Completion, Effect, Outbox, ProduceError, TopicPartition};
@@ -149,6 +149,9 @@ pub enum Operation {
     Leave,
     /// An operation of the share consumer. Its results are [`Event::Share`]s.
     Share(ShareOperation),
+    /// Name the leader epoch that was stored with an offset, in the same call as its [`Command::Assign`] and after it.
+    /// The offset is then validated if the cluster has been [restored](crate::restore) since.
+    SetPositionEpoch(TopicPartition, LeaderEpoch),
 }
 
 /// The result of an operation, or a change in the client's group.

@@ -1,6 +1,6 @@
 //! The purpose of a request, which is returned with its response or its loss.
 
-use highwater_base::ids::{BrokerId, CommandId, TopicId};
+use highwater_base::ids::{BrokerId, CommandId, LeaderEpoch, TopicId};
 
 use super::boundary::TopicPartition;
 use super::operation::ProducerHandle;
@@ -15,6 +15,8 @@ pub(super) enum Purpose {
     Producer(Option<ProducerHandle>, ProducerPurpose),
     /// Find where to begin in these partitions, each with the number of its `Assign`.
     ListOffsets(Vec<(TopicPartition, u64)>),
+    /// Check a position after a restore.
+    Validate(Validation),
     /// Read from this broker.
     Fetch(BrokerId),
     /// Take part in a group.
@@ -38,6 +40,14 @@ pub(super) enum ProducerPurpose {
 /// Identifies a request whose sender may have stopped waiting for it when the response arrives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Ticket(pub u64);
+
+/// A position that is checked against the log of a leader epoch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Validation {
+    pub partition: TopicPartition,
+    pub assignment: u64,
+    pub epoch: LeaderEpoch,
+}
 
 /// A batch in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]

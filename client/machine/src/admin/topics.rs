@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_base::ids::{LeaderEpoch, PartitionIndex};
 use highwater_wire::Uuid;
 use highwater_wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -84,4 +85,10 @@ pub fn delete(names: impl IntoIterator<Item = impl AsRef<str>>, timeout_ms: i32)
 
 fn metadata(topics: Option<Vec<MetadataRequestTopic>>) -> MetadataRequest {
     MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() }
+}
+
+/// The leader epoch of one partition of a described topic, if the broker reports it.
+pub fn leader_epoch(topic: &MetadataResponseTopic, index: PartitionIndex) -> Option<LeaderEpoch> {
+    let partition = topic.partitions.iter().find(|partition| partition.partition_index == index.0)?;
+    (partition.leader_epoch >= 0).then_some(LeaderEpoch(partition.leader_epoch))
 }

@@ -5,18 +5,20 @@
 //! * A record is delivered only if it is at the partition's position, which then moves past it.
 //! * Responses for a replaced assignment are dropped, and so are those for a paused partition.
 //! * A position belongs to a topic id. In another topic of the same name it is out of range.
+//! * After a restore of the cluster, nothing is fetched from a position until the leader has confirmed it.
 //!
 //! Sources: KIP-227 (sessions), KIP-320 (leader epochs in fetches), KIP-98 (aborted transactions).
-//! Deliberately absent: reading from followers, looking for truncation by OffsetForLeaderEpoch.
+//! Deliberately absent: reading from followers, looking for truncation after an unclean election.
 
 pub(crate) mod decode;
 mod lookup;
 mod session;
+mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use highwater_base::ids::{BrokerId, Offset, TopicId};
+use highwater_base::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
 use highwater_base::time::Instant;
 use highwater_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 use highwater_wire::{AnyRequest, ApiKey, ErrorCode, Isolation, Records};
@@ -39,8 +41,8 @@ pub(super) struct Consumer {
     config: ConsumerConfig,
     backoff: Backoff,
     partitions: BTreeMap<TopicPartition, Assigned>,
-    /// The topic ids of partitions that a broker's error has ended, for the `Assign` that resumes them.
-    interrupted: BTreeMap<TopicPartition, TopicId>,
+    /// The partitions that an error has ended, for the `Assign` that resumes them.
+    interrupted: BTreeMap<TopicPartition, Interrupted>,
     brokers: BTreeMap<BrokerId, Fetching>,
     next_assignment: u64,
     /// Whether no further fetch is sent.
@@ -69,6 +71,9 @@ struct Assigned {
     place: Place,
     /// The topic that `place` belongs to; `None` without metadata, or if the brokers have no topic ids.
     topic_id: Option<TopicId>,
+    /// A leader epoch in which `place` is valid.
+    epoch: Option<LeaderEpoch>,
+    is_validating: bool,
     /// The start, if it has a meaning in any topic, until a fetch succeeds: `topic_id` may be from outdated metadata.
     portable_start: Option<Place>,
     failures: u32,
@@ -77,6 +82,15 @@ struct Assigned {
     at_end: bool,
     /// From the last response, with its sender; `None` before the first, and after a failure of that broker.
     high_watermark: Option<(BrokerId, Offset)>,
+}
+
+/// What the position of a failed partition belonged to.
+#[derive(Debug, Default)]
+struct Interrupted {
+    topic_id: Option<TopicId>,
+    epoch: Option<LeaderEpoch>,
+    /// Where a restore has ended the log, if the position was beyond that.
+    restored_end: Option<Offset>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +137,9 @@ impl Consumer {
             Position::Offset(offset) => Place::At(offset),
             Position::Earliest | Position::Latest | Position::Timestamp(_) => Place::Unknown(from),
         };
-        let topic_id = self.interrupted.remove(&partition).or_else(|| self.topic_id(&partition));
+        let interrupted = self.interrupted.remove(&partition).unwrap_or_default();
+        let topic_id = interrupted.topic_id.or_else(|| self.topic_id(&partition));
+        let epoch = interrupted.epoch.or_else(|| self.position_epoch(&partition));
         let is_portable = matches!(place, Place::Unknown(_) | Place::At(Offset(0)));
 
         let assignment = self.next_assignment;
@@ -132,6 +148,8 @@ impl Consumer {
             assignment,
             place,
             topic_id,
+            epoch,
+            is_validating: false,
             portable_start: is_portable.then_some(place),
             failures: 0,
             retry_at: Instant::default(),
@@ -184,6 +202,7 @@ impl Consumer {
     ) {
         let mut lookups: BTreeMap<BrokerId, Vec<(TopicPartition, Leader)>> = BTreeMap::new();
         let mut fetches: BTreeMap<BrokerId, BTreeMap<TopicPartition, Want>> = BTreeMap::new();
+        let mut unconfirmed = Vec::new();
         let mut failed = Vec::new();
         for (partition, assigned) in &mut self.partitions {
             let leader = match metadata.leader_or_error(partition) {
@@ -205,6 +224,10 @@ impl Consumer {
                 wake.at(assigned.retry_at);
                 continue;
             }
+            if !assigned.follow_epoch(leader.epoch) {
+                unconfirmed.push((partition.clone(), leader));
+                continue;
+            }
             match assigned.place {
                 Place::Unknown(_) => lookups.entry(leader.broker).or_default().push((partition.clone(), leader)),
                 Place::Asked(_) => {}
@@ -221,6 +244,9 @@ impl Consumer {
             }
         }
         failed.into_iter().for_each(|(partition, error)| self.fail(&partition, error, out));
+        for (partition, leader) in unconfirmed {
+            self.maybe_validate(now, partition, leader, network, out);
+        }
         for (broker, partitions) in lookups {
             self.look_up(now, broker, &partitions, network, out);
         }
@@ -341,7 +367,10 @@ impl Consumer {
         }
         match error_of(row.error_code) {
             None => {
-                (assigned.failures, assigned.high_watermark) = (0, Some((broker, Offset(row.high_watermark))));
+                assigned.failures = 0;
+                if !assigned.awaits_missed_records(want.offset, &row) {
+                    assigned.high_watermark = Some((broker, Offset(row.high_watermark)));
+                }
                 assigned.portable_start = None;
                 if let Err(error) = assigned.take(partition, want.offset, row, self.config.isolation, self.decode, out)
                 {
@@ -392,9 +421,8 @@ impl Consumer {
 
     fn fail(&mut self, partition: &TopicPartition, error: ConsumeError, out: &mut Outbox) {
         let Some(assigned) = self.partitions.remove(partition) else { return };
-        if let (ConsumeError::Refused(_), Some(topic_id)) = (&error, assigned.topic_id) {
-            self.interrupted.insert(partition.clone(), topic_id);
-        }
+        let topic_id = assigned.topic_id.filter(|_| matches!(error, ConsumeError::Refused(_)));
+        self.interrupted.insert(partition.clone(), Interrupted { topic_id, epoch: assigned.epoch, restored_end: None });
         out.completions.push(Completion::ConsumeFailed { partition: partition.clone(), error });
     }
 }
@@ -414,6 +442,8 @@ impl Assigned {
         self.assignment = *next_assignment;
         *next_assignment += 1;
         self.high_watermark = None;
+        self.epoch = None;
+        self.is_validating = false;
 
         match (self.portable_start, self.place) {
             (Some(start), _) => self.move_to(start),
@@ -432,6 +462,13 @@ impl Assigned {
         };
         self.move_to(Place::Unknown(position));
         Ok(())
+    }
+
+    /// Whether records have followed the reported end during an outage, and the response has none yet, as while a tiered
+    /// block is loaded. With a known lag, the application would rely on that end again.
+    fn awaits_missed_records(&self, position: Offset, row: &PartitionData) -> bool {
+        let has_records = matches!(&row.records, Records::Inline(bytes) if !bytes.is_empty());
+        self.at_end && self.high_watermark.is_none() && !has_records && position.0 < row.last_stable_offset
     }
 
     /// Delivers fetched records and advances the position.

@@ -200,3 +200,31 @@ fn a_topic_that_no_request_can_name_is_refused_at_once() {
     let lines = script.step(Input::Command(Command::Assign { partition, from: Position::Earliest }));
     assert!(lines.len() == 1 && lines[0].ends_with("INVALID_TOPIC_EXCEPTION"), "{lines:?}");
 }
+
+/// A broker responds so while it loads a tiered block, and while its store is down.
+#[test]
+fn neither_an_empty_response_nor_a_storage_error_moves_the_position() {
+    let mut script = Script::with_topic(&config(), 1);
+    script.assign(0, Position::Offset(Offset(3)));
+    script.advance(200);
+    assert_eq!(script.answer(0, fetched(0, 0, None, Bytes::new(), 9)), ["send 0 Fetch v18 session 0/0 0@3"]);
+
+    let lines = script.answer(0, fetched(0, 0, Some(ErrorCode::KafkaStorageError), Bytes::new(), -1));
+    assert_eq!(lines, ["send 0 Metadata v13"]);
+    script.answer(0, metadata(&[(1, "boot")], &[1]));
+    assert_eq!(script.advance(200), ["send 0 Fetch v18 session 0/0 0@3"]);
+}
+
+#[test]
+fn after_an_outage_the_lag_is_unknown_until_the_records_behind_the_old_end_arrive() {
+    let mut script = at_the_end();
+    script.advance(200);
+    script.answer(0, fetched(9, 0, Some(ErrorCode::KafkaStorageError), Bytes::new(), -1));
+    script.answer(0, metadata(&[(1, "boot")], &[1]));
+    script.advance(200);
+
+    script.answer(0, fetched(9, 0, None, Bytes::new(), 9));
+    assert_eq!(script.client.lag(&partition(0)), None);
+    script.answer(0, fetched(9, 0, None, batch(3, &["a"]), 9));
+    assert_eq!(script.client.lag(&partition(0)), Some(5));
+}

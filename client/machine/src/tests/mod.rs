@@ -8,6 +8,7 @@ mod cooperating;
 mod membership;
 mod operating;
 mod producing;
+mod restores;
 mod sharing;
 mod topics;
 
@@ -201,6 +202,10 @@ fn describe(version: i16, request: &AnyRequest) -> String {
         AnyRequest::ListOffsets(request) => {
             let rows = request.topics.iter().flat_map(|topic| &topic.partitions);
             rows.map(|row| format!(" {}@{}", row.partition_index, row.timestamp)).collect()
+        }
+        AnyRequest::OffsetForLeaderEpoch(request) => {
+            let rows = request.topics.iter().flat_map(|topic| &topic.partitions);
+            rows.map(|row| format!(" {}@{} in {}", row.partition, row.leader_epoch, row.current_leader_epoch)).collect()
         }
         AnyRequest::OffsetCommit(request) => {
             let rows = request.topics.iter().flat_map(|topic| &topic.partitions);

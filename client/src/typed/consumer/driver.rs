@@ -115,6 +115,12 @@ impl Driver {
                     Ok(Event::Completion(Completion::Unreachable { .. })) => {}
                     Ok(event) => {
                         self.is_failing = false;
+                        if let Event::Completion(Completion::ConsumeFailed { partition, .. }) = &event
+                            && let Some(end) = self.session.restored_end(partition)
+                        {
+                            state.rewind_to_restored(partition, end);
+                            continue;
+                        }
                         state.handle(event, |partition| self.session.client.position_topic_id(partition));
                     }
                     Err(_) if self.is_failing => {}

@@ -103,6 +103,29 @@ impl State {
         self.read_from(name, from);
     }
 
+    /// Goes back to the `end` at which a restore has truncated the log, since later offsets have other records now.
+    pub fn rewind_to_restored(&mut self, name: &TopicPartition, end: Offset) {
+        let Some(partition) = self.partitions.get_mut(name).filter(|partition| partition.feed == Feed::Reading) else {
+            return;
+        };
+        let former = partition.position.unwrap_or(end);
+        let position = former.min(end);
+        let stored = if self.settings.stores_offsets { Some(position) } else { partition.stored.min(Some(end)) };
+        if let Some(uncommitted) = &mut partition.uncommitted {
+            uncommitted.first = uncommitted.first.min(end);
+        }
+        self.read_from(name, Position::Offset(position));
+        self.partition_mut(name).store(stored);
+
+        if position < former {
+            let notice = format!("the cluster was restored, so {name} goes back from offset {former} to {end}");
+            log::warn!("{notice}");
+            if self.settings.reset.is_none() {
+                self.notices.push_back(Err(Error::Unavailable(notice)));
+            }
+        }
+    }
+
     pub fn pause(&mut self, name: &TopicPartition) {
         if !self.paused.insert(name.clone()) {
             return;

@@ -304,3 +304,14 @@ fn a_plain_commit_passes_no_aborted_record() {
     script.commit();
     script.expect(&["read 6"]);
 }
+
+#[test]
+fn a_restore_drops_the_lost_records_and_moves_the_offset_to_commit_back() {
+    for (end, expected) in [(3, ["read 3", "commit 3"]), (7, ["read 6", "commit 6"])] {
+        let mut script = Script::new(MANUAL);
+        script.shared.lock().rewind_to_restored(&partition(), Offset(end));
+        assert_eq!(script.record(), None);
+        script.commit();
+        script.expect(&expected);
+    }
+}
