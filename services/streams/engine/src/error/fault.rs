@@ -44,6 +44,8 @@ pub enum Fault {
     StoreOrphaned,
     /// A store has another kind, other windows or other types than its state.
     StoreChanged,
+    /// The cluster was restored to an earlier point while the instance was running.
+    ClusterRestored,
 }
 
 /// What lets an application continue after a [`Fault`]. Each is followed by a new start.
@@ -97,6 +99,7 @@ impl Fault {
             Self::InputMissing
             | Self::OutputMissing
             | Self::TopicReplaced
+            | Self::ClusterRestored
             | Self::TopicMisconfigured
             | Self::PartitionsChanged
             | Self::RecordsDeleted

@@ -6,6 +6,7 @@
 //! Invariants:
 //! * A layout is handed out only when all its topics exist, are listed in the checkpoint log, and keep their records.
 //! * A topic keeps its id for as long as the member runs. If it is replaced, the member stops.
+//! * A member works with one history of the cluster. After a restore, it stops before it reads a record.
 
 mod configs;
 mod create;
@@ -14,11 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::ids::{BrokerId, CommandId};
+use highwater_base::ids::{BrokerId, CommandId, LeaderEpoch, PartitionIndex};
 use highwater_base::time::Instant;
 use highwater_client_machine::{
     Acks, Answer, Client, Operation, OutgoingRecord, ProduceError, ProduceErrorReason, ProducerConfig, ProducerHandle,
-    Target, admin,
+    Target, admin, restore,
 };
 use highwater_wire::create_partitions::CreatePartitionsRequest;
 use highwater_wire::create_topics::CreateTopicsRequest;
@@ -47,6 +48,8 @@ const FIRST_REGISTRAR: u64 = 1 << 62;
 pub(super) struct Topics {
     group: String,
     names: Vec<Arc<str>>,
+    /// By [`TopicId`]: the leader epoch of the first partition. A restore raises those of all partitions.
+    leader_epochs: Vec<Option<LeaderEpoch>>,
     step: Step,
     asked: Option<CommandId>,
     retry_at: Instant,
@@ -74,6 +77,7 @@ impl Topics {
         let names = Layout::names(graph, &settings.application);
         Self {
             group: settings.application.clone(),
+            leader_epochs: vec![None; names.len()],
             names,
             step: Step::FindCoordinator,
             asked: None,
@@ -98,6 +102,19 @@ impl Topics {
     /// The linked inputs whose timestamps the brokers overwrite.
     pub fn append_time_topics(&self) -> &BTreeSet<TopicId> {
         &self.configs.append_time_topics
+    }
+
+    /// The leader epoch of a topic's first partition, or 0 if the brokers report none.
+    pub fn leader_epoch(&self, topic: TopicId) -> LeaderEpoch {
+        self.leader_epochs[topic].unwrap_or(LeaderEpoch(0))
+    }
+
+    /// Fails as soon as the client would fetch from a restored cluster.
+    pub fn check_epochs(&self, client: &Client) -> Result<()> {
+        for (topic, name) in self.names.iter().enumerate() {
+            self.check_epoch(topic, client.leader_epoch(name, PartitionIndex(0)))?;
+        }
+        Ok(())
     }
 
     /// Fails as soon as the client would fetch from or produce to another topic than the layout has under that name.
@@ -234,6 +251,7 @@ impl Topics {
     fn handle_metadata(&mut self, now: Instant, answer: &Answer, graph: &Graph, settings: &Settings) -> Result<()> {
         let Ok(metadata) = answer.decode::<MetadataRequest>() else { return Ok(()) };
         let found = self.existing_topics(&metadata.topics)?;
+        self.follow_epochs(&found)?;
         if let Err(error) = self.check_presence(&found, graph, settings) {
             let is_lasting = *self.missing_since.get_or_insert(now) + MISSING_TIMEOUT <= now;
             return if is_lasting { Err(error) } else { Ok(()) };
@@ -260,6 +278,23 @@ impl Topics {
             self.proceed(now, Step::CheckConfigs(request, layout));
         } else {
             self.accept(now, layout);
+        }
+        Ok(())
+    }
+
+    fn follow_epochs(&mut self, found: &[Option<&MetadataResponseTopic>]) -> Result<()> {
+        for (topic, found) in found.iter().enumerate() {
+            let current = found.and_then(|found| admin::topics::leader_epoch(found, PartitionIndex(0)));
+            self.check_epoch(topic, current)?;
+            self.leader_epochs[topic] = current.or(self.leader_epochs[topic]);
+        }
+        Ok(())
+    }
+
+    fn check_epoch(&self, topic: TopicId, current: Option<LeaderEpoch>) -> Result<()> {
+        if self.leader_epochs[topic].zip(current).is_some_and(|(known, current)| restore::is_between(known, current)) {
+            let problem = "the cluster was restored, and may lack records that the local state includes";
+            return Err(Error::diagnosed(Fault::ClusterRestored, Remedy::Restart, problem));
         }
         Ok(())
     }

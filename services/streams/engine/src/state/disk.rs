@@ -75,7 +75,7 @@ pub(crate) struct DiskOptions {
 pub(crate) struct Marks {
     /// The topic id of each store's changelog.
     pub topics: BTreeMap<String, u128>,
-    /// By partition, as it prints.
+    /// By partition, as it prints. The encoding admits no new field, so the leader epochs are here too.
     pub offsets: BTreeMap<String, i64>,
     /// When they were up to date, by the wall clock.
     pub current_at: i64,

@@ -1,12 +1,13 @@
 //! A replica's file in the state folder: finding it, loading it, and flushing to it.
 //!
 //! A *replica* is a member's local copy of one task's state. The file's *marks* say which changelog topics and offsets
-//! its entries correspond to.
+//! its entries correspond to, and in which leader epochs.
 
 use std::collections::BTreeMap;
 
-use highwater_base::ids::CommandId;
+use highwater_base::ids::{CommandId, LeaderEpoch};
 use highwater_base::time::{Instant, Now};
+use highwater_client_machine::restore;
 
 use super::{Replica, stores_of};
 use crate::layout::TaskId;
@@ -79,7 +80,7 @@ impl Replica {
             return;
         }
 
-        local.marks.offsets = self.feeds.iter().map(|feed| (feed.partition.to_string(), feed.position)).collect();
+        local.marks.offsets.extend(self.feeds.iter().map(|feed| (feed.partition.to_string(), feed.position)));
         local.marks.current_at = self.current_at;
         local.is_flushing = true;
         local.flush_at = now + settings.flush_interval;
@@ -187,9 +188,12 @@ impl Member {
 
         // A store that the task has gained starts empty in the same file.
         let specs = stores_of(graph, task).into_iter().map(|store| &graph.stores[store]);
-        let topics: BTreeMap<_, _> = specs.map(|spec| (spec.name.clone(), layout.ids[spec.topic])).collect();
+        let topics: BTreeMap<_, _> = specs.clone().map(|spec| (spec.name.clone(), layout.ids[spec.topic])).collect();
         if marks.topics.iter().any(|(store, id)| topics.get(store) != Some(id)) {
             return Err(DiskError::Damaged("it is of other stores or topics".to_owned()));
+        }
+        for spec in specs {
+            follow_epoch(&mut marks, &spec.name, self.topics.leader_epoch(spec.topic))?;
         }
         marks.topics = topics;
 
@@ -207,6 +211,17 @@ impl Member {
     }
 }
 
+/// Notes the leader epoch of a store's changelog. Fails if the store may have entries that a restore has lost since.
+fn follow_epoch(marks: &mut Marks, store: &str, current: LeaderEpoch) -> Result<(), DiskError> {
+    // No partition prints with a space. A file of an earlier release has no epoch, and is older than any restore.
+    let stored = marks.offsets.insert(format!("epoch of {store}"), current.0.into());
+    let stored = LeaderEpoch(stored.and_then(|epoch| epoch.try_into().ok()).unwrap_or(0));
+    if marks.topics.contains_key(store) && restore::is_between(stored, current) {
+        return Err(DiskError::Damaged("the cluster was restored after it was written".to_owned()));
+    }
+    Ok(())
+}
+
 /// The names that a task's file may have; a new file gets the first. They are those of its stores, which stay when
 /// sub-topologies get other numbers.
 fn file_names(graph: &Graph, task: TaskId) -> impl Iterator<Item = String> {
@@ -221,4 +236,27 @@ fn file_names(graph: &Graph, task: TaskId) -> impl Iterator<Item = String> {
 
 pub(super) fn unusable(reason: impl std::fmt::Display) -> Error {
     Error::new(ErrorKind::State, format_args!("cannot use state.dir: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_store_from_before_a_restore_is_rebuilt() {
+        let is_kept = |store, stored: Option<i32>, current| {
+            let mut marks = Marks::default();
+            if let Some(stored) = stored {
+                follow_epoch(&mut marks, store, LeaderEpoch(stored)).unwrap();
+            }
+            marks.topics.insert("counts".to_owned(), 1);
+            follow_epoch(&mut marks, store, LeaderEpoch(current)).is_ok()
+        };
+        assert!(is_kept("counts", None, 12));
+        assert!(is_kept("counts", Some(65_540), 65_550));
+        assert!(is_kept("gained", None, 65_536));
+        assert!(!is_kept("counts", None, 65_536));
+        assert!(!is_kept("counts", Some(9), 65_540));
+        assert!(!is_kept("counts", Some(65_540), 131_076));
+    }
 }

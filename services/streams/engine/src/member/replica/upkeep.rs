@@ -36,6 +36,7 @@ impl Member {
     pub(in crate::member) fn review_replicas(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
         // After a failure, the review must go on so that the member can leave its group.
         if self.ending.as_ref().is_none_or(|(_, outcome)| outcome.is_ok()) {
+            self.topics.check_epochs(&self.client)?;
             self.topics.check_ids(&self.client, &self.topology.0, &self.settings)?;
         }
 
