@@ -77,6 +77,8 @@ struct Pending {
 
 pub(crate) struct CommandLog {
     pub decisions: Vec<(u64, Decision)>,
+    /// Whether the catalog has commands that a restore of the cluster has lost. Nothing is read or sent then.
+    pub is_ahead: bool,
     client: Client,
     /// `None` on a headless server.
     partition: Option<TopicPartition>,
@@ -87,6 +89,8 @@ pub(crate) struct CommandLog {
     start: Option<u64>,
     /// The next offset to read.
     position: Offset,
+    /// The offset after the last command that has taken effect.
+    catalog_end: Offset,
     /// The topic that `position` belongs to, from the first record on.
     topic_id: Option<TopicId>,
     /// When it creates the topics, and then reads.
@@ -113,6 +117,7 @@ impl CommandLog {
         let replication_factor = config.streams.get("replication.factor").and_then(|text| text.trim().parse().ok());
         let mut log = Self {
             decisions: Vec::new(),
+            is_ahead: false,
             client: Client::new(&client),
             partition: config.fixed.is_none().then(|| TopicPartition::new(&topic, PartitionIndex(0))),
             replication_factor: replication_factor.unwrap_or(-1),
@@ -120,6 +125,7 @@ impl CommandLog {
             log_topic,
             start: None,
             position: Offset(0),
+            catalog_end: Offset(0),
             topic_id: None,
             connect_at: Some(Instant(0)),
             has_topics: false,
@@ -203,7 +209,7 @@ impl CommandLog {
     }
 
     fn can_send(&self) -> bool {
-        self.has_topics && self.client.buffered_bytes() < BUFFERED_BYTES_MAX
+        self.has_topics && !self.is_ahead && self.client.buffered_bytes() < BUFFERED_BYTES_MAX
     }
 
     /// Whether an id is that of a new topic with the command topic's name. Its commands belong to another catalog.
@@ -283,7 +289,13 @@ impl CommandLog {
             }
             Completion::Fetched { partition, records, .. } => self.handle_fetched(now, &partition, &records, out),
             Completion::ConsumeFailed { partition, error } => {
-                self.retry(now, format!("cannot read {}: {error}", partition.topic), out);
+                if let Some(end) = self.client.restored_end(&partition) {
+                    self.is_ahead = end < self.catalog_end;
+                    self.position = self.position.min(end);
+                }
+                if !self.is_ahead {
+                    self.retry(now, format!("cannot read {}: {error}", partition.topic), out);
+                }
             }
             Completion::Produced { outcome: Err(error), .. } => {
                 self.warn(now, format!("cannot write a command or a log entry: {error}"), out);
@@ -349,6 +361,7 @@ impl CommandLog {
                 }
             }
             Arc::make_mut(&mut self.catalog).apply(changes);
+            self.catalog_end = self.position;
         }
 
         if self.start == Some(command.id) {

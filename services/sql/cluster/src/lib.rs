@@ -101,6 +101,8 @@ pub struct Node {
     rest_until: Instant,
     collect_at: Instant,
     is_stopping: bool,
+    /// Its outcome, once it has stopped.
+    result: Result<()>,
 }
 
 /// What the names of a cluster's groups and internal topics start with. ksqlDB has other names, since its formats are
@@ -142,6 +144,7 @@ impl Node {
             rest_until: Instant(0),
             collect_at: Instant(0),
             is_stopping: false,
+            result: Ok(()),
         }
     }
 
@@ -296,6 +299,17 @@ impl Node {
         }
     }
 
+    /// Sessions and queries rely on a catalog that never goes back, so only a new start can read the restored one.
+    fn maybe_stop_after_restore(&mut self) {
+        if self.log.is_ahead && !self.is_stopping {
+            let problem = "the cluster was restored without the last changes of the catalog; start the server again, \
+                           and repeat their statements";
+            self.result = Err(Error::new(ErrorKind::State, problem));
+            self.is_stopping = true;
+            self.followed = None;
+        }
+    }
+
     fn run_due(&mut self, now: Now, out: &mut Outbox) {
         self.run_queries(now, out);
 
@@ -330,6 +344,7 @@ impl Machine for Node {
         }
         out.effects.append(&mut self.pool.effects);
 
+        self.maybe_stop_after_restore();
         if self.catalog().is_some() && self.clearance.advance(now.mono) {
             self.followed = None;
         }
@@ -347,7 +362,7 @@ impl Machine for Node {
     }
 
     fn outcome(&self) -> Option<&Result<()>> {
-        (self.is_stopping && self.runners.values().all(|runner| runner.member().is_none())).then_some(&Ok(()))
+        (self.is_stopping && self.runners.values().all(|runner| runner.member().is_none())).then_some(&self.result)
     }
 
     fn attach(&mut self, driver: Arc<dyn Driver>) {
