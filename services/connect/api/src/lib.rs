@@ -22,7 +22,7 @@ mod warning;
 
 use std::pin::Pin;
 
-pub use highwater_client_machine::TopicPartition;
+pub use highwater_client_machine::{TopicPartition, restore};
 pub use highwater_formats::model;
 pub use highwater_keys::{
     Config, Importance, Key, KeyType, Presence, Problem, Properties, asks_for_protection, is_protective, with_prefix,
@@ -39,7 +39,7 @@ pub use self::plugin::{
 };
 pub use self::record::{Data, Header, Origin, Record};
 pub use self::redaction::replace_secrets;
-pub use self::sink::{Backlog, Flush, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds};
+pub use self::sink::{Backlog, Flush, LeaderEpochs, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds};
 pub use self::source::{Committed, Lag, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition};
 pub use self::warning::{Warning, WarningKind, Warnings};
 

@@ -12,6 +12,9 @@ pub type SinkOffsets = BTreeMap<TopicPartition, i64>;
 /// For each topic, its id as Kafka prints it: 22 characters of URL-safe base64. Brokers before Kafka 2.8 have none.
 pub type TopicIds = BTreeMap<String, String>;
 
+/// For each partition, a leader epoch in which its offset is valid. See [`restore`](crate::restore).
+pub type LeaderEpochs = BTreeMap<TopicPartition, i32>;
+
 /// A task that writes to another system. The worker consumes committed records for it, as the group `connect-NAME`.
 ///
 /// A sink is exactly-once if it stores its offsets in the target atomically with the data, and returns them from
@@ -31,6 +34,27 @@ pub trait Sink {
         _topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async { Ok(SinkOffsets::new()) })
+    }
+
+    /// The leader epochs that the target has for the open partitions.
+    fn leader_epochs(&self) -> LeaderEpochs {
+        LeaderEpochs::new()
+    }
+
+    /// Follows each `open`, with the current leader epochs. `rewound` has the new offsets of the partitions whose stored
+    /// ones are beyond a restore of the cluster. The sink stores a partition's epoch and offset atomically.
+    ///
+    /// # Errors
+    /// By default, any rewound offset, since the target would take new records for ones that it has.
+    fn set_positions<'a>(&'a mut self, _epochs: &'a LeaderEpochs, rewound: &'a SinkOffsets) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            if rewound.is_empty() {
+                return Ok(());
+            }
+            let offsets: Vec<_> = rewound.iter().map(|(partition, end)| format!("{partition} to {end}")).collect();
+            Err(Error::config("the cluster was restored, and the target has offsets that are now used again")
+                .with_remedy(format!("Set the target's offset of {}, and restart the task.", offsets.join(", "))))
+        })
     }
 
     /// Writes or buffers records. A record that the target cannot take goes to `rejections`, before any later offset of

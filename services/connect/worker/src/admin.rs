@@ -1,15 +1,15 @@
 //! Administrative requests: topics, and the offsets of a sink's group. Each is retried while its error is transient.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use highwater_base::ids::{PartitionIndex, TopicId};
+use highwater_base::ids::{LeaderEpoch, PartitionIndex, TopicId};
 use highwater_client_machine::admin::configs::{self, Resource};
 use highwater_client_machine::admin::coordinators::{self, FindError};
 use highwater_client_machine::admin::{self, group_offsets, groups, topics};
 use highwater_client_machine::{Target, TopicPartition};
-use highwater_connect_api::{Error, ErrorKind, Result, SinkOffsets};
+use highwater_connect_api::{Error, ErrorKind, LeaderEpochs, Result, SinkOffsets, restore};
 use highwater_wire::metadata::{MetadataResponse, MetadataResponseTopic};
 use highwater_wire::{ErrorCode, Uuid};
 
@@ -34,6 +34,8 @@ pub(crate) struct Admin {
 pub(crate) struct Layout {
     pub id: Uuid,
     pub partitions: usize,
+    /// That of its first partition.
+    pub leader_epoch: Option<LeaderEpoch>,
 }
 
 impl Admin {
@@ -78,6 +80,37 @@ impl Admin {
             Ok(ids)
         };
         self.retry(attempt).await
+    }
+
+    /// The current leader epochs of these partitions, if the brokers report them.
+    pub async fn leader_epochs(&self, partitions: &[TopicPartition]) -> Result<LeaderEpochs> {
+        let names: BTreeSet<_> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
+        let names = Vec::from_iter(names);
+        let attempt = async || {
+            let mut epochs = LeaderEpochs::new();
+            for topic in self.metadata(&names).await?.topics {
+                check(topic.error_code, None)?;
+                for partition in partitions.iter().filter(|partition| topic.name.as_ref() == Some(&partition.topic)) {
+                    if let Some(epoch) = topics::leader_epoch(&topic, partition.index) {
+                        epochs.insert(partition.clone(), epoch.0);
+                    }
+                }
+            }
+            Ok(epochs)
+        };
+        self.retry(attempt).await
+    }
+
+    /// Where the first restore after the epoch `earlier` has ended a partition's log.
+    pub async fn restored_end(&self, partition: &TopicPartition, earlier: LeaderEpoch) -> Result<i64> {
+        let attempt = async || {
+            let topic = self.describe(&partition.topic).await?;
+            let current = topics::leader_epoch(&topic, partition.index).unwrap_or(LeaderEpoch(-1));
+            let request = restore::end_request(partition, earlier, current);
+            let response = self.session.call(Target::Leader(partition.clone()), request).await?;
+            restore::end_in(&response).map(|end| end.0).map_err(|code| error_of(code, None))
+        };
+        self.retry(attempt).await.map_err(|error| error.about(partition))
     }
 
     /// The value of a key in a topic's configuration, if the client may read it.
@@ -205,7 +238,8 @@ impl Admin {
 impl Layout {
     fn of(described: &MetadataResponseTopic) -> Result<Self> {
         check(described.error_code, None)?;
-        Ok(Self { id: described.topic_id, partitions: described.partitions.len() })
+        let leader_epoch = topics::leader_epoch(described, PartitionIndex(0));
+        Ok(Self { id: described.topic_id, partitions: described.partitions.len(), leader_epoch })
     }
 }
 

@@ -6,14 +6,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::ids::{Offset, TopicId};
+use highwater_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use highwater_client_machine::admin::topics;
 use highwater_client_machine::{
     Acks, Client, ClientConfig, Command, Event, Isolation, MemberError, Operation, OutgoingRecord, ProduceError,
     ProduceErrorReason, ProducerConfig, ProducerHandle, Target, TopicPartition, TransactionStep, TransactionalConfig,
 };
 use highwater_client_session::{RequestError, SharedSession};
-use highwater_connect_api::{Access, Error, Pending, Properties, Result};
+use highwater_connect_api::{Access, Error, Pending, Properties, Result, restore};
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 
 use crate::Host;
@@ -61,6 +61,15 @@ impl Session {
     /// The id of the topic that the position in an assigned partition belongs to, if it is known.
     pub fn position_topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
         self.client().position_topic_id(partition)
+    }
+
+    /// Fails if the client's metadata shows a restore of the cluster after an epoch of this partition.
+    pub fn check_epoch(&self, partition: &TopicPartition, earlier: LeaderEpoch) -> Result<()> {
+        let current = self.client().leader_epoch(&partition.topic, partition.index);
+        if current.is_some_and(|current| restore::is_between(earlier, current)) {
+            return Err(Error::unavailable(format_args!("the cluster was restored while {partition} was in use")));
+        }
+        Ok(())
     }
 
     /// Sends a request once.
@@ -127,6 +136,11 @@ impl Producer {
     /// The id of a topic in the client's latest metadata.
     pub fn topic_id(&self, topic: &str) -> Option<TopicId> {
         self.session.client().topic_id(topic)
+    }
+
+    /// The leader epoch of a topic's first partition in the client's latest metadata.
+    pub fn leader_epoch(&self, topic: &str) -> Option<LeaderEpoch> {
+        self.session.client().leader_epoch(topic, PartitionIndex(0))
     }
 
     /// Starts the producer, or ends its transaction. If the future is dropped early, the producer must be dropped too.

@@ -142,7 +142,7 @@ impl Stores {
         self.damage.values().next().map(|damage| &damage.error)
     }
 
-    /// The error for a store whose topic has been deleted.
+    /// The error for a store whose topic has been deleted or restored.
     pub fn loss(&self, store: Store) -> Option<Error> {
         self.damage.get(&store).filter(|damage| damage.is_lost).map(|damage| damage.error.clone())
     }

@@ -1,6 +1,7 @@
 //! A task on its own thread.
 
 mod dead_letters;
+mod rewind;
 mod sink;
 mod source;
 mod subscription;

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use highwater_connect_api::{
-    Context, Error, ErrorKind, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets,
-    TopicIds, TopicPartition, WarningKind,
+    Context, Error, ErrorKind, Flush, LeaderEpochs, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch,
+    SinkOffsets, TopicIds, TopicPartition, WarningKind, restore,
 };
 use highwater_connect_net::http::{HeaderName, HeaderValue, Method, Request, Uri};
 use ring::digest;
@@ -33,6 +33,7 @@ pub(crate) struct HttpSink {
     tombstones: Tombstones,
     rejected: Rejected,
     topic_ids: TopicIds,
+    epochs: LeaderEpochs,
     /// What the next flush reports.
     done: SinkOffsets,
     /// An error that is held back until `done` is reported. Otherwise every restart would repeat the requests before
@@ -62,6 +63,7 @@ impl HttpSink {
             tombstones,
             rejected,
             topic_ids: TopicIds::new(),
+            epochs: LeaderEpochs::new(),
             done: SinkOffsets::new(),
             failure: None,
         })
@@ -173,6 +175,12 @@ impl HttpSink {
             hash.update(&(part.len() as u64).to_be_bytes());
             hash.update(part);
         }
+        // A restored cluster uses offsets again, perhaps for equal records.
+        let restores = self.epochs.get(&**partition).map_or(0, |epoch| epoch / restore::EPOCH_STEP);
+        if restores > 0 {
+            hash.update(&restores.to_be_bytes());
+        }
+
         let mut bytes: [u8; 16] = *hash.finish().as_ref().first_chunk().expect("SHA-256 has 32 bytes");
         // These bits mark a UUID of version 8 and of the standard variant.
         bytes[6] = bytes[6] & 0x0f | 0x80;
@@ -224,6 +232,11 @@ impl Sink for HttpSink {
     ) -> Pending<'a, Result<SinkOffsets>> {
         self.topic_ids.extend(topic_ids.clone());
         Box::pin(async { Ok(SinkOffsets::new()) })
+    }
+
+    fn set_positions<'a>(&'a mut self, epochs: &'a LeaderEpochs, _rewound: &'a SinkOffsets) -> Pending<'a, Result<()>> {
+        self.epochs.extend(epochs.clone());
+        Box::pin(async { Ok(()) })
     }
 
     fn put<'a>(&'a mut self, batch: SinkBatch, rejections: &'a mut dyn Rejections) -> Pending<'a, Result<()>> {

@@ -256,19 +256,21 @@ fn keys_that_mask_or_secure_and_are_not_implemented_are_rejected() {
 }
 
 #[test]
-fn an_equal_record_of_a_recreated_topic_has_another_idempotency_key() {
+fn an_equal_record_of_a_recreated_or_restored_topic_has_another_idempotency_key() {
     mock::run(async {
         let server = Server::start(|_| response(200, "")).await;
         let mut sink = start(("http.url", &server.url), &[]).await;
-        for id in ["first", "first", "second"] {
+        for (id, epoch) in [("first", 0), ("first", 9), ("second", 0), ("second", 65_536)] {
             let partitions = [TopicPartition::new("t", PartitionIndex(0))];
             sink.open(&partitions, &[].into(), &[("t".to_owned(), id.to_owned())].into()).await.unwrap();
+            sink.set_positions(&[(partitions[0].clone(), epoch)].into(), &[].into()).await.unwrap();
             sink.put(numbers(0..1), &mut Tolerance(None)).await.unwrap();
         }
 
         let keys = seen(&server, header("idempotency-key"));
         assert_eq!(keys[0], keys[1]);
         assert_ne!(keys[1], keys[2]);
+        assert_ne!(keys[2], keys[3]);
     });
 }
 

@@ -5,7 +5,7 @@
 use std::sync::{Arc, LazyLock};
 
 use bytes::{Buf, BufMut, Bytes};
-use highwater_base::ids::PartitionIndex;
+use highwater_base::ids::{LeaderEpoch, PartitionIndex};
 use highwater_connect_api::model::{Kind, Schema, Type, Value};
 use highwater_connect_api::{Data, Object, Record, SourceOffset, SourcePartition, TopicPartition};
 use highwater_wire::Uuid;
@@ -25,6 +25,8 @@ pub(crate) struct StoredPosition {
     pub next: i64,
     /// Zero in the positions of Java, of users and of earlier versions.
     pub ids: TopicIds,
+    /// The source's leader epoch in which `next` is valid. Those positions have none either.
+    pub epoch: Option<LeaderEpoch>,
 }
 
 /// A key, a value or a header that is passed through.
@@ -38,13 +40,21 @@ pub(crate) fn source_partition(alias: &str, partition: &TopicPartition) -> Sourc
     SourcePartition::new([("cluster", json!(alias)), ("topic", json!(topic)), ("partition", json!(index.0))])
 }
 
-/// The position after the record at `last`: Java's `offset`, and the topic ids, which Java ignores.
-pub(crate) fn position(partition: SourcePartition, last: i64, ids: TopicIds) -> SourceOffset {
+/// The position after the record at `last`: Java's `offset`, and the topic ids and the epoch, which Java ignores.
+pub(crate) fn position(
+    partition: SourcePartition,
+    last: i64,
+    ids: TopicIds,
+    epoch: Option<LeaderEpoch>,
+) -> SourceOffset {
     let mut offset = Object::from_iter([("offset".to_owned(), json!(last))]);
     for (field, id) in [("topic_id", ids.source), ("target_topic_id", ids.target)] {
         if id != Uuid::ZERO {
             offset.insert(field.to_owned(), json!(id.to_string()));
         }
+    }
+    if let Some(epoch) = epoch {
+        offset.insert("leader_epoch".to_owned(), json!(epoch.0));
     }
     SourceOffset { partition, offset: Some(offset) }
 }
@@ -61,7 +71,8 @@ pub(crate) fn parse_position(
 
     let id = |field| offset.get(field).map_or(Some(Uuid::ZERO), |id| id.as_str()?.parse().ok());
     let ids = TopicIds { source: id("topic_id")?, target: id("target_topic_id")? };
-    Some((fields.get("cluster")?.as_str()?.to_owned(), partition, StoredPosition { next, ids }))
+    let epoch = offset.get("leader_epoch").and_then(|epoch| epoch.as_i64()?.try_into().ok()).map(LeaderEpoch);
+    Some((fields.get("cluster")?.as_str()?.to_owned(), partition, StoredPosition { next, ids, epoch }))
 }
 
 /// A group's offset in a partition of the target, and the offset in the source that it stands for.

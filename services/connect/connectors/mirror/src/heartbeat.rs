@@ -42,7 +42,7 @@ impl Source for HeartbeatTask {
             let partition = SourcePartition::new([("sourceClusterAlias", &**source), ("targetClusterAlias", target)]);
             Ok(SourceBatch {
                 records: vec![format::heartbeat(&self.topic, source, target, Clock::start().now().wall.0)],
-                offsets: vec![format::position(partition, 0, TopicIds::default())],
+                offsets: vec![format::position(partition, 0, TopicIds::default(), None)],
                 ..SourceBatch::default()
             })
         })

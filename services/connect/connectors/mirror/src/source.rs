@@ -7,6 +7,7 @@
 //! Invariants:
 //! * A batch's offsets name its last record in each partition.
 //! * A position applies only to the source topic whose id it has. One without an id is adopted, and stored again.
+//! * A position beyond a restore of the source goes back to the restored end. Its leader epoch shows that.
 //! * The offset syncs of a transaction describe exactly the batches in it.
 //! * The worker can commit before the task talks to a controller, which may take long.
 
@@ -14,9 +15,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::ids::Offset;
+use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_client::{Clock, Session};
-use highwater_client_machine::{Command, Completion, ConsumeError, Isolation, OutOfRange, OutgoingRecord, Position};
+use highwater_client_machine::{
+    Command, Completion, ConsumeError, Isolation, Operation, OutOfRange, OutgoingRecord, Position,
+};
 use highwater_connect_api::{
     Committed, Context, Error, Header, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffsets,
     SourcePartition, TopicPartition, WarningKind, Warnings,
@@ -65,6 +68,8 @@ struct Copied {
     ids: TopicIds,
     /// Where reading starts, or goes on after an interruption.
     position: Position,
+    /// The source's leader epoch in which the position is valid.
+    epoch: Option<LeaderEpoch>,
     /// Whether the position has to be stored even if no record follows it.
     is_dirty: bool,
     is_assigned: bool,
@@ -171,7 +176,7 @@ impl SourceTask {
             }
         }
 
-        let mut commands = Vec::new();
+        let mut operations = Vec::new();
         for (partition, ids) in found {
             if !self.partitions.contains_key(&partition) {
                 self.partitions.insert(partition.clone(), self.resume(&partition, ids));
@@ -181,10 +186,12 @@ impl SourceTask {
             copied.bind(&partition.topic, ids, &self.warnings)?;
             if !copied.is_assigned {
                 copied.is_assigned = true;
-                commands.push(Command::Assign { partition, from: copied.position });
+                let assign = Command::Assign { partition: partition.clone(), from: copied.position };
+                operations.push(Operation::Command(assign));
+                operations.extend(copied.epoch.map(|epoch| Operation::SetPositionEpoch(partition, epoch)));
             }
         }
-        self.consumer.commands(commands);
+        self.consumer.operate(operations);
         Ok(())
     }
 
@@ -223,6 +230,7 @@ impl SourceTask {
             remote: remote.into(),
             ids: TopicIds { source: stored_ids.source, ..ids },
             position,
+            epoch: stored.and_then(|stored| stored.epoch),
             is_dirty: stored_ids != ids || position == Position::Latest,
             is_assigned: false,
             is_behind: false,
@@ -236,6 +244,7 @@ impl SourceTask {
             Completion::Fetched { partition, records, .. } => {
                 if let Some(copied) = self.partitions.get_mut(&partition) {
                     copied.is_behind = true;
+                    copied.epoch = self.consumer.position_epoch(&partition).or(copied.epoch);
                 }
                 self.fetched.push_back((partition, records.into_iter()));
             }
@@ -257,6 +266,7 @@ impl SourceTask {
     fn handle_end(&mut self, partition: &TopicPartition, end: Offset) {
         let Some(copied) = self.partitions.get_mut(partition) else { return };
         copied.is_behind = false;
+        copied.epoch = self.consumer.position_epoch(partition).or(copied.epoch);
 
         // Otherwise an interruption would look the end up again, and skip what has arrived since.
         if !matches!(copied.position, Position::Offset(_)) {
@@ -266,8 +276,12 @@ impl SourceTask {
 
     /// Leaves a partition that the consumer has dropped to the next refresh, unless the error fails the task.
     fn handle_failure(&mut self, partition: &TopicPartition, error: &ConsumeError) -> Result<()> {
-        let reset =
-            self.position_after(partition, error).map_err(|error| Side::Source.blame(error.about(partition)))?;
+        let reset = match self.consumer.restored_end(partition) {
+            Some(end) => self.rewind(partition, end),
+            None => {
+                self.position_after(partition, error).map_err(|error| Side::Source.blame(error.about(partition)))?
+            }
+        };
 
         if let Some(copied) = self.partitions.get_mut(partition) {
             copied.is_assigned = false;
@@ -279,6 +293,25 @@ impl SourceTask {
         }
         self.replicas.refresh.hurry();
         Ok(())
+    }
+
+    /// Where to go on after a restore of the source has ended a partition at `end`; `None` for the same place.
+    fn rewind(&mut self, partition: &TopicPartition, end: Offset) -> Option<Position> {
+        self.fetched.retain(|(other, _)| other != partition);
+        let copied = self.partitions.get_mut(partition)?;
+        if !matches!(copied.position, Position::Offset(next) if next > end) {
+            return None;
+        }
+
+        // An offset sync must not span the restore.
+        copied.open = None;
+        copied.last_sync = None;
+        let message = format!(
+            "the source was restored, so {partition} goes back to offset {end}. The copy keeps the later records that \
+             the source has lost."
+        );
+        self.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
+        Some(Position::Offset(end))
     }
 
     /// Where to go on after a failure, once the next refresh has found the partition; `None` for the same place.
@@ -317,7 +350,7 @@ impl SourceTask {
             if batch.records.len() > before
                 && let Some(span) = copied.open
             {
-                batch.offsets.push(format::position(copied.key.clone(), span.end - 1, copied.ids));
+                batch.offsets.push(format::position(copied.key.clone(), span.end - 1, copied.ids, copied.epoch));
             }
 
             let is_batch_full = records.len() > 0;
@@ -338,7 +371,7 @@ impl SourceTask {
 
         for copied in self.partitions.values_mut().filter(|copied| copied.is_dirty) {
             if let Position::Offset(next) = copied.position {
-                batch.offsets.push(format::position(copied.key.clone(), next.0 - 1, copied.ids));
+                batch.offsets.push(format::position(copied.key.clone(), next.0 - 1, copied.ids, copied.epoch));
                 copied.is_dirty = false;
             }
         }
@@ -392,6 +425,7 @@ impl Copied {
             );
             warnings.raise(WarningKind::LostInput, topic, message);
             self.position = Position::Earliest;
+            self.epoch = None;
             self.is_assigned = false;
             // An offset sync must not span both topics.
             self.open = None;

@@ -126,13 +126,14 @@ async fn tasks_pass_bytes_through_unless_a_converter_is_named() {
 #[tokio::test]
 async fn positions_have_javas_format_and_others_are_refused() {
     let ids = TopicIds { source: Uuid(1), target: Uuid(2) };
-    let position = format::position(format::source_partition("old", &orders(2)), 41, ids);
+    let epoch = Some(highwater_base::ids::LeaderEpoch(7));
+    let position = format::position(format::source_partition("old", &orders(2)), 41, ids, epoch);
     assert_eq!(position.partition.to_string(), r#"{"cluster":"old","partition":2,"topic":"orders"}"#);
     let parsed = format::parse_position(&position.partition, position.offset.as_ref().unwrap());
-    assert_eq!(parsed, Some(("old".to_owned(), orders(2), StoredPosition { next: 42, ids })));
+    assert_eq!(parsed, Some(("old".to_owned(), orders(2), StoredPosition { next: 42, ids, epoch })));
     let (.., of_java) =
         format::parse_position(&position.partition, json!({"offset": 41}).as_object().unwrap()).unwrap();
-    assert_eq!(of_java, StoredPosition { next: 42, ids: TopicIds::default() });
+    assert_eq!(of_java, StoredPosition { next: 42, ids: TopicIds::default(), epoch: None });
 
     let is_accepted = async |partition: &SourcePartition, offset: serde_json::Value| {
         let offset = SourceOffset { partition: partition.clone(), offset: offset.as_object().cloned() };

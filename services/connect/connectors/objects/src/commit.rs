@@ -14,6 +14,7 @@
 //! * A state is replaced only after all that it lists is published. So a staged object of an earlier epoch is garbage.
 //! * No two states are equal, so a writer that has missed one can never swap again.
 //! * An offset applies only to the topic whose id the state has. An offset without an id is adopted by the next claim.
+//! * Only a restore of the cluster moves a claim's offset back. The objects of the lost records stay.
 //!
 //! Nothing is ever produced twice, so the invariants hold with wall-clock flushes and partitioners, a changed
 //! configuration, and a topic that was compacted in between. The state does not grow, so there is no log to prune.
@@ -82,6 +83,9 @@ struct State {
     topic_id: Option<String>,
     /// The deleted topic before that one. A writer with outdated metadata must not go back to it.
     former_topic_id: Option<String>,
+    /// Kafka's leader epoch for `offset`. Earlier releases reject the field, so only a restored partition has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    leader_epoch: Option<i32>,
     /// Where the staged objects of this commit belong, in the order of their numbers.
     objects: Vec<String>,
 }
@@ -103,13 +107,20 @@ impl State {
             Some(offset) if self.topic_id.is_none() => (Some(offset), Resumption::Adopted(offset)),
             Some(offset) => (Some(0), Resumption::Restarted(offset)),
         };
-        Ok((Self { offset, topic_id: topic_id.cloned(), former_topic_id: self.topic_id, ..self }, resumption))
+        Ok((
+            Self { offset, topic_id: topic_id.cloned(), former_topic_id: self.topic_id, leader_epoch: None, ..self },
+            resumption,
+        ))
     }
 }
 
 impl Claim {
     pub(crate) fn offset(&self) -> Option<i64> {
         self.state.offset
+    }
+
+    pub(crate) fn leader_epoch(&self) -> Option<i32> {
+        self.state.leader_epoch
     }
 }
 
@@ -140,11 +151,22 @@ impl Ledger {
     /// outcome is unknown until the next claim.
     pub(crate) async fn commit(&self, claim: &mut Claim, objects: Vec<Object>, offset: i64) -> Result<()> {
         assert!(claim.offset().is_none_or(|old| old <= offset), "a commit never goes back");
+        self.replace(claim, objects, Some(offset)).await
+    }
+
+    /// Stores a leader epoch with the offset that is valid in it.
+    pub(crate) async fn set_position(&self, claim: &mut Claim, leader_epoch: i32, offset: Option<i64>) -> Result<()> {
+        claim.state.leader_epoch = Some(leader_epoch);
+        self.replace(claim, Vec::new(), offset).await
+    }
+
+    async fn replace(&self, claim: &mut Claim, objects: Vec<Object>, offset: Option<i64>) -> Result<()> {
         let state = State {
             epoch: claim.state.epoch,
             sequence: claim.state.sequence + 1,
             writer: self.writer.clone(),
-            offset: Some(offset),
+            offset,
+            leader_epoch: claim.state.leader_epoch,
             topic_id: claim.state.topic_id.clone(),
             former_topic_id: claim.state.former_topic_id.clone(),
             objects: objects.iter().map(|object| object.path.clone()).collect(),

@@ -9,7 +9,7 @@
 //! * All open objects of a partition are completed together. So the complete ones have exactly the records below one
 //!   offset, which is what a commit needs.
 //! * An object is named after its first record's topic, partition and offset, which no other object has. If an earlier
-//!   topic had the same name, the topic id is added.
+//!   topic had the same name, the topic id is added, and after a restore of the cluster its number.
 
 mod partition;
 #[cfg(test)]
@@ -21,8 +21,8 @@ use std::collections::BTreeMap;
 
 use highwater_calendar_zoned::wall_clock_ms;
 use highwater_connect_api::{
-    Config, Error, ErrorKind, Flush, Origin, Pending, Problem, Record, Rejections, Result, Sink, SinkBatch,
-    SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
+    Config, Error, ErrorKind, Flush, LeaderEpochs, Origin, Pending, Problem, Record, Rejections, Result, Sink,
+    SinkBatch, SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
 };
 use jiff::tz::TimeZone;
 
@@ -255,6 +255,20 @@ impl Sink for ObjectSink {
             let opened = concurrently(opening).await?;
             self.partitions.extend(names.iter().cloned().zip(opened));
             Ok(self.offsets().filter(|(name, _)| names.contains(name)).collect())
+        })
+    }
+
+    fn leader_epochs(&self) -> LeaderEpochs {
+        self.partitions.iter().filter_map(|(name, partition)| Some((name.clone(), partition.leader_epoch()?))).collect()
+    }
+
+    fn set_positions<'a>(&'a mut self, epochs: &'a LeaderEpochs, rewound: &'a SinkOffsets) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let Self { partitions, ledger, settings, .. } = self;
+            let moves = partitions.iter_mut().filter_map(|(name, partition)| {
+                Some(partition.set_position(ledger, settings, *epochs.get(name)?, rewound.get(name).copied()))
+            });
+            concurrently(moves).await.map(drop)
         })
     }
 

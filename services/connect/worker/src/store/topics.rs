@@ -1,7 +1,7 @@
 //! Creates the configuration, offsets and status topics, and keeps checking that they can hold the workers' state.
 //!
 //! Invariants:
-//! * Only a starting worker creates a topic. One that is deleted or replaced later is a [`Damage`].
+//! * Only a starting worker creates a topic. One that is deleted, replaced or restored later is a [`Damage`].
 //! * Every partition of the offsets and status topics is read, also one that is added later.
 
 use std::rc::Rc;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::TopicPartition;
-use highwater_connect_api::{Error, Result};
+use highwater_connect_api::{Error, Result, restore};
 
 use super::{Store, read_from};
 use crate::Level;
@@ -56,13 +56,24 @@ pub(super) async fn keep_checking(node: &Node) {
 /// Records whether a store's topic is damaged, and follows its new partitions. An error means that it is not known.
 pub(crate) async fn check(node: &Node, store: Store) -> Result<()> {
     let name = &store.topic(&node.settings).name;
-    let loaded_id = node.read().stores.layouts[&store].id;
-    let Some(layout) = admin(node).layout(name).await?.filter(|layout| layout.id == loaded_id) else {
+    let known = node.read().stores.layouts[&store];
+    let Some(layout) = admin(node).layout(name).await?.filter(|layout| layout.id == known.id) else {
         let error = Error::unavailable(format_args!("topic {name} was deleted, and with it the workers' state"))
             .with_remedy("Restore its records if you can, and restart all workers.");
         note_damage(node, store, Some(Damage { error, is_lost: true }));
         return Ok(());
     };
+
+    if known.leader_epoch.zip(layout.leader_epoch).is_some_and(|(known, current)| restore::is_between(known, current)) {
+        let error =
+            Error::unavailable(format_args!("the cluster was restored, so the copy of topic {name} is invalid"))
+                .with_remedy("Restart all workers.");
+        note_damage(node, store, Some(Damage { error, is_lost: true }));
+        return Ok(());
+    }
+    if layout.leader_epoch > known.leader_epoch {
+        node.change(|shared| shared.stores.layouts.insert(store, layout));
+    }
 
     if store != Store::Configs {
         for partition in add_partitions(node, store, layout) {

@@ -5,21 +5,24 @@
 //!
 //! The sink gets only records of the topic id with which it has opened their partition. If a topic is created again,
 //! the task flushes the sink and starts over with a new sink and a new client.
+//!
+//! A restore of the cluster ends the run. The next one moves offsets beyond the restored logs back to their ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::ids::{Offset, TopicId};
+use highwater_base::ids::{LeaderEpoch, Offset, TopicId};
 use highwater_client_machine::{Command, Completion, ConsumeError, Event, Operation, Position, TopicPartition, Topics};
 use highwater_connect_api::{
-    AclOperation, Backlog, Error, Flush, Lag, Need, Origin, Result, Sink, SinkBatch, SinkOffsets, SourceOffsets, Task,
-    TopicIds, WarningKind,
+    AclOperation, Backlog, Error, Flush, Lag, LeaderEpochs, Need, Origin, Result, Sink, SinkBatch, SinkOffsets,
+    SourceOffsets, Task, TopicIds, WarningKind,
 };
 use highwater_wire::{ErrorCode, Uuid, records};
 
 use super::dead_letters::DeadLetters;
+use super::rewind::StoredPosition;
 use super::subscription::ReadableTopics;
 use super::{Request, Run, wrong_direction};
 use crate::Bug;
@@ -58,6 +61,8 @@ struct Partition {
     id: Arc<TopicPartition>,
     topic: Arc<str>,
     topic_id: Option<TopicId>,
+    /// The leader epoch in which it was opened.
+    epoch: Option<LeaderEpoch>,
     /// Whether `position` was out of range, and nothing has been read since.
     is_reset: bool,
     /// The records that the sink has been given, and has neither written nor rejected.
@@ -175,9 +180,11 @@ impl Reader<'_> {
         let names: BTreeSet<_> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
         self.run.recipe.require(names.iter().map(|name| Need::topic(AclOperation::Read, name)).collect()).await?;
 
-        let topic_ids = self.topic_ids(names).await?;
+        let topic_ids = self.admin().topic_ids(&Vec::from_iter(names)).await?;
+        let epochs = self.admin().leader_epochs(&partitions).await?;
         let printed: TopicIds = topic_ids.iter().map(|(name, id)| (name.clone(), Uuid(id.0).to_string())).collect();
         let mut stored = self.sink.open(&partitions, &committed, &printed).await?;
+        self.rewind(&mut stored, &committed, &epochs).await?;
         if self.run.host.is_planted(Bug::TargetOffsetsIgnored) {
             stored.clear();
         }
@@ -190,6 +197,7 @@ impl Reader<'_> {
                 id: Arc::new(partition.clone()),
                 topic: partition.topic.as_str().into(),
                 topic_id: topic_ids.get(&partition.topic).copied(),
+                epoch: epochs.get(&partition).copied().map(LeaderEpoch),
                 is_reset: false,
                 backlog: None,
                 position: durable,
@@ -207,9 +215,46 @@ impl Reader<'_> {
         Ok(())
     }
 
-    async fn topic_ids(&self, names: BTreeSet<&str>) -> Result<BTreeMap<String, TopicId>> {
-        let admin = Admin { host: Rc::clone(&self.run.host), session: self.session.clone() };
-        admin.topic_ids(&Vec::from_iter(names)).await
+    fn admin(&self) -> Admin {
+        Admin { host: Rc::clone(&self.run.host), session: self.session.clone() }
+    }
+
+    /// Makes the target's offsets valid in the current `epochs`.
+    async fn rewind(&mut self, stored: &mut SinkOffsets, committed: &SinkOffsets, epochs: &LeaderEpochs) -> Result<()> {
+        let admin = self.admin();
+        let stored_epochs = self.sink.leader_epochs();
+        let mut rewound = SinkOffsets::new();
+        for (partition, current) in epochs {
+            let Some(&offset) = stored.get(partition) else { continue };
+            let epoch = stored_epochs.get(partition).copied().map(LeaderEpoch);
+            let position = StoredPosition { offset, epoch, committed: committed.get(partition).copied() };
+            let end_after = async |earlier| admin.restored_end(partition, earlier).await;
+            if let Some(end) = position.rewound(LeaderEpoch(*current), end_after).await? {
+                rewound.insert(partition.clone(), end);
+            }
+        }
+        self.sink.set_positions(epochs, &rewound).await?;
+
+        for (partition, end) in rewound {
+            let message = format!(
+                "the cluster was restored, so {partition} goes back from offset {} to {end}. The target keeps the \
+                 records in between, which the topic has lost.",
+                stored[&partition]
+            );
+            self.run.recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
+            stored.insert(partition, end);
+        }
+        Ok(())
+    }
+
+    /// Fails after a restore, before the sink gets a record or the group an offset.
+    fn check_epochs(&self) -> Result<()> {
+        for (partition, state) in &self.partitions {
+            if let Some(epoch) = state.epoch {
+                self.session.check_epoch(partition, epoch)?;
+            }
+        }
+        Ok(())
     }
 
     /// Takes all partitions of a response together, so that the sink gets few, large batches.
@@ -218,6 +263,7 @@ impl Reader<'_> {
         while let Some(Event::Completion(next)) = self.session.take_if(|event| matches!(event, Event::Completion(_))) {
             completions.push(next);
         }
+        self.check_epochs()?;
 
         for completion in completions {
             match completion {
@@ -369,6 +415,7 @@ impl Reader<'_> {
         self.note_backlogs();
         self.note_durable(durable);
         self.run.note(|progress| progress.set_lag(self.lag()));
+        self.check_epochs()?;
         self.commit_durable().await;
         Ok(())
     }

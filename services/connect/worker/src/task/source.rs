@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::ids::{Offset, TopicId};
+use highwater_base::ids::{LeaderEpoch, Offset, TopicId};
 use highwater_base::time::Instant;
 use highwater_client_machine::{OutgoingRecord, TopicPartition, TransactionStep};
 use highwater_connect_api::{
     AclOperation, Committed, Error, Need, Object, Pending, Record, Result, Source, SourceBatch, SourceOffset,
-    SourcePartition, Task,
+    SourcePartition, Task, restore,
 };
 use tokio::sync::oneshot;
 
@@ -59,6 +59,8 @@ struct Writer<'a> {
     /// Topics for which the owner's permission has been checked. The main thread keeps checking it.
     writable_topics: BTreeSet<Arc<str>>,
     stored: ConnectorOffsets,
+    /// The leader epoch of the offsets topic at the last commit.
+    offsets_epoch: Option<LeaderEpoch>,
     boundary: Boundary,
     in_flight: VecDeque<Pending<'static, Result<BTreeMap<TopicPartition, Offset>>>>,
     open: Transaction,
@@ -122,6 +124,7 @@ async fn start(run: &Run) -> Result<(Writer<'_>, Box<dyn Source>)> {
         topic_ids: BTreeMap::new(),
         writable_topics: BTreeSet::new(),
         stored,
+        offsets_epoch: None,
         boundary,
         in_flight: VecDeque::new(),
         open: Transaction::default(),
@@ -407,13 +410,26 @@ impl Writer<'_> {
             self.stored.entry(&offset).into_record(&self.run.recipe.settings)
         };
         let records = self.open.offsets.iter().map(record).chain(annotations).collect();
+        self.follow_offsets_epoch()?;
         self.acknowledgement(self.producer.produce(records)).await?;
+        self.follow_offsets_epoch()?;
 
         let committed = std::mem::take(&mut self.open);
         self.transact(TransactionStep::Commit(None)).await?;
         self.run.note(|progress| progress.records += committed.records);
         self.run.note_progress();
         Ok(summary)
+    }
+
+    /// Fails after a restore of the cluster, since a later offset would hide the records that it has lost.
+    fn follow_offsets_epoch(&mut self) -> Result<()> {
+        let Some(current) = self.producer.leader_epoch(&self.run.recipe.settings.offset_topic.name) else {
+            return Ok(());
+        };
+        if self.offsets_epoch.replace(current).is_some_and(|earlier| restore::is_between(earlier, current)) {
+            return Err(Error::unavailable("the cluster was restored, and may lack this task's last records"));
+        }
+        Ok(())
     }
 
     async fn transact(&self, step: TransactionStep) -> Result<()> {

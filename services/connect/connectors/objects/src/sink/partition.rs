@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use highwater_connect_api::{Data, Error, Origin, Result};
+use highwater_connect_api::{Data, Error, Origin, Result, restore};
 
 use super::Settings;
 use crate::commit::{Claim, Ledger, Object};
@@ -47,6 +47,30 @@ impl Partition {
 
     pub(super) fn committed(&self) -> Option<i64> {
         self.claim.offset()
+    }
+
+    pub(super) fn leader_epoch(&self) -> Option<i32> {
+        self.claim.leader_epoch()
+    }
+
+    /// Moves a partition that was just opened into the current leader epoch, and back to a `rewound` offset.
+    pub(super) async fn set_position(
+        &mut self,
+        ledger: &Ledger,
+        settings: &Settings,
+        epoch: i32,
+        rewound: Option<i64>,
+    ) -> Result<()> {
+        let restores = epoch / restore::EPOCH_STEP;
+        if restores == 0 && rewound.is_none() {
+            return Ok(());
+        }
+
+        // An object with lost records may start at the same offset as a new one.
+        self.name_suffix += &format!("{}r{restores}", settings.delimiter);
+        self.end = rewound.or(self.committed());
+        self.complete_end = self.end;
+        ledger.set_position(&mut self.claim, epoch, self.end).await
     }
 
     pub(super) fn open_objects(&self) -> usize {

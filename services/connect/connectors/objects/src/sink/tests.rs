@@ -258,3 +258,21 @@ fn a_key_that_cannot_be_honoured_is_named() {
         assert_eq!(problems(key, value).iter().map(|problem| &problem.key).collect::<Vec<_>>(), [key]);
     }
 }
+
+#[tokio::test]
+async fn offsets_that_a_restore_uses_again_overwrite_no_object() {
+    let mut scene = Scene::new(&[("flush.size", "1")]).await;
+    scene.sink.set_positions(&[(partition(0), 3)].into(), &SinkOffsets::new()).await.unwrap();
+    scene.put([record(0, 0, "1"), record(0, 1, "2")]).await.unwrap();
+    assert_eq!(scene.open().await, [2]);
+    assert_eq!(scene.sink.leader_epochs(), LeaderEpochs::new(), "an earlier release can still read the state");
+
+    let epochs = LeaderEpochs::from([(partition(0), 65_539)]);
+    scene.sink.set_positions(&epochs, &[(partition(0), 1)].into()).await.unwrap();
+    assert_eq!(scene.open().await, [1]);
+    assert_eq!(scene.sink.leader_epochs(), epochs);
+
+    scene.sink.set_positions(&epochs, &SinkOffsets::new()).await.unwrap();
+    scene.put([record(0, 1, "3")]).await.unwrap();
+    assert_eq!(scene.paths(), ["0", "1+r1", "1"].map(|end| format!("topics/t/partition=0/t+0+000000000{end}.json")));
+}

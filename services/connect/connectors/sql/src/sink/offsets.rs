@@ -5,12 +5,14 @@
 //!   successor reads the offset, or it writes nothing. That also settles a commit whose outcome its task never learned.
 //! * Rows are never deleted, so an epoch never repeats.
 //! * An offset counts only for the topic whose id is beside it. One without an id is adopted at the next takeover.
+//! * The *leader epoch* is Kafka's. It shows whether the cluster was restored after the offset was stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::PartitionIndex;
 use highwater_connect_api::{
-    Context, Error, ErrorKind, OffsetChange, Result, SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
+    Context, Error, ErrorKind, LeaderEpochs, OffsetChange, Result, SinkOffsets, TopicIds, TopicPartition, WarningKind,
+    Warnings,
 };
 
 use super::settings::Settings;
@@ -21,6 +23,7 @@ use crate::dialect::{Dialect, TableName};
 /// After this long without a statement the server ends a transaction, so that a frozen task releases its locks.
 const IDLE_SECONDS_MAX: u32 = 20;
 const TOPIC_ID: &str = "topic_id varchar(36)";
+const LEADER_EPOCH: &str = "leader_epoch integer";
 const KEY: [&str; 4] = ["group_id", "connector", "topic", "partition_id"];
 
 /// The rows of one connector.
@@ -33,7 +36,15 @@ pub struct OffsetTable {
     owner: [String; 2],
     /// The epochs of the partitions that this task has taken over.
     epochs: BTreeMap<TopicPartition, i64>,
+    /// The stored leader epochs; `None` if the table lacks their column.
+    leader_epochs: Option<LeaderEpochs>,
     warnings: Warnings,
+}
+
+/// Which columns a table has of those that earlier releases did not create.
+struct Columns {
+    has_topic_ids: bool,
+    has_leader_epochs: bool,
 }
 
 /// A partition's epoch and offset.
@@ -50,6 +61,7 @@ impl OffsetTable {
             name,
             owner,
             epochs: BTreeMap::new(),
+            leader_epochs: None,
             warnings: context.warnings.clone(),
         }
     }
@@ -65,7 +77,7 @@ impl OffsetTable {
             return Ok(SinkOffsets::new());
         }
 
-        let has_topic_ids = self.create(connection).await?;
+        let Columns { has_topic_ids, has_leader_epochs } = self.create(connection).await?;
         self.begin(connection).await?;
         if has_topic_ids {
             self.report_recreated(connection, partitions, topic_ids).await?;
@@ -79,10 +91,42 @@ impl OffsetTable {
         }
         connection.execute(&statements.join("; ")).await?;
         let stored = self.lock(connection, partitions.iter()).await?;
+        if has_leader_epochs {
+            self.leader_epochs = Some(self.read_leader_epochs(connection).await?);
+        }
         self.end(connection, "COMMIT").await?;
 
         self.epochs.extend(stored.iter().map(|(partition, (epoch, _))| (partition.clone(), *epoch)));
         Ok(stored.into_iter().filter_map(|(partition, (_, offset))| Some((partition, offset?))).collect())
+    }
+
+    /// The leader epochs that the last takeover has read.
+    pub fn leader_epochs(&self) -> LeaderEpochs {
+        self.leader_epochs.clone().unwrap_or_default()
+    }
+
+    /// Stores leader epochs and rewound offsets in one transaction, unless nothing changes.
+    pub async fn set_positions(
+        &self,
+        connection: &mut Connection,
+        leader_epochs: &LeaderEpochs,
+        rewound: &SinkOffsets,
+    ) -> Result<()> {
+        let mut statements = Vec::new();
+        for (partition, epoch) in leader_epochs {
+            if self.leader_epochs.as_ref().is_some_and(|stored| stored.get(partition) != Some(epoch)) {
+                statements.push(self.update(partition, &format!("leader_epoch = {epoch}")));
+            }
+        }
+        for (partition, offset) in rewound {
+            statements.push(self.update(partition, &format!("next_offset = {offset}")));
+        }
+        if statements.is_empty() {
+            return Ok(());
+        }
+
+        self.begin_for(connection, leader_epochs).await?;
+        self.end(connection, &format!("{}; COMMIT", statements.join("; "))).await
     }
 
     pub fn release(&mut self, partitions: &[TopicPartition]) {
@@ -92,12 +136,16 @@ impl OffsetTable {
     }
 
     /// Begins a transaction that writes records of these partitions, if the task still owns them.
-    pub async fn begin_for(&self, connection: &mut Connection, ends: &SinkOffsets) -> Result<()> {
+    pub async fn begin_for<T>(
+        &self,
+        connection: &mut Connection,
+        partitions: &BTreeMap<TopicPartition, T>,
+    ) -> Result<()> {
         self.begin(connection).await?;
-        let stored = self.lock(connection, ends.keys()).await?;
+        let stored = self.lock(connection, partitions.keys()).await?;
         let is_owned =
             |partition| stored.get(partition).is_some_and(|(epoch, _)| self.epochs.get(partition) == Some(epoch));
-        let Some(lost) = ends.keys().find(|partition| !is_owned(partition)) else { return Ok(()) };
+        let Some(lost) = partitions.keys().find(|partition| !is_owned(partition)) else { return Ok(()) };
 
         self.roll_back(connection).await?;
         Err(Error::failed(format_args!("fenced: another task has taken over {}-{}", lost.topic, lost.index))
@@ -127,11 +175,16 @@ impl OffsetTable {
             OffsetChange::Sink(_) | OffsetChange::Source(_) => return Ok(()),
         };
 
-        let has_topic_ids = self.create(connection).await?;
-        if has_topic_ids && let OffsetChange::Sink(offsets) = change {
-            // The user means the topic that has the name now.
+        let Columns { has_topic_ids, has_leader_epochs } = self.create(connection).await?;
+        if let OffsetChange::Sink(offsets) = change {
+            // The user means the topic that has the name now, with the records that it has now.
             for (partition, _) in offsets {
-                statements += &format!("; {}", self.bind(partition, None));
+                if has_topic_ids {
+                    statements += &format!("; {}", self.bind(partition, None));
+                }
+                if has_leader_epochs {
+                    statements += &format!("; {}", self.update(partition, "leader_epoch = NULL"));
+                }
             }
         }
 
@@ -160,34 +213,57 @@ impl OffsetTable {
         Ok(())
     }
 
-    /// Creates or extends the table, and returns whether it has the column of topic ids.
-    async fn create(&self, connection: &mut Connection) -> Result<bool> {
+    async fn read_leader_epochs(&self, connection: &mut Connection) -> Result<LeaderEpochs> {
+        let query = format!("SELECT topic, partition_id, leader_epoch FROM {} WHERE {}", self.table, self.is_own());
+        let rows = connection.query(&query).await?;
+        let epochs = rows.iter().filter_map(|row| {
+            let partition = TopicPartition::new(row.text(0)?, PartitionIndex(row.integer(1)?.try_into().ok()?));
+            Some((partition, row.integer(2)?.try_into().ok()?))
+        });
+        Ok(epochs.collect())
+    }
+
+    /// Creates or extends the table.
+    async fn create(&self, connection: &mut Connection) -> Result<Columns> {
         let text = if self.dialect == Dialect::Postgres { "text" } else { "varbinary(1000)" };
         let definition = format!(
             "group_id {text} NOT NULL, connector {text} NOT NULL, topic {text} NOT NULL, partition_id integer NOT NULL, \
-             next_offset bigint, epoch bigint NOT NULL, {TOPIC_ID}, PRIMARY KEY ({})",
+             next_offset bigint, epoch bigint NOT NULL, {TOPIC_ID}, {LEADER_EPOCH}, PRIMARY KEY ({})",
             KEY.join(", ")
         );
-        let has_topic_ids = |columns: &[Column]| find_column(columns, "topic_id").is_some();
-        if has_topic_ids(&tables::ensure(connection, &self.name, &definition).await?.columns) {
+        let columns = &tables::ensure(connection, &self.name, &definition).await?.columns;
+
+        let has_topic_ids = self.ensure_column(connection, columns, TOPIC_ID).await?;
+        if !has_topic_ids {
+            let statement = self.add_column(TOPIC_ID);
+            let message =
+                format!("the start of a re-created topic would be skipped. As the table's owner, run {statement}.");
+            self.warnings.raise(WarningKind::WeakDelivery, &self.table, message);
+        }
+        // Without leader epochs, the worker recognizes a restore by the group's offsets.
+        Ok(Columns { has_topic_ids, has_leader_epochs: self.ensure_column(connection, columns, LEADER_EPOCH).await? })
+    }
+
+    /// Adds a column unless it is among `columns`, and returns whether the table has it then.
+    async fn ensure_column(&self, connection: &mut Connection, columns: &[Column], definition: &str) -> Result<bool> {
+        let (name, _) = definition.split_once(' ').expect("a type follows the name");
+        if find_column(columns, name).is_some() {
             return Ok(true);
         }
 
         // Another task may be faster, and a user who does not own the table keeps working without the column.
-        let statement = format!("ALTER TABLE {} ADD COLUMN {TOPIC_ID}", self.table);
-        match connection.execute(&statement).await {
+        match connection.execute(&self.add_column(definition)).await {
             Ok(()) => Ok(true),
-            Err(error) if error.kind == ErrorKind::Config => {
-                let message =
-                    format!("the start of a re-created topic would be skipped. As the table's owner, run {statement}.");
-                self.warnings.raise(WarningKind::WeakDelivery, &self.table, message);
-                Ok(false)
-            }
+            Err(error) if error.kind == ErrorKind::Config => Ok(false),
             Err(error) => {
                 let columns = connection.describe_table(&self.name).await?.unwrap_or_default();
-                if has_topic_ids(&columns) { Ok(true) } else { Err(error) }
+                if find_column(&columns, name).is_some() { Ok(true) } else { Err(error) }
             }
         }
+    }
+
+    fn add_column(&self, definition: &str) -> String {
+        format!("ALTER TABLE {} ADD COLUMN {definition}", self.table)
     }
 
     async fn begin(&self, connection: &mut Connection) -> Result<()> {
@@ -250,9 +326,14 @@ impl OffsetTable {
     /// The statement that sets a row's topic id, and discards an offset that was stored with another.
     fn bind(&self, partition: &TopicPartition, topic_id: Option<&str>) -> String {
         let id = topic_id.map_or("NULL".to_owned(), |id| self.dialect.text(id));
+        let offset = format!("CASE WHEN topic_id <> {id} THEN NULL ELSE next_offset END");
+        self.update(partition, &format!("next_offset = {offset}, topic_id = {id}"))
+    }
+
+    /// An UPDATE of a partition's row.
+    fn update(&self, partition: &TopicPartition, assignments: &str) -> String {
         format!(
-            "UPDATE {} SET next_offset = CASE WHEN topic_id <> {id} THEN NULL ELSE next_offset END, topic_id = {id} \
-             WHERE {} AND topic = {} AND partition_id = {}",
+            "UPDATE {} SET {assignments} WHERE {} AND topic = {} AND partition_id = {}",
             self.table,
             self.is_own(),
             self.dialect.text(&partition.topic),

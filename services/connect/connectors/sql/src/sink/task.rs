@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use highwater_connect_api::{
-    Backlog, Error, ErrorKind, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets,
-    TopicIds, TopicPartition, WarningKind, Warnings,
+    Backlog, Error, ErrorKind, Flush, LeaderEpochs, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch,
+    SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
 };
 
 use super::change::{Change, Extras};
@@ -285,6 +285,18 @@ impl Sink for SinkTask {
             // The earlier owner may have committed to the database, and ended before it committed the group's offsets.
             self.committed.extend(stored.clone());
             Ok(stored)
+        })
+    }
+
+    fn leader_epochs(&self) -> LeaderEpochs {
+        self.offsets.leader_epochs()
+    }
+
+    fn set_positions<'a>(&'a mut self, epochs: &'a LeaderEpochs, rewound: &'a SinkOffsets) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            self.offsets.set_positions(&mut self.writer.connection, epochs, rewound).await?;
+            self.committed.extend(rewound.clone());
+            Ok(())
         })
     }
 
