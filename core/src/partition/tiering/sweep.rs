@@ -22,14 +22,14 @@ pub(super) struct Sweep {
     epoch: LeaderEpoch,
     /// The parts of the manifest that are yet to be read.
     unread: Vec<ObjectId>,
-    /// The nonces of the objects that it names.
-    referenced: BTreeSet<u64>,
+    /// The versions and nonces of the objects that it names.
+    referenced: BTreeSet<(u64, u64)>,
 }
 
 impl Sweep {
     pub fn new(pointer: Arc<RemoteLog>, epoch: LeaderEpoch, image_offset: Offset) -> Self {
         let unread = Vec::from_iter(pointer.manifest.root);
-        let referenced = unread.iter().map(|root| root.nonce).collect();
+        let referenced = unread.iter().map(|root| (root.version, root.nonce)).collect();
         Self { pointer, image_offset, listed: None, epoch, unread, referenced }
     }
 
@@ -39,7 +39,7 @@ impl Sweep {
             let manifest = cache.manifest(now, self.pointer.id, object)?;
             self.unread.pop();
             for entry in &manifest.entries {
-                self.referenced.insert(entry.object.nonce);
+                self.referenced.insert((entry.object.version, entry.object.nonce));
                 if entry.is_page() && !planted::is(Bug::TierReferencedDeleted) {
                     self.unread.push(entry.object);
                 }
@@ -51,6 +51,6 @@ impl Sweep {
     pub fn is_garbage(&self, object: &ObjectId) -> bool {
         assert!(self.unread.is_empty(), "the manifest is read before objects are listed");
         let is_decided = object.leader_epoch < self.epoch.0 || object.version <= self.pointer.manifest.version;
-        is_decided && !self.referenced.contains(&object.nonce)
+        is_decided && !self.referenced.contains(&(object.version, object.nonce))
     }
 }
