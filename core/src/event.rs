@@ -5,6 +5,7 @@ mod wait;
 
 mod audit;
 mod integrity;
+mod restore_point;
 mod share;
 mod tiering;
 
@@ -18,6 +19,7 @@ use highwater_security::sasl::Mechanism;
 
 pub use self::audit::{Change, Requester};
 pub use self::integrity::IntegrityEvent;
+pub use self::restore_point::PointEvent;
 pub use self::share::{ShareEvent, ShareWarning};
 pub use self::tiering::{TieringEvent, TieringTask};
 pub use self::wait::Wait;
@@ -327,6 +329,8 @@ pub enum Event {
     Share(Box<ShareEvent>),
     /// Something about tiered storage.
     Tiering(TieringEvent),
+    /// A restore point was stored, or is delayed.
+    RestorePoint(PointEvent),
     /// The active controller has made a decision or rejected a request.
     Controller(ControllerEvent),
     /// Something has happened in the quorum that keeps the metadata.

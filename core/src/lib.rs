@@ -23,6 +23,7 @@ pub mod message;
 pub mod outbox;
 pub mod partition;
 pub mod peer;
+pub mod restore;
 pub mod shard;
 mod timeouts;
 

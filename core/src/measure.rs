@@ -43,6 +43,8 @@ pub struct Measures {
     pub shares: Vec<ShareMeasures>,
     /// The tiered partitions that are led here.
     pub tiers: Vec<TierMeasures>,
+    /// The age of the newest restore point, on the broker that coordinates them.
+    pub restore_point_age: Option<Duration>,
     /// The newest metadata, once this start is registered in them.
     pub image: Option<Arc<Image>>,
 }
@@ -204,6 +206,7 @@ impl Measures {
         self.scrubbed_bytes += other.scrubbed_bytes;
         other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
         self.space = self.space.or(other.space);
+        self.restore_point_age = self.restore_point_age.or(other.restore_point_age);
         self.logs.append(&mut other.logs);
         self.tiers.append(&mut other.tiers);
         self.shares.append(&mut other.shares);

@@ -22,6 +22,7 @@ use crate::group::{GroupClientRequest, GroupResponse};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
 use crate::log::{History, RecordError, TransactionEnd};
 use crate::metadata::Image;
+use crate::remote::point::step::{Report, StepRequest};
 use crate::replicated::Asker;
 use crate::time::{Instant, WallMs};
 pub use crate::txn::InTransaction;
@@ -245,6 +246,8 @@ pub enum PartitionRequest {
     DescribeLogDirs,
     /// Serve a share group.
     Share(Box<ShareRequest>),
+    /// Perform a step of a restore point.
+    RestorePoint(Arc<StepRequest>),
 }
 
 /// Responses to [`PartitionRequest`]s: outcomes in the order of the request's partitions.
@@ -266,6 +269,8 @@ pub enum PartitionResponse {
     RecordsDeleted(Vec<Result<Offset, ErrorCode>>),
     /// To `Share`.
     Share(ShareResponse),
+    /// To `RestorePoint`.
+    RestorePoint(Box<Report>),
     /// To `DescribeLogDirs`.
     LogDirs {
         /// The state of tiered storage.

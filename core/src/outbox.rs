@@ -289,6 +289,8 @@ pub enum Job {
     Share(Box<crate::partition::ShareJob>),
     /// Read or check records for tiered storage.
     Tier(Box<crate::partition::TierJob>),
+    /// Read records for a restore point.
+    ReadPiece(Box<crate::partition::PieceJob>),
     /// Hash a password, or check a signature.
     CheckCredentials(Check),
 }
@@ -314,6 +316,8 @@ pub enum JobOutput {
     Share(io::Result<crate::partition::ShareJobOutput>),
     /// The result of [`Job::Tier`].
     Tier(Box<crate::partition::TierJobOutput>),
+    /// The result of [`Job::ReadPiece`].
+    PieceRead(Box<crate::partition::PieceRead>),
     /// The response to [`Job::CheckCredentials`].
     CredentialsChecked(Step),
 }
@@ -334,6 +338,7 @@ impl Job {
             Self::ScanForRollback(scan) => JobOutput::ScannedForRollback(scan.run()),
             Self::Share(job) => JobOutput::Share(job.run()),
             Self::Tier(job) => JobOutput::Tier(Box::new(job.run())),
+            Self::ReadPiece(job) => JobOutput::PieceRead(Box::new(job.run())),
             Self::CheckCredentials(check) => JobOutput::CredentialsChecked(check.run()),
         }
     }

@@ -9,7 +9,7 @@ use highwater_cli as cli;
 use highwater_cli_bench as bench;
 use highwater_security::Secret;
 
-use crate::commands::{backup, hand_over, log, metrics, quorum};
+use crate::commands::{backup, cluster, hand_over, log, metrics, quorum};
 use crate::exit;
 use crate::serve;
 use crate::tls::cluster::{MalformedToken, Token};
@@ -36,6 +36,9 @@ enum Command {
     /// The subcommands that are clients of a cluster.
     #[command(flatten)]
     Cli(cli::Command),
+    /// Describe, check, rebalance and restore a cluster, invite a node, or run a local cluster.
+    #[command(subcommand)]
+    Cluster(cluster::Command),
     /// Inspect the metadata quorum, change its voters, or recover it.
     #[command(subcommand)]
     Quorum(quorum::Command),
@@ -126,6 +129,7 @@ pub fn run() -> ExitCode {
         None => serve::run(&args.serve),
         Some(Command::Serve(serve_args)) => serve::run(&serve_args),
         Some(Command::Cli(command)) => cli::run(command),
+        Some(Command::Cluster(command)) => cli::report(cluster::run(command)),
         Some(Command::Quorum(command)) => cli::report(quorum::run(command)),
         Some(Command::Log(command)) => cli::report(log::run(&command)),
         Some(Command::Backup(args)) => cli::report(backup::run(&args)),

@@ -7,7 +7,7 @@ mod space;
 
 use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{Member, QuorumEvent, Role};
-use highwater_core::event::{AccessEvent, Event, TieringEvent};
+use highwater_core::event::{AccessEvent, Event, PointEvent, TieringEvent};
 use highwater_core::group::GroupEvent;
 use slog::{Logger, debug, error, info, trace, warn};
 use tokio::time::Instant;
@@ -179,6 +179,9 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
         Event::Group(event) => log_group(log, event),
         Event::Tiering(event @ TieringEvent::Recovered(_)) => info!(log, "{}", event),
         Event::Tiering(event) => warn!(log, "{}", event),
+        Event::RestorePoint(event @ PointEvent::Stored { is_first: true, .. }) => info!(log, "{}", event),
+        Event::RestorePoint(event @ PointEvent::Stored { .. }) => debug!(log, "{}", event),
+        Event::RestorePoint(event) => warn!(log, "{}", event),
         Event::Share(event) => {
             warn!(log, "{}", event.warning; "group" => &*event.group, "topic" => &event.topic,
                 "partition" => event.partition.index.0);

@@ -91,7 +91,7 @@ fn fail_without_log(reason: impl Display, exit: Exit) -> Exit {
 }
 
 /// Takes what a broker needs from the machine: its directory, its addresses, its certificates, enough descriptors.
-fn prepare(
+pub(crate) fn prepare(
     Loaded { mut config, allows_plaintext_nodes, .. }: Loaded,
     args: &ServeArgs,
     log: &Logger,

@@ -143,6 +143,7 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
         | Record::Config(_)
         | Record::Bucket(_)
         | Record::RemoteLog(_)
+        | Record::ReplicationGoal(_)
         | Record::RetiredLog(_)
         | Record::ProducerIds(_)
         | Record::Roster(_)

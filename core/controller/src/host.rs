@@ -146,7 +146,21 @@ impl QuorumHost {
     /// # Errors
     /// An I/O error, or a full disk.
     pub fn bootstrap(&mut self, disk: &mut dyn Disk, now: Now, member: Member) -> Result<(), Halt> {
-        let bootstrapped = self.quorum.bootstrap(disk, now, member, encode(&[]));
+        self.bootstrap_with(disk, now, member, &[])
+    }
+
+    /// The same for a cluster that begins with this metadata.
+    ///
+    /// # Errors
+    /// As [`Self::bootstrap`].
+    pub fn bootstrap_with(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        member: Member,
+        records: &[Record],
+    ) -> Result<(), Halt> {
+        let bootstrapped = self.quorum.bootstrap(disk, now, member, encode(records));
         bootstrapped.map_err(|error| self.io("cannot bootstrap a quorum in", error))?;
         self.catch_up(disk, now)
     }
@@ -400,7 +414,10 @@ impl QuorumHost {
         for (index, payload) in self.quorum.payloads_after(applied) {
             self.apply_payload(&mut machine, index, payload)?;
         }
-        let forced = self.quorum.force_single_voter(disk, now, encode(&machine.image().to_records()));
+        // Lost entries may have had newer pointers and restore points, so the cluster must claim a new generation.
+        let mut records = machine.image().to_records();
+        records.retain(|record| !matches!(record, Record::Bucket(_)));
+        let forced = self.quorum.force_single_voter(disk, now, encode(&records));
         forced.map_err(|error| self.io("cannot write a snapshot in", error))?;
         let own = self.quorum.id();
         let lost = self.quorum.members().iter().filter(|member| member.id() != own).cloned().collect();

@@ -64,6 +64,7 @@ pub struct Image {
     roster: Arc<Roster>,
     bucket: Bucket,
     retired_logs: Map<LogId, Offset>,
+    replication_goals: Map<TopicId, u32>,
     totals: Totals,
     journal: Journal,
     keys_retired_at: Option<Offset>,
@@ -117,6 +118,7 @@ impl Image {
             roster: Arc::default(),
             bucket: Bucket::default(),
             retired_logs: Map::new_sync(),
+            replication_goals: Map::new_sync(),
             totals: Totals::default(),
             journal: Journal::new(),
             keys_retired_at: None,
@@ -385,6 +387,7 @@ impl Image {
             Record::Bucket(bucket) => self.bucket = *bucket,
             Record::RemoteLog(log) => self.apply_remote_log(log),
             Record::RetiredLog(retired) => self.apply_retired_log(retired),
+            Record::ReplicationGoal(goal) => self.apply_replication_goal(goal),
             Record::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
             Record::Credential(record) => Arc::make_mut(&mut self.access).apply_credential(record),
             Record::Acl(record) => Arc::make_mut(&mut self.access).apply_acl(record),
@@ -469,6 +472,7 @@ impl Image {
     fn apply_remove_topic(&mut self, record: &RemoveTopicRecord) {
         let mut topic = self.known_topic(record.topic_id.into()).clone();
         self.retire_logs(&mut topic);
+        self.replication_goals.remove_mut(&topic.id);
         self.totals.set_topic(&topic, false);
         self.journal.push(Touched::Topic(topic.id));
         self.topics.remove_mut(&topic.id);

@@ -12,7 +12,7 @@ use prost::Message;
 
 pub use self::access::{AclRecord, CredentialKeys, CredentialRecord, QuotaRecord, Token, TokenRecord};
 use super::{DataKeyRecord, KeysRetiredRecord, Roster};
-use crate::remote::{Bucket, RemoteLog, RetiredLog};
+use crate::remote::{Bucket, RemoteLog, ReplicationGoal, RetiredLog};
 use crate::replicated::{LogRecord, RecordError};
 
 /// One change of the cluster's metadata.
@@ -78,6 +78,9 @@ pub enum Record {
     /// A retired log awaits the deletion of its objects, or no longer does.
     #[prost(message, tag = "23")]
     RetiredLog(RetiredLog),
+    /// A restored topic lacks replicas, or no longer does.
+    #[prost(message, tag = "24")]
+    ReplicationGoal(ReplicationGoal),
 }
 
 /// The bootstrap of the cluster.
@@ -383,7 +386,7 @@ impl From<Id> for Incarnation {
 /// The protobuf message that wraps a record in the log.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
-    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 22, 23")]
+    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 22, 23, 24")]
     record: Option<Record>,
 }
 

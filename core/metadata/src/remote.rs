@@ -24,6 +24,54 @@ pub struct Bucket {
     /// Restore points may name the objects of every pointer that was current at this metadata offset or later.
     #[prost(int64, optional, tag = "2")]
     pub retained_since: Option<i64>,
+    /// The last number that an attempt at a restore point has taken.
+    #[prost(uint64, tag = "3")]
+    pub attempt: u64,
+    /// The number of the committed restore point, on which the next one builds; 0 if there is none.
+    #[prost(uint64, tag = "4")]
+    pub point: u64,
+    /// When that was taken, in milliseconds since 1970.
+    #[prost(int64, tag = "5")]
+    pub point_taken_ms: i64,
+    /// Random bits that identify the last [`BucketChange`].
+    #[prost(fixed64, tag = "6")]
+    pub token: u64,
+    /// If the cluster was restored: the point that was the newest of the restored generation at that time.
+    #[prost(message, optional, tag = "7")]
+    pub origin: Option<PointId>,
+}
+
+/// Identifies a restore point in a bucket.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct PointId {
+    /// The generation that took it.
+    #[prost(fixed64, tag = "1")]
+    pub generation: u64,
+    /// Its number there.
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+}
+
+/// A compare-and-set by the coordinator of restore points.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct BucketChange {
+    /// The token of the state that it replaces.
+    #[prost(fixed64, tag = "1")]
+    pub token: u64,
+    /// The new state, of the same generation.
+    #[prost(message, required, tag = "2")]
+    pub bucket: Bucket,
+}
+
+/// The replication factor to which a restored topic grows as brokers join.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct ReplicationGoal {
+    /// The topic.
+    #[prost(message, required, tag = "1")]
+    pub topic_id: Id,
+    /// The factor; absent once it is reached, or the operator has lowered it.
+    #[prost(uint32, optional, tag = "2")]
+    pub factor: Option<u32>,
 }
 
 /// A partition, during one period in which it is tiered.
@@ -145,6 +193,9 @@ pub struct RemoteChanges {
     /// Retired logs whose objects are deleted.
     #[prost(message, repeated, tag = "3")]
     pub purged: Vec<LogId>,
+    /// A change of the state of restore points.
+    #[prost(message, optional, tag = "4")]
+    pub points: Option<BucketChange>,
 }
 
 /// A leader's change of its pointer.

@@ -16,4 +16,5 @@ pub mod manifest;
 pub mod names;
 pub mod pacer;
 mod pool;
+pub mod point;
 pub mod store;

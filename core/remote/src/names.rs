@@ -3,11 +3,21 @@
 //! ```text
 //! generations/GENERATION-FOUNDER                              a cluster's claim
 //! GENERATION/logs/TOPIC/PARTITION-SERIES/VERSION-EPOCH-NONCE  an extent, or a part of a manifest
+//! GENERATION/points/cuts/NUMBER                               a restore point
+//! GENERATION/points/data/NUMBER-TOPIC-PARTITION-OFFSET        a piece, which later points may use too
+//! GENERATION/pruned                                           the operator's word that the cluster is gone
 //! ```
 //!
 //! A cluster writes and deletes only within its own generation.
 
-use highwater_metadata::remote::{LogId, ObjectId};
+use highwater_base::ids::PartitionId;
+use highwater_base::time::WallMs;
+use highwater_metadata::remote::{LogId, ObjectId, PointId};
+
+use crate::manifest::Entry;
+
+/// A generation is the time of its claim, followed by so many random bits.
+const RANDOM_BITS: u32 = 20;
 
 /// The prefix of all claims.
 pub const CLAIMS: &str = "generations/";
@@ -43,4 +53,50 @@ pub fn parse_object(generation: u64, log: LogId, name: &str) -> Option<ObjectId>
         nonce: u64::from_str_radix(fields.next()?, 16).ok()?,
     };
     (object(log, id) == name).then_some(id)
+}
+
+/// A new generation above `newest`.
+pub fn next_generation(newest: u64, now: WallMs, random: u64) -> u64 {
+    let time = now.0.unsigned_abs().max((newest >> RANDOM_BITS) + 1);
+    time << RANDOM_BITS | random >> (u64::BITS - RANDOM_BITS)
+}
+
+/// The prefix of all logs of a generation.
+pub fn logs_prefix(generation: u64) -> String {
+    format!("{generation:016x}/logs/")
+}
+
+/// The prefix of a generation's restore points and of their pieces, which are listed after them.
+pub fn points_prefix(generation: u64) -> String {
+    format!("{generation:016x}/points/")
+}
+
+/// The prefix of the restore points alone.
+pub fn cuts_prefix(generation: u64) -> String {
+    format!("{}cuts/", points_prefix(generation))
+}
+
+/// The name of a restore point.
+pub fn point(id: PointId) -> String {
+    format!("{}{:012}", cuts_prefix(id.generation), id.number)
+}
+
+/// The name of a piece.
+pub fn piece(id: PartitionId, piece: &Entry) -> String {
+    let ObjectId { generation, version, .. } = piece.object;
+    format!("{}data/{version:012}-{:032x}-{}-{}", points_prefix(generation), id.topic.0, id.index, piece.span.base)
+}
+
+/// The number in the name of a restore point or a piece.
+pub fn point_number(generation: u64, name: &str) -> Option<u64> {
+    match name.strip_prefix(&points_prefix(generation))?.split_once('/')? {
+        ("cuts", number) => number.parse().ok(),
+        ("data", piece) => piece.split_once('-')?.0.parse().ok(),
+        _ => None,
+    }
+}
+
+/// The empty object that `bucket prune` leaves in a generation.
+pub fn pruned(generation: u64) -> String {
+    format!("{generation:016x}/pruned")
 }

@@ -40,6 +40,10 @@ pub enum StoreUser {
     Reads,
     /// The deletion of unreferenced objects.
     Collector,
+    /// The coordinator of restore points.
+    Points,
+    /// Uploads of the records in restore points.
+    Pieces,
 }
 
 /// A request for the driver.

@@ -12,10 +12,12 @@ use std::io;
 
 use highwater_wire::Uuid;
 
+use super::quorum::Member;
 use crate::config::BrokerConfig;
 use crate::disk::{Disk, LogPath, OpenMode, read_file};
-use crate::ids::{BrokerId, ShardId};
+use crate::ids::{BrokerId, RaftId, ShardId};
 use crate::log::{RecoveryPoints, has_recycled_segments};
+use crate::metadata::record::Id;
 use crate::outbox::Halt;
 use crate::partition::directory::{self, PARTITIONS};
 
@@ -110,6 +112,20 @@ impl Identity {
     pub fn upgraded(self, config: &BrokerConfig) -> Self {
         let has_keys = config.encryption.master_keys.iter().next().is_some();
         Self { format: self.format.max(if has_keys { FORMAT_ENCRYPTED } else { FORMAT }), ..self }
+    }
+
+    /// This node as a member of the quorum.
+    pub fn as_member(&self, config: &BrokerConfig, raft_id: RaftId) -> Member {
+        let listener = config.internal_listener();
+        Member {
+            raft_id: raft_id.0,
+            node_id: self.node_id.0,
+            directory_id: Id::new(self.directory_id),
+            host: listener.map(|listener| listener.advertised_host.clone()).unwrap_or_default(),
+            port: listener.map_or(0, |listener| listener.advertised_port.into()),
+            never_votes: false,
+            is_dismissed: false,
+        }
     }
 
     /// Checks that the directory belongs to this node and cluster.

@@ -1,5 +1,5 @@
 //! Recovery from the permanent loss of a quorum: one surviving member becomes the only voter, and the other nodes
-//! rejoin.
+//! rejoin. Also the metadata logs of nodes that are restored from a backup or a bucket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,10 +9,11 @@ use super::QuorumHost;
 use super::identity::Identity;
 use super::quorum::{Member, QuorumConfig};
 use crate::config::BrokerConfig;
-use crate::disk::{Disk, LogPath};
+use crate::disk::memory::MemoryDisk;
+use crate::disk::{Disk, LogPath, read_file};
 use crate::ids::{BrokerId, Offset, RaftId, ShardId};
 use crate::log::{Dirty, RecoveryPoints};
-use crate::metadata::METADATA_PARTITION;
+use crate::metadata::{Image, METADATA_PARTITION};
 use crate::outbox::Halt;
 use crate::time::Now;
 
@@ -39,11 +40,7 @@ pub struct RecoveredQuorum {
 pub fn recover_quorum(disk: &mut dyn Disk, now: Now) -> Result<RecoveredQuorum, Halt> {
     let no_member = || Halt::Refused("the data directory does not belong to a quorum member".into());
     let identity = Identity::read(disk)?.ok_or_else(no_member)?;
-    let points = RecoveryPoints::read(disk)?;
-    let point = points.get(&METADATA_PARTITION).copied().unwrap_or(Offset(0));
-    let config = QuorumConfig { election_timeout: Duration::from_secs(1), seed: 0, fresh_id: RaftId(1) };
-    let dir = LogPath::root().join(METADATA_LOG);
-    let (mut host, _) = QuorumHost::open(disk, dir, Arc::new(BrokerConfig::default()), &config, point, now)?;
+    let mut host = open_host(disk, RaftId(1), now)?;
     if !host.quorum().is_member() {
         return Err(no_member());
     }
@@ -65,4 +62,50 @@ pub fn reset_quorum(disk: &mut dyn Disk) -> Result<Dirty, Halt> {
     let mut dirty = Dirty { files: Vec::new(), directories: Vec::new(), upto: Offset(0) };
     points.add_dirty(disk, &mut dirty.files, &mut dirty.directories);
     Ok(dirty)
+}
+
+/// Makes a single node that was restored from a backup claim a new generation, since its pointers are old. Returns
+/// whether it had one; its metadata log must then be synced.
+///
+/// # Errors
+/// The metadata log is damaged, or cannot be written.
+pub fn reset_generation(disk: &mut dyn Disk, now: Now) -> Result<bool, Halt> {
+    // Opening the log of the only voter appends to it, so a node without a bucket is recognized on a copy.
+    let dir = LogPath::root().join(METADATA_LOG);
+    let failed = |error| Halt::Io { action: "cannot read", path: METADATA_LOG.into(), error };
+    let mut copy = MemoryDisk::new();
+    copy.create_dir(&dir).map_err(failed)?;
+    for entry in disk.list(&dir).map_err(failed)? {
+        let path = dir.join(&entry.name);
+        copy.put(&path, read_file(disk, &path, u64::MAX).map_err(failed)?.unwrap_or_default());
+    }
+
+    let has_generation = open_host(&mut copy, RaftId(1), now)?.machine().image().bucket().generation != 0;
+    if has_generation {
+        open_host(disk, RaftId(1), now)?.force_single_voter(disk, now)?;
+    }
+    Ok(has_generation)
+}
+
+/// Writes the identity and the metadata log of the founder of `image`, as the only voter.
+pub(crate) fn create_first_node(disk: &mut dyn Disk, image: &Image, directory_id: u128, now: Now) -> Result<(), Halt> {
+    let config = image.broker_config();
+    let raft_id = image.founder().expect("a new cluster has a founder");
+    let identity = Identity::new(image.cluster_id().to_owned(), config.node_id, directory_id).upgraded(config);
+    let member = identity.as_member(config, raft_id);
+    open_host(disk, raft_id, now)?.bootstrap_with(disk, now, member, &image.to_records())?;
+
+    let failed = |error| Halt::Io { action: "cannot write", path: "the identity of the node".into(), error };
+    RecoveryPoints::open(disk, ShardId::CONTROLLER)?.note_directory(disk, directory_id).map_err(failed)?;
+    identity.write(disk).map_err(failed)
+}
+
+/// Opens the metadata log of a stopped node. `fresh_id` is its Raft id if it has none.
+fn open_host(disk: &mut dyn Disk, fresh_id: RaftId, now: Now) -> Result<QuorumHost, Halt> {
+    let points = RecoveryPoints::read(disk)?;
+    let point = points.get(&METADATA_PARTITION).copied().unwrap_or(Offset(0));
+    let config = QuorumConfig { election_timeout: Duration::from_secs(1), seed: 0, fresh_id };
+    let dir = LogPath::root().join(METADATA_LOG);
+    let (host, _) = QuorumHost::open(disk, dir, Arc::new(BrokerConfig::default()), &config, point, now)?;
+    Ok(host)
 }

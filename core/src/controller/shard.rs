@@ -25,7 +25,7 @@ use super::adoption::Adoption;
 use super::cluster::{Cluster, ForwardedResponse, Local};
 use super::identity::{Identity, IdentityError, META_FILE, maybe_lower_format};
 use super::inventory::{Inventory, wal_events};
-use super::quorum::{Member, Quorum, QuorumConfig};
+use super::quorum::{Quorum, QuorumConfig};
 use super::space::SpaceMonitor;
 use super::{ControllerRequest, METADATA_LOG, clean_stop, page_cache};
 use super::{METADATA_FEATURE, Registration, Request};
@@ -37,7 +37,6 @@ use crate::ids::{BootId, Incarnation, Offset, RaftId, ShardId, SyncToken};
 use crate::log::RecoveryPoints;
 use crate::measure::{Gauge, Measures};
 use crate::message::{QuorumRequest, ShardMessage};
-use crate::metadata::record::Id;
 use crate::metadata::{Image, METADATA_PARTITION, METADATA_TOPIC};
 use crate::outbox::{Halt, Input, Machine, Outbox, SyncRequest};
 use crate::planted::{self, Bug};
@@ -289,7 +288,7 @@ impl ControllerShard {
     }
 
     fn bootstrap(&mut self, now: Now) -> Result<(), Halt> {
-        let member = self.as_member(&self.identity);
+        let member = self.identity.as_member(&self.config, self.host.quorum().id());
         self.host.bootstrap(&mut self.disk, now, member)?;
         self.name_cluster(now)
     }
@@ -330,20 +329,6 @@ impl ControllerShard {
         cluster.drive(now, &mut local, out)?;
         self.store_cluster_id()?;
         if self.maybe_bootstrap(now)? { self.drive(now, out) } else { Ok(()) }
-    }
-
-    /// This node as a member of the quorum.
-    fn as_member(&self, identity: &Identity) -> Member {
-        let listener = self.config.internal_listener();
-        Member {
-            raft_id: self.host.quorum().id().0,
-            node_id: identity.node_id.0,
-            directory_id: Id::new(identity.directory_id),
-            host: listener.map(|listener| listener.advertised_host.clone()).unwrap_or_default(),
-            port: listener.map_or(0, |listener| listener.advertised_port.into()),
-            never_votes: false,
-            is_dismissed: false,
-        }
     }
 
     /// Registers this incarnation locally, if this node is the active controller.
@@ -743,7 +728,7 @@ fn draw(random: &mut ChaCha12Rng) -> u128 {
 }
 
 /// An id whose text does not look like an option to command-line tools.
-fn draw_id(random: &mut ChaCha12Rng) -> u128 {
+pub(crate) fn draw_id(random: &mut ChaCha12Rng) -> u128 {
     loop {
         let id = draw(random);
         if !Uuid(id).to_string().starts_with('-') {

@@ -36,6 +36,7 @@ mod offsets;
 mod produce;
 mod producer_ids;
 mod repeated;
+mod restore_point;
 mod share;
 mod stale_image;
 mod suspected_brokers;

@@ -15,6 +15,7 @@ use super::log_dirs::LogDirsCall;
 use super::metadata::MetadataCall;
 use super::offsets::OffsetsCall;
 use super::produce::ProduceCall;
+use super::restore_point::RestorePointCall;
 use super::share::{ShareInput, ShareWork, any_share_request};
 use super::transactions::{MarkersCall, ProducersCall, TransactionsCall};
 use super::{access, activity, configs, describe};
@@ -31,6 +32,7 @@ pub(super) enum Work {
     Fetch(FetchCall),
     Offsets(OffsetsCall),
     LogDirs(LogDirsCall),
+    RestorePoint(RestorePointCall),
     Metadata(MetadataCall),
     Controller(ControllerCall),
     Envelope(EnvelopeCall),
@@ -96,10 +98,7 @@ impl Work {
                 context.ask_quorum(QuorumRequest::Probe(request));
                 Self::Quorum(None)
             }
-            AnyRequest::TakeRestorePoint(_) => {
-                let error_code = highwater_wire::ErrorCode::UnsupportedVersion.code();
-                return Err(highwater_wire::TakeRestorePointResponse { error_code, ..Default::default() }.into());
-            }
+            AnyRequest::TakeRestorePoint(request) => Self::RestorePoint(RestorePointCall::begin(context, &request)?),
             AnyRequest::Envelope(request) => Self::Envelope(EnvelopeCall::begin(context, &request)?),
             AnyRequest::ActAs(request) => return Err(authentication::act_as(&request)),
             AnyRequest::SaslHandshake(request) => return Err(authentication::handshake(context, &request)),
@@ -154,6 +153,7 @@ impl Work {
             (Self::Share(call), PartitionResponse::Share(response)) => {
                 call.handle(context, ticket, ShareInput::Partitions(response))
             }
+            (Self::RestorePoint(call), PartitionResponse::RestorePoint(report)) => call.place(*report),
             (Self::Offsets(call), response) => call.place(ticket, response),
             (Self::LogDirs(call), PartitionResponse::LogDirs { sizes, space, remote }) => {
                 call.place(sizes, space, remote.map(|status| *status))
@@ -202,6 +202,7 @@ impl Work {
             | Self::Fetch(_)
             | Self::Offsets(_)
             | Self::LogDirs(_)
+            | Self::RestorePoint(_)
             | Self::Markers(_)
             | Self::Producers(_)
             | Self::Quorum(_)
@@ -240,6 +241,7 @@ impl Work {
             Self::Produce(call) => call.handle_verdicts(context, Vec::new()),
             Self::Offsets(_)
             | Self::LogDirs(_)
+            | Self::RestorePoint(_)
             | Self::Markers(_)
             | Self::Producers(_)
             | Self::Controller(_)
@@ -261,6 +263,7 @@ impl Work {
             Self::Produce(call) => call.deadline(),
             Self::Offsets(_)
             | Self::LogDirs(_)
+            | Self::RestorePoint(_)
             | Self::Markers(_)
             | Self::Producers(_)
             | Self::Controller(_)
@@ -280,6 +283,7 @@ impl Work {
             Self::Fetch(call) => call.is_complete(),
             Self::Offsets(call) => call.is_complete(),
             Self::LogDirs(call) => call.is_complete(),
+            Self::RestorePoint(call) => call.is_complete(),
             Self::Metadata(call) => call.is_complete(),
             Self::Controller(call) => call.is_complete(),
             Self::Envelope(call) => call.is_complete(),
@@ -301,6 +305,7 @@ impl Work {
             Self::Fetch(call) => Outcome::Answer(Box::new(call.end(context))),
             Self::Offsets(call) => call.end(context.version).into(),
             Self::LogDirs(call) => call.end(context).into(),
+            Self::RestorePoint(call) => call.end().into(),
             Self::Metadata(call) => call.end(context).into(),
             Self::Controller(call) => call.end(context).into(),
             Self::Envelope(call) => call.end(context).into(),

@@ -17,6 +17,7 @@ mod confirmed;
 #[cfg(planted)]
 mod deposed;
 mod groups;
+mod hold;
 mod loading;
 mod machine;
 mod markers;
@@ -68,6 +69,7 @@ pub(super) struct HostedCoordinators {
     transactions: Coordinators<TxnCoordinator>,
     deliveries: markers::Deliveries,
     early: transactions::EarlyCalls,
+    hold: hold::CommitHold,
 }
 
 /// What coordinators borrow from the rest of the shard to read and write their logs.
@@ -139,6 +141,7 @@ impl HostedCoordinators {
             transactions: Coordinators::new(Arc::new(transactions)),
             deliveries: markers::Deliveries::default(),
             early: transactions::EarlyCalls::default(),
+            hold: hold::CommitHold::default(),
         }
     }
 

@@ -72,6 +72,7 @@ impl Partitions {
             logs: self.replicas.iter().map(log).collect(),
             shares: self.shares.measures(&self.replicas),
             tiers: self.tiering.measures(now, &self.replicas),
+            restore_point_age: self.restore_points.age(now),
             groups: self.coordinators.known_groups(),
             ..Measures::default()
         }

@@ -13,6 +13,7 @@
 //! | `coordinators` | the group and transaction coordinators of the internal topics' partitions led here |
 //! | `share` | the locks, acknowledgements and dead letters of share groups |
 //! | `tiering` | uploads to the object store, local retention, and the deletion of objects |
+//! | `restore_points` | consistent cuts of the cluster, and their upload |
 //! | `requests` | produce, fetch, offset lookups, record deletion, transaction verification |
 //!
 //! No part has access to [`Partitions`]. Each borrows what it needs as arguments, and returns any work that is left for
@@ -38,6 +39,7 @@ mod replica;
 mod replicas;
 mod replication;
 mod requests;
+mod restore_points;
 mod rpc;
 mod scrubber;
 mod share;
@@ -62,6 +64,8 @@ use replicas::Replicas;
 use replication::Replication;
 pub use replication::{FetchNumber, ReplicaFetch, ThrottledSides};
 use requests::Requests;
+use restore_points::RestorePoints;
+pub use restore_points::{PieceJob, PieceRead};
 pub use rpc::{BrokerRpc, RpcPurpose};
 use scrubber::Scrubber;
 use share::Shares;
@@ -138,6 +142,7 @@ pub struct Partitions {
     coordinators: HostedCoordinators,
     shares: Shares,
     tiering: Tiering,
+    restore_points: RestorePoints,
     requests: Requests,
     jobs: JobIds,
     /// The measured level of free space that the controller's shard knows of.
@@ -164,6 +169,7 @@ enum Secret {
     Salt = 2,
     FirstScrubbed = 3,
     ObjectNames = 4,
+    RestorePoints = 5,
 }
 
 impl Secret {
@@ -217,6 +223,7 @@ impl Partitions {
             coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
             shares: Shares::default(),
             tiering: Tiering::new(&config, Secret::ObjectNames.stream(seed), now.mono),
+            restore_points: RestorePoints::new(Secret::RestorePoints.stream(seed)),
             requests: Requests::default(),
             jobs: JobIds::default(),
             reported_space: SpaceLevel::Ample,
@@ -241,6 +248,7 @@ impl Partitions {
             self.coordinators.poll_timeout().filter(|_| !self.is_stopping()),
             self.shares.poll_timeout(),
             self.tiering.poll_timeout(&self.replicas.cache).filter(|_| is_ready),
+            self.restore_points.poll_timeout(),
             self.requests.poll_timeout(),
         ])
     }
@@ -274,6 +282,9 @@ impl Partitions {
         if self.tiering.poll_timeout(&self.replicas.cache).is_some_and(|(due, _)| due <= now.mono) {
             self.advance_tiering(now, out);
         }
+        if self.restore_points.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
+            self.with_restore_points(now, out, RestorePoints::handle_timeout);
+        }
         self.durability.submit_due(now.mono, &mut self.replicas, out);
         self.requests.watches.handle_timeout();
         self.respond_to_changed_watches(now, out);
@@ -289,6 +300,7 @@ impl Partitions {
             self.with_shares(now, out, Shares::stop);
         }
         self.coordinators.stop(out);
+        self.with_restore_points(now, out, |points, _| points.stop());
         self.maybe_finish_stop(now, out);
     }
 

@@ -5,6 +5,7 @@ use highwater_wire::AnyRequest;
 
 use super::coordinators::DeliveryId;
 use super::requests::Verification;
+use super::restore_points::StepId;
 use super::share::QueueId;
 use crate::group::GroupId;
 use crate::ids::{BrokerId, Ticket};
@@ -33,4 +34,6 @@ pub enum RpcPurpose {
     DeadLetters(QueueId),
     /// The gateway asks a leader for the backlog of share groups.
     Backlog(Ticket),
+    /// The coordinator of restore points asks a leader for a step.
+    RestorePoint(StepId),
 }

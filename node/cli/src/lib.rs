@@ -14,7 +14,7 @@ mod audit;
 pub mod balance;
 mod broker;
 mod broker_config;
-mod cluster;
+pub mod cluster;
 mod config_flag;
 mod configs;
 mod consume;
@@ -57,6 +57,8 @@ pub use self::dev::find_program;
 use self::error::CliError;
 pub use self::group::reset::{Scope, Targets, commit_request, parse_scope};
 pub use self::offsets::{offsets, required_offsets};
+pub use self::size::format_size;
+pub use self::timestamp::format_timestamp;
 pub use self::topic::metadata as topic_metadata;
 
 /// The subcommands that are clients of a cluster.
@@ -99,9 +101,6 @@ pub enum Command {
     /// Manage quotas for users, client ids and IP addresses.
     #[command(subcommand)]
     Quota(quota::Command),
-    /// Describe, check and rebalance a cluster, invite a node, or run a local cluster.
-    #[command(subcommand)]
-    Cluster(cluster::Command),
     /// Configure, drain and unregister brokers.
     #[command(subcommand)]
     Broker(broker::Command),
@@ -130,7 +129,6 @@ pub fn run(command: Command) -> Exit {
         Command::Audit(args) => wait_for(audit::run(args)),
         Command::Token(command) => wait_for(token::run(command)),
         Command::Quota(command) => wait_for(quota::run(command)),
-        Command::Cluster(command) => wait_for(cluster::run(command)),
         Command::Broker(command) => wait_for(broker::run(command)),
         Command::Reassignment(command) => wait_for(reassignment::run(command)),
         Command::Feature(command) => wait_for(feature::run(command)),

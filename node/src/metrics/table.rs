@@ -133,6 +133,19 @@ pub const METRICS: &[Metric] = &[
         "The disk of {{ $labels.instance }} is slow: the p99 latency of its syncs ({{ $labels.of }}) is \
          {{ $value | humanizeDuration }}. Check the device and what else uses it.",
     ),
+    gauge(
+        "highwater_restore_point_age_seconds",
+        &[],
+        "Time since the newest restore point last equalled the cluster. Only the lowest active broker reports it.",
+        |it, out| it.measures.restore_point_age.iter().for_each(|age| out.put(&[], age.as_secs_f64())),
+    )
+    .alerts(
+        "RestorePointIsOld",
+        "$ > 600",
+        "5m",
+        "A restore from the bucket would lose the last {{ $value | humanizeDuration }}. `highwater cluster health` \
+         and the log of {{ $labels.instance }} say what delays the next restore point.",
+    ),
     gauge("highwater_disk_total_bytes", &[], "Size of the data directory's file system.", |it, out| {
         it.disk(out, |disk| Some(disk.space.total));
     }),

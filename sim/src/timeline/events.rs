@@ -90,6 +90,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
             note(format!("detects a hanging transaction at offset {first_offset}"), of(*partition))
         }
         CoreEvent::Group(event) => of_group(event),
+        CoreEvent::RestorePoint(event) => note(event.to_string(), None),
         CoreEvent::Tiering(event) => note(event.to_string(), None),
         CoreEvent::Share(event) => note(format!("share group {}: {}", event.group, event.warning), None),
         CoreEvent::Controller(event) => note(of_controller(event), None),

@@ -1,17 +1,23 @@
 //! Raises the replication factor of the coordinators' topics, `_schemas` and the audit topic as brokers join.
 //!
 //! Each of these topics is created on first use, possibly long before the second broker starts.
+//! The topics of a restored cluster grow in the same way, back to the factors that they had.
 
+use highwater_base::ids::TopicId;
 use highwater_base::limits::MOVED_PARTITIONS_MAX;
 use highwater_metadata::config::SCHEMAS_TOPIC;
-use highwater_metadata::coordinator_topics;
 use highwater_metadata::record::Record;
+use highwater_metadata::remote::ReplicationGoal;
+use highwater_metadata::{Image, coordinator_topics};
 use highwater_security::acl::reserved::AUDIT_TOPIC;
 
 use super::draft::Draft;
 use super::placement::{Load, replacement};
 use super::reassignment::towards;
 use super::transition::Transition;
+
+/// The number of restored topics that grow at a time.
+const GROWING_TOPICS_MAX: usize = 16;
 
 /// Starts reassignments that add replicas, up to the concurrency limit. Called after every decision, because any
 /// decision may complete a reassignment or add a broker.
@@ -24,12 +30,41 @@ pub(super) fn advance(draft: &mut Draft) {
 
     let wanted = draft.image().broker_config().offsets_topic.replication_factor;
     grow(draft, AUDIT_TOPIC, usize::try_from(wanted).unwrap_or(1));
+    grow_restored(draft);
+}
+
+/// Ends the growth of a restored topic.
+pub(super) fn drop_goal(draft: &mut Draft, topic: TopicId) {
+    if draft.image().replication_goal(topic).is_some() {
+        draft.push(Record::ReplicationGoal(ReplicationGoal { topic_id: topic.into(), factor: None }));
+    }
+}
+
+fn grow_restored(draft: &mut Draft) {
+    let image = draft.image();
+    let mut reached = Vec::new();
+    let mut growing = Vec::new();
+    for (topic, factor) in image.replication_goals() {
+        let fewest = topic.partitions().map(|(_, partition)| partition.replicas_before().count()).min();
+        if fewest >= Some(factor) {
+            reached.push(topic.id);
+        } else if growing.len() < GROWING_TOPICS_MAX && fewest < Some(usable_brokers(image)) {
+            growing.push((topic.name.clone(), factor));
+        }
+    }
+
+    for topic in reached {
+        drop_goal(draft, topic);
+    }
+    for (topic, factor) in growing {
+        grow(draft, &topic, factor);
+    }
 }
 
 fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
     let image = draft.image();
     let Some(topic) = image.topic(topic) else { return };
-    let usable = image.brokers().filter(|broker| image.takes_records(broker.id) && !broker.is_drained).count();
+    let usable = usable_brokers(image);
     let is_short = |count: usize| count < wanted.min(usable);
     if !topic.partitions().any(|(_, partition)| is_short(partition.replicas.len())) {
         return;
@@ -56,4 +91,8 @@ fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
         begun.extend(transition.finish().map(|after| Record::Partition(after.to_record(topic.id, index))));
     }
     begun.into_iter().for_each(|record| draft.push(record));
+}
+
+fn usable_brokers(image: &Image) -> usize {
+    image.brokers().filter(|broker| image.takes_records(broker.id) && !broker.is_drained).count()
 }

@@ -21,6 +21,7 @@ use highwater_wire::list_partition_reassignments::{
 };
 
 use super::draft::Draft;
+use super::growth;
 use super::placement::check_assignment;
 use super::transition::Transition;
 use crate::error::ApiError;
@@ -98,9 +99,13 @@ fn alter(draft: &mut Draft, name: &str, wanted: &ReassignablePartition, may_resi
         let message = "the reassignment would change the replication factor, which the request does not allow";
         return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
     }
+    let shrunk = (target.len() < partition.replicas_after().count()).then_some(topic.id);
     let after = towards(Transition::new(image, topic, partition), target)?.finish();
     if let Some(record) = after.map(|after| after.to_record(topic.id, index)) {
         draft.push(Record::Partition(record));
+    }
+    if let Some(topic) = shrunk {
+        growth::drop_goal(draft, topic);
     }
     Ok(())
 }

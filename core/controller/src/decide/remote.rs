@@ -8,7 +8,9 @@ use highwater_base::planted::{self, Bug};
 use highwater_metadata::config::{Configs, REMOTE_ENABLE, REMOTE_URL, deletes_on_disable};
 use highwater_metadata::features::has_tiered_storage;
 use highwater_metadata::record::Record;
-use highwater_metadata::remote::{Bucket, EPOCHS_MAX, LogChange, LogId, RemoteChanges, RemoteLog, RetiredLog};
+use highwater_metadata::remote::{
+    Bucket, BucketChange, EPOCHS_MAX, LogChange, LogId, RemoteChanges, RemoteLog, RetiredLog,
+};
 use highwater_metadata::{Image, is_internal};
 use highwater_wire::{AlterRemoteStorageRequest, AlterRemoteStorageResponse, ErrorCode};
 
@@ -62,6 +64,9 @@ pub(super) fn decide(draft: &mut Draft, request: &AlterRemoteStorageRequest) -> 
             draft.push(Record::RetiredLog(RetiredLog { id, since: None }));
         }
     }
+    if let Some(bucket) = changes.points.and_then(|change| changed_bucket(draft, broker, change)) {
+        draft.push(Record::Bucket(bucket));
+    }
     response(ErrorCode::None)
 }
 
@@ -96,4 +101,18 @@ fn changed_log(draft: &Draft, broker: BrokerId, change: LogChange) -> Option<Rem
 
     let log = RemoteLog { id: before.id, start, manifest: manifest.unwrap_or_else(|| before.manifest.clone()) };
     (change.id == before.id && log != **before).then_some(log)
+}
+
+/// The state of restore points after a change, unless that is stale.
+fn changed_bucket(draft: &Draft, broker: BrokerId, change: BucketChange) -> Option<Bucket> {
+    let image = draft.image();
+    let before = image.bucket();
+    let mut after = change.bucket;
+
+    // This record changes no pointer. Unless it is included, an idle cluster would advance the offset forever.
+    if after.retained_since != before.retained_since && after.retained_since == Some(image.offset().0) {
+        after.retained_since = Some(draft.offset().0);
+    }
+    let is_current = change.token == before.token && after.generation == before.generation;
+    (is_current && image.point_coordinator() == Some(broker)).then_some(after)
 }

@@ -33,6 +33,8 @@ pub struct RemoteConfig {
     pub page_entries: usize,
     /// `remote.storage.request.timeout.ms`.
     pub request_timeout: Duration,
+    /// `remote.storage.restore.point.interval.ms`, unless restore points are off.
+    pub restore_point_interval: Option<Duration>,
     /// `remote.storage.upload.interval.ms`.
     pub upload_interval: Duration,
     /// `remote.log.manager.copy.max.bytes.per.second`, for all shards together.
@@ -66,6 +68,8 @@ impl RemoteConfig {
             extent_bytes: read.integer("remote.storage.extent.bytes"),
             page_entries: read.integer("remote.storage.page.entries"),
             request_timeout: duration("remote.storage.request.timeout.ms"),
+            restore_point_interval: Some(duration("remote.storage.restore.point.interval.ms"))
+                .filter(|interval| !interval.is_zero()),
             upload_interval: duration("remote.storage.upload.interval.ms"),
             copy_bytes_per_s: read.integer("remote.log.manager.copy.max.bytes.per.second"),
             fetch_bytes_per_s: read.integer("remote.log.manager.fetch.max.bytes.per.second"),

@@ -61,7 +61,8 @@ impl HostedCoordinators {
         let from = newest.map_or(Offset(0), |((_, decision), _)| Offset(decision.0 + 1));
         let may_begin = |decision: &Offset| *decision < committed || planted::is(Bug::MarkersBeforeDecision);
         for decision in machine.decisions_from(from).take_while(may_begin) {
-            let (state, _) = machine.decided_at(decision).expect("it was listed");
+            let (state, control) = machine.decided_at(decision).expect("it was listed");
+            self.hold.commits_begun += u64::from(control == ControlType::Commit);
             let delivery = Delivery { remaining: state.partitions.clone(), pending: 0, backoff: BACKOFF };
             self.deliveries.all.insert((id, decision), delivery);
             self.deliveries.due.insert((Instant(0), (id, decision)));

@@ -103,7 +103,8 @@ impl HostedCoordinators {
         self.handle_txn_call(now, call.partition, call.incoming, host, out)
     }
 
-    fn handle_txn_call(
+    /// Handles a call that waits for no markers. Returns whether it started a leadership check.
+    pub(in crate::partition) fn handle_txn_call(
         &mut self,
         now: Now,
         id: PartitionId,
@@ -111,6 +112,10 @@ impl HostedCoordinators {
         host: &mut Host<'_>,
         out: &mut Outbox,
     ) -> bool {
+        if self.hold.applies_to(&incoming.1) {
+            self.hold.calls.push_back((id, incoming));
+            return false;
+        }
         let decision = self.live_txn(id).map(|machine| machine.decide(host.clocks.agreed(now), &incoming.1));
         if decision.is_some_and(|decision| decision.records.is_empty()) {
             return self.handle_confirmed_call::<TxnCoordinator>(now, id, incoming, false, host, out);

@@ -6,6 +6,7 @@
 mod metadata;
 mod replication;
 mod requests;
+mod restore_points;
 mod rpcs;
 mod share;
 mod space;

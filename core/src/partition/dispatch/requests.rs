@@ -76,6 +76,7 @@ impl Partitions {
                 self.handle_delete_records(now, caller, deadline, &targets, out);
             }
             PartitionRequest::Share(request) => self.handle_share_request(now, caller, *request, out),
+            PartitionRequest::RestorePoint(step) => self.handle_point_step(now, caller, &step, out),
             PartitionRequest::DescribeLogDirs => {
                 let sizes = self.replicas.iter().map(|(id, replica)| (id, replica.log.size_bytes())).collect();
                 let remote = self.remote_status(now.mono).map(Box::new);

@@ -10,6 +10,7 @@ impl Partitions {
     /// The inter-broker requests to send now. Each must end in [`Self::handle_rpc_response`].
     pub fn poll_rpcs(&mut self, now: Now, out: &mut Outbox) -> Vec<BrokerRpc> {
         let mut rpcs = self.shares.take_rpcs();
+        self.restore_points.poll_rpcs(&mut rpcs);
         if !self.is_stopping() {
             self.deliver_markers(now, &mut rpcs, out);
             self.request_verifications(now, &mut rpcs, out);
@@ -40,6 +41,9 @@ impl Partitions {
             }
             (RpcPurpose::DeadLetters(id), response) => {
                 self.shares.handle_letters_response(now.mono, id, response.as_ref())
+            }
+            (RpcPurpose::RestorePoint(id), response) => {
+                self.with_restore_points(now, out, |points, host| points.handle_response(host, id, response));
             }
             (RpcPurpose::Backlog(_), _) => unreachable!("the gateway has sent it"),
         }

@@ -121,6 +121,9 @@ impl Partitions {
                 self.with_tiering(now, out, |tiering, host| tiering.handle_job(host, *output));
                 self.advance_tiering(now, out);
             }
+            JobOutput::PieceRead(read) => {
+                self.with_restore_points(now, out, |points, host| points.handle_job(host, job, *read));
+            }
             JobOutput::CredentialsChecked(_) => unreachable!("authentication jobs belong to the gateway"),
         }
     }

@@ -11,10 +11,15 @@ use crate::time::{Instant, Now};
 impl Partitions {
     /// Handles the result of a request to the object store.
     pub fn handle_stored(&mut self, now: Now, id: StoreId, result: StoreResult, out: &mut Outbox) {
+        if matches!(id.user, StoreUser::Points | StoreUser::Pieces) {
+            self.with_restore_points(now, out, |points, host| points.handle_stored(host, id, result));
+            return;
+        }
         self.with_tiering(now, out, |tiering, host| match id.user {
             StoreUser::Claim => tiering.handle_claim_result(host, id, result),
             StoreUser::Uploads => tiering.handle_upload_result(host, id, result),
             StoreUser::Collector => tiering.handle_collector_result(host, id, result),
+            StoreUser::Points | StoreUser::Pieces => unreachable!("restore points have taken their results"),
             StoreUser::Reads => {
                 if let Some(job) = host.replicas.cache.handle_stored(now.mono, id, result) {
                     host.submit(TierJob::Block(job));
@@ -26,7 +31,9 @@ impl Partitions {
 
     /// This shard's part of the broker's state of tiered storage, if the broker has a store.
     pub(in crate::partition) fn remote_status(&self, now: Instant) -> Option<RemoteStatus> {
-        self.tiering.is_active().then(|| self.tiering.status(now, &self.replicas))
+        let mut status = self.tiering.is_active().then(|| self.tiering.status(now, &self.replicas))?;
+        self.restore_points.add_status(now, &mut status);
+        Some(status)
     }
 
     /// Runs a step of tiering with what it borrows, unless the shard is stopping.

@@ -16,9 +16,6 @@ use crate::metadata::features::has_tiered_storage;
 use crate::remote::names;
 use crate::remote::store::{Operation, StoreClient, StoreId, StoreResult, StoreUser};
 
-/// A generation is the time of its claim, followed by so many random bits.
-const RANDOM_BITS: u32 = 20;
-
 /// See the [module](self).
 pub(super) struct Claim {
     pub store: StoreClient<Step>,
@@ -95,10 +92,8 @@ impl Claim {
             ));
         }
 
-        let newest = claims.iter().map(|(generation, _)| generation >> RANDOM_BITS).max().unwrap_or(0);
-        let time = host.now.wall.0.unsigned_abs().max(newest + 1);
-        let generation =
-            *self.chosen.get_or_insert(time << RANDOM_BITS | random.next_u64() >> (u64::BITS - RANDOM_BITS));
+        let newest = claims.iter().map(|(generation, _)| *generation).max().unwrap_or(0);
+        let generation = *self.chosen.get_or_insert(names::next_generation(newest, host.now.wall, random.next_u64()));
         let parts = vec![host.image.cluster_id().to_owned().into()];
         self.store.submit(
             host.now.mono,

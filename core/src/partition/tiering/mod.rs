@@ -269,6 +269,7 @@ impl Tiering {
             generation: self.claim.proposal(host.image),
             logs: self.uploads.proposals(),
             purged: self.collector.proposals(host.image),
+            points: None,
         };
         let Some(broker) = host.image.broker(host.config.broker).filter(|_| changes != RemoteChanges::default()) else {
             return;

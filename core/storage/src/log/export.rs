@@ -43,6 +43,13 @@ struct PinnedSegment {
 }
 
 impl Log {
+    /// The lowest offset that can be exported. Deleted records can be, until their segment is removed or compacted.
+    pub fn first_stored_offset(&self) -> Offset {
+        let is_rewritten =
+            self.segments.range(..self.start).any(|(_, segment)| segment.generation != Generation::ORIGINAL);
+        self.segments.keys().next().copied().filter(|_| !is_rewritten).unwrap_or(self.start)
+    }
+
     /// Pins the stored batches from the one that holds `offsets.start` to the last that ends within `offsets`. Of the
     /// segments after the first, it takes only enough for `bytes_max`.
     ///

@@ -26,6 +26,7 @@ use super::options::ClientOptions;
 pub enum Command {
     /// Show the cluster id, the controller and the brokers, including those that are down.
     Describe {
+        /// How to reach the cluster.
         #[command(flatten)]
         client: ClientOptions,
     },
@@ -44,6 +45,7 @@ pub enum Command {
     Revoke {
         /// Its user, as `cluster services` or `cluster invite` has printed it.
         user: String,
+        /// How to reach the cluster.
         #[command(flatten)]
         cluster: services::Args,
     },
@@ -55,6 +57,7 @@ pub enum Command {
     Start(start::Args),
     /// Show the state of each broker of a local cluster. Exits 0 if all are serving, else 1.
     Status {
+        /// Which cluster.
         #[command(flatten)]
         location: Location,
         /// Print one JSON object per line.
@@ -63,6 +66,7 @@ pub enum Command {
     },
     /// Stop a local cluster and keep its data.
     Stop {
+        /// Which cluster.
         #[command(flatten)]
         location: Location,
         /// Stop only this broker; repeatable.

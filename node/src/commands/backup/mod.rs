@@ -10,12 +10,12 @@
 //!
 //! Deliberately absent: clusters, whose logs have no common clock; incremental backups; master keys and configuration.
 
-mod files;
+pub(super) mod files;
 mod logs;
 mod manifest;
 mod metadata;
 mod restore;
-mod target;
+pub(super) mod target;
 mod transactions;
 
 use std::fs::{self, File};
@@ -66,7 +66,7 @@ pub struct BackupArgs {
 
 /// Why a backup or a restore fails. Unlike in a [`CliError`], an I/O error is one of a file.
 #[derive(Debug)]
-struct Failure(CliError);
+pub(super) struct Failure(pub(super) CliError);
 
 /// Runs `backup`.
 pub fn run(args: &BackupArgs) -> Result<(), CliError> {
@@ -146,7 +146,7 @@ fn copy_small_file(source: &mut dyn Disk, target: &mut dyn Disk, path: &LogPath)
 }
 
 impl Failure {
-    fn failed(reason: impl ToString) -> Self {
+    pub(super) fn failed(reason: impl ToString) -> Self {
         Self(CliError::Failed(reason.to_string()))
     }
 

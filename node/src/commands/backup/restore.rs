@@ -8,10 +8,12 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::progress::Progress;
+use highwater_client::Clock;
+use highwater_core::controller::{METADATA_LOG, reset_generation};
 
-use super::files::{at, create_directory, create_file, sync};
+use super::files::{PlainDisk, at, create_directory, create_file, sync};
 use super::manifest::{Contents, Manifest, PERMISSIONS, damaged};
-use super::target::Target;
+use super::target::{Target, sync_tree};
 use super::{DEFAULT_DATA, Failure};
 
 /// The arguments of `restore`.
@@ -66,6 +68,10 @@ fn restore(backup: &Path, data: &Path) -> Result<Manifest, Failure> {
         read_verified(&backup.join(&entry.path), contents, |bytes| file.write_all(bytes).map_err(at("write", &path)))?;
         set_mode(&path, entry.mode)?;
         file.sync_all().map_err(at("sync", &path))?;
+    }
+
+    if reset_generation(&mut PlainDisk::writable(data), Clock::start().now())? {
+        sync_tree(&data.join(METADATA_LOG))?;
     }
 
     for directory in manifest.entries.iter().filter(|entry| entry.contents.is_none()) {

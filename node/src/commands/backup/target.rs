@@ -28,21 +28,29 @@ impl Target {
     /// Takes a new or empty directory outside `source`. A broker that is started on it exits with `refusal`.
     pub fn claim(path: &Path, source: &Path, refusal: &str) -> Result<Self, Failure> {
         require_outside(path, source)?;
+        Self::claim_empty(path, refusal)
+    }
+
+    /// The same without a source.
+    pub fn claim_empty(path: &Path, refusal: &str) -> Result<Self, Failure> {
         let mut target = Self { path: path.to_owned(), is_created: create_directory(path)?, is_filled: false };
         if !target.entries().map_err(at("list", path))?.is_empty() {
             return Err(Failure::failed(format!("{} is not empty; name a new or empty directory", path.display())));
         }
 
-        let marker = target.marker();
-        let mut file = create_file(&marker)?;
-        target.is_filled = true;
-        file.write_all(refusal.as_bytes()).map_err(at("write", &marker))?;
-        sync(&marker)?;
-        sync(path)?;
+        target.mark(refusal)?;
         if target.is_created {
             sync(&path.join(".."))?;
         }
         Ok(target)
+    }
+
+    /// Runs a step that refuses a marked directory, as a broker's preparations do. It must write no metadata or logs.
+    pub fn while_unmarked<T>(&mut self, refusal: &str, step: impl FnOnce() -> T) -> io::Result<T> {
+        fs::remove_file(self.marker()).map_err(at("remove", &self.marker()))?;
+        let result = step();
+        self.mark(refusal)?;
+        Ok(result)
     }
 
     /// Whether the command has created the directory.
@@ -63,6 +71,15 @@ impl Target {
     pub fn keep(mut self) {
         self.is_created = false;
         self.is_filled = false;
+    }
+
+    fn mark(&mut self, refusal: &str) -> io::Result<()> {
+        let marker = self.marker();
+        let mut file = create_file(&marker)?;
+        self.is_filled = true;
+        file.write_all(refusal.as_bytes()).map_err(at("write", &marker))?;
+        sync(&marker)?;
+        sync(&self.path)
     }
 
     fn marker(&self) -> PathBuf {
@@ -103,4 +120,17 @@ fn require_outside(path: &Path, source: &Path) -> Result<(), Failure> {
         return Err(CliError::Usage(message).into());
     }
     Ok(())
+}
+
+/// Makes a file, or a directory with all that it holds, durable.
+pub fn sync_tree(path: &Path) -> io::Result<()> {
+    if path.ends_with(LOST_AND_FOUND) {
+        return Ok(());
+    }
+    if path.is_dir() {
+        for entry in fs::read_dir(path).map_err(at("list", path))? {
+            sync_tree(&entry?.path())?;
+        }
+    }
+    sync(path)
 }

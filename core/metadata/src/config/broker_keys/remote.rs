@@ -76,6 +76,15 @@ pub(super) const KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "remote.storage.restore.point.interval.ms",
+        Kind::Int,
+        Some("60000"),
+        Check::AtLeast(0),
+        "The time in milliseconds between two restore points, from which `highwater cluster restore` creates a new \
+         cluster. 0 turns them off, and deletes those in the bucket. All nodes need the same. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
         "remote.storage.s3.access.key.id",
         Kind::Password,
         None,

@@ -1,0 +1,492 @@
+//! Takes a cluster's restore points, on data shard 1 of its lowest active broker.
+//!
+//! It does one [`Task`] at a time. Each change of the [`Bucket`] is a compare-and-set at the controller, so a second
+//! coordinator can only make attempts fail. An attempt makes two: one after the cut, which yields the point's number
+//! and an image that proves who led, and one that commits the stored point.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use highwater_security::encryption::Seed;
+use highwater_wire::{AlterRemoteStorageRequest, AnyResponse};
+use rand_chacha::ChaCha12Rng;
+use rand_chacha::rand_core::Rng as _;
+
+use super::Host;
+use super::attempt::{Attempt, StepId};
+use super::expiry::Expiry;
+use super::plan::Layout;
+use crate::config::RemoteConfig;
+use crate::controller::ControllerRequest;
+use crate::event::{Event, PointEvent};
+use crate::ids::{ShardId, Ticket};
+use crate::message::ShardMessage;
+use crate::metadata::Image;
+use crate::metadata::remote::{Bucket, BucketChange, PointId, RemoteChanges};
+use crate::partition::BrokerRpc;
+use crate::remote::names;
+use crate::remote::point::{ClusterState, LogCopy, RestorePoint};
+use crate::remote::store::{
+    Operation, StoreClient, StoreError, StoreId, StoreResult, StoreUser, WHOLE_OBJECT_BYTES_MAX,
+};
+use crate::replicated::Asker;
+use crate::time::Instant;
+
+/// The time that the controller has for a change.
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The pause after a failure. It doubles up to [`BACKOFF_MAX`], and never exceeds the interval.
+const BACKOFF_MIN: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
+
+/// So many failures in a row are not reported, since any election can cause them.
+const QUIET_FAILURES: u32 = 3;
+
+/// The most failed attempts that are remembered. The pieces of others stay until a later point expires them.
+const ABANDONED_MAX: usize = 1024;
+
+/// The state of a cluster's restore points.
+pub(super) struct PointStatus {
+    known_at: Instant,
+    age_then: Duration,
+    /// Why the next one is delayed.
+    pub(super) problem: Option<String>,
+}
+
+/// See the [module](self).
+pub(super) struct Coordinator {
+    random: ChaCha12Rng,
+    store: StoreClient<Purpose>,
+    pub(super) rpcs: Vec<BrokerRpc>,
+    /// Whether this shard begins tasks.
+    is_active: bool,
+    status: Option<PointStatus>,
+    task: Task,
+    /// When the last attempt began.
+    began: Instant,
+    /// When the next attempt begins.
+    due: Instant,
+    failures: u32,
+    has_stored: bool,
+    attempt: Option<Attempt>,
+    /// The bucket's token when the attempt last saw or changed it.
+    token: u64,
+    latest: Latest,
+    expiry: Option<Expiry>,
+    abandoned: BTreeSet<u64>,
+}
+
+/// The committed point that this coordinator knows.
+#[derive(Default)]
+struct Latest {
+    number: u64,
+    /// `None` if there is none, or it is unreadable.
+    point: Option<RestorePoint>,
+    /// Whether the expiry of its predecessors is scheduled or done.
+    has_expiry: bool,
+    /// Objects that have disappeared from the bucket.
+    lost: BTreeSet<String>,
+}
+
+/// What the coordinator waits for.
+enum Task {
+    Idle,
+    Brokers,
+    Store,
+    Controller { token: u64, deadline: Instant, proposal: Proposal },
+}
+
+/// The purposes of a change of the bucket's state.
+enum Proposal {
+    Retention,
+    Number,
+    Commit(Box<RestorePoint>),
+    TurnOff,
+}
+
+/// The purposes of a request to the store.
+enum Purpose {
+    Load(PointId),
+    Save(Box<RestorePoint>),
+    List,
+    Delete,
+}
+
+/// Its error says why the point is delayed.
+type Progress = Result<(), String>;
+
+/// Inputs.
+impl Coordinator {
+    pub(super) fn new(random: ChaCha12Rng, config: &RemoteConfig) -> Self {
+        Self {
+            random,
+            store: StoreClient::new(StoreUser::Points, config.request_timeout),
+            rpcs: Vec::new(),
+            is_active: false,
+            status: None,
+            task: Task::Idle,
+            began: Instant::default(),
+            due: Instant::default(),
+            failures: 0,
+            has_stored: false,
+            attempt: None,
+            token: 0,
+            latest: Latest::default(),
+            expiry: None,
+            abandoned: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn status(&self) -> Option<&PointStatus> {
+        self.status.as_ref()
+    }
+
+    pub(super) fn adopt(&mut self, host: &mut Host<'_>) {
+        let bucket = host.image.bucket();
+        let is_on = host.image.remote_config().restore_point_interval.is_some();
+        let is_chosen = host.config.shard == ShardId(1) && host.image.point_coordinator() == Some(host.config.broker);
+        self.is_active = is_chosen && (is_on || bucket.retained_since.is_some());
+        if is_chosen && is_on {
+            let age_ms = if bucket.point == 0 { 0 } else { host.now.wall.0.saturating_sub(bucket.point_taken_ms) };
+            let age_then = Duration::from_millis(age_ms.try_into().unwrap_or(0));
+            self.status.get_or_insert(PointStatus { known_at: host.now.mono, age_then, problem: None });
+        } else {
+            self.status = None;
+        }
+
+        let progress = self.maybe_resolve(host);
+        self.conclude(host, progress);
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        match &self.task {
+            Task::Idle if !self.is_active => None,
+            Task::Idle => Some(self.expiry.as_ref().map_or(self.due, |expiry| expiry.due.min(self.due))),
+            Task::Brokers => self.attempt.as_ref().map(Attempt::poll_timeout),
+            Task::Store => self.store.poll_timeout(),
+            Task::Controller { deadline, .. } => Some(*deadline),
+        }
+    }
+
+    pub(super) fn handle_timeout(&mut self, host: &mut Host<'_>) {
+        if self.poll_timeout().is_none_or(|due| due > host.now.mono) {
+            return;
+        }
+        let progress = match self.task {
+            Task::Idle => self.begin_task(host),
+            Task::Brokers => self.advance_attempt(host),
+            Task::Store => Ok(()),
+            Task::Controller { .. } => Err("the controller does not respond".into()),
+        };
+        self.store.send_due(host.now.mono, &mut host.out.store);
+        self.conclude(host, progress);
+    }
+
+    pub(super) fn handle_response(&mut self, host: &mut Host<'_>, id: StepId, response: Option<AnyResponse>) {
+        let Some(attempt) = &mut self.attempt else { return };
+        let progress = attempt.handle_response(host.now.mono, id, response);
+        self.conclude(host, progress);
+    }
+
+    pub(super) fn handle_stored(&mut self, host: &mut Host<'_>, id: StoreId, result: StoreResult) {
+        let Some((purpose, result)) = self.store.complete(host.now.mono, id, result) else { return };
+        self.task = Task::Idle;
+        let progress = match purpose {
+            Purpose::Load(id) => self.handle_loaded(host, id, result),
+            Purpose::Save(point) => self.handle_saved(host, point, result),
+            Purpose::List => self.continue_expiry(host, result.map(|response| Some(response.names))),
+            Purpose::Delete => self.continue_expiry(host, result.map(|_| None)),
+        };
+        self.conclude(host, progress);
+    }
+
+    fn conclude(&mut self, host: &mut Host<'_>, progress: Progress) {
+        if let Err(reason) = progress {
+            self.fail(host, reason);
+        }
+        self.maybe_schedule_expiry(host);
+    }
+}
+
+/// Attempts.
+impl Coordinator {
+    fn begin_task(&mut self, host: &mut Host<'_>) -> Progress {
+        let now = host.now.mono;
+        let bucket = host.image.bucket();
+        self.token = bucket.token;
+        if let Some(expiry) = self.expiry.as_mut().filter(|expiry| expiry.due <= now) {
+            let operation = expiry.begin();
+            self.request(now, Purpose::List, operation);
+            return Ok(());
+        }
+        if !host.is_claim_verified {
+            return Err(format!("broker {} has not found the cluster's claim in the bucket", host.config.broker));
+        }
+
+        let Some(interval) = host.image.remote_config().restore_point_interval else { return self.turn_off(host) };
+        if bucket.retained_since.is_none() {
+            return self.retain_since(host, Some(host.image.offset().0));
+        }
+        if self.latest.number != bucket.point {
+            let id = PointId { generation: bucket.generation, number: bucket.point };
+            self.request(now, Purpose::Load(id), Operation::Get { name: names::point(id), range: None });
+            return Ok(());
+        }
+        self.began = now;
+        self.due = now + interval;
+        self.begin_attempt(host)
+    }
+
+    fn handle_loaded(&mut self, host: &Host<'_>, id: PointId, result: StoreResult) -> Progress {
+        let masters = &host.image.broker_config().encryption.master_keys;
+        // Without a readable predecessor, the next point is uploaded whole.
+        let point = match result {
+            Ok(response) => RestorePoint::from_object(id, &response.body, masters).ok(),
+            Err(StoreError::NotFound) => None,
+            Err(error) => return Err(format!("cannot read from the bucket: {error}")),
+        };
+        self.latest = Latest { number: id.number, point, ..Latest::default() };
+        Ok(())
+    }
+
+    fn begin_attempt(&mut self, host: &Host<'_>) -> Progress {
+        let bucket = host.image.bucket();
+        let point = RestorePoint {
+            generation: bucket.generation,
+            taken_ms: host.now.wall.0,
+            metadata_offset: host.image.offset().0,
+            origin: bucket.origin,
+            cluster: cluster_state(host.image)?,
+            ..RestorePoint::default()
+        };
+
+        let Latest { point: previous, lost, .. } = &self.latest;
+        let is_intact = |log: &&LogCopy| lost.is_empty() || log.piece_names().all(|name| !lost.contains(&name));
+        let layout = Layout::of(host.image);
+        let plans = layout.plans(host.image, |id| previous.as_ref()?.log(id).filter(is_intact).cloned())?;
+
+        // A failed attempt may have stored a point, which must not stay the newest.
+        let is_settled = bucket.attempt == bucket.point && lost.is_empty();
+        let is_same = is_settled && previous.as_ref().is_some_and(|previous| previous.cluster == point.cluster);
+        let attempt = self.attempt.insert(Attempt::new(host.now.mono, self.random.next_u64(), point, layout, plans));
+        attempt.is_changed = !is_same;
+        self.task = Task::Brokers;
+        Ok(())
+    }
+
+    fn advance_attempt(&mut self, host: &mut Host<'_>) -> Progress {
+        let attempt = self.attempt.as_mut().expect("brokers are asked only in an attempt");
+        if !attempt.advance(host.now.mono, host.image, &mut self.rpcs)? {
+            return Ok(());
+        }
+        if attempt.is_numbered() {
+            attempt.complete()?;
+            return self.save(host);
+        }
+        if attempt.is_changed {
+            let bucket = host.image.bucket();
+            return self.propose(host, Proposal::Number, Bucket { attempt: bucket.attempt + 1, ..bucket });
+        }
+
+        // The committed point still equals the cluster, so its pointers are the current ones.
+        let unchanged = self.end_attempt(host).expect("it was just advanced");
+        self.note_current();
+        if self.expiry.is_some() { Ok(()) } else { self.retain_since(host, Some(unchanged.metadata_offset)) }
+    }
+
+    fn begin_upload(&mut self, host: &Host<'_>) -> Progress {
+        let attempt = self.attempt.as_mut().expect("only an attempt asks for a number");
+        // Records in the cut may need a data key or a topic's setting from after the attempt began.
+        attempt.point.cluster = cluster_state(host.image)?;
+        attempt.begin_upload(host.image)?;
+        self.task = Task::Brokers;
+        Ok(())
+    }
+
+    fn save(&mut self, host: &Host<'_>) -> Progress {
+        let mut seed = Seed::default();
+        self.random.fill_bytes(&mut seed.0);
+        let point = &self.attempt.as_ref().expect("its upload has just ended").point;
+        let bytes = point.to_object(&host.image.broker_config().encryption.master_keys, &seed);
+        if bytes.len() as u64 > WHOLE_OBJECT_BYTES_MAX {
+            return Err(format!("the restore point would exceed {} MiB", WHOLE_OBJECT_BYTES_MAX >> 20));
+        }
+
+        // From here on the attempt is never abandoned: a failed request may still store the point.
+        let point = self.end_attempt(host).expect("its upload has just ended");
+        let operation = Operation::Put { name: names::point(point.id()), parts: vec![bytes] };
+        self.request(host.now.mono, Purpose::Save(Box::new(point)), operation);
+        Ok(())
+    }
+
+    fn handle_saved(&mut self, host: &mut Host<'_>, point: Box<RestorePoint>, result: StoreResult) -> Progress {
+        result.map_err(|error| format!("cannot write to the bucket: {error}"))?;
+        let bucket = Bucket { point: point.number, point_taken_ms: point.taken_ms, ..host.image.bucket() };
+        self.propose(host, Proposal::Commit(point), bucket)
+    }
+
+    fn handle_committed(&mut self, host: &mut Host<'_>, point: RestorePoint) {
+        let PointId { generation, number } = point.id();
+        let is_first = !self.has_stored || self.failures > QUIET_FAILURES;
+        host.out.events.push(Event::RestorePoint(PointEvent::Stored { generation, number, is_first }));
+        self.has_stored = true;
+        self.note_current();
+        self.latest = Latest { number, point: Some(point), ..Latest::default() };
+    }
+
+    fn note_current(&mut self) {
+        self.failures = 0;
+        if let Some(status) = &mut self.status {
+            *status = PointStatus { known_at: self.began, age_then: Duration::ZERO, problem: None };
+        }
+    }
+
+    fn fail(&mut self, host: &mut Host<'_>, reason: String) {
+        if let Some(point) = self.end_attempt(host).filter(|point| point.number != 0)
+            && self.abandoned.len() < ABANDONED_MAX
+        {
+            self.abandoned.insert(point.number);
+        }
+
+        let backoff = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.failures));
+        self.due = host.now.mono + backoff.min(backoff_max(host.image));
+        self.failures = self.failures.saturating_add(1);
+        if let Some(status) = self.status.as_mut().filter(|status| status.problem.as_ref() != Some(&reason))
+            && self.failures > QUIET_FAILURES
+        {
+            host.out.events.push(Event::RestorePoint(PointEvent::Delayed(reason.clone())));
+            status.problem = Some(reason);
+        }
+    }
+
+    fn end_attempt(&mut self, host: &Host<'_>) -> Option<RestorePoint> {
+        self.task = Task::Idle;
+        Some(self.attempt.take()?.end(host.image, &mut self.rpcs))
+    }
+}
+
+/// Expiry.
+impl Coordinator {
+    fn maybe_schedule_expiry(&mut self, host: &Host<'_>) {
+        let has_superseded = self.latest.point.is_some() && !self.latest.has_expiry;
+        if self.expiry.is_some() || !has_superseded && self.abandoned.is_empty() {
+            return;
+        }
+        let due = host.now.mono + host.image.remote_config().delete_delay;
+        let abandoned = std::mem::take(&mut self.abandoned);
+        self.expiry = Some(Expiry::new(due, host.image.bucket().generation, self.latest.point.as_ref(), abandoned));
+        self.latest.has_expiry = true;
+    }
+
+    /// Takes the names that a listing has found, or nothing after a deletion.
+    fn continue_expiry(&mut self, host: &mut Host<'_>, result: Result<Option<Vec<String>>, StoreError>) -> Progress {
+        let now = host.now.mono;
+        let expiry = self.expiry.as_mut().expect("an expiry outlasts its requests");
+        let next = match result {
+            Ok(Some(names)) => expiry.handle_listed(names),
+            Ok(None) => expiry.next_listing(),
+            Err(error) => {
+                expiry.due = now + backoff_max(host.image);
+                host.out.events.push(Event::RestorePoint(PointEvent::NotDeleted(error.to_string())));
+                return Ok(());
+            }
+        };
+        if let Some(operation) = next {
+            let purpose = if matches!(operation, Operation::Delete(_)) { Purpose::Delete } else { Purpose::List };
+            self.request(now, purpose, operation);
+            return Ok(());
+        }
+
+        let since = expiry.retained_since(host.image.bucket());
+        self.latest.lost.append(&mut expiry.unseen);
+        self.expiry = None;
+        self.retain_since(host, since)
+    }
+
+    /// Withdraws the committed point, so that no later one builds on what is about to be deleted.
+    fn turn_off(&mut self, host: &mut Host<'_>) -> Progress {
+        if let Some(expiry) = &self.expiry {
+            self.due = expiry.due;
+            return Ok(());
+        }
+        let bucket = host.image.bucket();
+        self.propose(host, Proposal::TurnOff, Bucket { attempt: bucket.attempt + 1, point: 0, ..bucket })
+    }
+
+    fn retain_since(&mut self, host: &mut Host<'_>, retained_since: Option<i64>) -> Progress {
+        let bucket = host.image.bucket();
+        if bucket.retained_since == retained_since {
+            return Ok(());
+        }
+        self.propose(host, Proposal::Retention, Bucket { retained_since, ..bucket })
+    }
+}
+
+/// Requests.
+impl Coordinator {
+    fn request(&mut self, now: Instant, purpose: Purpose, operation: Operation) {
+        self.store.submit(now, purpose, operation);
+        self.task = Task::Store;
+    }
+
+    /// Asks the controller to replace the state that the current task is based on.
+    fn propose(&mut self, host: &mut Host<'_>, proposal: Proposal, bucket: Bucket) -> Progress {
+        let token = self.random.next_u64();
+        let change = BucketChange { token: self.token, bucket: Bucket { token, ..bucket } };
+        let request = AlterRemoteStorageRequest {
+            broker_id: host.config.broker.0,
+            broker_epoch: host.image.broker(host.config.broker).map_or(-1, |broker| broker.epoch),
+            changes: RemoteChanges { points: Some(change), ..RemoteChanges::default() }.to_bytes(),
+        };
+        let request = Box::new(ControllerRequest::AlterRemoteStorage(request));
+        let asker = Asker::Partitions(Ticket::default());
+        let message = ShardMessage::ControllerRequest { asker, request, is_forwarded: false };
+        host.out.shards.push((ShardId::CONTROLLER, message));
+
+        self.task = Task::Controller { token, deadline: host.now.mono + PROPOSAL_TIMEOUT, proposal };
+        self.maybe_resolve(host)
+    }
+
+    /// Continues if the image shows the outcome of a proposal.
+    fn maybe_resolve(&mut self, host: &mut Host<'_>) -> Progress {
+        let bucket = host.image.bucket();
+        let proposal = match std::mem::replace(&mut self.task, Task::Idle) {
+            Task::Controller { token, proposal, .. } if token == bucket.token => proposal,
+            Task::Controller { .. } if self.token != bucket.token || !self.is_active => {
+                return Err("the coordinator of restore points has changed".into());
+            }
+            task => {
+                self.task = task;
+                return Ok(());
+            }
+        };
+
+        self.token = bucket.token;
+        match proposal {
+            Proposal::Retention => {}
+            Proposal::Number => self.begin_upload(host)?,
+            Proposal::Commit(point) => self.handle_committed(host, *point),
+            Proposal::TurnOff => {
+                self.expiry = Some(Expiry::of_all(host.now.mono + host.image.remote_config().delete_delay, bucket));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl PointStatus {
+    /// The time since the newest point last equalled the cluster. Without a point, since the coordinator has begun.
+    pub(super) fn age(&self, now: Instant) -> Duration {
+        self.age_then + (now - self.known_at)
+    }
+}
+
+fn cluster_state(image: &Image) -> Result<ClusterState, String> {
+    let reason =
+        "the metadata has credentials, and no master key encrypts them; set encryption.master.keys on every node";
+    ClusterState::of(image).ok_or_else(|| reason.into())
+}
+
+fn backoff_max(image: &Image) -> Duration {
+    image.remote_config().restore_point_interval.map_or(BACKOFF_MAX, |interval| interval.min(BACKOFF_MAX))
+}

@@ -1,0 +1,178 @@
+//! Restore points: consistent cuts of the cluster, stored in its bucket.
+//!
+//! One shard of the cluster is the `coordinator`. It leads an `attempt` through its steps, commits the point, and lets
+//! old ones expire (`expiry`). Every data shard is a `participant`, which pins the `tail` of each log that it leads,
+//! and stores it (`upload`). `docs/contributing/restore-points.md` has the invariants.
+
+mod attempt;
+mod coordinator;
+mod expiry;
+mod participant;
+mod plan;
+mod tail;
+mod upload;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_wire::AnyResponse;
+use highwater_wire::describe_log_dirs::RemoteStatus;
+use rand_chacha::ChaCha12Rng;
+
+pub use self::attempt::StepId;
+use self::coordinator::Coordinator;
+use self::coordinator::PointStatus;
+use self::participant::Participant;
+pub use self::upload::{PieceJob, PieceRead};
+use super::coordinators::HostedCoordinators;
+use super::replicas::Replicas;
+use super::{BrokerRpc, JobIds, PartitionsConfig};
+use crate::event::PointEvent;
+use crate::ids::{JobId, PartitionId};
+use crate::metadata::Image;
+use crate::outbox::Outbox;
+use crate::remote::point::step::{Report, StepRequest};
+use crate::remote::store::{StoreId, StoreResult, StoreUser};
+use crate::time::{Instant, Now, Reason};
+
+/// One shard's part in restore points.
+pub(super) struct RestorePoints {
+    random: ChaCha12Rng,
+    /// There from the first image until the shutdown, if the broker has a store.
+    roles: Option<Box<Roles>>,
+    is_stopping: bool,
+}
+
+struct Roles {
+    coordinator: Coordinator,
+    participant: Participant,
+}
+
+/// What restore points borrow from the rest of the shard.
+pub(super) struct Host<'a> {
+    pub(super) now: Now,
+    pub(super) config: &'a PartitionsConfig,
+    pub(super) image: &'a Arc<Image>,
+    pub(super) is_claim_verified: bool,
+    pub(super) replicas: &'a Replicas,
+    pub(super) coordinators: &'a HostedCoordinators,
+    pub(super) jobs: &'a mut JobIds,
+    pub(super) out: &'a mut Outbox,
+}
+
+/// Why a step is not done. The texts are for the operator.
+enum Obstacle {
+    /// It may be done when it is repeated.
+    Waiting(String),
+    /// The attempt cannot succeed.
+    Failed(String),
+}
+
+impl RestorePoints {
+    pub(super) fn new(random: ChaCha12Rng) -> Self {
+        Self { random, roles: None, is_stopping: false }
+    }
+
+    /// Handles a new image.
+    pub(super) fn adopt(&mut self, host: &mut Host<'_>) {
+        let config = host.image.remote_config();
+        if config.url.is_none() || self.is_stopping {
+            return;
+        }
+        let roles = self.roles.get_or_insert_with(|| {
+            let coordinator = Coordinator::new(self.random.clone(), config);
+            Box::new(Roles { coordinator, participant: Participant::new(config) })
+        });
+        roles.coordinator.adopt(host);
+    }
+
+    /// Drops all work in progress, for a shutdown.
+    pub(super) fn stop(&mut self) {
+        self.is_stopping = true;
+        self.roles = None;
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
+        let roles = self.roles.as_ref()?;
+        let due = roles.coordinator.poll_timeout().into_iter().chain(roles.participant.poll_timeout()).min()?;
+        Some((due, "restore point"))
+    }
+
+    pub(super) fn handle_timeout(&mut self, host: &mut Host<'_>) {
+        if let Some(roles) = &mut self.roles {
+            roles.coordinator.handle_timeout(host);
+            roles.participant.handle_timeout(host);
+        }
+    }
+
+    /// Performs a step that the coordinator has asked for.
+    pub(super) fn handle_step(&mut self, host: &mut Host<'_>, request: &StepRequest) -> Report {
+        let Some(roles) = &mut self.roles else { return Self::report_unready() };
+        match roles.participant.handle_step(host, request) {
+            Ok(report) => report,
+            Err(Obstacle::Waiting(reason)) => Report { waiting: Some(reason), ..Report::default() },
+            Err(Obstacle::Failed(reason)) => Report { failure: Some(reason), ..Report::default() },
+        }
+    }
+
+    /// The report of a shard that takes no part.
+    pub(super) fn report_unready() -> Report {
+        Report { failure: Some("it is starting or stopping, or has no remote.storage.url".into()), ..Report::default() }
+    }
+
+    /// Whether commit decisions must wait.
+    pub(super) fn holds_commits(&self) -> bool {
+        self.roles.as_ref().is_some_and(|roles| roles.participant.holds_commits())
+    }
+
+    /// Adds the inter-broker requests to send now.
+    pub(super) fn poll_rpcs(&mut self, rpcs: &mut Vec<BrokerRpc>) {
+        if let Some(roles) = &mut self.roles {
+            rpcs.append(&mut roles.coordinator.rpcs);
+        }
+    }
+
+    /// Handles the response to one of those. `None` if the request has failed.
+    pub(super) fn handle_response(&mut self, host: &mut Host<'_>, id: StepId, response: Option<AnyResponse>) {
+        if let Some(roles) = &mut self.roles {
+            roles.coordinator.handle_response(host, id, response);
+        }
+    }
+
+    pub(super) fn handle_job(&mut self, host: &mut Host<'_>, job: JobId, read: PieceRead) {
+        if let Some(roles) = &mut self.roles {
+            roles.participant.uploader.handle_job(host, job, read);
+        }
+    }
+
+    pub(super) fn handle_stored(&mut self, host: &mut Host<'_>, id: StoreId, result: StoreResult) {
+        let Some(roles) = &mut self.roles else { return };
+        if id.user == StoreUser::Pieces {
+            roles.participant.uploader.handle_stored(host, id, result);
+        } else {
+            roles.coordinator.handle_stored(host, id, result);
+        }
+    }
+
+    /// The age of the newest point, if this shard coordinates them.
+    pub(super) fn age(&self, now: Instant) -> Option<Duration> {
+        self.status().map(|status| status.age(now))
+    }
+
+    /// Adds that age, and the reason for a delay.
+    pub(super) fn add_status(&self, now: Instant, remote: &mut RemoteStatus) {
+        let Some(status) = self.status() else { return };
+        remote.restore_point_age_ms = i64::try_from(status.age(now).as_millis()).unwrap_or(i64::MAX);
+        remote.problems.extend(status.problem.clone().map(|reason| PointEvent::Delayed(reason).to_string()));
+    }
+
+    /// The state of the cluster's restore points, if they are on and this shard coordinates them.
+    fn status(&self) -> Option<&PointStatus> {
+        self.roles.as_ref()?.coordinator.status()
+    }
+}
+
+/// A partition's name for the operator.
+fn name_of(image: &Image, id: PartitionId) -> String {
+    image.topic_by_id(id.topic).map_or_else(|| id.to_string(), |topic| format!("{}-{}", topic.name, id.index))
+}

@@ -1,0 +1,219 @@
+//! `cluster restore`, which creates the first node of a cluster from a bucket.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::{Args, Subcommand};
+use highwater_cli::error::CliError;
+use highwater_cli::progress::Progress;
+use highwater_cli::{cluster, format_size, format_timestamp, json, wait_for};
+use highwater_client::Clock;
+use highwater_core::config::BrokerConfig;
+use highwater_core::remote::point::{LogCopy, RestorePoint};
+use highwater_core::restore::{self, Founder, RestoreError, Restored, Selection};
+use highwater_store::Store;
+use highwater_terminal::table::print_line;
+use serde::Serialize;
+
+use super::backup::Failure;
+use super::backup::files::{PlainDisk, at};
+use super::backup::target::{Target, sync_tree};
+use crate::args::ServeArgs;
+use crate::config::Loaded;
+use crate::{administrator, master_keys, serve};
+
+/// The subcommands of `cluster`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// The subcommands for a running or a local cluster.
+    #[command(flatten)]
+    Online(Box<cluster::Command>),
+    /// Create the first node of a new cluster from the newest restore point in a bucket.
+    ///
+    /// Pass the flags and the configuration with which the node will serve: they name its data directory, which must be
+    /// new or empty, the bucket and the master keys. Then start it, and let the other nodes join with empty
+    /// directories. Nothing of the old cluster is changed in the bucket.
+    Restore(Box<RestoreArgs>),
+}
+
+/// The arguments of `cluster restore`.
+#[derive(Debug, Args)]
+#[command(mut_arg("check", |arg| arg.help("Only show what would be restored").visible_alias("dry-run")))]
+#[command(mut_arg("join", |arg| arg.hide(true)))]
+pub struct RestoreArgs {
+    /// Restore this generation of the bucket instead of the newest.
+    #[arg(long, value_name = "HEX", value_parser = parse_generation)]
+    generation: Option<u64>,
+    /// Restore this point instead of the newest, if it has not expired.
+    #[arg(long, value_name = "NUMBER")]
+    point: Option<u64>,
+    /// Keep the password of the user `admin`, instead of writing a new one to admin.properties.
+    #[arg(long)]
+    keep_admin_password: bool,
+    /// Print the result as a JSON object.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    node: ServeArgs,
+}
+
+/// What is printed. The optional fields are absent with `--check`.
+#[derive(Serialize)]
+struct Summary {
+    from_generation: String,
+    point: u64,
+    taken_ms: i64,
+    is_encrypted: bool,
+    partitions: usize,
+    local_bytes: u64,
+    tiered_bytes: u64,
+    uncovered: Vec<String>,
+    generation: Option<String>,
+    aborted_transactions: Option<usize>,
+    admin_file: Option<String>,
+}
+
+/// Runs a subcommand.
+pub fn run(command: Command) -> Result<(), CliError> {
+    match command {
+        Command::Online(command) => wait_for(cluster::run(*command)),
+        Command::Restore(args) => restore(&args).map_err(|Failure(error)| error)?.print(args.json),
+    }
+}
+
+/// Parses a generation as the names in a bucket have it.
+pub fn parse_generation(text: &str) -> Result<u64, String> {
+    u64::from_str_radix(text, 16).map_err(|_| "a generation has 16 hexadecimal digits".to_owned())
+}
+
+fn restore(args: &RestoreArgs) -> Result<Summary, Failure> {
+    let loaded = load(&args.node)?;
+    let config = Arc::new(loaded.config.clone());
+    let store = Store::open(&config).map_err(|error| CliError::Usage(error.to_string()))?;
+
+    let selection = Selection { generation: args.generation, number: args.point };
+    let masters = &config.encryption.master_keys;
+    let point = restore::find_point(&mut |operation| store.execute(operation), masters, selection)?;
+    let image = restore::check_node(&point, &config)?;
+    let summary = Summary::of(&point, restore::uncovered_topics(&point, &image));
+    if args.node.check {
+        return Ok(summary);
+    }
+
+    let data = PathBuf::from(&config.log_dir);
+    let restored = fill(&data, args, loaded, &store, &point)?;
+    let admin_file = data.join(administrator::FILE);
+    Ok(Summary {
+        generation: Some(format!("{:016x}", restored.generation)),
+        aborted_transactions: Some(restored.aborted_transactions),
+        admin_file: admin_file.exists().then(|| admin_file.display().to_string()),
+        ..summary
+    })
+}
+
+fn load(args: &ServeArgs) -> Result<Loaded, CliError> {
+    if args.join.is_some() {
+        return Err(CliError::Usage("a restored node is the first of its cluster, so it takes no --join".into()));
+    }
+    let mut loaded =
+        Loaded::from_sources(args, std::env::vars_os()).map_err(|error| CliError::Usage(error.to_string()))?;
+    if let Some(source) = loaded.config.encryption.source.take() {
+        loaded.config.encryption.master_keys = master_keys::load(&source).map_err(CliError::Failed)?;
+    }
+    Ok(loaded)
+}
+
+fn fill(
+    data: &Path,
+    args: &RestoreArgs,
+    loaded: Loaded,
+    store: &Store,
+    point: &RestorePoint,
+) -> Result<Restored, Failure> {
+    if let Some(parent) = data.parent() {
+        fs::create_dir_all(parent).map_err(at("create", parent))?;
+    }
+    let refusal = "a restore into this directory has not finished; empty it, and run `highwater cluster restore` again";
+    let mut target = Target::claim_empty(data, refusal)?;
+
+    // The first start of a new cluster does the same: it checks the listeners, and creates certificates and a password.
+    let quiet = slog::Logger::root(slog::Discard, slog::o!());
+    let prepared = target.while_unmarked(refusal, || serve::prepare(loaded, &args.node, &quiet))?;
+    let (setup, _locked) = prepared.map_err(Failure::failed)?;
+    let mut config = BrokerConfig::clone(&setup.config);
+    drop(setup);
+    if args.keep_admin_password && config.access.administrator.take().is_some() {
+        let file = data.join(administrator::FILE);
+        fs::remove_file(&file).map_err(at("remove", &file))?;
+    }
+
+    let founder = Founder { config: Arc::new(config), seed: highwater_entropy::seed()?, now: Clock::start().now() };
+    let mut progress = Progress::alone();
+    let mut show =
+        |done, total| progress.show(|_| format!("downloaded {} of {}", format_size(done), format_size(total)));
+    let mut disk = PlainDisk::writable(data);
+    let restored = restore::restore(&mut disk, &mut |operation| store.execute(operation), point, &founder, &mut show)?;
+
+    sync_tree(data)?;
+    target.release()?;
+    Ok(restored)
+}
+
+impl Summary {
+    fn of(point: &RestorePoint, uncovered: Vec<String>) -> Self {
+        let pointers = point.logs.iter().filter_map(|log| log.pointer.as_ref());
+        Self {
+            from_generation: format!("{:016x}", point.generation),
+            point: point.number,
+            taken_ms: point.taken_ms,
+            is_encrypted: point.cluster.master_key.is_some(),
+            partitions: point.logs.len(),
+            local_bytes: point.logs.iter().map(LogCopy::piece_bytes).sum(),
+            tiered_bytes: pointers.map(|pointer| pointer.manifest.total.bytes).sum(),
+            uncovered,
+            generation: None,
+            aborted_transactions: None,
+            admin_file: None,
+        }
+    }
+
+    fn print(&self, as_json: bool) -> Result<(), CliError> {
+        if as_json {
+            return Ok(json::print(self)?);
+        }
+        let Self { from_generation, point, partitions, .. } = self;
+        let taken = format_timestamp(self.taken_ms);
+        let protection = if self.is_encrypted { "encrypted" } else { "not encrypted" };
+        print_line(&format!("Restore point {point} of generation {from_generation}, taken at {taken}, {protection}."))?;
+
+        let local = format_size(self.local_bytes);
+        let tiered = format_size(self.tiered_bytes);
+        print_line(&format!(
+            "It covers {partitions} partitions: {local} go to the disk, {tiered} stay in the bucket."
+        ))?;
+        for topic in &self.uncovered {
+            print_line(&format!("Not covered, so empty and without offsets: {topic}"))?;
+        }
+
+        let Some((generation, aborted)) = self.generation.as_ref().zip(self.aborted_transactions) else {
+            return Ok(());
+        };
+        print_line(&format!("Restored as generation {generation}. Open transactions aborted: {aborted}."))?;
+        if let Some(file) = &self.admin_file {
+            print_line(&format!("The user admin has a new password, in {file}."))?;
+        }
+        Ok(print_line("Start this node with the same flags, and let the other nodes join with empty directories.")?)
+    }
+}
+
+impl From<RestoreError> for Failure {
+    fn from(error: RestoreError) -> Self {
+        let message = error.to_string();
+        Self(match error {
+            RestoreError::NoPoint => CliError::NotFound(message),
+            RestoreError::Damaged { .. } => CliError::Damaged(message),
+            RestoreError::Store { .. } | RestoreError::Refused(_) | RestoreError::Disk(_) => CliError::Failed(message),
+        })
+    }
+}
