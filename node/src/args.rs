@@ -9,7 +9,7 @@ use highwater_cli as cli;
 use highwater_cli_bench as bench;
 use highwater_security::Secret;
 
-use crate::commands::{backup, cluster, hand_over, log, metrics, quorum};
+use crate::commands::{backup, bucket, cluster, hand_over, log, metrics, quorum};
 use crate::exit;
 use crate::serve;
 use crate::tls::cluster::{MalformedToken, Token};
@@ -53,6 +53,9 @@ enum Command {
     Backup(backup::BackupArgs),
     /// Verify a backup, and create a data directory from it.
     Restore(backup::RestoreArgs),
+    /// Maintain the bucket of tiered storage and restore points.
+    #[command(subcommand)]
+    Bucket(bucket::Command),
     /// Benchmark the produce and consume performance of Highwater or any Kafka-compatible cluster.
     #[command(subcommand)]
     Bench(bench::Command),
@@ -134,6 +137,7 @@ pub fn run() -> ExitCode {
         Some(Command::Log(command)) => cli::report(log::run(&command)),
         Some(Command::Backup(args)) => cli::report(backup::run(&args)),
         Some(Command::Restore(args)) => cli::report(backup::restore(&args)),
+        Some(Command::Bucket(command)) => cli::report(bucket::run(&command)),
         Some(Command::Bench(command)) => cli::report(cli::wait_for(bench::run(command))),
         Some(Command::Metrics(command)) => cli::report(metrics::run(&command)),
         Some(Command::Connect(_)) => cli::report(hand_over::run("highwater-connect")),

@@ -15,6 +15,6 @@ pub mod framing;
 pub mod manifest;
 pub mod names;
 pub mod pacer;
-mod pool;
 pub mod point;
+mod pool;
 pub mod store;

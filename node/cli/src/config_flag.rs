@@ -10,7 +10,7 @@ pub fn spell_out_config(mut args: Vec<OsString>) -> Vec<OsString> {
     if subcommand == "serve" || subcommand.starts_with('-') {
         return args;
     }
-    if subcommand == "cluster" && args.get(2).is_some_and(|arg| arg == "restore") {
+    if subcommand == "bucket" || subcommand == "cluster" && args.get(2).is_some_and(|arg| arg == "restore") {
         return args;
     }
     let has_pairs = matches!(subcommand.as_str(), "topic" | "group")

@@ -19,9 +19,10 @@ use serde::Serialize;
 use super::backup::Failure;
 use super::backup::files::{PlainDisk, at};
 use super::backup::target::{Target, sync_tree};
+use super::bucket::{self, parse_generation};
 use crate::args::ServeArgs;
 use crate::config::Loaded;
-use crate::{administrator, master_keys, serve};
+use crate::{administrator, serve};
 
 /// The subcommands of `cluster`.
 #[derive(Debug, Subcommand)]
@@ -82,15 +83,12 @@ pub fn run(command: Command) -> Result<(), CliError> {
     }
 }
 
-/// Parses a generation as the names in a bucket have it.
-pub fn parse_generation(text: &str) -> Result<u64, String> {
-    u64::from_str_radix(text, 16).map_err(|_| "a generation has 16 hexadecimal digits".to_owned())
-}
-
 fn restore(args: &RestoreArgs) -> Result<Summary, Failure> {
-    let loaded = load(&args.node)?;
+    if args.node.join.is_some() {
+        return Err(CliError::Usage("a restored node is the first of its cluster, so it takes no --join".into()).into());
+    }
+    let (loaded, store) = bucket::open(&args.node)?;
     let config = Arc::new(loaded.config.clone());
-    let store = Store::open(&config).map_err(|error| CliError::Usage(error.to_string()))?;
 
     let selection = Selection { generation: args.generation, number: args.point };
     let masters = &config.encryption.master_keys;
@@ -110,18 +108,6 @@ fn restore(args: &RestoreArgs) -> Result<Summary, Failure> {
         admin_file: admin_file.exists().then(|| admin_file.display().to_string()),
         ..summary
     })
-}
-
-fn load(args: &ServeArgs) -> Result<Loaded, CliError> {
-    if args.join.is_some() {
-        return Err(CliError::Usage("a restored node is the first of its cluster, so it takes no --join".into()));
-    }
-    let mut loaded =
-        Loaded::from_sources(args, std::env::vars_os()).map_err(|error| CliError::Usage(error.to_string()))?;
-    if let Some(source) = loaded.config.encryption.source.take() {
-        loaded.config.encryption.master_keys = master_keys::load(&source).map_err(CliError::Failed)?;
-    }
-    Ok(loaded)
 }
 
 fn fill(
@@ -209,11 +195,6 @@ impl Summary {
 
 impl From<RestoreError> for Failure {
     fn from(error: RestoreError) -> Self {
-        let message = error.to_string();
-        Self(match error {
-            RestoreError::NoPoint => CliError::NotFound(message),
-            RestoreError::Damaged { .. } => CliError::Damaged(message),
-            RestoreError::Store { .. } | RestoreError::Refused(_) | RestoreError::Disk(_) => CliError::Failed(message),
-        })
+        Self(bucket::failed(error))
     }
 }

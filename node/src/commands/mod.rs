@@ -4,6 +4,7 @@
 //! Those that are only clients of a cluster are in `highwater-cli`.
 
 pub mod backup;
+pub mod bucket;
 pub mod cluster;
 mod data_keys;
 pub mod hand_over;

@@ -16,6 +16,7 @@ const BROKER: &[(&str, &str)] = &[
     ("remote.storage.delete.delay.ms", "1000"),
     ("remote.storage.extent.bytes", "128"),
     ("remote.storage.page.entries", "2"),
+    ("remote.storage.restore.point.interval.ms", "0"),
     ("remote.storage.upload.interval.ms", "1000"),
 ];
 

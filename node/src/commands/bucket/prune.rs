@@ -1,0 +1,52 @@
+//! `bucket prune`.
+
+use clap::Args;
+use highwater_cli::error::CliError;
+use highwater_cli::json;
+use highwater_cli::progress::Progress;
+use highwater_client::Clock;
+use highwater_core::restore::{Prune, Pruned};
+use highwater_terminal::table::print_line;
+use serde::Serialize;
+
+use super::{StoreArgs, failed, parse_generation};
+
+/// The arguments of `bucket prune`.
+#[derive(Debug, Args)]
+pub struct PruneArgs {
+    /// The generation of the cluster that is gone, as `cluster restore` has printed it.
+    #[arg(value_parser = parse_generation)]
+    generation: u64,
+    /// Confirm that the cluster is gone, and delete.
+    #[arg(long)]
+    yes: bool,
+    /// Print the result as a JSON object.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    store: StoreArgs,
+}
+
+#[derive(Serialize)]
+struct Row {
+    unused: usize,
+    kept: usize,
+    is_deleted: bool,
+}
+
+pub(super) fn run(args: &PruneArgs) -> Result<(), CliError> {
+    let (config, store) = args.store.open()?;
+    let mut execute = |operation| store.execute(operation);
+    let prune = Prune::plan(&mut execute, &config, args.generation, Clock::start().now().wall).map_err(failed)?;
+
+    let mut progress = Progress::alone();
+    let mut show = |counts: Pruned| progress.show(|_| format!("{} objects", counts.unused + counts.kept));
+    let Pruned { unused, kept } = prune.run(&mut execute, args.yes, &mut show).map_err(failed)?;
+    progress.clear();
+
+    if args.json {
+        return Ok(json::print(&Row { unused, kept, is_deleted: args.yes })?);
+    }
+    let outcome = if args.yes { "were deleted" } else { "would be deleted with --yes" };
+    Ok(print_line(&format!("{unused} objects {outcome}; later generations still use {kept}."))?)
+}
