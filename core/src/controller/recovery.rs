@@ -75,6 +75,7 @@ pub fn reset_generation(disk: &mut dyn Disk, now: Now) -> Result<bool, Halt> {
     let failed = |error| Halt::Io { action: "cannot read", path: METADATA_LOG.into(), error };
     let mut copy = MemoryDisk::new();
     copy.create_dir(&dir).map_err(failed)?;
+    copy.create_dir(&RecoveryPoints::directory()).map_err(failed)?;
     for entry in disk.list(&dir).map_err(failed)? {
         let path = dir.join(&entry.name);
         copy.put(&path, read_file(disk, &path, u64::MAX).map_err(failed)?.unwrap_or_default());

@@ -203,6 +203,7 @@ impl Coordinator {
     fn conclude(&mut self, host: &mut Host<'_>, progress: Progress) {
         if let Err(reason) = progress {
             self.fail(host, reason);
+            self.maybe_release_all(host);
         }
         self.maybe_schedule_expiry(host);
     }
@@ -401,6 +402,15 @@ impl Coordinator {
         self.latest.lost.append(&mut expiry.unseen);
         self.expiry = None;
         self.retain_since(host, since)
+    }
+
+    /// Lets tiering delete its garbage while attempts fail and there has never been a point.
+    fn maybe_release_all(&mut self, host: &mut Host<'_>) {
+        let bucket = host.image.bucket();
+        if self.is_active && bucket.attempt == 0 && bucket.retained_since.is_some() {
+            self.token = bucket.token;
+            self.retain_since(host, Some(host.image.offset().0)).expect("the proposal is based on this image");
+        }
     }
 
     /// Withdraws the committed point, so that no later one builds on what is about to be deleted.
