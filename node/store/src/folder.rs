@@ -13,9 +13,11 @@ use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_remote::names::CLAIMS;
 use highwater_remote::store::{NAMES_MAX, Operation, StoreError, StoreResponse, StoreResult, WHOLE_OBJECT_BYTES_MAX};
 use highwater_s3::is_url_part;
 use rustix::fs::{Advice, fadvise};
@@ -35,11 +37,13 @@ pub(crate) struct Folder {
     root: PathBuf,
     /// Requests wait here and not in Tokio's queue, so that a timeout drops their payload.
     threads: Arc<Semaphore>,
+    /// Whether a request has found claims. They are never deleted, so a folder without them is then a bare mount point.
+    had_claims: AtomicBool,
 }
 
 impl Folder {
     pub(crate) fn new(root: PathBuf) -> Self {
-        Self { root, threads: Arc::new(Semaphore::new(BLOCKING_THREADS_MAX)) }
+        Self { root, threads: Arc::new(Semaphore::new(BLOCKING_THREADS_MAX)), had_claims: AtomicBool::new(false) }
     }
 
     pub(crate) fn create(&self) -> io::Result<()> {
@@ -58,6 +62,7 @@ impl Folder {
     }
 
     fn perform_blocking(&self, operation: &Operation) -> StoreResult {
+        self.check_mount()?;
         let empty = StoreResponse::default();
         let result = match operation {
             Operation::Put { name, parts } => self.put(name, parts).map(|()| empty),
@@ -73,11 +78,25 @@ impl Folder {
             let remedy = "create or mount it, or correct remote.storage.url";
             return Err(StoreError::Rejected(format!("the folder {root} does not exist; {remedy}")));
         }
+        self.check_mount()?;
+
         result.map_err(|error| match error.kind() {
             ErrorKind::NotFound if matches!(operation, Operation::Get { .. }) => StoreError::NotFound,
             kind if needs_operator(kind) => StoreError::Rejected(format!("folder {root}: {error}")),
             _ => StoreError::Unavailable(format!("folder {root}: {error}")),
         })
+    }
+
+    /// Fails if the root is there, but has lost its claims.
+    fn check_mount(&self) -> Result<(), StoreError> {
+        let had_claims = self.had_claims.load(Ordering::Relaxed);
+        if self.root.join(CLAIMS).exists() {
+            self.had_claims.store(true, Ordering::Relaxed);
+        } else if had_claims && self.root.exists() {
+            let root = self.root.display();
+            return Err(StoreError::Rejected(format!("the folder {root} has lost {CLAIMS}; check that it is mounted")));
+        }
+        Ok(())
     }
 
     fn put(&self, name: &str, parts: &[Bytes]) -> io::Result<()> {

@@ -56,6 +56,17 @@ fn pages_list_every_name_once_in_the_order_of_s3() {
     assert_eq!(store.execute(list(Some(&names[NAMES_MAX - 1]))).unwrap().names, names[NAMES_MAX..]);
 }
 
+/// Uploads would go below the mount point, and the brokers would then delete their segments.
+#[test]
+fn a_folder_that_is_no_longer_mounted_takes_no_objects() {
+    let (root, store) = open();
+    store.execute(put(&format!("{CLAIMS}1"))).unwrap();
+    fs::remove_dir_all(root.path().join(CLAIMS)).unwrap();
+
+    assert!(matches!(store.execute(put("a")), Err(StoreError::Rejected(_))));
+    assert!(!root.path().join("a").exists());
+}
+
 #[test]
 fn a_vanished_folder_rejects_every_request_and_is_not_created_again() {
     let (root, store) = open();
