@@ -52,6 +52,8 @@ pub struct TierConfig {
     pub local_retention: AgeLimit,
     /// When segments are uploaded; `None` is at once.
     pub copy_lag: Option<AgeLimit>,
+    /// Both keys of that, which must be valid even if one of them is 0.
+    configured_lag: AgeLimit,
     /// `remote.log.copy.disable`.
     pub is_copy_disabled: bool,
 }
@@ -108,6 +110,7 @@ impl TierConfig {
             retention: if deletes { total } else { AgeLimit::default() },
             local_retention,
             copy_lag: Some(copy_lag).filter(|lag| lag.ms != Some(0) && lag.bytes != Some(0)),
+            configured_lag: copy_lag,
             is_copy_disabled: read.boolean("remote.log.copy.disable"),
         })
     }
@@ -120,7 +123,7 @@ pub(super) fn check_tiering(topic: &TopicConfig) -> Result<(), Refusal> {
         return Err(Refusal::contradiction(REMOTE_ENABLE, "cleanup.policy", "a compacted topic cannot be tiered"));
     }
 
-    let lag = tier.copy_lag.unwrap_or_default();
+    let lag = tier.configured_lag;
     for (unit, total, local, lag) in [
         ("bytes", topic.retention_bytes, tier.local_retention.bytes, lag.bytes),
         ("ms", topic.retention_ms, tier.local_retention.ms, lag.ms),

@@ -90,7 +90,10 @@ impl Leader {
             special::EARLIEST => return at(Some(self.replica.start_offset())),
             special::EARLIEST_LOCAL => return at(Some(self.replica.log.start_offset())),
             special::LATEST_TIERED => return at(uploaded.map(|pointer| Offset(pointer.manifest.total.end - 1))),
-            special::EARLIEST_PENDING_UPLOAD => return at(self.replica.pointer().map(|pointer| pointer.end())),
+            special::EARLIEST_PENDING_UPLOAD => {
+                let next = self.replica.pointer().map(|pointer| pointer.end());
+                return at(next.filter(|next| *next < self.replica.log.end_offset()));
+            }
             special::MAX_TIMESTAMP => self.replica.largest_timestamp().max(0),
             timestamp if timestamp < 0 => return Ok(Lookup::Done(Err(ErrorCode::UnsupportedVersion))),
             timestamp => timestamp,
