@@ -75,7 +75,10 @@ fn check_origin(store: &mut Store<'_>, point: &RestorePoint) -> Result<(), Resto
 }
 
 /// All generations that were ever claimed.
-pub(super) fn generations(store: &mut Store<'_>) -> Result<BTreeSet<u64>, RestoreError> {
+///
+/// # Errors
+/// The store fails.
+pub fn generations(store: &mut Store<'_>) -> Result<BTreeSet<u64>, RestoreError> {
     list_numbers(store, names::CLAIMS, |name| Some(names::parse_claim(name)?.0))
 }
 
@@ -96,7 +99,11 @@ pub(super) fn read_point(
     })
 }
 
-pub(super) fn image_of(point: &RestorePoint, config: Arc<BrokerConfig>) -> Result<Image, RestoreError> {
+/// A point's metadata.
+///
+/// # Errors
+/// It is of a newer version.
+pub fn image_of(point: &RestorePoint, config: Arc<BrokerConfig>) -> Result<Image, RestoreError> {
     point.image(config).map_err(|error| RestoreError::damaged(&names::point(point.id()), error))
 }
 
@@ -115,12 +122,19 @@ pub(super) fn read_roots(
     Ok(roots)
 }
 
-pub(super) fn read_manifest(store: &mut Store<'_>, name: &str) -> Result<Manifest, RestoreError> {
+/// A root or a page.
+///
+/// # Errors
+/// It is missing or corrupt, or the store fails.
+pub fn read_manifest(store: &mut Store<'_>, name: &str) -> Result<Manifest, RestoreError> {
     Manifest::from_bytes(&get(store, name)?).map_err(|error| RestoreError::damaged(name, error))
 }
 
-/// The batches of a piece.
-pub(super) fn read_piece(store: &mut Store<'_>, name: &str, entry: &Entry) -> Result<Bytes, RestoreError> {
+/// The batches of a piece, or of any other extent.
+///
+/// # Errors
+/// It is missing or corrupt, or the store fails.
+pub fn read_piece(store: &mut Store<'_>, name: &str, entry: &Entry) -> Result<Bytes, RestoreError> {
     let bytes = get(store, name)?;
     let part = |range: std::ops::Range<u64>| bytes.get(range.start as usize..range.end as usize).unwrap_or_default();
     let footer = Footer::of(entry, part(entry.footer_range())).map_err(|error| RestoreError::damaged(name, error))?;
@@ -135,7 +149,10 @@ pub(super) fn put(store: &mut Store<'_>, name: String, bytes: Bytes) -> Result<(
 }
 
 /// Calls `visit` with each page of the names that have a prefix.
-pub(super) fn list(
+///
+/// # Errors
+/// The store or `visit` fails.
+pub fn list(
     store: &mut Store<'_>,
     prefix: &str,
     mut visit: impl FnMut(&mut Store<'_>, Vec<String>) -> Result<(), RestoreError>,

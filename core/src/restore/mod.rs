@@ -20,7 +20,7 @@ use std::sync::Arc;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-pub use self::bucket::{Selection, Store, find_point};
+pub use self::bucket::{Selection, Store, find_point, generations, image_of, list, read_manifest, read_piece};
 use self::log::LogWriter;
 use self::metadata::Rebuild;
 pub use self::metadata::uncovered_topics;

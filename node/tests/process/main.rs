@@ -28,5 +28,6 @@ mod serve;
 mod share_consume;
 mod share_groups;
 mod shell;
+mod tiered;
 mod tls;
 mod validation;

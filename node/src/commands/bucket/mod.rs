@@ -1,6 +1,9 @@
 //! The subcommands that work on the bucket of tiered storage, without a running cluster.
 
+mod catalog;
+mod log_check;
 mod prune;
+mod verify;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,6 +22,11 @@ use crate::master_keys;
 /// The subcommands of `bucket`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Read every object that the newest restore point needs, and name those that are missing or corrupt.
+    ///
+    /// Without a restore point, it checks the newest manifest of each tiered partition. It changes nothing, and may run
+    /// while the cluster serves. Exits 3 if it finds damage.
+    Verify(verify::VerifyArgs),
     /// Delete the objects of a cluster that is gone, except the records that a cluster restored from it still has.
     ///
     /// Never name the generation of a cluster that runs or may run again. Repeat the command as the restored cluster's
@@ -43,6 +51,7 @@ struct StoreArgs {
 /// Runs a subcommand.
 pub fn run(command: &Command) -> Result<(), CliError> {
     match command {
+        Command::Verify(args) => verify::run(args),
         Command::Prune(args) => prune::run(args),
     }
 }
