@@ -3,6 +3,7 @@
 # servers.py needs.
 #
 #   connect_python     builds the programs and prepares Python; sets PYTHON. An argument replaces requirements.txt
+#   servers_python     the same without the build
 #   need_java_connect  Java's Connect and Debezium; sets CONNECT_CLASSPATH and DEBEZIUM
 #   need_postgres, need_pgbouncer, need_mariadb, need_minio
 
@@ -10,8 +11,13 @@ DEBEZIUM_VERSION=3.7.1.Final
 
 # shellcheck disable=SC2120 # Most suites pass no argument.
 connect_python() {
-  local home requirements=${1:-$SUPPORT/connect/requirements.txt}
   build highwater highwater-connect
+  servers_python "$@"
+}
+
+# shellcheck disable=SC2120
+servers_python() {
+  local home requirements=${1:-$SUPPORT/connect/requirements.txt}
   home=$(cached connect-python "$requirements")
   export HIGHWATER PYTHON=$home/bin/python PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$SUPPORT:$SUPPORT/connect
   export AWS_EC2_METADATA_DISABLED=true
