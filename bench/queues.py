@@ -12,10 +12,10 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from itertools import cycle, islice
 from pathlib import Path
-from statistics import median
 from typing import Self
 
 from servers import TIMEOUT_S, Highwater, cpu_s
+from tables import comparison, note, print_head, print_row
 
 PARTS = ("throughput", "ordered", "memory")
 # The largest groups come first, so that few members wait, and send heartbeats, during the other rounds.
@@ -271,27 +271,6 @@ def running(server: Highwater) -> Iterator[Broker]:
     with server:
         server.ms_until(server.serves_metadata)
         yield Broker(server.name, server.address, server.process.pid)
-
-
-def comparison(sides: Sequence[Sequence[float]], digits: int) -> tuple[str, str]:
-    """Two cells: the median of each side, and the median of the pairs' ratios with their range."""
-    ratios = [ours / other for ours, other in zip(*sides, strict=True)]
-    medians = "; ".join(f"{median(side):,.{digits}f}" for side in sides)
-    return medians, f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
-
-
-def print_head(*titles: str) -> None:
-    print()
-    print_row(*titles)
-    print("|---" * len(titles) + "|")
-
-
-def print_row(*cells: str) -> None:
-    print(f"| {' | '.join(cells)} |")
-
-
-def note(text: str) -> None:
-    print(text, file=sys.stderr)
 
 
 def main() -> None:

@@ -1,4 +1,4 @@
-"""The processes that `registry.py` and `queues.py` measure: a broker with its registry, and Apicurio Registry."""
+"""The processes that the benchmarks measure: a broker with its registry, and Apicurio Registry."""
 
 import http.client
 import json

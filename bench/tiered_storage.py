@@ -1,0 +1,318 @@
+"""Measures tiered storage. `bench/tiered-storage` runs it."""
+
+import argparse
+import json
+import math
+import os
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from itertools import product
+from pathlib import Path
+from statistics import median
+from typing import Any, Self
+
+from bucket import Minio, bucket_settings, delaying_proxy, parallel_mb_per_s
+from ports import free_ports  # type: ignore[import-not-found]
+from servers import Highwater
+from tables import comparison, note, print_head, print_row
+
+TOPIC = "events"
+TIERED = "remote.storage.enable=true"
+EVICTED = (TIERED, "local.retention.ms=1000")
+POINT_INTERVAL = "remote.storage.restore.point.interval.ms"
+RECORD_BYTES = 1024
+EXTENT_BYTES = 16 << 20
+WAIT_S = 900
+
+PRODUCE_S = 6
+PRODUCE_PARTITIONS = 6
+READ_BYTES = 3e9
+READ_DELAY_S = 0.1
+CONNECTIONS = (16, 64)
+MOVED_BYTES = 10e9
+EXTENTS = 1_000_000
+EXTENT_PARTITIONS = 100
+IDLE_S = 10
+
+
+class Broker(Highwater):
+    """A broker with one topic."""
+
+    def __init__(self, data: Path, *settings: str) -> None:
+        super().__init__("Highwater", os.environ["HIGHWATER"], data, http=False)
+        self.metrics = f"127.0.0.1:{free_ports(1)[0]}"
+        self.configure(f"metrics.listener={self.metrics}", *settings)
+
+    def __enter__(self) -> Self:
+        super().__enter__()
+        self.startup_ms = self.ms_until(self.serves_metadata)
+        return self
+
+    def configure(self, *settings: str) -> None:
+        self.command += [f"--set={setting}" for setting in settings]
+
+    def create(self, partitions: int, *keys: str) -> None:
+        self.ask("topic", "create", TOPIC, "--partitions", partitions, "-r1", *(f"-c{key}" for key in keys))
+
+    def write(self, seconds: int, *flags: str) -> Any:
+        return json.loads(self.ask("bench", "write", TOPIC, "--warm-up=0", "--seconds", seconds, *flags))
+
+    def fill(self, records: float, *flags: str) -> int:
+        """Writes about so many records, and returns their number."""
+        written = 0
+        while written < records:
+            written += self.write(1, f"--rate={max(100, math.ceil(records - written))}", *flags)["records_in_all"]
+        return written
+
+    def read_mb_per_s(self, records: int) -> float:
+        """The client checks each batch's CRC."""
+        result = json.loads(self.ask("bench", "read", TOPIC))
+        assert result["records_in_all"] == records, f"read {result['records_in_all']} of {records} records"
+        return float(result["mb_per_s"])
+
+    def metric(self, prefix: str) -> float:
+        with urllib.request.urlopen(f"http://{self.metrics}/metrics") as response:
+            lines = response.read().decode().splitlines()
+        samples = [float(line.split()[-1]) for line in lines if line.startswith(prefix)]
+        assert samples, f"there is no metric {prefix}"
+        return sum(samples)
+
+    def requests(self) -> int:
+        return int(self.metric("highwater_store_requests_total"))
+
+    def await_uploads(self, lag_bytes_max: int) -> None:
+        wait_for("the uploads", lambda: self.metric("highwater_tiered_upload_lag_bytes") <= lag_bytes_max)
+
+    def await_eviction(self, records: int) -> None:
+        def is_evicted() -> bool:
+            logs = self.data.glob(f"partitions/{TOPIC}-*")
+            return sum(min(int(path.name[:20]) for path in log.glob("*.log")) for log in logs) == records
+
+        wait_for("the eviction", is_evicted)
+
+    def await_no_requests(self) -> None:
+        def is_quiet() -> bool:
+            before = self.requests()
+            time.sleep(2)
+            return self.requests() == before
+
+        wait_for("the requests", is_quiet)
+
+
+@dataclass(frozen=True)
+class Produced:
+    mb_per_s: float
+    # The rate if the time until the uploads have caught up counts too.
+    sustained_mb_per_s: float
+    broker_s_per_gb: float
+    store_s_per_gb: float
+
+
+def produce(scale: float, pairs: int) -> None:
+    seconds = math.ceil(scale * PRODUCE_S)
+    rows = []
+    for store in ("Folder", "MinIO"):
+        rounds = [produce_round(side, seconds) for _ in range(pairs) for side in (None, store)]
+        sides = (rounds[1::2], rounds[::2])
+        rates = comparison([[each.mb_per_s for each in side] for side in sides], digits=0)
+        _, sustained = comparison([[each.sustained_mb_per_s for each in side] for side in sides], digits=0)
+        costs, _ = comparison([[each.broker_s_per_gb for each in side] for side in sides], digits=2)
+        rows.append((store, *rates, sustained, costs, f"{median(each.store_s_per_gb for each in sides[0]):.2f}"))
+
+    print_head("Store", "MiB/s: tiered; untiered", "Ratio", "Ratio until uploaded", "Broker CPU, s per GB",
+               "MinIO's CPU, s per GB")
+    for row in rows:
+        print_row(*row)
+
+
+def produce_round(store: str | None, seconds: int) -> Produced:
+    with scratch() as directory, ExitStack() as stack:
+        broker = Broker(directory / "broker")
+        minio = stack.enter_context(Minio(directory)) if store == "MinIO" else None
+        if store:
+            broker.configure(*bucket_settings(minio.http_port) if minio else [folder_setting(directory)])
+        stack.enter_context(broker)
+        broker.create(PRODUCE_PARTITIONS, *[TIERED] if store else [])
+        broker.await_calm()
+
+        broker_before = broker.cpu_s()
+        store_before = minio.cpu_s() if minio else 0
+        written = broker.write(seconds)
+        ended = time.monotonic()
+        if store:
+            lag_bytes_max = PRODUCE_PARTITIONS * EXTENT_BYTES
+            broker.await_uploads(lag_bytes_max)
+            assert broker.metric("highwater_tiered_bytes") >= written["bytes_in_all"] - lag_bytes_max
+        catch_up_s = time.monotonic() - ended
+        assert broker.metric("kafka_server_brokertopicmetrics_messagesin_total") == written["records_in_all"]
+
+        gigabytes = written["bytes_in_all"] / 1e9
+        note(f"  {store or 'Untiered'}: {written['mb_per_s']:.0f} MiB/s, p99 {written['p99_ms']:.0f} ms; "
+             f"uploads took {catch_up_s:.1f} s more")
+        return Produced(written["mb_per_s"], written["mb_per_s"] * seconds / (seconds + catch_up_s),
+                        (broker.cpu_s() - broker_before) / gigabytes,
+                        (minio.cpu_s() - store_before) / gigabytes if minio else 0)
+
+
+def read(scale: float, pairs: int) -> None:
+    consumer_rates = []
+    plain_rates: dict[int, list[float]] = {connections: [] for connections in CONNECTIONS}
+    with scratch() as directory, Minio(directory) as minio, delaying_proxy(minio.http_port, READ_DELAY_S) as port:
+        with Broker(directory / "broker", *bucket_settings(minio.http_port)) as broker:
+            broker.create(1, *EVICTED)
+            records = broker.fill(scale * READ_BYTES / RECORD_BYTES)
+            broker.await_eviction(records)
+
+        broker.configure(*bucket_settings(port))
+        for _ in range(pairs):
+            for connections, rates in plain_rates.items():
+                rates.append(parallel_mb_per_s(port, minio.blocks()[:50 * connections], connections))
+                note(f"  {connections} connections: {rates[-1]:.0f} MiB/s")
+
+            # A restart empties the cache.
+            with broker:
+                consumer_rates.append(broker.read_mb_per_s(records))
+                downloaded = broker.metric('highwater_store_bytes_total{operation="get"}') / (records * RECORD_BYTES)
+                assert downloaded >= 1, "some records did not come from the bucket"
+                note(f"  Consumer: {consumer_rates[-1]:.0f} MiB/s; {broker.requests()} requests for {downloaded:.2f} "
+                     f"times the values; broker CPU {broker.cpu_s():.1f} s")
+
+    print_head("Parallel GETs of 2 MiB", "MiB/s: one consumer; GETs", "Ratio")
+    for connections, rates in plain_rates.items():
+        print_row(str(connections), *comparison([consumer_rates, rates], digits=0))
+
+
+def move(scale: float, _pairs: int) -> None:
+    untiered, tiered = (move_s(scale * MOVED_BYTES, is_tiered) for is_tiered in (False, True))
+    print_head("Partition", "Untiered, s", "Tiered, s", "Ratio")
+    print_row(f"{scale * MOVED_BYTES / 1e9:g} GB", f"{untiered:.2f}", f"{tiered:.2f}", f"{untiered / tiered:.1f}")
+
+
+def move_s(size: float, is_tiered: bool) -> float:
+    """The duration of `broker drain`, without a throttle. The old broker has all records on its disk."""
+    internal = [f"127.0.0.1:{port}" for port in free_ports(2)]
+    with scratch() as directory:
+        shared = (folder_setting(directory), f"controller.quorum.voters=1@{internal[0]}",
+                  "unsafe.allow.unauthenticated.nodes=true")
+        old, new = (Broker(directory / f"broker-{node}", f"node.id={node}", *shared) for node in (1, 2))
+        for broker, address in zip((old, new), internal, strict=True):
+            broker.command += ["--listen", f"INTERNAL://{address}"]
+
+        with old:
+            old.create(1, *[TIERED] if is_tiered else [])
+            records = old.fill(size / RECORD_BYTES)
+            if is_tiered:
+                old.await_uploads(EXTENT_BYTES)
+            with new:
+                old.await_calm()
+                began = time.monotonic()
+                old.ask("broker", "drain", 1)
+                seconds = time.monotonic() - began
+
+                note(f"  {'Tiered' if is_tiered else 'Untiered'}: {records:,} records in {seconds:.2f} s")
+                new.read_mb_per_s(records)
+                assert new.metric("kafka_server_brokertopicmetrics_bytesout_total") >= size
+    return seconds
+
+
+def extents(scale: float, _pairs: int) -> None:
+    rows = [extents_row(scale * EXTENTS, extent_bytes) for extent_bytes in (EXTENT_BYTES, 64)]
+    print_head("Objects", "Startup, ms", "RSS at startup, MiB", "Peak RSS after the sweep and a read, MiB")
+    for row in rows:
+        print_row(*row)
+
+
+def extents_row(wanted: float, extent_bytes: int) -> tuple[str, ...]:
+    """Each record is a batch, and so an extent if those are tiny. A million fsyncs would take too long on a disk."""
+    with scratch("/dev/shm") as directory:
+        broker = Broker(directory / "broker", folder_setting(directory), f"remote.storage.extent.bytes={extent_bytes}",
+                        "remote.storage.delete.delay.ms=0", f"{POINT_INTERVAL}=0")
+        with broker:
+            broker.create(EXTENT_PARTITIONS)
+            records = broker.fill(wanted, "--record-bytes=1", "--batch-bytes=1")
+            broker.ask("topic", "alter", TOPIC, *(f"-c{key}" for key in EVICTED))
+            broker.await_eviction(records)
+            broker.await_no_requests()
+            note(f"  {records:,} records in extents of {extent_bytes} B: {time.monotonic() - broker.started:.0f} s")
+
+        with broker:
+            resident_mib = broker.memory_mib()
+            for partition in range(EXTENT_PARTITIONS):
+                middle = records // EXTENT_PARTITIONS // 2
+                record = broker.ask("consume", TOPIC, "--partition", partition, "--from", middle, "--count=1")
+                assert json.loads(record)["offset"] == middle
+            lists = 'highwater_store_requests_total{operation="list"}'
+            wait_for("the sweeps", lambda: broker.metric(lists) >= EXTENT_PARTITIONS)
+            broker.await_no_requests()
+            peak_mib = broker.memory_mib("VmHWM")
+
+        objects = sum(len(files) for _, _, files in os.walk(directory / "bucket"))
+        assert objects >= records or extent_bytes == EXTENT_BYTES, f"only {objects} objects for {records} records"
+        return f"{objects:,}", f"{broker.startup_ms:.0f}", f"{resident_mib:.1f}", f"{peak_mib:.1f}"
+
+
+def idle(_scale: float, _pairs: int) -> None:
+    brokers = {}
+    with ExitStack() as stack:
+        for interval_ms, partitions in product((0, 1000), (1, 100)):
+            directory = stack.enter_context(scratch())
+            broker = Broker(directory / "broker", folder_setting(directory), f"{POINT_INTERVAL}={interval_ms}")
+            brokers[interval_ms, partitions] = stack.enter_context(broker)
+            broker.create(partitions, *EVICTED)
+            broker.await_eviction(broker.fill(1000))
+
+        # The next restore point still has changes.
+        time.sleep(3)
+        before = {case: broker.requests() for case, broker in brokers.items()}
+        time.sleep(IDLE_S)
+        print_head("Restore points", "Idle partitions", f"Requests in {IDLE_S} s")
+        for (interval_ms, partitions), broker in brokers.items():
+            requests = broker.requests() - before[interval_ms, partitions]
+            print_row("Every second" if interval_ms else "Off", str(partitions), str(requests))
+
+
+@contextmanager
+def scratch(parent: str | None = None) -> Iterator[Path]:
+    with tempfile.TemporaryDirectory(dir=parent) as directory:
+        yield Path(directory)
+
+
+def folder_setting(directory: Path) -> str:
+    return f"remote.storage.url=file://{directory}/bucket"
+
+
+def wait_for(what: str, has_ended: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + WAIT_S
+    while not has_ended():
+        if time.monotonic() > deadline:
+            sys.exit(f"{what} did not end within {WAIT_S} s")
+        time.sleep(0.1)
+
+
+def main() -> None:
+    parts: dict[str, Callable[[float, int], None]] = {
+        "produce": produce, "read": read, "move": move, "extents": extents, "idle": idle,
+    }
+    parser = argparse.ArgumentParser(prog="bench/tiered-storage")
+    parser.add_argument("parts", nargs="*", metavar="|".join(parts))
+    parser.add_argument("--pairs", type=int, default=2)
+    parser.add_argument("--scale", type=float, default=1)
+    options = parser.parse_intermixed_args()
+    if not set(options.parts) <= set(parts):
+        parser.error(f"the parts are {', '.join(parts)}")
+    if options.pairs < 1 or options.scale < 0.01:
+        parser.error("--pairs must be at least 1, and --scale at least 0.01")
+
+    for name in options.parts or parts:
+        began = time.monotonic()
+        parts[name](options.scale, options.pairs)
+        note(f"{name} took {time.monotonic() - began:.0f} s")
+
+
+if __name__ == "__main__":
+    main()
