@@ -34,6 +34,8 @@ pub struct Case {
     pub is_secured: bool,
     /// Whether it has share groups.
     pub has_share_groups: bool,
+    /// Whether it has tiered storage.
+    pub is_tiered: bool,
     /// What it stresses.
     pub stress: Stress,
     /// When all faults are healed.
@@ -55,6 +57,7 @@ impl Case {
             left_out: BTreeSet::new(),
             is_secured: drawn.access.is_some(),
             has_share_groups: drawn.shares.is_some(),
+            is_tiered: drawn.tiers.is_some(),
             stress: drawn.stress,
             heal_at: drawn.heal_at,
             schedule: drawn.faults,
@@ -113,6 +116,7 @@ impl Case {
         let variation = Variation {
             stress: Some(self.stress),
             share_groups: Some(self.has_share_groups),
+            tiered: Some(self.is_tiered),
             ..self.variation.clone()
         };
         Options::draw(self.seed, &variation).with_access(self.seed, self.is_secured)

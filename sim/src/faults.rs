@@ -4,6 +4,7 @@ mod class;
 mod degradation;
 mod schedule;
 mod simplify;
+mod store;
 mod text;
 mod trigger;
 
@@ -16,6 +17,7 @@ use crate::topology::LinkSet;
 pub use class::FaultClass;
 pub use degradation::Degradation;
 pub use schedule::{draw_apart, draw_schedule};
+pub use store::StoreFault;
 pub use text::parse_duration;
 pub use trigger::Trigger;
 
@@ -117,6 +119,8 @@ pub enum Fault {
         /// Whether it takes an address that another broker has left, if there is one.
         is_reused: bool,
     },
+    /// So many of a thousand of the broker's requests to the object store meet a fault.
+    Store(StoreFault, u32, Duration),
 }
 
 /// A directory that can be lost alone.
@@ -183,6 +187,7 @@ impl Fault {
             Self::Death { death: Death::Wipe, .. } => FaultClass::Wipe,
             Self::Stall(_) => FaultClass::Stall,
             Self::Degraded(what, ..) => what.class(),
+            Self::Store(..) => FaultClass::Store,
             Self::Resets => FaultClass::Resets,
             Self::ClockStep(_) => FaultClass::ClockStep,
             Self::ClockLeap(..) => FaultClass::ClockLeap,

@@ -12,6 +12,7 @@
 
 mod boot;
 mod broker;
+mod bucket;
 pub mod case;
 mod client;
 mod faults;

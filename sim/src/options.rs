@@ -19,6 +19,7 @@ mod secured;
 mod shares;
 mod steady;
 mod stress;
+mod tiers;
 mod transactions;
 mod triggered;
 mod variation;
@@ -39,6 +40,7 @@ pub use self::operators::Duty;
 pub use self::secured::AccessOptions;
 pub use self::shares::{Cleanup, FeederOptions, Habit, ShareGroupOptions, ShareOptions, WorkerOptions};
 pub use self::stress::{Bursts, Limits, SpaceOptions, Stress};
+pub use self::tiers::{TierOptions, TierSwitch};
 pub use self::transactions::{TransactionOptions, Transactor};
 pub use self::variation::{Variation, parse_brokers};
 use crate::clock::SimTime;
@@ -69,6 +71,8 @@ pub struct Options {
     pub access: Option<AccessOptions>,
     /// The share groups, if there are any.
     pub shares: Option<ShareOptions>,
+    /// Tiered storage, if brokers have a store.
+    pub tiers: Option<TierOptions>,
     /// Whether the admin keeps creating, altering and deleting topics.
     pub admin: bool,
     /// The admin's think time.
@@ -266,6 +270,7 @@ impl Options {
             .with_direct_io(seed, variation)
             .with_stress(seed, variation)
             .with_share_groups(seed, variation)
+            .with_tiers(seed, variation)
             .maybe_with_access(seed, variation);
         // As a replay does, so that the options allow for the faults that were drawn last too.
         let schedule = std::mem::take(&mut options.faults);
@@ -274,7 +279,8 @@ impl Options {
 
     fn of_any(seed: u64, variation: &Variation) -> Self {
         let rng = &mut Stream::new(seed, Concern::Cluster, 0);
-        let mut options = Self::of_one_broker(seed).with_several_brokers(variation.brokers, rng);
+        let brokers = variation.brokers.or_else(|| variation.only_tiered.then(|| tiers::draw_brokers(seed)));
+        let mut options = Self::of_one_broker(seed).with_several_brokers(brokers, rng);
         if let Some(seconds) = variation.steady {
             options.make_steady(seconds);
         }
@@ -285,7 +291,7 @@ impl Options {
         }
         let kind = variation.kind;
         let options = options.with_lasting_fault(seed, kind);
-        let may_age = kind.is_none() && !variation.only_share_groups;
+        let may_age = kind.is_none() && !variation.only_share_groups && !variation.only_tiered;
         let options = if may_age { options.with_ageing(seed, variation.ageing) } else { options };
         let options = options
             .with_forgetting(seed, kind)
@@ -348,6 +354,7 @@ impl Options {
             transactions: None,
             access: None,
             shares: None,
+            tiers: None,
             judge: Judge::Oracle,
         };
         let rng = |concern, index| Stream::new(seed, concern, index);

@@ -13,7 +13,7 @@
 //! * **FetchFenced**: a broker rejects a fetch with a leader epoch that it knows to be stale (KIP-320).
 //! * **TimestampLookup**: a lookup finds the first record at or after a timestamp.
 //! * Those of [`access`], [`availability`], [`decisions`], [`groups`], [`images`], [`ledger`], [`reassignments`], [`quorum`],
-//!   [`replicas`], [`shares`] and [`stability`].
+//!   [`replicas`], [`shares`], [`stability`] and [`tiers`].
 
 pub mod access;
 mod audit;
@@ -37,6 +37,7 @@ mod replicas;
 mod scopes;
 pub mod shares;
 mod stability;
+pub mod tiers;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,6 +124,8 @@ pub struct Oracle {
     pub ledger: ledger::Ledger,
     /// What the share groups have done.
     pub shares: shares::Shares,
+    /// The object store, and what was uploaded to it.
+    pub tiers: tiers::Tiers,
     images: Images,
     decisions: decisions::Decisions,
     quorum: QuorumHistory,
@@ -181,6 +184,7 @@ impl Oracle {
             library: options.library.as_ref().map(|_| LibraryGroup::default()),
             ledger: ledger::Ledger::default(),
             shares: options.shares.as_ref().map(shares::Shares::new).unwrap_or_default(),
+            tiers: tiers::Tiers::new(options.tiers.is_some()),
             images: Images::default(),
             decisions: decisions::Decisions::default(),
             quorum: QuorumHistory::default(),

@@ -46,6 +46,8 @@ pub enum Concern {
     Stress,
     /// Whether a run has share groups, and what their clients do.
     Shares,
+    /// Whether a run has tiered storage, and what its store and its clients do.
+    Tiers,
 }
 
 /// The number of streams reserved for one concern.

@@ -6,6 +6,7 @@
 //! options --brokers 3
 //! secured
 //! share-groups
+//! tiered
 //! stress overload-with-faults
 //! without-clients 0 4 5
 //! dice 2
@@ -18,7 +19,7 @@
 //!
 //! Only the seed is required. Anything not given is drawn from the seed, except the faults: a case has exactly those
 //! that its file lists. It has users, ACLs and quotas only if it says `secured`, and a stress only if it names one.
-//! It has share groups only if it says `share-groups`, or its options do.
+//! It has share groups only if it says `share-groups`, or its options do. The same holds for `tiered`.
 
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -64,6 +65,7 @@ impl Case {
         case.is_secured = lines.take("secured", parse_nothing)?.is_some();
         case.has_share_groups = lines.take("share-groups", parse_nothing)?.is_some()
             || case.has_share_groups && (variation.share_groups.is_some() || variation.only_share_groups);
+        case.is_tiered = lines.take("tiered", parse_nothing)?.is_some() || case.is_tiered && variation.requires_tiers();
         case.rng_seed = lines.take("dice", parse_number)?.map(|(_, rng_seed)| rng_seed);
         case.shows = lines.take("shows", parse_name)?.map(|(_, property)| property);
         if let Some((_, heal_at)) = lines.take("heals", parse_time)? {
@@ -82,8 +84,8 @@ impl Case {
         let options = case.options();
         for (line, words) in lines.0 {
             if !words.starts_with(|letter: char| letter.is_ascii_digit()) {
-                let known =
-                    "a time, seed, options, secured, share-groups, stress, without-clients, dice, heals or shows";
+                let known = "a time, seed, options, secured, share-groups, tiered, stress, without-clients, dice, \
+                             heals or shows";
                 return Err(ParseError::at(line, format!("`{words}` begins with none of these: {known}")));
             }
             let scheduled = ScheduledFault::parse(words).map_err(|cause| ParseError::at(line, cause))?;
@@ -106,6 +108,9 @@ impl Display for Case {
         }
         if self.has_share_groups {
             writeln!(f, "share-groups")?;
+        }
+        if self.is_tiered {
+            writeln!(f, "tiered")?;
         }
         if self.stress != self.variation.stress.unwrap_or_default() {
             writeln!(f, "stress {}", self.stress)?;
@@ -219,6 +224,14 @@ mod tests {
         let sharing = cases.find(|case| case.has_share_groups).unwrap();
         assert!(Case::parse(&sharing.to_string()).unwrap().options().shares.is_some());
         assert!(Case::parse(&format!("seed {}", sharing.seed)).unwrap().options().shares.is_none());
+    }
+
+    #[test]
+    fn a_case_is_tiered_only_if_it_says_so() {
+        let mut cases = (0..).map(|seed| Case::of_seed(seed, &Variation::default()));
+        let tiered = cases.find(|case| case.is_tiered).unwrap();
+        assert!(Case::parse(&tiered.to_string()).unwrap().options().tiers.is_some());
+        assert!(Case::parse(&format!("seed {}", tiered.seed)).unwrap().options().tiers.is_none());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::{Copied, Death, Degradation, Directory, Fault, Rot};
+use super::{Copied, Death, Degradation, Directory, Fault, Rot, StoreFault};
 use crate::disk::Hang;
 use crate::rng::Stream;
 use crate::topology::{LinkSet, Nodes};
@@ -85,6 +85,8 @@ classes! {
     FewDescriptors,
     /// A broker comes back on another address.
     NewAddress,
+    /// Requests to the object store fail, take effect late, or return wrong results.
+    Store,
 }
 
 impl FaultClass {
@@ -111,7 +113,8 @@ impl FaultClass {
 
     /// Whether it is so rare that 500 seeds may pass without it.
     pub(crate) fn is_rare(self) -> bool {
-        self.is_unseen() || matches!(self, Self::FewDescriptors | Self::NarrowLink | Self::Echo | Self::Repeat)
+        self.is_unseen()
+            || matches!(self, Self::FewDescriptors | Self::NarrowLink | Self::Echo | Self::Repeat | Self::Store)
     }
 
     /// The minimum number of brokers for it to be injected.
@@ -138,6 +141,7 @@ impl FaultClass {
                 let lasting = Duration::from_millis(rng.between(200, 5_000));
                 Degradation::LostPackets.draw(lasting, rng)
             }
+            Self::Store => StoreFault::draw(rng),
             Self::Resets => Fault::Resets,
             Self::ClockStep => Fault::ClockStep(rng.skewed(1, 300_000) as i64 * if rng.chance(500) { 1 } else { -1 }),
             Self::ClockLeap => {

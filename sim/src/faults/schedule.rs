@@ -10,6 +10,9 @@ use crate::topology::Nodes;
 /// The random streams of one period.
 const STREAMS_PER_ROUND: u64 = 8;
 
+/// The distance between the streams of one class in two periods. It is part of every seed's meaning.
+const CLASS_STREAMS_PER_ROUND: u64 = 30;
+
 /// Periods per mille with packet loss.
 const LOSSY_PER_MILLE: u32 = 150;
 
@@ -89,7 +92,7 @@ pub fn draw_apart(
     nodes: Nodes,
     (from, to): (SimTime, SimTime),
 ) -> Vec<ScheduledFault> {
-    let rng = &mut Stream::new(seed, Concern::Damage, round * FaultClass::ALL.len() as u64 + class as u64);
+    let rng = &mut Stream::new(seed, Concern::Damage, round * CLASS_STREAMS_PER_ROUND + class as u64);
     let count = rng.between(1, 4);
     let draw = |_| {
         let at = SimTime(rng.between(from.0, to.0 - 1));

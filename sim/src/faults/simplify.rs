@@ -111,6 +111,7 @@ impl Fault {
             | Self::ClockLeap(_, lasting)
             | Self::HungDisk(_, lasting)
             | Self::OldCopy(_, lasting)
+            | Self::Store(_, _, lasting)
             | Self::Degraded(_, _, lasting) => Some(lasting),
             Self::Resets | Self::ClockStep(_) | Self::Rot(_) | Self::Wal(_) | Self::LostDirectory(_) => None,
         }

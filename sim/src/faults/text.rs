@@ -6,7 +6,7 @@ use std::fmt::{self, Debug, Display};
 use std::time::Duration;
 
 use super::degradation::{Degradation, Measure};
-use super::{Copied, Death, Directory, Fault, Rot, ScheduledFault, Target, Trigger, WalDamage};
+use super::{Copied, Death, Directory, Fault, Rot, ScheduledFault, StoreFault, Target, Trigger, WalDamage};
 use crate::clock::SimTime;
 use crate::disk::Hang;
 use crate::topology::{BROKERS_MAX, LinkSet, Node, Nodes};
@@ -134,6 +134,10 @@ impl Fault {
                 down: fields.value("down", DURATION, parse_duration)?,
                 is_reused: fields.mark("reused"),
             },
+            "Store" => {
+                let what = fields.one_of("fault", &StoreFault::ALL)?;
+                Self::Store(what, fields.amount(Measure::PerMille)? as u32, fields.lasting()?)
+            }
             _ => match Degradation::ALL.iter().find(|what| format!("{what:?}") == name) {
                 Some(what) => Self::Degraded(*what, fields.amount(what.row().measure)?, fields.lasting()?),
                 None => return Err(format!("there is no fault `{name}`")),
@@ -155,6 +159,9 @@ impl Display for Fault {
             Self::Stall(lasting) => write!(f, "Stall lasting={lasting:?}"),
             Self::Degraded(what, amount, lasting) => {
                 write!(f, "{what:?} {}={amount} lasting={lasting:?}", what.row().measure.key())
+            }
+            Self::Store(what, per_mille, lasting) => {
+                write!(f, "Store fault={what:?} per-mille={per_mille} lasting={lasting:?}")
             }
             Self::Resets => f.write_str("Resets"),
             Self::Apart(lasting) => write!(f, "Apart lasting={lasting:?}"),
@@ -333,6 +340,7 @@ mod tests {
             "1.5s leader-of-topic-0/1 Isolation hears lasting=2.5s",
             "300ms everybody PowerLoss down=200ms again=2 silent",
             "2s broker-3 Wal damage=File",
+            "1s everybody Store fault=LateEffect per-mille=400 lasting=2s",
             "12.000000001s network SlowLinks from=b1,c11 to=b2,b8 both-ways times=3 lasting=1µs",
         ] {
             assert_eq!(ScheduledFault::parse(line).map(|scheduled| scheduled.to_string()), Ok(line.to_owned()));

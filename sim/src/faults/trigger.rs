@@ -47,13 +47,15 @@ pub enum Trigger {
     MovesLogStart,
     /// As a follower, it has deleted all records of a log in which a transaction is open.
     EmptiesLog,
+    /// It has stored an object, which no committed pointer leads to yet.
+    Uploads,
     /// One of its logs has taken a step that is not synced yet.
     Log(LogStep),
 }
 
 impl Trigger {
     /// All of them.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::Leads,
         Self::Follows,
         Self::Truncates,
@@ -72,6 +74,7 @@ impl Trigger {
         Self::Recovers,
         Self::MovesLogStart,
         Self::EmptiesLog,
+        Self::Uploads,
         Self::Log(LogStep::CreatesEndFile),
         Self::Log(LogStep::ReusesSpare),
         Self::Log(LogStep::TrimsOldContents),

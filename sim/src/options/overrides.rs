@@ -12,7 +12,7 @@ const ADMIN: usize = 0;
 impl Options {
     /// The number of clients at the start. They are numbered in this order: those subject to network faults, the
     /// availability probe, the users of Highwater's own client, the zombie, and the transactional ones. Those of
-    /// a secured run follow and count as one, and then those of share groups do.
+    /// a secured run follow and count as one, and then those of share groups do. The reader of tiered storage is the last.
     pub(crate) fn all_clients(&self) -> usize {
         self.clients()
             + usize::from(self.has_witness)
@@ -21,6 +21,7 @@ impl Options {
             + self.transactors()
             + usize::from(self.access.is_some())
             + usize::from(self.shares.is_some())
+            + usize::from(self.tiers.is_some())
     }
 
     /// Leaves clients out. The others keep their numbers, and so their random streams. The first client still creates
@@ -30,7 +31,11 @@ impl Options {
             self.admin = false;
             self.duties.clear();
         }
-        let first_sharing = self.all_clients() - usize::from(self.shares.is_some());
+        let tier_reader = self.all_clients() - usize::from(self.tiers.is_some());
+        if let Some(tiers) = self.tiers.as_mut().filter(|_| numbers.contains(&tier_reader)) {
+            tiers.reader_think = None;
+        }
+        let first_sharing = tier_reader - usize::from(self.shares.is_some());
         self.shares = self.shares.filter(|_| !numbers.contains(&first_sharing));
         let first_secured = first_sharing - usize::from(self.access.is_some());
         self.access = self.access.filter(|_| !numbers.contains(&first_secured));

@@ -30,7 +30,7 @@ impl Options {
     /// Secures some runs. Scenarios and steady runs are not secured by chance.
     pub(super) fn maybe_with_access(self, seed: u64, variation: &Variation) -> Self {
         let is_drawn = variation.story.is_none() && variation.steady.is_none() && !variation.only_share_groups;
-        let is_drawn = is_drawn && Stream::new(seed, Concern::Access, 0).chance(PER_MILLE);
+        let is_drawn = is_drawn && !variation.only_tiered && Stream::new(seed, Concern::Access, 0).chance(PER_MILLE);
         self.with_access(seed, is_drawn)
     }
 

@@ -36,6 +36,8 @@ impl Options {
     pub(super) fn with_stress(mut self, seed: u64, variation: &Variation) -> Self {
         let drawn = match Stream::new(seed, Concern::Stress, 0).below(100) {
             _ if variation.kind.is_some() || variation.only_share_groups || !variation.with.is_empty() => Stress::None,
+            // Bursts take most of a run's time.
+            0..30 | 50..65 if variation.only_tiered => Stress::None,
             0..10 => Stress::Overload,
             10..30 => Stress::OverloadWithFaults,
             30..50 => Stress::Recycling,
@@ -86,7 +88,7 @@ impl Options {
 
 impl TopicOptions {
     /// Overrides a configuration key.
-    fn configure(&mut self, key: &'static str, value: impl ToString) {
+    pub(super) fn configure(&mut self, key: &'static str, value: impl ToString) {
         self.configs.retain(|(other, _)| *other != key);
         self.configs.push((key, value.to_string()));
     }

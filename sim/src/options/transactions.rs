@@ -64,7 +64,8 @@ impl Options {
     pub(super) fn with_transactions(mut self, seed: u64, variation: &Variation) -> Self {
         self = self.with_decay(seed, variation).with_trimming(seed, variation);
         let rng = &mut Stream::new(seed, Concern::Transactions, 0);
-        let is_drawn = rng.chance(PER_MILLE) && variation.kind.is_none();
+        let per_mille = if variation.only_tiered { 2 * PER_MILLE } else { PER_MILLE };
+        let is_drawn = rng.chance(per_mille) && variation.kind.is_none();
         let is_wanted = variation.transactions || self.wants_journal(seed);
         let is_noisy = self.faults.iter().any(|scheduled| scheduled.class() == FaultClass::Noise);
         if self.is_ageing || is_noisy || !(is_drawn || is_wanted) {

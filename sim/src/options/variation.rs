@@ -39,6 +39,13 @@ pub struct Variation {
     /// Add share groups, and leave out all other producers and consumers, which makes a run faster.
     #[arg(long, conflicts_with_all = ["share_groups", "story", "steady", "ageing", "stress", "transactions"])]
     pub only_share_groups: bool,
+    /// Whether topics are tiered, in every run without ageing or corruption on the network. With --kind or --brokers,
+    /// only a flag adds tiered storage.
+    #[arg(long)]
+    pub tiered: Option<bool>,
+    /// Add tiered storage to every run, with more transactions and fewer other clients.
+    #[arg(long, conflicts_with_all = ["tiered", "only_share_groups", "story", "steady", "ageing"])]
+    pub only_tiered: bool,
     /// Whether topics are encrypted at rest, in every run.
     #[arg(long)]
     pub encrypted: Option<bool>,
@@ -85,6 +92,11 @@ impl Variation {
         self
     }
 
+    /// Whether it asks for tiered storage, or for faults that need it.
+    pub fn requires_tiers(&self) -> bool {
+        self.tiered.unwrap_or(self.only_tiered || self.with.contains(&FaultClass::Store))
+    }
+
     /// Whether faults of a class may be injected.
     pub fn allows(&self, class: FaultClass) -> bool {
         !self.calm && !self.without.contains(&class)
@@ -128,6 +140,12 @@ impl fmt::Display for Variation {
         }
         if self.only_share_groups {
             f.write_str(" --only-share-groups")?;
+        }
+        if let Some(tiered) = self.tiered {
+            write!(f, " --tiered {tiered}")?;
+        }
+        if self.only_tiered {
+            f.write_str(" --only-tiered")?;
         }
         if let Some(encrypted) = self.encrypted {
             write!(f, " --encrypted {encrypted}")?;

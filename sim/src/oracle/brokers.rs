@@ -34,6 +34,7 @@ impl Oracle {
             self.begin_eras(&lost);
             self.note(result);
             self.count_partitions();
+            self.follow_pointers();
         }
         if before != self.images.newest().map(|newest| coordinators(newest)) {
             self.coordinators_died();
@@ -74,6 +75,7 @@ impl Oracle {
     ) {
         self.replicas.note_clock(broker, at, now);
         self.shares.note_clock(at, now);
+        self.note_time_for_tiers(at);
         let scope = self.replicas.take_scope(broker, shard);
         if scope == Scope::Changed && !partitions.has_changes() {
             return;
@@ -86,6 +88,7 @@ impl Oracle {
             self.replicas.scopes.widen_all();
         }
         self.note(result);
+        self.follow_leaders((broker, incarnation), partitions, scope);
         self.follow_shares(at, (broker, incarnation), partitions, scope);
         self.follow_transactions((broker, incarnation), partitions, scope);
     }

@@ -38,6 +38,7 @@ use highwater_core::config::Flush;
 use highwater_core::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, TopicId};
 use highwater_core::limits::CLOCK_TRUSTED_FOR;
 use highwater_core::log::LogConfig;
+use highwater_core::metadata::remote::RemoteLog;
 use highwater_core::metadata::{Image, Partition, Topic};
 use highwater_core::partition::{Partitions, ReplicaView, Scope};
 use highwater_wire::records::Codecs;
@@ -77,6 +78,8 @@ struct Seen {
     high_watermark: Offset,
     log_start: Offset,
     log_end: Offset,
+    /// The start of the pointer that its shard knows, if any. `log_start` is then only the local start.
+    pointer_start: Option<Offset>,
     /// The bytes of its log.
     bytes: u64,
     /// Whether all its records are durably deleted, while a transaction is open.
@@ -192,7 +195,7 @@ impl Replicas {
             }
             self.flips.look(broker, &view, partitions).map_err(|failure| violation(broker, view.partition, failure))?;
             let seen = self.seen.entry((broker, view.partition)).or_default();
-            let before = seen.turn_to(&view, incarnation, at);
+            let before = seen.turn_to(&view, adopted, incarnation, at);
             if *seen == before {
                 continue;
             }
@@ -240,7 +243,9 @@ impl Replicas {
             ));
         }
         let seen = |broker| self.seen.get(&(broker, view.partition));
-        let start = seen(leader).map_or(Offset(0), |seen| seen.log_start);
+        let start = seen(leader).map_or(Offset(0), |seen| {
+            seen.pointer_start.map_or(seen.log_start, |start| start.min(seen.high_watermark))
+        });
         match seen(member).filter(|seen| seen.log_start < start && start <= seen.log_end) {
             Some(seen) => Err((
                 "DeletedEverywhere",
@@ -333,6 +338,10 @@ impl Replicas {
     /// An in-sync replica still has them.
     pub fn judge_deletion(&self, id: PartitionId, offset: Offset, newest: &Image) -> Result<(), Violation> {
         let Some(row) = newest.partition(id) else { return Ok(()) };
+        if let Some(pointer) = newest.remote_log(id).filter(|pointer| pointer.start < offset.0) {
+            let witness = format!("partition {id}: the records before {offset} were deleted: {pointer:?}");
+            return Err(Violation { property: "LogStart", witness });
+        }
         for broker in Brokers::of(&row.isr).iter() {
             let Some(seen) = self.seen.get(&(broker, id)).filter(|seen| seen.log_start < offset) else { continue };
             let what = format!("the records before {offset} were deleted, but the replica still has them: {seen:?}");
@@ -344,6 +353,23 @@ impl Replicas {
     /// The first offset that any leader of a partition has begun with last.
     pub fn start_of(&self, partition: PartitionId) -> Offset {
         self.committed.get(&partition).map_or(Offset(0), |committed| committed.start)
+    }
+
+    /// The offset up to which a partition's start may move without retention.
+    pub fn start_explained(&self, partition: PartitionId) -> Offset {
+        self.committed.get(&partition).map_or(Offset(0), |committed| committed.start.max(committed.delete_asked))
+    }
+
+    /// The controller has committed a pointer.
+    pub fn pointer_changed(&mut self, pointer: &RemoteLog) {
+        let committed = self.committed.entry(pointer.id.partition()).or_default();
+        committed.start = committed.start.max(Offset(pointer.start));
+        committed.uploaded_end = committed.uploaded_end.max(pointer.end());
+    }
+
+    /// The latest time that brokers may agree on.
+    pub fn latest_ms(&self, at: SimTime, is_alone: bool) -> i64 {
+        self.clocks.latest_ms(at, is_alone)
     }
 
     /// The highest high watermark that a partition has had.
@@ -429,7 +455,7 @@ impl fmt::Debug for Brokers {
 
 impl Seen {
     /// Updates the observed state and returns the previous one. A new incarnation is compared from the start.
-    fn turn_to(&mut self, view: &ReplicaView<'_>, incarnation: u64, at: SimTime) -> Self {
+    fn turn_to(&mut self, view: &ReplicaView<'_>, adopted: &Image, incarnation: u64, at: SimTime) -> Self {
         let before = *self;
         let is_same = before.incarnation == incarnation && before.leads == view.leads;
         let (compared, role_since) = if is_same { (before.compared, before.role_since) } else { (Offset(0), at) };
@@ -439,7 +465,9 @@ impl Seen {
             true => Brokers::of(view.state.isr.iter().chain(view.proposed.into_iter().flat_map(|isr| isr.keys()))),
             false => Brokers::default(),
         };
+        let pointer_start = adopted.remote_log(view.partition).map(|pointer| Offset(pointer.start));
         *self = Self {
+            pointer_start,
             incarnation,
             leads: view.leads,
             role_since,
@@ -456,7 +484,7 @@ impl Seen {
                 .awaits_truncation
                 .then(|| before.truncation_asked_in.filter(|_| before.incarnation == incarnation).unwrap_or(epoch)),
             maximal_isr,
-            retention: Retention::of(view.log.config()),
+            retention: if pointer_start.is_some() { Retention::default() } else { Retention::of(view.log.config()) },
             compared,
             era: before.era,
             stable_compared: before.stable_compared,
@@ -466,4 +494,5 @@ impl Seen {
     }
 }
 
-type Failure = (&'static str, String);
+/// A violated property, and the evidence.
+pub type Failure = (&'static str, String);

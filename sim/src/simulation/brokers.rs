@@ -109,6 +109,7 @@ impl Simulation {
             Inside::SyncEnds => self.sync_ends(broker, shard),
             Inside::TailSyncEnds(slot) => self.tail_sync_ends(broker, shard, slot),
             Inside::WalWriteEnds { position } => self.wal_write_ends(broker, shard, position),
+            Inside::Stored(id, result) => self.push_input(broker, shard, Input::Stored(id, result)),
             Inside::JobEnds { job, work } => self.job_ends(broker, shard, (job, work)),
         }
     }
@@ -281,6 +282,9 @@ impl Simulation {
                 at,
                 Event::Inside { broker: index, incarnation, shard, what: Inside::JobEnds { job, work: work.into() } },
             );
+        }
+        for request in outbox.store.drain(..) {
+            self.submit_to_store(index, shard, request);
         }
         for effect in outbox.peers.drain(..) {
             self.peer_effect(index, shard, effect);

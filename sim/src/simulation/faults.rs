@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use highwater_core::planted::{self, Bug};
 
+use super::store::ActiveFault;
 use super::{Event, Simulation};
 use crate::clock::SimTime;
 use crate::disk::DiskFaults;
@@ -79,6 +80,10 @@ impl Simulation {
                 let until = self.before_heal(now + lasting);
                 self.brokers[broker].pace.hang(hang, until);
                 self.begin_watch(broker);
+            }
+            Fault::Store(what, per_mille, lasting) => {
+                let until = self.before_heal(now + lasting);
+                self.store.faults.push(ActiveFault { broker, what, per_mille, until });
             }
             Fault::Rot(rot) => self.rot(broker, rot),
             Fault::Wal(damage) => self.damage_wal(broker, damage),

@@ -12,6 +12,7 @@ mod connections;
 mod crash_copies;
 mod damage;
 mod disk_watch;
+mod drain;
 mod duplicates;
 mod encryption;
 mod faults;
@@ -26,6 +27,7 @@ mod narrow_links;
 mod peers;
 mod phases;
 mod shutdown;
+mod store;
 mod syncs;
 mod tenancy;
 #[cfg(test)]
@@ -42,12 +44,13 @@ use highwater_core::ids::{ConnectionId, JobId, Offset, ShardId, TopicId};
 use highwater_core::message::ShardMessage;
 use highwater_core::outbox::{Job, Outbox, Reply};
 use highwater_core::planted::{self, Bug};
+use highwater_core::remote::store::{StoreId, StoreResult};
 use highwater_wire::ApiKey;
 
 use crate::broker::Broker;
 use crate::client::{
     Absent, Action, Admin, Client, ClientEvent, ConnectionFlood, Consumer, Context, Garbage, LibraryMember, Member,
-    Producer, Witness, Zombie, secured, sharing, transactional,
+    Producer, Witness, Zombie, secured, sharing, tiering, transactional,
 };
 use crate::clock::SimTime;
 use crate::faults::Death;
@@ -75,6 +78,7 @@ pub struct Simulation {
     /// An empty outbox, which stands in for a shard's own while that is delivered.
     spare_outbox: Option<Box<Outbox>>,
     network: Network,
+    store: store::Store,
     clients: Vec<Box<dyn Client>>,
     /// When each client wakes next.
     alarms: Vec<SimTime>,
@@ -147,6 +151,10 @@ enum Event {
     Echo(Echo),
     /// A request is duplicated, but only while its sender runs, since it shows the sender to be alive.
     Repeat { broker: usize, incarnation: u64, echo: Echo },
+    /// A request reaches the object store.
+    Store(Box<store::Transfer>),
+    /// Tiered storage may have come to rest.
+    DrainCheck,
     /// The availability check runs.
     Look,
     /// Everything is healed.
@@ -172,6 +180,8 @@ enum Inside {
     TailSyncEnds(TailSlot),
     /// A WAL write completes.
     WalWriteEnds { position: u64 },
+    /// A request to the object store completes.
+    Stored(StoreId, Box<StoreResult>),
     /// A job ends.
     JobEnds { job: JobId, work: Box<Job> },
 }
@@ -206,6 +216,7 @@ impl Simulation {
             seed,
             queue: EventQueue::new(),
             network: Network::new(&options, frame_bytes_max, Stream::new(seed, Concern::Network, 0)),
+            store: store::Store::new(seed),
             clients: clients(seed, &options),
             alarms: Vec::new(),
             actions: Vec::new(),
@@ -325,6 +336,8 @@ impl Simulation {
                     self.echo(echo);
                 }
             }
+            Event::Store(transfer) => self.reach_store(&transfer),
+            Event::DrainCheck => self.check_drain(),
             Event::Look => self.look_at_health(),
             Event::Heal => self.heal(),
             Event::Deadline { phase } => self.deadline(phase),
@@ -444,6 +457,7 @@ fn clients(seed: u64, options: &Options) -> Vec<Box<dyn Client>> {
         clients.push(Box::new(flood));
     }
     clients.extend(sharing(seed, options));
+    clients.extend(tiering(seed, options));
     options.left_out.iter().for_each(|number| clients[*number] = Box::new(Absent));
     clients
 }

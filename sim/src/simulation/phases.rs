@@ -17,10 +17,14 @@ pub enum Phase {
     Settle,
     /// Producers have stopped: every group must read to the end.
     CatchUp,
+    /// Tiered storage must finish its uploads and deletions.
+    Drain,
     /// Every record is read back.
     Audit,
     /// All brokers have restarted, and every record is read back again.
     LastAudit,
+    /// The new leaders must delete all garbage, and then leave the store alone.
+    LastDrain,
     /// The cluster is idle.
     Rest,
     /// All brokers must complete a controlled shutdown.
@@ -37,6 +41,8 @@ impl Phase {
             Self::CatchUp => "producers have stopped: groups read to the end",
             Self::Audit => "audit: every record is read back",
             Self::LastAudit => "second audit, after a restart of all brokers",
+            Self::Drain => "uploads catch up",
+            Self::LastDrain => "garbage is collected",
             Self::Rest => "idle",
             Self::Stopping => "all brokers stop",
             Self::Over => "finished",
@@ -86,13 +92,21 @@ impl Simulation {
         let is_waiting = match self.phase {
             Phase::Settle => self.tenant_waits_for().is_some() || self.oracle.is_lacking(self.brokers.len()).is_some(),
             Phase::LastAudit => self.is_starting().is_some() || self.oracle.differing_replicas().is_some(),
-            Phase::Chaos | Phase::CatchUp | Phase::Audit | Phase::Rest | Phase::Stopping | Phase::Over => false,
+            Phase::Chaos
+            | Phase::CatchUp
+            | Phase::Audit
+            | Phase::Drain
+            | Phase::LastDrain
+            | Phase::Rest
+            | Phase::Stopping
+            | Phase::Over => false,
         };
         if is_waiting {
             return;
         }
         match self.phase {
             Phase::Settle => self.catch_up(),
+            Phase::CatchUp if self.options.tiers.is_some() => self.drain(Phase::Drain),
             Phase::CatchUp => self.audit(Phase::Audit),
             Phase::Audit => {
                 self.judge_leaks();
@@ -102,12 +116,18 @@ impl Simulation {
                 self.audit(Phase::LastAudit);
             }
             Phase::LastAudit if self.options.rests => self.enter(Phase::Rest),
+            Phase::LastAudit if self.options.tiers.is_some() => self.drain(Phase::LastDrain),
             Phase::LastAudit => self.stop_everybody(),
-            Phase::Chaos | Phase::Rest | Phase::Stopping | Phase::Over => {}
+            Phase::Chaos | Phase::Drain | Phase::LastDrain | Phase::Rest | Phase::Stopping | Phase::Over => {}
         }
     }
 
-    fn stop_everybody(&mut self) {
+    fn drain(&mut self, phase: Phase) {
+        self.enter(phase);
+        self.check_drain();
+    }
+
+    pub(super) fn stop_everybody(&mut self) {
         self.enter(Phase::Stopping);
         (0..self.brokers.len()).for_each(|broker| self.last_death(broker, Death::Stop));
     }
@@ -123,7 +143,7 @@ impl Simulation {
         self.die(broker, death);
     }
 
-    fn audit(&mut self, phase: Phase) {
+    pub(super) fn audit(&mut self, phase: Phase) {
         self.enter(phase);
         let client = self.clients.len();
         self.clients.push(Box::new(Auditor::new(client, self.seed, self.brokers.len())));
@@ -168,6 +188,11 @@ impl Simulation {
     pub(super) fn deadline(&mut self, phase: Phase) {
         if self.phase != phase {
             return;
+        }
+        if matches!(phase, Phase::Drain | Phase::LastDrain)
+            && let Some(violation) = self.pending_in_tiers()
+        {
+            self.violate(violation);
         }
         if phase == Phase::Rest {
             let (unneeded, rested_at) = (self.unneeded_files(), self.segment_deleted_at + REST_LASTS);

@@ -30,6 +30,7 @@ pub fn describe(fault: Fault, broker: usize, everybody: &[Node]) -> Vec<(Option<
         Fault::Degraded(what, amount, _) if what.is_of_network() => vec![(None, what.describe(amount))],
         Fault::Degraded(what, amount, _) => here(what.describe(amount)),
         Fault::Apart(_) => here("partitioned from the other brokers".to_owned()),
+        Fault::Store(what, per_mille, _) => here(format!("{}, {per_mille} times in 1,000", what.describe())),
         Fault::Resets => here("all connections are reset".to_owned()),
         Fault::ClockStep(by_ms) => here(format!("wall clock is set {}", off(by_ms))),
         Fault::ClockLeap(by_ms, _) => here(format!("wall clock is {}", off(by_ms))),

@@ -382,8 +382,18 @@ fn config(key: &str, value: &str) -> CreatableTopicConfig {
 }
 
 fn set_config(topic: String, key: &str, value: &str) -> IncrementalAlterConfigsRequest {
-    let config = AlterableConfig { name: key.to_owned(), config_operation: 0, value: Some(value.to_owned()) };
-    let resource = AlterConfigsResource { resource_type: TOPIC_RESOURCE, resource_name: topic, configs: vec![config] };
+    set_configs(topic, &[(key, value)])
+}
+
+/// A request that sets keys of a topic.
+pub fn set_configs(topic: String, values: &[(&str, &str)]) -> IncrementalAlterConfigsRequest {
+    let config = |&(key, value): &(&str, &str)| AlterableConfig {
+        name: key.to_owned(),
+        config_operation: 0,
+        value: Some(value.to_owned()),
+    };
+    let configs = values.iter().map(config).collect();
+    let resource = AlterConfigsResource { resource_type: TOPIC_RESOURCE, resource_name: topic, configs };
     IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false }
 }
 

@@ -28,6 +28,8 @@ pub struct Committed {
     pub start: Offset,
     /// The highest offset of any `DeleteRecords` request.
     pub delete_asked: Offset,
+    /// The highest end of a pointer into tiered storage. A replica need not keep earlier records.
+    pub uploaded_end: Offset,
     /// The highest high watermark.
     pub end: Offset,
     /// The newest epoch in which that grew.
@@ -58,8 +60,8 @@ impl Committed {
     /// Starts a new history: records committed in earlier epochs may be lost.
     pub fn forget_before(&mut self, since: LeaderEpoch) {
         let compacted = self.compacted.as_ref().map(|_| Compacted::default());
-        let Self { start, delete_asked, era, .. } = *self;
-        *self = Self { compacted, since, era: era + 1, start, delete_asked, ..Self::default() };
+        let Self { start, delete_asked, uploaded_end, era, .. } = *self;
+        *self = Self { compacted, since, era: era + 1, start, delete_asked, uploaded_end, ..Self::default() };
     }
 
     /// Whether a history that began with an epoch is known already.
@@ -100,7 +102,9 @@ impl Committed {
             (seen.era, seen.compared) = (self.era, Offset(0));
         }
         if view.leads {
-            self.start = self.start.max(seen.log_start);
+            if seen.pointer_start.is_none() {
+                self.start = self.start.max(seen.log_start);
+            }
             if self.end < seen.log_start {
                 self.unseen.push(self.end..seen.log_start);
             }
@@ -109,7 +113,8 @@ impl Committed {
         // A follower that was down for longer than the tombstone retention refetches a compacted log from its start.
         let refetches = self.compacted.is_some() && seen.log_end == seen.log_start;
         let is_replaced = before.is_damaged && seen.log_end == seen.log_start;
-        let begins_anew = !view.leads && (before.high_watermark <= self.start || refetches || is_replaced);
+        let begins_anew =
+            !view.leads && (before.high_watermark <= self.start.max(self.uploaded_end) || refetches || is_replaced);
         if same && seen.high_watermark < before.high_watermark && !begins_anew {
             let witness = format!("the high watermark fell from {} to {}", before.high_watermark, seen.high_watermark);
             return Err(("WatermarkGrows", witness));
@@ -173,7 +178,7 @@ impl Committed {
         let (from, to) = (before.log_start, seen.log_start);
         // A compacted segment may be older and smaller than what was committed there. `DeleteRecords` removes records
         // of any age, and retention may then remove old ones after them.
-        let from = from.max(self.start).max(self.delete_asked);
+        let from = from.max(self.start).max(self.delete_asked).max(self.uploaded_end);
         if self.compacted.is_some() || before.incarnation == 0 || to <= from {
             return Ok(());
         }
@@ -188,7 +193,8 @@ impl Committed {
             let may_go = |rule: &Retention| rule.takes(latest_ms, batch.max_timestamp, kept);
             if ![before.retention, seen.retention].iter().any(may_go) {
                 let what = format!("the batch at {base} was deleted with {from}..{to}, leaving {kept} bytes");
-                return Err(("RetentionAsSet", format!("{what}, at {latest_ms}: {batch:?}, {:?}", seen.retention)));
+                let property = if seen.pointer_start.is_some() { "UploadedBeforeEvicted" } else { "RetentionAsSet" };
+                return Err((property, format!("{what}, at {latest_ms}: {batch:?}, {:?}", seen.retention)));
             }
             kept += batch.bytes + view.log.overhead();
         }

@@ -79,7 +79,8 @@ impl Oracle {
             if *view.state.topic == *JOBS {
                 let log = &mut self.shares.logs[view.partition.index.0 as usize];
                 log.note_leader(broker, (incarnation, view.state.leader_epoch), at);
-                log.note_start(view.log.start_offset().0);
+                let pointer = partitions.adopted().and_then(|image| image.remote_log(view.partition));
+                log.note_start(pointer.map_or(view.log.start_offset().0, |pointer| pointer.start));
                 self.follow_jobs(&view, disk);
             } else if *view.state.topic == *LETTERS {
                 self.follow_letters(at, &view, disk);

@@ -1,0 +1,176 @@
+//! The driver of the object store: each request travels to the [bucket](crate::bucket), and may meet a fault.
+
+use std::time::Duration;
+
+use highwater_core::ids::ShardId;
+use highwater_core::remote::store::{Operation, StoreError, StoreId, StoreRequest, StoreResponse, StoreResult};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{Event, Inside, Simulation};
+use crate::clock::SimTime;
+use crate::faults::{StoreFault, Trigger};
+use crate::options::Range;
+use crate::rng::{Concern, Stream};
+
+/// How long after its timeout a request may still take effect.
+const LATE_MS_MAX: u64 = 4_000;
+
+/// How far a stale list lags behind.
+const LIST_LAG: Duration = Duration::from_secs(1);
+
+/// The faults of the store, and its random choices.
+#[derive(Debug)]
+pub(super) struct Store {
+    pub faults: Vec<ActiveFault>,
+    rng: Stream,
+}
+
+/// A fault that has begun.
+#[derive(Debug)]
+pub(super) struct ActiveFault {
+    pub broker: usize,
+    pub what: StoreFault,
+    pub per_mille: u32,
+    pub until: SimTime,
+}
+
+/// A request on its way to the bucket. It arrives even if its sender has died.
+#[derive(Debug)]
+pub(super) struct Transfer {
+    sender: Sender,
+    operation: Operation,
+    fault: Option<StoreFault>,
+    /// When the sender gets the result; `None` if it gets an error instead.
+    returns_at: Option<SimTime>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Sender {
+    broker: usize,
+    incarnation: u64,
+    shard: ShardId,
+    id: StoreId,
+}
+
+impl Simulation {
+    /// Sends a shard's request, which completes once and within its timeout.
+    pub(super) fn submit_to_store(&mut self, broker: usize, shard: ShardId, request: StoreRequest) {
+        let now = self.queue.now();
+        let StoreRequest { id, operation, timeout } = request;
+        let sender = Sender { broker, incarnation: self.brokers[broker].incarnation, shard, id };
+        let latency = self.options.tiers.as_ref().expect("only brokers with a store send requests").latency;
+        let fault = self.store.draw_fault(broker, &operation, now);
+        if let Some(fault) = fault {
+            self.outcome.branch(fault.describe());
+        }
+        self.trace.log(now, format_args!("broker {}/{shard}", broker + 1), || {
+            format!("sends {} to the store, fault: {fault:?}", describe(&operation))
+        });
+        self.oracle.tiers.note_request(&operation, now);
+
+        let lasts = self.store.draw_duration(fault, latency, timeout);
+        let error = fault.and_then(error_of);
+        let returns_at = error.is_none().then_some(now + lasts);
+        if let Some(error) = error {
+            self.return_from_store(sender, now + lasts, Err(error));
+        }
+
+        let arrives_at = if fault == Some(StoreFault::LateEffect) {
+            let delay = Duration::from_millis(self.store.rng.skewed(50, LATE_MS_MAX));
+            self.before_heal(now + timeout + delay)
+        } else if returns_at.is_some() || fault == Some(StoreFault::LostResponse) {
+            now + lasts / 2
+        } else {
+            return;
+        };
+        self.queue.schedule(arrives_at, Event::Store(Transfer { sender, operation, fault, returns_at }.into()));
+    }
+
+    /// A request takes effect.
+    pub(super) fn reach_store(&mut self, transfer: &Transfer) {
+        let now = self.queue.now();
+        let Transfer { sender, operation, fault, returns_at } = transfer;
+        self.trace.event(now, "store", sender.id.number);
+        self.trace.log(now, "store", || format!("applies {}", describe(operation)));
+
+        let lag = if *fault == Some(StoreFault::StaleList) { LIST_LAG } else { Duration::ZERO };
+        let listed_at = SimTime(now.0.saturating_sub(lag.as_nanos() as u64));
+        self.oracle.judge_store_operation(operation);
+        let result = self.oracle.tiers.bucket.apply(operation, now, listed_at);
+        if let Some(at) = returns_at {
+            let result = result.map(|response| self.store.maybe_damage(response, *fault));
+            self.return_from_store(*sender, *at, result);
+        }
+        if matches!(operation, Operation::Put { .. }) {
+            self.maybe_trigger_fault(Trigger::Uploads, sender.broker);
+        }
+    }
+
+    fn return_from_store(&mut self, sender: Sender, at: SimTime, result: StoreResult) {
+        let Sender { broker, incarnation, shard, id } = sender;
+        self.queue.schedule(at, Event::Inside { broker, incarnation, shard, what: Inside::Stored(id, result.into()) });
+    }
+}
+
+impl Store {
+    pub fn new(seed: u64) -> Self {
+        Self { faults: Vec::new(), rng: Stream::new(seed, Concern::Tiers, 2) }
+    }
+
+    fn draw_fault(&mut self, broker: usize, operation: &Operation, now: SimTime) -> Option<StoreFault> {
+        use StoreFault::{CorruptBody, LostObject, ShortBody, StaleList};
+        self.faults.retain(|fault| fault.until > now);
+        let hits = |fault: &&ActiveFault| match (fault.what, operation) {
+            (LostObject, Operation::Get { name, .. }) => xxh3_64(name.as_bytes()) % 1_000 < fault.per_mille.into(),
+            (ShortBody | CorruptBody, Operation::Get { .. }) | (StaleList, Operation::List { .. }) => {
+                self.rng.chance(fault.per_mille)
+            }
+            (LostObject | ShortBody | CorruptBody | StaleList, _) => false,
+            (_, _) => self.rng.chance(fault.per_mille),
+        };
+        self.faults.iter().filter(|fault| fault.broker == broker).find(hits).map(|fault| fault.what)
+    }
+
+    fn draw_duration(&mut self, fault: Option<StoreFault>, latency: Range, timeout: Duration) -> Duration {
+        match fault {
+            Some(StoreFault::Hang | StoreFault::LateEffect) => timeout,
+            Some(StoreFault::Slow) => Range { from: timeout / 4, to: timeout }.pick(&mut self.rng),
+            Some(_) | None => latency.pick(&mut self.rng).min(timeout),
+        }
+    }
+
+    fn maybe_damage(&mut self, mut response: StoreResponse, fault: Option<StoreFault>) -> StoreResponse {
+        let len = response.body.len();
+        if len > 0 && fault == Some(StoreFault::ShortBody) {
+            response.body.truncate(self.rng.index(len));
+        } else if len > 0 && fault == Some(StoreFault::CorruptBody) {
+            let mut body = response.body.to_vec();
+            body[self.rng.index(len)] ^= 1 << self.rng.below(8);
+            response.body = body.into();
+        }
+        response
+    }
+}
+
+/// The error that a driver reports for a fault, if it notices one.
+fn error_of(fault: StoreFault) -> Option<StoreError> {
+    let unavailable = |cause: &str| Some(StoreError::Unavailable(cause.to_owned()));
+    match fault {
+        StoreFault::Hang | StoreFault::LateEffect => unavailable("the request timed out"),
+        StoreFault::Overload => unavailable("503 Slow Down"),
+        StoreFault::Outage => unavailable("connection refused"),
+        StoreFault::LostResponse => unavailable("connection reset"),
+        StoreFault::ExpiredCredentials => Some(StoreError::Rejected("the credentials have expired".to_owned())),
+        StoreFault::LostObject => Some(StoreError::NotFound),
+        StoreFault::Slow | StoreFault::ShortBody | StoreFault::CorruptBody | StoreFault::StaleList => None,
+    }
+}
+
+fn describe(operation: &Operation) -> String {
+    match operation {
+        Operation::Put { name, .. } => format!("PUT {name}"),
+        Operation::Get { name, range } => format!("GET {name} {range:?}"),
+        Operation::Delete(names) => format!("DELETE {}", names.join(" ")),
+        Operation::List { prefix, .. } => format!("LIST {prefix}"),
+    }
+}
