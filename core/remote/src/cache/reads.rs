@@ -123,6 +123,9 @@ impl Cache {
             self.grow_window(now, source);
         }
 
+        if read.end >= extent.span.end {
+            self.footers.finish(now, (extent.object, extent.span.bytes));
+        }
         read.aborted = footer.aborted_between(offsets.start..read.end);
         Ok(read)
     }
