@@ -82,9 +82,9 @@ impl Expiry {
     }
 }
 
-/// The limits of both tiers together. None applies until the brokers have compared their clocks.
+/// The limits of both tiers together. That of age does not apply until the brokers have compared their clocks.
 pub(super) fn retention(host: &Host<'_>, config: &TierConfig) -> AgeLimit {
-    if host.is_time_known { config.retention } else { AgeLimit::default() }
+    AgeLimit { ms: config.retention.ms.filter(|_| host.is_time_known), ..config.retention }
 }
 
 /// The offsets that the topic's settings allow to be uploaded, including those of open transactions.
