@@ -82,7 +82,7 @@ pub fn boot(broker: &mut Broker, at: SimTime) -> Result<Vec<Box<dyn BrokerMachin
 }
 
 /// The configuration of this start.
-fn config_of_incarnation(broker: &Broker) -> Arc<BrokerConfig> {
+pub fn config_of_incarnation(broker: &Broker) -> Arc<BrokerConfig> {
     let mut config = Arc::clone(&broker.config);
     if let Some(bytes) = broker.limits.bytes_in_progress {
         Arc::make_mut(&mut config).queued_max_unsynced_bytes = bytes;

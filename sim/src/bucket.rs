@@ -28,6 +28,15 @@ pub struct Object {
 }
 
 impl Bucket {
+    /// The same objects, stored before the start of another run.
+    pub fn for_new_run(&self) -> Self {
+        let mut objects = self.objects.clone();
+        for object in objects.values_mut() {
+            object.since = SimTime(0);
+        }
+        Self { objects, deleted: BTreeMap::new() }
+    }
+
     /// An object's contents.
     pub fn find(&self, name: &str) -> Option<&Bytes> {
         self.objects.get(name).map(|object| &object.bytes)

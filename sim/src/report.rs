@@ -10,7 +10,7 @@ use std::time::Duration;
 use highwater_jepsen::History;
 
 use crate::digest::Digest;
-use crate::faults::FaultClass;
+use crate::faults::{FaultClass, StoreFault};
 use crate::options::Variation;
 use crate::oracle::Violation;
 
@@ -235,19 +235,34 @@ const EXPECTED: &[&str] = &[
     "share: dead letter written",
     "share: malformed acknowledgement refused",
     "share: record redriven",
+    "tier: cluster restored",
+    "tier: part of an extent read",
     "unclean leader elected",
     "voter added by an operator",
     "voter removed by an operator",
 ];
 
+/// The states that as many seeds must reach with `--only-tiered`, besides each fault of the store.
+const EXPECTED_OF_TIERS: [&str; 9] = [
+    "tier: aborted batch uploaded",
+    "tier: cluster restored",
+    "tier: extents expired",
+    "tier: log retired",
+    "tier: manifest with pages",
+    "tier: objects deleted",
+    "tier: part of an extent read",
+    "tier: timestamp looked up",
+    "tier: transaction aborted by a restore",
+];
+
 impl Summary {
     /// The fault classes and rare states that this many runs should have reached but did not. Rare states are expected
-    /// only without overrides.
+    /// only without overrides, or with `--only-tiered` alone.
     pub fn unreached(&self, variation: &Variation) -> Vec<String> {
         let is_missing = |class: &&FaultClass| variation.expects(**class) && !self.faults.contains_key(*class);
         let faults = FaultClass::ALL.iter().filter(|_| self.seeds >= SEEDS_FOR_FAULTS).filter(is_missing);
-        let is_drawn = *variation == Variation::default();
-        let branches = EXPECTED.iter().filter(|_| self.seeds >= SEEDS_FOR_BRANCHES && is_drawn);
+        let expected = expected_states(variation);
+        let branches = expected.iter().filter(|_| self.seeds >= SEEDS_FOR_BRANCHES);
         let branches = branches.filter(|name| !self.branches.contains_key(*name)).map(|name| (*name).to_owned());
         faults.map(FaultClass::to_string).chain(branches).collect()
     }
@@ -334,6 +349,16 @@ impl Summary {
             wall.as_secs_f64(),
             self.trace_hash(),
         )
+    }
+}
+
+fn expected_states(variation: &Variation) -> Vec<&'static str> {
+    if *variation == Variation::default() {
+        EXPECTED.to_vec()
+    } else if *variation == (Variation { only_tiered: true, ..Variation::default() }) {
+        EXPECTED_OF_TIERS.into_iter().chain(StoreFault::ALL.map(StoreFault::describe)).collect()
+    } else {
+        Vec::new()
     }
 }
 

@@ -162,6 +162,17 @@ impl Trace {
         }
     }
 
+    /// Adds the events of another simulation that belongs to this run.
+    pub fn append(&mut self, events: u64, hash: u64) {
+        self.events += events;
+        self.number(hash);
+    }
+
+    /// The event log for such a simulation. A timeline has lanes for only one.
+    pub fn text_log(&self) -> Option<EventLog> {
+        self.event_log.clone().filter(|log| !matches!(log.0, Sink::Recorder(_)))
+    }
+
     /// How many events there were.
     pub fn events(&self) -> u64 {
         self.events

@@ -43,7 +43,7 @@ pub use library::LibraryMember;
 pub use member::Member;
 pub use producer::Producer;
 pub use shares::{share_auditor, sharing};
-pub use tiers::tiering;
+pub use tiers::{RestoreAuditor, tiering};
 pub use transactions::{ledger_auditor, transactional};
 pub use witness::Witness;
 pub use zombie::Zombie;

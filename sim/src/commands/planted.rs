@@ -82,7 +82,29 @@ pub fn variation_of(bug: Bug) -> Variation {
         only_share_groups: true,
         ..Variation::default()
     };
+    let tiered = |brokers, kind| Variation {
+        brokers: Some(brokers),
+        kind: Some(kind),
+        only_tiered: true,
+        ..Variation::default()
+    };
     let (brokers, kind) = match bug {
+        Bug::TierBytesCountedTwice
+        | Bug::TierFailedUploadCounted
+        | Bug::TierEvictedBeforeUpload
+        | Bug::TierReferencedDeleted
+        | Bug::TierDeletionUndone
+        | Bug::TierFailedPutCommitted
+        | Bug::TierBlockUnverified
+        | Bug::TierErrorOutOfRange
+        | Bug::TierOrphansKept => return tiered(1, Kind::Plain),
+        Bug::TierLaterAbortOmitted
+        | Bug::TierUploadsUnstable
+        | Bug::RestoreOpenNotAborted
+        | Bug::RestoreCommitsNotHeld => return Variation { transactions: true, ..tiered(1, Kind::Plain) },
+        Bug::TierDeposedCommits | Bug::RestoreOffsetsCutLast | Bug::RestoreDeposedCounts => {
+            return tiered(3, Kind::Ambushed);
+        }
         Bug::ShareAckBeforeDurable
         | Bug::ShareKeyFreedEarly
         | Bug::ShareBackoffForgotten

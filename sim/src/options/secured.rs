@@ -5,6 +5,7 @@
 
 use highwater_core::config::AUTHORIZER;
 
+use super::encrypted::MASTER_KEY;
 use super::{Options, Range, Variation};
 use crate::rng::{Concern, Stream};
 
@@ -61,6 +62,10 @@ impl Options {
             }
             for (_, listeners) in broker.configs.iter_mut().filter(|(key, _)| key.ends_with("listeners")) {
                 listeners.push_str(&format!(",SASL_PLAINTEXT://broker-{number}:9094,SSL://broker-{number}:9095"));
+            }
+            // Restore points have the credentials, and need a key for them.
+            if self.tiers.is_some() && !self.is_encrypted {
+                broker.configs.push(("encryption.master.keys", MASTER_KEY.to_owned()));
             }
             broker.configs.extend([
                 ("authorizer.class.name", AUTHORIZER.to_owned()),

@@ -1,10 +1,11 @@
 //! Runs with tiered storage. Its sizes and delays are scaled down, so that seconds reach each limit.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Cleanup, FAULTS_FROM, Kind, Options, Range, Stress, TopicOptions, Variation};
+use super::{Cleanup, FAULTS_FROM, Judge, Kind, Limits, Options, Range, Stress, TopicOptions, Variation};
 use crate::clock::SimTime;
-use crate::faults::{Fault, FaultClass, ScheduledFault, StoreFault, Target, Trigger};
+use crate::faults::{Death, Fault, FaultClass, ScheduledFault, StoreFault, Target, Trigger};
 use crate::oracle::ledger::{COPIES, LEDGER};
 use crate::oracle::shares::JOBS;
 use crate::rng::{Concern, Stream};
@@ -26,6 +27,10 @@ pub struct TierOptions {
     pub reader_think: Option<Range>,
     /// The topics whose tiering an operator turns on or off while they are in use.
     pub switches: Vec<TierSwitch>,
+    /// Whether brokers take restore points.
+    pub has_restore_points: bool,
+    /// The moment whose bucket is restored into a second cluster, if any.
+    pub restore_at: Option<SimTime>,
 }
 
 /// When a topic is tiered.
@@ -59,10 +64,15 @@ impl Options {
         self.configure_store(rng);
         let mut switches = self.tier_topics(rng);
         switches.extend(self.tier_topics_of_clients(rng));
+        let has_restore_points = rng.chance(700);
+        let interval_ms = if has_restore_points { rng.skewed(150, 800) } else { 0 };
+        self.configure_brokers(&[("remote.storage.restore.point.interval.ms", interval_ms)]);
         self.tiers = Some(TierOptions {
             latency: Range::draw((200, 10_000), 4, rng),
-            reader_think: Some(Range::of_millis(5, rng.skewed(20, 100))),
+            reader_think: Some(Range::of_millis(15, rng.skewed(40, 200))),
             switches,
+            has_restore_points,
+            restore_at: rng.chance(400).then(|| SimTime(rng.between(self.heal_at.0 / 4, self.heal_at.0))),
         });
 
         if self.stress != Stress::Overload {
@@ -73,6 +83,38 @@ impl Options {
         self
     }
 
+    /// The same machines without faults and clients, whose wall clocks continue from `at`.
+    pub(crate) fn of_restored_cluster(&self, at: SimTime) -> Self {
+        let all_clients = (0..self.all_clients()).collect();
+        let mut options = Self {
+            topics: Vec::new(),
+            faults: Vec::new(),
+            heal_at: SimTime(0),
+            stress: Stress::None,
+            space: None,
+            connection_flood_at: None,
+            last_death: Death::Kill,
+            judge: Judge::Oracle,
+            producers: Vec::new(),
+            consumers: Vec::new(),
+            groups: Vec::new(),
+            garbage_think: None,
+            left_out: BTreeSet::new(),
+            library: None,
+            transactions: None,
+            ..self.clone().without_clients(&all_clients)
+        };
+        if let Some(tiers) = &mut options.tiers {
+            tiers.switches.clear();
+            tiers.restore_at = None;
+        }
+        for broker in &mut options.brokers {
+            broker.wall_offset_ms += at.since(SimTime(0)).as_millis() as i64;
+            broker.limits = Limits::default();
+        }
+        options
+    }
+
     fn reduce_other_load(&mut self) {
         self.consumers.truncate(1);
         self.groups.truncate(1);
@@ -81,6 +123,9 @@ impl Options {
         self.has_zombie = false;
         self.faults.retain(|scheduled| scheduled.class() != FaultClass::Noise);
         self.runs_per_check = RUNS_PER_CHECK;
+        for broker in &mut self.brokers {
+            broker.shards = broker.shards.min(2);
+        }
         self.configure_brokers(&[("replica.fetch.wait.max.ms", 500), ("offsets.topic.num.partitions", 1)]);
 
         let members = self.groups.iter_mut().flat_map(|group| &mut group.members).map(|member| &mut member.reading);

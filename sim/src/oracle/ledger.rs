@@ -32,6 +32,9 @@ pub const COPIES: &str = "copies";
 /// All three.
 pub const TOPICS: [&str; 3] = [LEDGER, BALANCES, COPIES];
 
+/// The group that copies the ledger.
+pub const COPIERS: &str = "copiers";
+
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub struct Ledger {

@@ -360,6 +360,11 @@ impl Replicas {
         self.committed.get(&partition).map_or(Offset(0), |committed| committed.start.max(committed.delete_asked))
     }
 
+    /// Whether a partition may legitimately have lost committed records.
+    pub fn has_lost_records(&self, partition: PartitionId) -> bool {
+        self.committed.get(&partition).is_some_and(|committed| committed.era > 0)
+    }
+
     /// The controller has committed a pointer.
     pub fn pointer_changed(&mut self, pointer: &RemoteLog) {
         let committed = self.committed.entry(pointer.id.partition()).or_default();

@@ -2,7 +2,7 @@
 //!
 //! Properties:
 //! * **ReferencedExists**: every object that a committed pointer leads to is in the bucket, and is readable.
-//! * **ObjectsImmutable**: no object of a log is replaced by other bytes.
+//! * **ObjectsImmutable**: no object is replaced by other bytes.
 //! * **TiersAgree**: extents, and reads of uploaded offsets, have the committed batches byte for byte, without a gap,
 //!   and with the aborted transactions that the markers give.
 //! * **InRangeServed**: a fetch of an uploaded offset within the log does not fail as out of range.
@@ -12,11 +12,14 @@
 //! * **GarbageCollected**: after the heal, the objects that a manifest has dropped disappear. After a restart of all
 //!   brokers, so do those that none has named.
 //!
-//! `RetentionAsSet` and `LogStart` apply to a pointer's start, and `SealedAtRest` to extents.
+//! `RetentionAsSet` and `LogStart` apply to a pointer's start, and `SealedAtRest` to extents. [`points`] and
+//! [`restored`] check restore points.
 
 mod garbage;
 mod journal;
+mod points;
 mod reads;
+mod restored;
 mod uploaded;
 
 use std::any::Any;
@@ -42,6 +45,9 @@ use crate::disk::SimDisk;
 pub struct Tiers {
     /// The store's objects.
     pub bucket: Bucket,
+    /// What the cluster was restored from, if it was.
+    pub origin: Option<restored::Origin>,
+    points: points::Points,
     is_used: bool,
     journals: BTreeMap<PartitionId, Journal>,
     logs: BTreeMap<LogId, UploadedLog>,
@@ -85,19 +91,36 @@ impl Oracle {
     pub fn judge_store_operation(&mut self, operation: &Operation) {
         match operation {
             Operation::Put { name, parts } => {
-                let is_same = self.tiers.bucket.find(name).is_none_or(|bytes| *bytes == parts.concat());
+                let bytes = parts.concat();
+                self.judge_change(name);
+                let judged = self.maybe_note_point(name, &bytes);
+                self.note(judged.map_err(|failure| points::violation(name, failure)));
+                let is_same = self.tiers.bucket.find(name).is_none_or(|stored| *stored == bytes);
                 self.require(is_same, "ObjectsImmutable", || format!("{name} is replaced by other bytes"));
             }
             Operation::Delete(names) => {
-                let needed = names.iter().find(|name| self.tiers.live_logs().any(|log| log.referenced.contains(*name)));
-                if let Some(name) = needed {
-                    self.require(false, "ReferencedExists", || format!("{name} is deleted, but a manifest names it"));
+                for name in names {
+                    self.judge_object_deletion(name);
                 }
                 self.count("tier: objects deleted");
             }
             Operation::Get { range: Some(_), .. } => self.count("tier: part of an extent read"),
             Operation::Get { range: None, .. } | Operation::List { .. } => {}
         }
+    }
+
+    fn judge_change(&mut self, name: &str) {
+        let is_old =
+            self.tiers.origin.as_ref().is_some_and(|origin| name.contains(&format!("{:016x}", origin.generation)));
+        self.require(!is_old, "OriginUntouched", || format!("{name} of the old generation is written or deleted"));
+    }
+
+    fn judge_object_deletion(&mut self, name: &str) {
+        self.judge_change(name);
+        let is_referenced = self.tiers.live_logs().any(|log| log.referenced.contains(name));
+        self.require(!is_referenced, "ReferencedExists", || format!("{name} is deleted, but a manifest names it"));
+        let is_needed = self.tiers.points.needed.contains(name);
+        self.require(!is_needed, "PointComplete", || format!("{name} is deleted, but the newest point needs it"));
     }
 
     /// Notes the time of a shard's turn.

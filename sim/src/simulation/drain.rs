@@ -35,6 +35,8 @@ impl Simulation {
             let witness = format!("requests continue without clients, the last at {at} for {name}");
             return Some(Violation { property: "IdleWithoutRequests", witness });
         }
-        self.oracle.judge_drain(has_restarted).err()
+        let has_points = self.options.tiers.as_ref().is_some_and(|tiers| tiers.has_restore_points);
+        let points = if has_points { self.oracle.judge_newest_point(has_restarted) } else { Ok(()) };
+        points.and_then(|()| self.oracle.judge_drain(has_restarted)).err()
     }
 }

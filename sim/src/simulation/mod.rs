@@ -26,6 +26,7 @@ mod membership;
 mod narrow_links;
 mod peers;
 mod phases;
+mod restore;
 mod shutdown;
 mod store;
 mod syncs;
@@ -270,6 +271,10 @@ impl Simulation {
         let is_canary = self.trace.hash().is_multiple_of(100) && planted::is(Bug::Canary);
         self.oracle.require(!is_canary, "Canary", || "one run in a hundred fails".to_owned());
         self.judge_history();
+        if self.oracle.tiers.origin.is_none() {
+            self.oracle.judge_cuts();
+            self.maybe_run_restored(events_max);
+        }
         self.finish()
     }
 

@@ -152,6 +152,7 @@ impl Simulation {
         );
         if phase == Phase::LastAudit {
             self.clients.extend(share_auditor(self.seed, &self.options));
+            self.maybe_audit_restore();
         }
         (client..self.clients.len()).for_each(|client| self.set_alarm(client, self.queue.now()));
     }

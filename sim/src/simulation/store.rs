@@ -7,6 +7,7 @@ use highwater_core::remote::store::{Operation, StoreError, StoreId, StoreRequest
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Event, Inside, Simulation};
+use crate::bucket::Bucket;
 use crate::clock::SimTime;
 use crate::faults::{StoreFault, Trigger};
 use crate::options::Range;
@@ -22,6 +23,8 @@ const LIST_LAG: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Store {
     pub faults: Vec<ActiveFault>,
+    /// The bucket that the run restores, and when it was copied.
+    pub copy: Option<(SimTime, Bucket)>,
     rng: Stream,
 }
 
@@ -97,6 +100,7 @@ impl Simulation {
         let listed_at = SimTime(now.0.saturating_sub(lag.as_nanos() as u64));
         self.oracle.judge_store_operation(operation);
         let result = self.oracle.tiers.bucket.apply(operation, now, listed_at);
+        self.maybe_copy_bucket();
         if let Some(at) = returns_at {
             let result = result.map(|response| self.store.maybe_damage(response, *fault));
             self.return_from_store(*sender, *at, result);
@@ -114,7 +118,7 @@ impl Simulation {
 
 impl Store {
     pub fn new(seed: u64) -> Self {
-        Self { faults: Vec::new(), rng: Stream::new(seed, Concern::Tiers, 2) }
+        Self { faults: Vec::new(), copy: None, rng: Stream::new(seed, Concern::Tiers, 2) }
     }
 
     fn draw_fault(&mut self, broker: usize, operation: &Operation, now: SimTime) -> Option<StoreFault> {

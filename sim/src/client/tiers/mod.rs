@@ -1,5 +1,6 @@
 //! The clients of a run with tiered storage.
 
+mod auditor;
 mod operator;
 mod reader;
 
@@ -7,6 +8,7 @@ use highwater_core::metadata::Topic;
 use highwater_wire::fetch::{FetchPartition, FetchTopic};
 use highwater_wire::{FetchRequest, Uuid};
 
+pub use self::auditor::RestoreAuditor;
 use self::operator::Operator;
 use self::reader::Reader;
 use super::Client;

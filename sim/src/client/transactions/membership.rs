@@ -12,7 +12,7 @@ use highwater_wire::{
 use super::{Scene, Stage};
 use crate::oracle::ledger::LEDGER;
 
-pub const GROUP: &str = "copiers";
+pub const GROUP: &str = crate::oracle::ledger::COPIERS;
 
 /// How long the coordinator waits for a member to join again.
 const REBALANCE_MS: i32 = 1_000;

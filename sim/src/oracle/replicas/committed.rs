@@ -39,7 +39,7 @@ pub struct Committed {
     /// The first epoch of this history. Records committed earlier may legitimately be lost.
     since: LeaderEpoch,
     /// The number of legitimate losses. Each starts a history that no replica has been compared with.
-    era: u32,
+    pub era: u32,
     /// Brokers that have lost their page cache, with their broker epochs. The controller may count them as complete
     /// until they register again.
     pub lossy: BTreeMap<BrokerId, i64>,

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use highwater_core::ids::{LeaderEpoch, Offset};
 use highwater_core::partition::ReplicaView;
-use highwater_wire::records::{BatchHeader, ControlType, Marker};
+use highwater_wire::records::{BatchHeader, Codecs, ControlType, Marker, Record};
 
 use crate::disk::SimDisk;
+use crate::oracle::batches::open;
 use crate::oracle::ledger::batches;
 use crate::oracle::replicas::Failure;
 
@@ -32,6 +33,15 @@ struct Written {
     is_committed: bool,
 }
 
+/// A record that `read_committed` consumers can get.
+#[derive(Debug)]
+pub struct Visible {
+    /// The record.
+    pub record: Record,
+    /// The offset of its transaction's marker, or else its own.
+    pub committed_at: i64,
+}
+
 impl Journal {
     /// Reads what a leader has appended or committed since its last turn.
     pub fn follow(&mut self, process: (usize, u64), view: &ReplicaView<'_>, disk: &SimDisk) {
@@ -53,6 +63,32 @@ impl Journal {
     pub fn committed(&self, offsets: std::ops::Range<i64>) -> impl Iterator<Item = &Batch> {
         let all = self.batches.range(offsets).flat_map(|(_, versions)| versions);
         all.filter(|written| written.is_committed).map(|written| &written.batch)
+    }
+
+    /// The committed records in offset order, without those of open and aborted transactions.
+    pub fn visible(&self, codecs: &mut Codecs) -> Vec<Visible> {
+        let mut visible = Vec::new();
+        for (header, bytes) in self.committed(0..i64::MAX).filter(|(header, _)| !header.is_control()) {
+            let marker = match self.marker_after(header) {
+                _ if !header.is_transactional() => None,
+                Some((offset, ControlType::Commit)) => Some(offset),
+                Some(_) | None => continue,
+            };
+            let records = open(codecs, bytes).expect("a leader has validated the batch");
+            visible.extend(
+                records.into_iter().map(|record| Visible { committed_at: marker.unwrap_or(record.offset), record }),
+            );
+        }
+        visible.sort_by_key(|visible| visible.record.offset);
+        visible
+    }
+
+    /// The journal of a log that is restored up to `end`.
+    pub fn truncated(mut self, end: i64) -> Self {
+        self.batches.retain(|base, _| *base < end);
+        self.markers.retain(|(_, offset), _| *offset < end);
+        self.positions.clear();
+        self
     }
 
     /// Whether a batch with these bytes was below a high watermark.

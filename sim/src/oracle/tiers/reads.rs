@@ -1,5 +1,7 @@
 //! Checks the responses to requests for uploaded records, from whichever tier they come.
 
+use std::collections::BTreeSet;
+
 use highwater_core::metadata::remote::{LogId, RemoteLog};
 use highwater_wire::fetch::PartitionData;
 use highwater_wire::records::Batches;
@@ -28,9 +30,7 @@ impl Tiers {
 
     /// Returns the offset after the response's batches.
     fn judge_records(&self, log: &UploadedLog, offset: i64, row: &PartitionData) -> Result<i64, Failure> {
-        let Records::Inline(bytes) = &row.records else { return Err(("Answers", "records are null".to_owned())) };
-        let batches: Result<Vec<Batch>, _> = Batches(bytes.clone()).collect();
-        let batches = batches.map_err(|error| ("TiersAgree", format!("a fetch of {offset} is malformed: {error}")))?;
+        let batches = batches_in(row)?;
 
         // A deposed leader may have other batches than those that its successor has uploaded since.
         let journal = &self.journals[&log.pointer.id.partition()];
@@ -44,8 +44,7 @@ impl Tiers {
             next = header.next_offset();
         }
 
-        let aborted = row.aborted_transactions.iter().flatten().map(|entry| (entry.first_offset, entry.producer_id));
-        for (header, is_dropped) in outcomes(&batches, aborted.collect()) {
+        for (header, is_dropped) in outcomes(&batches, aborted_in(row)) {
             journal.judge_outcome(&header, is_dropped)?;
         }
         Ok(next)
@@ -96,4 +95,16 @@ impl Oracle {
             self.violate(violation(id, ("TimestampLookup", what)));
         }
     }
+}
+
+/// The batches of a response.
+pub(super) fn batches_in(row: &PartitionData) -> Result<Vec<Batch>, Failure> {
+    let Records::Inline(bytes) = &row.records else { return Err(("Answers", "records are null".to_owned())) };
+    let batches: Result<_, _> = Batches(bytes.clone()).collect();
+    batches.map_err(|error| ("TiersAgree", format!("a fetch returns a malformed batch: {error}")))
+}
+
+/// The first offset and the producer of each aborted transaction in a response.
+pub(super) fn aborted_in(row: &PartitionData) -> BTreeSet<(i64, i64)> {
+    row.aborted_transactions.iter().flatten().map(|entry| (entry.first_offset, entry.producer_id)).collect()
 }

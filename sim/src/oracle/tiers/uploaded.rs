@@ -37,6 +37,18 @@ pub struct UploadedLog {
 }
 
 impl UploadedLog {
+    /// The objects that a pointer leads to.
+    ///
+    /// # Errors
+    /// One of them is missing.
+    pub fn objects_of(pointer: &RemoteLog, bucket: &Bucket) -> Result<BTreeSet<String>, Failure> {
+        let mut log = Self { pointer: Arc::new(pointer.clone()), ..Self::default() };
+        for extent in log.extents(bucket)? {
+            log.reference(extent.object, bucket)?;
+        }
+        Ok(log.referenced)
+    }
+
     /// Checks the manifest of a new pointer, and its new extents. Returns the states to count.
     ///
     /// # Errors
@@ -49,7 +61,7 @@ impl UploadedLog {
     ) -> Result<Vec<&'static str>, Failure> {
         let mut reached = Vec::new();
         self.referenced.clear();
-        let extents = self.pointer.manifest.root.map_or(Ok(Vec::new()), |root| self.extents_below(root, bucket))?;
+        let extents = self.extents(bucket)?;
         if self.referenced.len() > 1 {
             reached.push("tier: manifest with pages");
         }
@@ -107,6 +119,10 @@ impl UploadedLog {
         let limits = (config.retention_ms, config.retention_bytes);
         let what = format!("the batch at {} was deleted with {deleted:?}, leaving {left} bytes", kept.base_offset);
         Err(("RetentionAsSet", format!("{what}, at {now_ms}: {kept:?}, {limits:?}")))
+    }
+
+    fn extents(&mut self, bucket: &Bucket) -> Result<Vec<Entry>, Failure> {
+        self.pointer.manifest.root.map_or(Ok(Vec::new()), |root| self.extents_below(root, bucket))
     }
 
     fn extents_below(&mut self, object: ObjectId, bucket: &Bucket) -> Result<Vec<Entry>, Failure> {

@@ -1,0 +1,99 @@
+//! Restores a second cluster from the bucket as it was at one moment, and runs it once the first has stopped.
+//!
+//! Properties:
+//! * **Restores**: the restore of a bucket that has a point succeeds.
+
+use std::io;
+
+use highwater_core::Disk;
+use highwater_core::disk::{LogPath, OpenMode};
+use highwater_core::restore::{Founder, RestoreError, Selection, find_point, restore};
+
+use super::Simulation;
+use crate::boot::config_of_incarnation;
+use crate::client::RestoreAuditor;
+use crate::clock::SimTime;
+use crate::disk::SimDisk;
+use crate::oracle::{Oracle, Violation};
+use crate::rng::{Concern, Stream};
+
+impl Simulation {
+    /// Copies the bucket, if the moment of the run's restore has come.
+    pub(super) fn maybe_copy_bucket(&mut self) {
+        let now = self.queue.now();
+        let is_due = self.options.tiers.as_ref().and_then(|tiers| tiers.restore_at).is_some_and(|at| at <= now);
+        if is_due && self.store.copy.is_none() && self.oracle.has_restore_point() {
+            self.trace.log(now, "operator", || "will restore the bucket as it is now".to_owned());
+            self.store.copy = Some((now, self.oracle.tiers.bucket.for_new_run()));
+        }
+    }
+
+    /// Runs a cluster that is restored from that copy. Its violation and its trace become this run's.
+    pub(super) fn maybe_run_restored(&mut self, events_max: u64) {
+        let Some((at, bucket)) = self.store.copy.take().filter(|_| self.oracle.violation().is_none()) else { return };
+        self.trace.log(self.queue.now(), "operator", || format!("restores the bucket of {at}; time begins again"));
+        let seed = Stream::new(self.seed, Concern::Tiers, 5).bits();
+        let mut restored = Self::new(seed, self.options.of_restored_cluster(at), self.trace.text_log());
+        restored.oracle.tiers.bucket = bucket;
+        if let Err(error) = restored.restore_first_node(&mut self.oracle) {
+            return self.violate(Violation { property: "Restores", witness: format!("the bucket of {at}: {error}") });
+        }
+
+        restored.maybe_audit_restore();
+        let outcome = restored.run(events_max);
+        self.trace.append(outcome.events, outcome.trace_hash);
+        self.outcome.branch("tier: cluster restored");
+        if let Some(Violation { property, witness }) = outcome.violation {
+            self.violate(Violation {
+                property,
+                witness: format!("after the restore of the bucket of {at}, {witness}"),
+            });
+        }
+    }
+
+    /// Adds a client that reads everything back, if this cluster is restored.
+    pub(super) fn maybe_audit_restore(&mut self) {
+        if let Some(origin) = &self.oracle.tiers.origin {
+            self.clients.push(Box::new(RestoreAuditor::new(origin.logs.keys().copied().collect())));
+            self.set_alarm(self.clients.len() - 1, self.queue.now());
+        }
+    }
+
+    fn restore_first_node(&mut self, original: &mut Oracle) -> Result<(), RestoreError> {
+        let now = SimTime(0);
+        for broker in &mut self.brokers {
+            broker.has_new_master_key = self.options.is_encrypted;
+        }
+        let first = &mut self.brokers[0];
+        let founder = Founder { config: config_of_incarnation(first), seed: first.seeds.seed(), now: first.now(now) };
+
+        let mut store = |operation| self.oracle.tiers.bucket.apply(&operation, now, now);
+        let point = find_point(&mut store, &founder.config.encryption.master_keys, Selection::default())?;
+        self.oracle.inherit(original, &point);
+
+        let mut store = |operation| {
+            self.oracle.judge_store_operation(&operation);
+            self.oracle.tiers.bucket.apply(&operation, now, now)
+        };
+        if restore(&mut first.disk, &mut store, &point, &founder, &mut |_, _| {})?.aborted_transactions > 0 {
+            original.count("tier: transaction aborted by a restore");
+        }
+        Ok(sync_all(&mut first.disk, &LogPath::root())?)
+    }
+}
+
+/// Makes a directory durable, with everything below it.
+fn sync_all(disk: &mut SimDisk, directory: &LogPath) -> io::Result<()> {
+    let mut files = Vec::new();
+    for entry in disk.list(directory)? {
+        let path = directory.join(&entry.name);
+        if entry.is_dir {
+            sync_all(disk, &path)?;
+        } else {
+            let file = disk.open(&path, OpenMode::Existing)?;
+            files.push(disk.pin(file));
+            disk.close(file);
+        }
+    }
+    disk.complete(&disk.submit(&files, std::slice::from_ref(directory)))
+}
