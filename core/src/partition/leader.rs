@@ -385,6 +385,12 @@ impl Leader {
                 || self.should_skip_tiered(reader, target))
     }
 
+    /// Records that a follower was told to discard its log. An eviction can cause that while its fetch is parked, and
+    /// the position of that fetch must then not bring it into the ISR.
+    pub(super) fn note_sent_to_tail(&mut self, follower: BrokerId) {
+        self.followers.forget_position(follower);
+    }
+
     /// Whether a follower would copy uploaded records into an empty log, or has records that this log cannot verify.
     fn should_skip_tiered(&self, reader: &FetchingReplica, target: &FetchTarget) -> bool {
         let Some(tail) = self.replica.tail_offset() else { return false };

@@ -138,6 +138,15 @@ impl Followers {
         true
     }
 
+    /// Forgets what a follower had, until it fetches again.
+    pub(super) fn forget_position(&mut self, replica: BrokerId) {
+        if let Some(progress) = self.by_id.get_mut(&replica) {
+            progress.position = None;
+            progress.is_eligible = false;
+            progress.forget_catch_up();
+        }
+    }
+
     /// Records a sync report for a fetch from `offset`. Returns false unless that is the last fetch that has counted.
     pub(super) fn note_report(&mut self, replica: &FetchingReplica, offset: Offset) -> bool {
         let Some(progress) = self.by_id.get_mut(&replica.broker) else { return false };

@@ -194,6 +194,9 @@ impl<'a> Reader<'a> {
                     if let Some(leader) = self.replicas.leaders.get_mut(&target.partition) {
                         self.throttles.record_sent(now.mono, &leader.replica, reader.broker, outcome.bytes());
                         leader.leadership_checks.mark_responded(reader.broker);
+                        if outcome.code == ErrorCode::OffsetMovedToTieredStorage {
+                            leader.note_sent_to_tail(reader.broker);
+                        }
                         if outcome.bytes() > 0 && leader.repairs.note_sent(reader.broker, target.offset) {
                             let from = target.offset.max(leader.replica.log.start_offset());
                             self.replicas.suspect(target.partition, from..from.advanced(1));
