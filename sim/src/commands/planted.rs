@@ -98,11 +98,13 @@ pub fn variation_of(bug: Bug) -> Variation {
         | Bug::TierBlockUnverified
         | Bug::TierErrorOutOfRange
         | Bug::TierOrphansKept => return tiered(1, Kind::Plain),
-        Bug::TierLaterAbortOmitted
-        | Bug::TierUploadsUnstable
-        | Bug::RestoreOpenNotAborted
-        | Bug::RestoreCommitsNotHeld => return Variation { transactions: true, ..tiered(1, Kind::Plain) },
-        Bug::TierDeposedCommits | Bug::RestoreOffsetsCutLast | Bug::RestoreDeposedCounts => {
+        Bug::TierLaterAbortOmitted | Bug::TierUploadsUnstable | Bug::RestoreOpenNotAborted => {
+            return Variation { transactions: true, ..tiered(1, Kind::Plain) };
+        }
+        Bug::RestoreCommitsNotHeld | Bug::RestoreOffsetsCutLast => {
+            return Variation { transactions: true, ..tiered(3, Kind::Plain) };
+        }
+        Bug::TierDeposedCommits | Bug::RestoreDeposedCounts => {
             return tiered(3, Kind::Ambushed);
         }
         Bug::ShareAckBeforeDurable

@@ -49,13 +49,15 @@ pub enum Trigger {
     EmptiesLog,
     /// It has stored an object, which no committed pointer leads to yet.
     Uploads,
+    /// It sends another broker a step of a restore point.
+    TakesRestorePoint,
     /// One of its logs has taken a step that is not synced yet.
     Log(LogStep),
 }
 
 impl Trigger {
     /// All of them.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::Leads,
         Self::Follows,
         Self::Truncates,
@@ -75,6 +77,7 @@ impl Trigger {
         Self::MovesLogStart,
         Self::EmptiesLog,
         Self::Uploads,
+        Self::TakesRestorePoint,
         Self::Log(LogStep::CreatesEndFile),
         Self::Log(LogStep::ReusesSpare),
         Self::Log(LogStep::TrimsOldContents),

@@ -77,6 +77,7 @@ impl Options {
 
         if self.stress != Stress::Overload {
             self.add_store_faults(rng);
+            self.add_triggered_tier_faults(rng);
             self.faults.retain(|scheduled| variation.allows(scheduled.class()));
             self.faults.sort_by_key(|scheduled| scheduled.at);
         }
@@ -215,29 +216,52 @@ impl Options {
 
     fn add_store_faults(&mut self, rng: &mut Stream) {
         let brokers = self.brokers.len();
-        let period = FAULTS_FROM.0..self.heal_at.0;
-        let draw_time = |rng: &mut Stream| SimTime(rng.between(period.start, period.end - 1));
         for _ in 0..rng.between(1, 5) {
             let target = if rng.chance(500) { Target::Everybody } else { Target::Broker(rng.index(brokers)) };
-            self.faults.push(ScheduledFault { at: draw_time(rng), target, fault: StoreFault::draw(rng) });
+            self.schedule_at_random(target, StoreFault::draw(rng), rng);
         }
 
         // Disks then fill up with records that cannot be uploaded.
         if self.stress == Stress::Space && rng.chance(500) {
             let fault = Fault::Store(StoreFault::Outage, 1_000, self.heal_at.since(SimTime(0)));
-            self.faults.push(ScheduledFault { at: draw_time(rng), target: Target::Everybody, fault });
+            self.schedule_at_random(Target::Everybody, fault, rng);
         }
 
-        // A leader dies or is deposed between an upload and its commit.
+        // Uploads fail again and again, while retention goes on.
+        if self.topics.iter().any(|topic| topic.retention) && rng.chance(400) {
+            let fault = Fault::Store(StoreFault::ExpiredCredentials, 1_000, Duration::from_secs(2));
+            self.schedule_at_random(Target::Everybody, fault, rng);
+        }
+    }
+
+    fn add_triggered_tier_faults(&mut self, rng: &mut Stream) {
         let has_corruption = self.faults.iter().any(|scheduled| scheduled.class().is_unseen());
-        if matches!(self.kind, Kind::Plain | Kind::Ambushed) && !has_corruption && rng.chance(400) {
+        if !matches!(self.kind, Kind::Plain | Kind::Ambushed) || has_corruption {
+            return;
+        }
+        let brokers = self.brokers.len();
+
+        // A leader dies or is deposed between an upload and its commit.
+        if rng.chance(400) {
             let fault = match rng.below(3) {
                 0 if brokers > 1 => Fault::Apart(Duration::from_millis(rng.between(500, 3_000))),
                 0 | 1 => Fault::Stall(Duration::from_millis(rng.between(500, 2_000))),
                 _ => FaultClass::Kill.draw(Nodes::default(), rng),
             };
-            self.faults.push(ScheduledFault { at: draw_time(rng), target: Target::Next(Trigger::Uploads), fault });
+            self.schedule_at_random(Target::Next(Trigger::Uploads), fault, rng);
         }
+
+        // The other brokers go on between the cuts of two topics.
+        let pauses = if brokers > 1 && rng.chance(500) { 4 } else { 0 };
+        for _ in 0..pauses {
+            let fault = Fault::Stall(Duration::from_millis(rng.skewed(150, 2_500)));
+            self.schedule_at_random(Target::Next(Trigger::TakesRestorePoint), fault, rng);
+        }
+    }
+
+    fn schedule_at_random(&mut self, target: Target, fault: Fault, rng: &mut Stream) {
+        let at = SimTime(rng.between(FAULTS_FROM.0, self.heal_at.0 - 1));
+        self.faults.push(ScheduledFault { at, target, fault });
     }
 }
 
@@ -259,7 +283,7 @@ impl TopicOptions {
 
 /// The size of a cluster with `--only-tiered`.
 pub(super) fn draw_brokers(seed: u64) -> usize {
-    *Stream::new(seed, Concern::Tiers, 1).pick(&[1, 1, 1, 2, 2, 3, 3, 3, 3, 4])
+    *Stream::new(seed, Concern::Tiers, 1).pick(&[1, 1, 1, 1, 1, 2, 2, 3, 3, 3])
 }
 
 /// The settings that tier a topic with this total retention.

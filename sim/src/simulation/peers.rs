@@ -35,6 +35,9 @@ impl Simulation {
                         let recipient = self.network.find(id).expect("it was just found").broker;
                         self.maybe_trigger_fault(Trigger::ReceivesMarkers, recipient);
                     }
+                    if api_of(&frame) == Some(ApiKey::TakeRestorePoint) {
+                        self.maybe_trigger_in_restore_point(index);
+                    }
                     self.maybe_echo(index, id, &frame);
                     self.maybe_repeat(index, id, &frame);
                     self.send(id, frame);

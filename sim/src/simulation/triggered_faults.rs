@@ -17,8 +17,8 @@ const SAME_WITHIN: Duration = Duration::from_millis(50);
 /// The delay after the trigger, for faults that are not injected at once.
 const AFTER_US: (u64, u64) = (100, 50_000);
 
-/// How often a sync of a starting broker releases a fault that waits for one.
-const RECOVERY_STEP_PER_MILLE: u32 = 250;
+/// How often a sync of a starting broker, or a step of a restore point, releases a fault that waits for one.
+const STEP_PER_MILLE: u32 = 250;
 
 /// The faults that wait, by their places in the schedule.
 #[derive(Debug, Default)]
@@ -31,6 +31,10 @@ impl TriggeredFaults {
     /// A fault waits from now on, behind those that wait for the same moment already.
     pub(super) fn lay(&mut self, trigger: Trigger, index: usize) {
         self.waiting.entry(trigger).or_default().push_back(index);
+    }
+
+    fn awaits(&self, trigger: Trigger) -> bool {
+        self.waiting.get(&trigger).is_some_and(|faults| !faults.is_empty())
     }
 
     fn spring(&mut self, now: SimTime, trigger: Trigger, broker: usize) -> Option<usize> {
@@ -48,10 +52,17 @@ impl TriggeredFaults {
 impl Simulation {
     /// A starting broker requests a sync. A fault that waits for that may let it pass, to meet a later step.
     pub(super) fn maybe_trigger_in_recovery(&mut self, broker: usize) {
-        let is_awaited = self.triggered_faults.waiting.get(&Trigger::Recovers).is_some_and(|faults| !faults.is_empty());
-        if is_awaited && !self.brokers[broker].is_ready() && self.fault_rng.chance(RECOVERY_STEP_PER_MILLE) {
+        let is_awaited = self.triggered_faults.awaits(Trigger::Recovers);
+        if is_awaited && !self.brokers[broker].is_ready() && self.fault_rng.chance(STEP_PER_MILLE) {
             self.outcome.branch("fault during recovery");
             self.maybe_trigger_fault(Trigger::Recovers, broker);
+        }
+    }
+
+    /// A broker sends a step of a restore point. A fault that waits for that may let it pass too.
+    pub(super) fn maybe_trigger_in_restore_point(&mut self, broker: usize) {
+        if self.triggered_faults.awaits(Trigger::TakesRestorePoint) && self.fault_rng.chance(STEP_PER_MILLE) {
+            self.maybe_trigger_fault(Trigger::TakesRestorePoint, broker);
         }
     }
 
