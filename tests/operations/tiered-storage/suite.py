@@ -19,6 +19,12 @@ PARTS = {
 }
 
 
+def unwind(number, _frame):
+    """Lets the context managers stop their servers. `timeout` may send the signal twice."""
+    signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
 def main():
     parser = argparse.ArgumentParser(prog="tests/run tiered-storage", add_help=False)
     parser.add_argument("parts", nargs="*", metavar="|".join(PARTS))
@@ -33,8 +39,7 @@ def main():
     if options.list:
         print(*options.parts or PARTS)
     else:
-        # The servers have process groups of their own, so they end only if Python unwinds.
-        signal.signal(signal.SIGTERM, signal.default_int_handler)
+        signal.signal(signal.SIGTERM, unwind)
         PARTS[options.run](options)
 
 
