@@ -23,6 +23,7 @@ mod registry;
 mod rest_admin;
 mod rest_consume;
 mod rest_produce;
+mod restore;
 mod schema_cli;
 mod serve;
 mod share_consume;

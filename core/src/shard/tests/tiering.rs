@@ -1,5 +1,7 @@
 //! Tiered storage on one broker, with a bucket in memory. Each batch of the topic `t` has one record and its own segment.
 
+mod restore;
+
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use highwater_wire::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};

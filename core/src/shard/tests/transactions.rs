@@ -12,7 +12,7 @@ use super::*;
 use crate::ids::{BrokerId, Ticket};
 use crate::metadata::features::CapabilityLevel;
 
-fn find(world: &mut World) -> i16 {
+pub(super) fn find(world: &mut World) -> i16 {
     let request = FindCoordinatorRequest {
         key_type: FindCoordinatorRequest::TRANSACTIONS,
         coordinator_keys: vec!["x".to_owned()],
@@ -34,17 +34,17 @@ fn world() -> World {
     world
 }
 
-fn write(epoch: i16, sequence: i32) -> ProduceRequest {
+pub(super) fn write(epoch: i16, sequence: i32) -> ProduceRequest {
     let mut batch = BatchBuilder::new(Compression::None).producer(0, epoch, sequence).transactional();
     batch.push(&Record { timestamp: 1_000_000, ..Record::default() });
     ProduceRequest { transactional_id: Some("x".to_owned()), ..produce(-1, "t", 0, batch.build()) }
 }
 
-fn end(producer_epoch: i16, committed: bool) -> EndTxnRequest {
+pub(super) fn end(producer_epoch: i16, committed: bool) -> EndTxnRequest {
     EndTxnRequest { transactional_id: "x".to_owned(), producer_id: 0, producer_epoch, committed }
 }
 
-fn commit_in_transaction(world: &mut World, producer_epoch: i16, committed_offset: i64) {
+pub(super) fn commit_in_transaction(world: &mut World, producer_epoch: i16, committed_offset: i64) {
     let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() }];
     let request = TxnOffsetCommitRequest {
         transactional_id: "x".to_owned(),
@@ -57,7 +57,7 @@ fn commit_in_transaction(world: &mut World, producer_epoch: i16, committed_offse
 }
 
 /// The last stable offset, the high watermark, and how many transactions are aborted.
-fn read_committed(world: &mut World) -> (i64, i64, usize) {
+pub(super) fn read_committed(world: &mut World) -> (i64, i64, usize) {
     let response = ask!(world, Fetch, FetchRequest { isolation_level: 1, ..fetch(&[(0, 0)], 0) }, 12);
     let row = &response.responses[0].partitions[0];
     (row.last_stable_offset, row.high_watermark, row.aborted_transactions.as_ref().unwrap().len())

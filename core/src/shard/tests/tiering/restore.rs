@@ -1,0 +1,498 @@
+//! Restore points, one a second, and the brokers that are restored from them.
+
+use highwater_wire::{
+    DeleteTopicsRequest, FindCoordinatorRequest, HeartbeatRequest, InitProducerIdRequest, OffsetCommitRequest,
+    SyncGroupRequest,
+};
+
+use super::super::transactions::{self, end, read_committed, write};
+use super::*;
+use crate::controller::quorum::QuorumConfig;
+use crate::controller::{METADATA_LOG, QuorumHost, recover_quorum, reset_generation};
+use crate::ids::{RaftId, Ticket};
+use crate::message::{PartitionRequest, PartitionResponse};
+use crate::metadata::record::{CredentialRecord, Record as MetadataRecord};
+use crate::metadata::remote::RESTORE_EPOCH_STEP;
+use crate::remote::point::RestorePoint;
+use crate::remote::point::step::{Plan, Report, Step, StepRequest, Target};
+use crate::restore::{Founder, Prune, Pruned, RestoreError, Restored, Selection, find_point, restore};
+
+type Pairs = &'static [(&'static str, &'static str)];
+
+const INTERVAL: &str = "remote.storage.restore.point.interval.ms";
+const KEY: Pairs = &[("encryption.master.keys", "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=")];
+const LARGE_EXTENTS: Pairs = &[("remote.storage.extent.bytes", "16384")];
+
+const TIERED: Pairs =
+    &[("remote.storage.enable", "true"), ("local.retention.bytes", "0"), ("internal.segment.bytes", "100")];
+/// Its records stay in the tail of a restore point.
+const NOT_YET_UPLOADED: Pairs = &[("remote.storage.enable", "true")];
+const COMPACTED: Pairs = &[
+    ("cleanup.policy", "compact"),
+    ("internal.segment.bytes", "100"),
+    ("min.cleanable.dirty.ratio", "0"),
+    ("delete.retention.ms", "0"),
+];
+
+fn world_on(disk: MemoryDisk, broker: Pairs) -> World {
+    let own = [
+        (INTERVAL, "1000"),
+        ("remote.storage.upload.interval.ms", "600000"),
+        ("log.cleaner.backoff.ms", "250"),
+        ("offsets.topic.num.partitions", "1"),
+        ("transaction.state.log.num.partitions", "1"),
+    ];
+    let pairs: BTreeMap<_, _> = BROKER.iter().chain(&own).chain(broker).copied().collect();
+    World::with(disk, &Vec::from_iter(pairs))
+}
+
+/// The metadata on a stopped node's disk.
+fn stored_image(disk: &MemoryDisk, config: Arc<BrokerConfig>) -> Arc<Image> {
+    let quorum = QuorumConfig { election_timeout: Duration::from_secs(1), seed: 0, fresh_id: RaftId(1) };
+    let dir = LogPath::root().join(METADATA_LOG);
+    let (host, _) = QuorumHost::open(&mut disk.clone(), dir, config, &quorum, Offset(0), Now::default()).unwrap();
+    Arc::clone(host.machine().image())
+}
+
+impl Tiered {
+    /// A broker with the topic `t`, a group coordinator, and producer 0 with the transactional id `x`.
+    fn with_points(broker: Pairs, topic: &[(&str, &str)]) -> Self {
+        let mut world = world_on(MemoryDisk::new(), broker);
+        world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
+        world.start();
+        world.create_configured_topic("t", 1, topic);
+        ask!(world, FindCoordinator, FindCoordinatorRequest { key: "g".into(), ..Default::default() }, 2);
+        transactions::find(&mut world);
+
+        let mut tiered = Self { world, objects: BTreeMap::new(), requests: 0, is_down: false };
+        assert_eq!(tiered.init_producer(), 0);
+        tiered
+    }
+
+    fn init_producer(&mut self) -> i64 {
+        let transactional_id = Some("x".to_owned());
+        let request = InitProducerIdRequest { transactional_id, transaction_timeout_ms: 600_000, ..Default::default() };
+        ask!(self.world, InitProducerId, request, 4).producer_id
+    }
+
+    fn image(&self) -> Arc<Image> {
+        Arc::clone(self.world.controller.image())
+    }
+
+    /// Changes the metadata without sending the broker an image.
+    fn decide_unseen(&mut self, record: &MetadataRecord) {
+        self.world.controller.apply(Offset(self.world.next_offset), record);
+        self.world.next_offset += 1;
+    }
+
+    fn point(&mut self) -> Result<RestorePoint, RestoreError> {
+        let masters = self.image().broker_config().encryption.master_keys.clone();
+        find_point(&mut |operation| self.perform(operation), &masters, Selection::default())
+    }
+
+    fn restore_to_disk(&mut self) -> Result<(MemoryDisk, Restored), RestoreError> {
+        let point = self.point()?;
+        let seed = [self.names("generations/").len() as u8; 32];
+        let founder = Founder { config: Arc::clone(self.image().broker_config()), seed, now: self.world.now };
+        let mut disk = MemoryDisk::new();
+        let restored = restore(&mut disk, &mut |operation| self.perform(operation), &point, &founder, &mut |_, _| {})?;
+        Ok((disk, restored))
+    }
+
+    /// Restores and starts a broker, with its own copy of the bucket.
+    fn restored(&mut self, broker: Pairs) -> Self {
+        let (disk, _) = self.restore_to_disk().unwrap();
+        let image = stored_image(&disk, Arc::clone(self.image().broker_config()));
+        let next_offset = image.offset().0 + 1;
+        let mut world = World { controller: Controller::at(image), next_offset, ..world_on(disk, broker) };
+        world.start();
+        Self { world, objects: self.objects.clone(), requests: 0, is_down: false }
+    }
+
+    fn prune(&mut self, generation: u64, now: WallMs) -> Result<Pruned, RestoreError> {
+        let config = Arc::clone(self.image().broker_config());
+        let store = &mut |operation| self.perform(operation);
+        Prune::plan(store, &config, generation, now)?.run(store, true, &mut |_| {})
+    }
+
+    fn names(&self, part: &str) -> Vec<String> {
+        self.objects.keys().filter(|name| name.contains(part)).cloned().collect()
+    }
+
+    fn leader_epoch(&self) -> i32 {
+        self.image().partition_named(("t", 0)).unwrap().1.leader_epoch.0
+    }
+
+    fn put(&mut self, key: &str, value: Option<&str>) {
+        let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
+        let mut builder = BatchBuilder::new(Compression::None);
+        builder.push(&Record {
+            timestamp: FIRST_MS,
+            key: Some(bytes(key)),
+            value: value.map(bytes),
+            ..Record::default()
+        });
+        let response = ask!(self.world, Produce, produce(-1, "t", 0, builder.build()), 12);
+        assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+    }
+
+    /// The keys of all records.
+    fn keys(&mut self) -> Vec<Bytes> {
+        let mut keys = Vec::new();
+        let mut offset = 0;
+        while let Records::Inline(bytes) =
+            ask!(self.world, Fetch, fetch(&[(0, offset)], 0), 12).responses.remove(0).partitions.remove(0).records
+            && !bytes.is_empty()
+        {
+            for (header, batch) in Batches(bytes).map(Result::unwrap) {
+                keys.extend(records(&batch, u64::MAX).unwrap().map(|record| record.unwrap().key.unwrap()));
+                offset = header.next_offset();
+            }
+        }
+        keys
+    }
+
+    /// Performs a step as for another broker.
+    fn step(&mut self, step: Step) -> Report {
+        let request = PartitionRequest::RestorePoint(Arc::new(StepRequest { token: 1, step: Some(step) }));
+        let world = &mut self.world;
+        world.shard.partitions.handle_request(world.now, SHARD, Ticket(0), request, &mut world.out);
+        let Some((_, ShardMessage::PartitionResponse { response: PartitionResponse::RestorePoint(report), .. })) =
+            world.out.shards.pop()
+        else {
+            panic!("a step gets its report at once")
+        };
+        world.handle(Input::Timeout);
+        world.sync_all();
+        *report
+    }
+}
+
+#[track_caller]
+fn assert_fails<T>(result: Result<T, RestoreError>, expected: &str) {
+    let error = result.map(drop).expect_err(expected).to_string();
+    assert!(error.contains(expected), "{error}");
+}
+
+#[test]
+fn a_restored_broker_has_the_same_records_and_changes_nothing_of_the_old_generation() {
+    let mut old = Tiered::with_points(&[], TIERED);
+    old.produce(0..20);
+    ask!(old.world, OffsetCommit, groups::commit("g", 7), 5);
+    old.wait_s(8);
+    let before = old.objects.clone();
+
+    let mut new = old.restored(&[]);
+    assert!(new.offset_at(EARLIEST_LOCAL) >= 18, "tiered records are not downloaded");
+    assert_eq!(groups::fetched(&mut new.world, "g"), Ok(7));
+    new.produce(20..25);
+    assert_eq!(new.consume(0), Ok((0..25).collect()));
+    new.delete_records_below(10);
+    new.wait_s(10);
+    assert!(before.iter().all(|(name, bytes)| new.objects.get(name) == Some(bytes)));
+
+    let mut third = new.restored(&[]);
+    assert_eq!(third.offset_at(EARLIEST), 10);
+    assert_eq!(third.consume(10), Ok((10..25).collect()));
+}
+
+#[test]
+fn each_restore_of_a_point_has_epochs_and_producer_ids_of_its_own() {
+    let mut old = Tiered::with_points(&[], TIERED);
+    old.wait_s(4);
+    let mut first = old.restored(&[]);
+    let mut second = old.restored(&[]);
+
+    assert!(first.leader_epoch() >= old.leader_epoch() + RESTORE_EPOCH_STEP);
+    assert!(second.leader_epoch() >= first.leader_epoch() + RESTORE_EPOCH_STEP);
+    assert!(first.init_producer() > 1 << 32);
+    assert!(second.init_producer() > first.init_producer() + (1 << 32));
+}
+
+#[test]
+fn an_open_transaction_is_aborted_and_its_producer_cannot_continue_it() {
+    let mut old = Tiered::with_points(LARGE_EXTENTS, NOT_YET_UPLOADED);
+    ask!(old.world, Produce, write(0, 0), 12);
+    ask!(old.world, EndTxn, end(0, true), 5);
+    ask!(old.world, Produce, write(1, 0), 12);
+    transactions::commit_in_transaction(&mut old.world, 1, 5);
+    old.wait_s(4);
+    assert_eq!(old.restore_to_disk().unwrap().1.aborted_transactions, 1);
+
+    let mut world = old.restored(LARGE_EXTENTS).world;
+    let unknown = ErrorCode::InvalidProducerIdMapping.code();
+    assert_eq!(ask!(world, Produce, write(1, 1), 12).responses[0].partition_responses[0].error_code, unknown);
+    assert_eq!(ask!(world, EndTxn, end(1, true), 5).error_code, unknown);
+    assert_eq!(read_committed(&mut world), (4, 4, 1));
+    assert_eq!(groups::fetched(&mut world, "g"), Ok(-1));
+}
+
+#[test]
+fn a_commit_waits_for_the_cut_but_not_for_a_coordinator_that_has_died() {
+    for pause_s in [1, 3] {
+        let mut broker = Tiered::with_points(&[(INTERVAL, "0")], &[]);
+        ask!(broker.world, Produce, write(0, 0), 12);
+        broker.step(Step::Prepare(Plan::default()));
+        broker.step(Step::Hold(()));
+        broker.world.send(end(0, true), 5);
+        broker.wait_s(pause_s);
+
+        let has_expired = pause_s == 3;
+        assert_eq!(broker.world.answers.len(), usize::from(has_expired));
+        assert_eq!(broker.step(Step::Release(())).failure.is_some(), has_expired, "a commit invalidates the cut");
+        assert_eq!(read_committed(&mut broker.world), (2, 2, 0));
+    }
+}
+
+/// Streams deletes what it has committed, and that commit may be later than the cut of the offsets.
+#[test]
+fn records_that_are_deleted_during_or_after_the_cut_stay_in_the_point() {
+    let mut broker = Tiered::with_points(&[(INTERVAL, "0")], &[]);
+    broker.produce(0..4);
+    broker.wait_s(3);
+    let topic_id = broker.image().topic("t").unwrap().id.into();
+    let targets = vec![Target { topic_id, phase: Some(0), ..Target::default() }];
+    broker.step(Step::Prepare(Plan { metadata_offset: 0, targets }));
+    broker.step(Step::Hold(()));
+    broker.delete_records_below(2);
+    broker.step(Step::Cut(0));
+    broker.delete_records_below(4);
+    broker.step(Step::Upload(1));
+    broker.wait_s(1);
+
+    let log = broker.step(Step::Upload(1)).logs.remove(0);
+    assert_eq!((log.start, log.end, log.piece_bytes()), (0, 4, 4 * BATCH_BYTES as u64));
+}
+
+#[test]
+fn a_cut_is_dropped_if_the_controller_has_meanwhile_begun_another_epoch() {
+    let mut broker = Tiered::with_points(&[], COMPACTED);
+    broker.wait_s(6);
+    broker.put("a", Some("1"));
+    let image = broker.image();
+    let (id, partition) = image.partition_named(("t", 0)).unwrap();
+    let mut elected = partition.to_record(id.topic, id.index);
+    elected.leader_epoch += 1;
+    elected.partition_epoch += 1;
+    broker.decide_unseen(&MetadataRecord::Partition(elected));
+
+    broker.wait_s(4);
+    assert_eq!(broker.point().unwrap().number, image.bucket().point + 2);
+}
+
+#[test]
+fn an_uncovered_topic_is_named_and_loses_its_offsets_and_groups_lose_their_members() {
+    let mut old = Tiered::with_points(&[], &[]);
+    old.produce(0..3);
+    ask!(old.world, OffsetCommit, groups::commit("g", 3), 5);
+    ask!(old.world, OffsetCommit, OffsetCommitRequest { retention_time_ms: 1 << 30, ..groups::commit("h", 3) }, 4);
+    let member_id = groups::join_alone(&mut old.world, "i");
+    let heartbeat =
+        HeartbeatRequest { group_id: "i".into(), generation_id: 1, member_id: member_id.clone(), ..Default::default() };
+    let sync = SyncGroupRequest { group_id: "i".into(), generation_id: 1, member_id, ..Default::default() };
+    ask!(old.world, SyncGroup, sync, 3);
+    old.wait_s(4);
+    assert_eq!(ask!(old.world, Heartbeat, heartbeat.clone(), 3).error_code, 0);
+    assert_eq!(old.restore_to_disk().unwrap().1.uncovered, ["t"]);
+
+    let mut new = old.restored(&[]);
+    for group in ["g", "h"] {
+        assert_eq!(groups::fetched(&mut old.world, group), Ok(3));
+        assert_eq!(groups::fetched(&mut new.world, group), Ok(-1), "{group}");
+    }
+    assert_eq!(ask!(new.world, Heartbeat, heartbeat, 3).error_code, ErrorCode::UnknownMemberId.code());
+    new.produce(0..1);
+}
+
+#[test]
+fn an_idle_cluster_is_current_without_requests_or_garbage() {
+    let mut broker = Tiered::with_points(&[], TIERED);
+    broker.produce(0..5);
+    broker.wait_s(4);
+    broker.delete_records_below(5);
+    broker.wait_s(20);
+    assert_eq!((broker.names("/points/").len(), broker.log_objects()), (1, 0), "{:?}", broker.names(""));
+
+    let before = (broker.requests, broker.image().offset());
+    broker.wait_s(10);
+    assert_eq!((broker.requests, broker.image().offset()), before);
+    let age = broker.world.shard.partitions.measures(broker.world.now.mono).restore_point_age;
+    assert!(age.unwrap() <= Duration::from_secs(1));
+}
+
+#[test]
+fn points_share_their_pieces_and_merge_small_ones() {
+    let mut old = Tiered::with_points(LARGE_EXTENTS, NOT_YET_UPLOADED);
+    let mut counts = Vec::new();
+    old.wait_s(3);
+    for offset in 0..18 {
+        old.produce(offset..offset + 1);
+        old.wait_s(3);
+        counts.push(old.point().unwrap().logs.iter().map(|log| log.pieces.len()).sum::<usize>());
+    }
+    assert_eq!(counts, (1..=16).chain(1..=2).collect::<Vec<_>>());
+    assert_eq!(old.restored(LARGE_EXTENTS).consume(0), Ok((0..18).collect()));
+}
+
+#[test]
+fn a_key_whose_tombstone_was_dropped_between_two_points_stays_deleted() {
+    let mut old = Tiered::with_points(&[], COMPACTED);
+    old.put("a", Some("1"));
+    old.put("gone", Some("1"));
+    old.wait_s(4);
+
+    old.is_down = true;
+    old.put("gone", None);
+    for key in ["b", "c", "d"] {
+        old.put(key, Some("1"));
+        old.wait_s(70);
+    }
+    assert_eq!(old.keys(), ["a", "b", "c", "d"]);
+    assert!(old.problems().contains("restore point is delayed: broker 1: cannot write to the bucket: the key has"));
+
+    old.is_down = false;
+    old.wait_s(4);
+    assert_eq!(old.problems(), "");
+    assert_eq!(old.restored(&[]).keys(), ["a", "b", "c", "d"]);
+}
+
+#[test]
+fn a_damaged_piece_fails_the_restore_and_is_replaced_once_it_is_deleted() {
+    let mut old = Tiered::with_points(&[], COMPACTED);
+    old.put("a", Some("1"));
+    old.wait_s(6);
+    let name = old.names("/points/data/").remove(0);
+    let intact = old.objects[&name].clone();
+    for damaged in [intact.slice(..10), [&[!intact[0]], &intact[1..]].concat().into()] {
+        old.objects.insert(name.clone(), damaged);
+        assert_fails(old.restore_to_disk(), &name);
+    }
+    assert_eq!(old.names("generations/").len(), 1, "a failed restore claims nothing");
+
+    old.objects.remove(&name);
+    old.put("b", Some("1"));
+    old.wait_s(8);
+    assert_eq!(old.restored(&[]).keys(), ["a", "b"]);
+}
+
+#[test]
+fn a_long_transaction_that_blocks_uploads_is_named() {
+    let mut broker = Tiered::with_points(LARGE_EXTENTS, NOT_YET_UPLOADED);
+    ask!(broker.world, Produce, write(0, 0), 12);
+    for _ in 0..3 {
+        broker.put("large", Some(&"x".repeat(500_000)));
+    }
+    broker.wait_s(6);
+    assert!(broker.problems().contains("the transaction of producer 0 has been open in t-0 since offset 0"));
+    assert_fails(broker.point(), "no such restore point");
+
+    ask!(broker.world, EndTxn, end(0, true), 5);
+    broker.wait_s(6);
+    assert_eq!(broker.point().unwrap().logs.iter().map(|log| log.end).max(), Some(5));
+}
+
+#[test]
+fn credentials_reach_the_bucket_only_encrypted() {
+    use highwater_security::sasl::{Credential, Hash};
+
+    let with_user = |pairs| {
+        let mut broker = Tiered::with_points(pairs, &[]);
+        let credential = Credential::of_password(Hash::Sha256, &"password".into(), vec![1; 16]);
+        let record = MetadataRecord::Credential(CredentialRecord::new("a-user-name", &credential, false));
+        broker.decide_unseen(&record);
+        broker.world.publish();
+        broker.wait_s(6);
+        assert!(broker.objects.values().all(|bytes| !String::from_utf8_lossy(bytes).contains("a-user-name")));
+        broker
+    };
+    let mut keyless = with_user(&[]);
+    assert!(keyless.problems().contains("set encryption.master.keys"));
+    assert!(keyless.image().bucket().has_released(keyless.image().offset()), "garbage waits for no point");
+
+    let mut old = with_user(KEY);
+    assert!(old.restored(KEY).image().access().credential("a-user-name", Hash::Sha256).is_some());
+    keyless.objects = old.objects;
+    assert_fails(keyless.point(), "it is encrypted under the master key");
+}
+
+#[test]
+fn the_keys_and_pieces_of_a_deleted_topic_leave_the_bucket() {
+    let mut broker = Tiered::with_points(KEY, &[("cleanup.policy", "compact"), ("encryption", "on")]);
+    broker.put("a", Some("1"));
+    broker.wait_s(4);
+    let config = Arc::clone(broker.image().broker_config());
+    assert_eq!(broker.point().unwrap().image(Arc::clone(&config)).unwrap().data_key_count(), 1);
+
+    ask!(broker.world, DeleteTopics, DeleteTopicsRequest { topic_names: vec!["t".into()], ..Default::default() }, 5);
+    broker.wait_s(6);
+    assert_eq!(broker.names("/points/").len(), 1);
+    assert_eq!(broker.point().unwrap().image(config).unwrap().data_key_count(), 0);
+}
+
+#[test]
+fn turning_points_off_deletes_them_and_releases_their_objects() {
+    let mut broker = Tiered::with_points(&[], COMPACTED);
+    broker.put("a", Some("1"));
+    broker.wait_s(4);
+    assert!(broker.point().is_ok() && broker.image().bucket().retained_since.is_some());
+
+    let fresh = world_on(broker.world.shard.partitions.memory_disk().clone(), &[(INTERVAL, "0")]);
+    let config = Arc::clone(fresh.controller.image().broker_config());
+    let image = Image::from_snapshot(config, broker.image().offset(), &broker.image().to_records());
+    broker.world = World { controller: Controller::at(image.into()), next_offset: broker.world.next_offset, ..fresh };
+    broker.world.start();
+    broker.wait_s(6);
+    assert_eq!((broker.names("/points/").len(), broker.image().bucket().retained_since), (0, None));
+}
+
+#[test]
+fn after_a_drill_the_operator_chooses_the_generation_or_prunes_the_drill() {
+    let mut live = Tiered::with_points(&[], TIERED);
+    live.wait_s(4);
+    let mut drill = live.restored(&[]);
+    drill.wait_s(4);
+    live.objects = drill.objects.clone();
+    live.produce(0..1);
+    live.wait_s(4);
+    assert_fails(live.point(), "choose one with --generation");
+
+    live.prune(drill.image().bucket().generation, WallMs(2_000_000)).unwrap();
+    assert_eq!(live.point().unwrap().generation, live.image().bucket().generation);
+}
+
+#[test]
+fn a_prune_keeps_what_the_restored_cluster_reads() {
+    let later = WallMs(2_000_000);
+    let mut old = Tiered::with_points(&[], TIERED);
+    old.produce(0..20);
+    old.wait_s(8);
+    let generation = old.image().bucket().generation;
+    assert_fails(old.prune(generation, later), "no other generation has a restore point");
+
+    let mut new = old.restored(&[]);
+    assert_fails(new.prune(generation, later), "may need it");
+    new.delete_records_below(10);
+    new.wait_s(8);
+    assert_fails(new.prune(generation, old.world.now.wall), "its cluster may be running");
+    assert!(new.prune(generation, later).unwrap().unused > 5, "the point and five extents of two records");
+    assert_eq!(new.consume(10), Ok((10..20).collect()));
+
+    new.delete_records_below(20);
+    new.wait_s(8);
+    new.prune(generation, later).unwrap();
+    assert_eq!(new.names(&format!("{generation:016x}/")), [names::pruned(generation)]);
+}
+
+#[test]
+fn a_recovered_quorum_and_a_restored_backup_give_up_their_generation() {
+    let mut old = Tiered::with_points(&[], TIERED);
+    old.wait_s(4);
+    let (mut recovered, restored) = old.restore_to_disk().unwrap();
+    let generation = |disk: &MemoryDisk| stored_image(disk, Arc::default()).bucket().generation;
+    assert_eq!(generation(&recovered), restored.generation);
+
+    let mut backup = recovered.clone();
+    recover_quorum(&mut recovered, Now::default()).unwrap();
+    assert!(reset_generation(&mut backup, Now::default()).unwrap());
+    assert_eq!((generation(&recovered), generation(&backup)), (0, 0));
+}

@@ -1,0 +1,126 @@
+//! A secure cluster loses all its disks, and is restored from a folder and its master key.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::broker::{Broker, free_port, highwater, serve};
+use crate::cli::{DAMAGED, Done, FAILED, NOT_FOUND, assert_fails, finish};
+
+const KEY: &str = "encryption.master.keys=AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
+const SECURE: [&str; 3] = ["--secure", "--set", KEY];
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Two machines, numbered from 0, and their bucket.
+struct Site {
+    root: tempfile::TempDir,
+    /// For clients and for nodes.
+    ports: [[u16; 2]; 2],
+}
+
+impl Site {
+    fn new() -> Self {
+        let site = Self { root: tempfile::tempdir().unwrap(), ports: [(); 2].map(|()| [free_port(), free_port()]) };
+        fs::create_dir(site.path("bucket")).unwrap();
+        let config = format!(
+            "remote.storage.url=file://{}\nremote.storage.restore.point.interval.ms=100\nnum.shards=2\n\
+             offsets.topic.num.partitions=1\n",
+            site.path("bucket").display()
+        );
+        fs::write(site.path("server.properties"), config).unwrap();
+        site
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.root.path().join(name)
+    }
+
+    fn serve(&self, machine: usize, flags: &[&str]) -> Command {
+        let [clients, nodes] = self.ports[machine];
+        let clients = format!("SASL_SSL://127.0.0.1:{clients}");
+        let nodes = format!("INTERNAL://127.0.0.1:{nodes}");
+        let mut command = serve(&self.path(&format!("disks/{machine}")), &["--listen", &clients, "--listen", &nodes]);
+        command.arg("--config").arg(self.path("server.properties")).args(flags);
+        command
+    }
+
+    fn start(&self) -> [Broker; 2] {
+        let first = Broker::launch(self.serve(0, &SECURE));
+        first.wait_for_log("serving on");
+        let token = self.ask("cluster invite", "");
+        let second = Broker::launch(self.serve(1, &["--join", token.trim(), "--set", KEY]));
+        second.wait_for_log("serving on");
+        [first, second]
+    }
+
+    fn restore(&self, flags: &[&str]) -> Done {
+        let mut command = highwater();
+        command.args(["cluster", "restore", "--json"]).args(self.serve(0, flags).get_args().skip(1));
+        finish(command, "")
+    }
+
+    /// Runs a client's command as the administrator.
+    fn ask(&self, line: &str, input: &str) -> String {
+        let mut command = highwater();
+        command.args(line.split(' ')).arg("--command-config").arg(self.path("disks/0/admin.properties"));
+        let done = finish(command, input);
+        assert_eq!(done.code, 0, "{line}: {done:?}");
+        done.stdout
+    }
+}
+
+fn wait_until(what: &str, is_done: impl Fn() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !is_done() {
+        assert!(Instant::now() < deadline, "timed out before {what}");
+    }
+}
+
+fn parse(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_default()
+}
+
+/// Writes an encrypted topic, a group's offset and an uncovered topic, and returns a restore point that has them.
+fn fill(site: &Site) -> Value {
+    let _brokers = site.start();
+    site.ask("topic create orders -p 1 -r 2 -c remote.storage.enable=true -c encryption=on", "");
+    site.ask("produce orders", "1\n2\n3\n");
+    assert_eq!(site.ask("consume orders -g billing --from earliest -e", ""), "1\n2\n3\n");
+    site.ask("produce orders", "4\n");
+    site.ask("topic create scratch", "");
+
+    let written_ms = highwater_client::Clock::start().now().wall.0;
+    let check = || parse(&site.restore(&[&SECURE[..], &["--check"]].concat()).stdout);
+    wait_until("a new point", || check()["taken_ms"].as_i64() > Some(written_ms));
+    check()
+}
+
+#[test]
+fn a_secure_cluster_is_restored_from_its_bucket_and_its_key() {
+    let site = Site::new();
+    assert_fails(&site.restore(&SECURE), NOT_FOUND, "no such restore point");
+    let point = fill(&site);
+    assert_fails(&site.restore(&SECURE), FAILED, "is not empty");
+    fs::remove_dir_all(site.path("disks")).unwrap();
+    assert_fails(&site.restore(&["--secure"]), FAILED, "encrypted under the master key");
+    assert_fails(&site.restore(&["--secure-nodes", "--set", KEY]), FAILED, "the cluster enforced ACLs");
+
+    let pieces = site.path(&format!("bucket/{}/points/data", point["from_generation"].as_str().unwrap()));
+    fs::rename(&pieces, site.path("aside")).unwrap();
+    assert_fails(&site.restore(&SECURE), DAMAGED, "the object does not exist");
+    assert!(!site.path("disks/0").exists(), "a failed restore leaves nothing");
+    fs::rename(site.path("aside"), &pieces).unwrap();
+
+    let done = site.restore(&SECURE);
+    assert_eq!(parse(&done.stdout)["uncovered"], json!(["scratch"]), "{done:?}");
+    let _brokers = site.start();
+    site.ask("produce orders", "5\n");
+    assert_eq!(site.ask("consume orders -g billing --from earliest -e", ""), "4\n5\n");
+    wait_until("the topic has two replicas again", || {
+        let described = parse(&site.ask("topic describe orders --json", ""));
+        described["partitions"][0]["isr"].as_array().unwrap().len() == 2
+    });
+}
