@@ -83,18 +83,20 @@ fn parse(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_default()
 }
 
-/// Writes an encrypted topic, a group's offset and an uncovered topic, and returns a restore point that has them.
+/// Writes an encrypted topic, a group's offset and uncovered topics, and returns a restore point that has them.
 fn fill(site: &Site) -> Value {
     let _brokers = site.start();
     site.ask("topic create orders -p 1 -r 2 -c remote.storage.enable=true -c encryption=on", "");
     site.ask("produce orders", "1\n2\n3\n");
     assert_eq!(site.ask("consume orders -g billing --from earliest -e", ""), "1\n2\n3\n");
     site.ask("produce orders", "4\n");
-    site.ask("topic create scratch", "");
 
-    let written_ms = highwater_client::Clock::start().now().wall.0;
+    // The first topic may reach a point whose cut began before the last record. The second cannot.
     let check = || parse(&site.restore(&[&SECURE[..], &["--check"]].concat()).stdout);
-    wait_until("a new point", || check()["taken_ms"].as_i64() > Some(written_ms));
+    for (index, topic) in ["plain", "scratch"].into_iter().enumerate() {
+        site.ask(&format!("topic create {topic}"), "");
+        wait_until("a new point", || check()["uncovered"][index] == topic);
+    }
     check()
 }
 
@@ -115,7 +117,7 @@ fn a_secure_cluster_is_restored_from_its_bucket_and_its_key() {
     fs::rename(site.path("aside"), &pieces).unwrap();
 
     let done = site.restore(&SECURE);
-    assert_eq!(parse(&done.stdout)["uncovered"], json!(["scratch"]), "{done:?}");
+    assert_eq!(parse(&done.stdout)["uncovered"], json!(["plain", "scratch"]), "{done:?}");
     let _brokers = site.start();
     site.ask("produce orders", "5\n");
     assert_eq!(site.ask("consume orders -g billing --from earliest -e", ""), "4\n5\n");

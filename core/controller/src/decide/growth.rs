@@ -45,6 +45,7 @@ fn grow_restored(draft: &mut Draft) {
     let mut reached = Vec::new();
     let mut growing = Vec::new();
     for (topic, factor) in image.replication_goals() {
+        let factor = factor.min(image.remote_config().restored_factor_max);
         let fewest = topic.partitions().map(|(_, partition)| partition.replicas_before().count()).min();
         if fewest >= Some(factor) {
             reached.push(topic.id);

@@ -35,6 +35,8 @@ pub struct RemoteConfig {
     pub request_timeout: Duration,
     /// `remote.storage.restore.point.interval.ms`, unless restore points are off.
     pub restore_point_interval: Option<Duration>,
+    /// `remote.storage.restore.replication.factor.max`.
+    pub restored_factor_max: usize,
     /// `remote.storage.upload.interval.ms`.
     pub upload_interval: Duration,
     /// `remote.log.manager.copy.max.bytes.per.second`, for all shards together.
@@ -72,6 +74,7 @@ impl RemoteConfig {
             request_timeout: duration("remote.storage.request.timeout.ms"),
             restore_point_interval: Some(duration("remote.storage.restore.point.interval.ms"))
                 .filter(|interval| !interval.is_zero()),
+            restored_factor_max: read.integer("remote.storage.restore.replication.factor.max"),
             upload_interval: duration("remote.storage.upload.interval.ms"),
             copy_bytes_per_s: read.integer("remote.log.manager.copy.max.bytes.per.second"),
             fetch_bytes_per_s: read.integer("remote.log.manager.fetch.max.bytes.per.second"),

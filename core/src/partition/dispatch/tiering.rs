@@ -33,6 +33,7 @@ impl Partitions {
     pub(in crate::partition) fn remote_status(&self, now: Instant) -> Option<RemoteStatus> {
         let mut status = self.tiering.is_active().then(|| self.tiering.status(now, &self.replicas))?;
         self.restore_points.add_status(now, &mut status);
+        status.problems.extend(self.unmet_replication_goals());
         Some(status)
     }
 

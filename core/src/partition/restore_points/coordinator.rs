@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_security::encryption::Seed;
-use highwater_wire::{AlterRemoteStorageRequest, AnyResponse};
+use highwater_wire::AnyResponse;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng as _;
 
@@ -17,20 +17,20 @@ use super::attempt::{Attempt, StepId};
 use super::expiry::Expiry;
 use super::plan::Layout;
 use crate::config::RemoteConfig;
-use crate::controller::ControllerRequest;
 use crate::event::{Event, PointEvent};
-use crate::ids::{ShardId, Ticket};
-use crate::message::ShardMessage;
+use crate::ids::Ticket;
 use crate::metadata::Image;
 use crate::metadata::remote::{Bucket, BucketChange, PointId, RemoteChanges};
-use crate::partition::BrokerRpc;
+use crate::partition::{BrokerRpc, tiering};
 use crate::remote::names;
 use crate::remote::point::{ClusterState, LogCopy, RestorePoint};
 use crate::remote::store::{
     Operation, StoreClient, StoreError, StoreId, StoreResult, StoreUser, WHOLE_OBJECT_BYTES_MAX,
 };
-use crate::replicated::Asker;
 use crate::time::Instant;
+
+/// Differs from tiering's ticket. The responses are ignored, since the image shows the outcome.
+const TICKET: Ticket = Ticket(1);
 
 /// The time that the controller has for a change.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -144,7 +144,7 @@ impl Coordinator {
     pub(super) fn adopt(&mut self, host: &mut Host<'_>) {
         let bucket = host.image.bucket();
         let is_on = host.image.remote_config().restore_point_interval.is_some();
-        let is_chosen = host.config.shard == ShardId(1) && host.image.point_coordinator() == Some(host.config.broker);
+        let is_chosen = tiering::acts_for_cluster(host.config, host.image);
         self.is_active = is_chosen && (is_on || bucket.retained_since.is_some());
         if is_chosen && is_on {
             let age_ms = if bucket.point == 0 { 0 } else { host.now.wall.0.saturating_sub(bucket.point_taken_ms) };
@@ -226,6 +226,8 @@ impl Coordinator {
 
         let Some(interval) = host.image.remote_config().restore_point_interval else { return self.turn_off(host) };
         if bucket.retained_since.is_none() {
+            // Nothing is retained for a point that cannot be taken.
+            cluster_state(host.image)?;
             return self.retain_since(host, Some(host.image.offset().0));
         }
         if self.latest.number != bucket.point {
@@ -342,7 +344,10 @@ impl Coordinator {
         }
     }
 
-    fn fail(&mut self, host: &mut Host<'_>, reason: String) {
+    fn fail(&mut self, host: &mut Host<'_>, mut reason: String) {
+        if host.image.bucket().point != 0 {
+            reason.push_str("; deletions in the bucket wait for it");
+        }
         if let Some(point) = self.end_attempt(host).filter(|point| point.number != 0)
             && self.abandoned.len() < ABANDONED_MAX
         {
@@ -443,15 +448,8 @@ impl Coordinator {
     fn propose(&mut self, host: &mut Host<'_>, proposal: Proposal, bucket: Bucket) -> Progress {
         let token = self.random.next_u64();
         let change = BucketChange { token: self.token, bucket: Bucket { token, ..bucket } };
-        let request = AlterRemoteStorageRequest {
-            broker_id: host.config.broker.0,
-            broker_epoch: host.image.broker(host.config.broker).map_or(-1, |broker| broker.epoch),
-            changes: RemoteChanges { points: Some(change), ..RemoteChanges::default() }.to_bytes(),
-        };
-        let request = Box::new(ControllerRequest::AlterRemoteStorage(request));
-        let asker = Asker::Partitions(Ticket::default());
-        let message = ShardMessage::ControllerRequest { asker, request, is_forwarded: false };
-        host.out.shards.push((ShardId::CONTROLLER, message));
+        let changes = RemoteChanges { points: Some(change), ..RemoteChanges::default() };
+        tiering::propose(host.config, host.image, TICKET, &changes, host.out);
 
         self.task = Task::Controller { token, deadline: host.now.mono + PROPOSAL_TIMEOUT, proposal };
         self.maybe_resolve(host)
@@ -492,8 +490,8 @@ impl PointStatus {
 }
 
 fn cluster_state(image: &Image) -> Result<ClusterState, String> {
-    let reason =
-        "the metadata has credentials, and no master key encrypts them; set encryption.master.keys on every node";
+    let reason = "the metadata has credentials, and no master key encrypts them; set encryption.master.keys on every \
+         node, or turn restore points off with remote.storage.restore.point.interval.ms=0";
     ClusterState::of(image).ok_or_else(|| reason.into())
 }
 

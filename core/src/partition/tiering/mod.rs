@@ -271,21 +271,31 @@ impl Tiering {
             purged: self.collector.proposals(host.image),
             points: None,
         };
-        let Some(broker) = host.image.broker(host.config.broker).filter(|_| changes != RemoteChanges::default()) else {
-            return;
-        };
-
-        self.is_proposal_in_flight = true;
-        let request = AlterRemoteStorageRequest {
-            broker_id: broker.id.0,
-            broker_epoch: broker.epoch,
-            changes: changes.to_bytes(),
-        };
-        let request = Box::new(ControllerRequest::AlterRemoteStorage(request));
-        let message =
-            ShardMessage::ControllerRequest { asker: Asker::Partitions(TICKET), request, is_forwarded: false };
-        host.out.shards.push((ShardId::CONTROLLER, message));
+        if changes != RemoteChanges::default() {
+            self.is_proposal_in_flight = true;
+            propose(host.config, host.image, TICKET, &changes, host.out);
+        }
     }
+}
+
+/// Sends changes to the controller, which rejects them unless this broker is registered.
+pub(super) fn propose(
+    config: &PartitionsConfig,
+    image: &Image,
+    ticket: Ticket,
+    changes: &RemoteChanges,
+    out: &mut Outbox,
+) {
+    let broker_epoch = image.broker(config.broker).map_or(-1, |broker| broker.epoch);
+    let request = AlterRemoteStorageRequest { broker_id: config.broker.0, broker_epoch, changes: changes.to_bytes() };
+    let request = Box::new(ControllerRequest::AlterRemoteStorage(request));
+    let message = ShardMessage::ControllerRequest { asker: Asker::Partitions(ticket), request, is_forwarded: false };
+    out.shards.push((ShardId::CONTROLLER, message));
+}
+
+/// Whether this shard does the work in the bucket that belongs to no partition.
+pub(super) fn acts_for_cluster(config: &PartitionsConfig, image: &Image) -> bool {
+    config.shard == ShardId(1) && image.point_coordinator() == Some(config.broker)
 }
 
 impl Host<'_> {
@@ -295,8 +305,7 @@ impl Host<'_> {
 
     /// Whether this shard does the work that belongs to no partition. Two that do so at once do no harm.
     fn acts_for_cluster(&self) -> bool {
-        let first = self.image.brokers().map(|broker| broker.id).find(|id| self.image.is_active(*id));
-        self.config.shard == ShardId(1) && first == Some(self.config.broker)
+        acts_for_cluster(self.config, self.image)
     }
 }
 

@@ -85,6 +85,14 @@ pub(super) const KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "remote.storage.restore.replication.factor.max",
+        Kind::Int,
+        Some("32767"),
+        Check::Between(1, 32767),
+        "The replication factor at which the topics of a restored cluster stop growing, if they had a higher one. Set \
+         it after a restore onto fewer brokers. Highwater's own key.",
+    ),
+    Key::new(
         "remote.storage.s3.access.key.id",
         Kind::Password,
         None,

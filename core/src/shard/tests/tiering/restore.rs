@@ -210,6 +210,26 @@ fn each_restore_of_a_point_has_epochs_and_producer_ids_of_its_own() {
 }
 
 #[test]
+fn missing_replicas_are_a_problem_until_the_operator_accepts_fewer() {
+    let mut old = Tiered::with_points(&[], &[]);
+    let image = old.image();
+    let (id, partition) = image.partition_named(("t", 0)).unwrap();
+    let mut replicated = partition.to_record(id.topic, id.index);
+    replicated.replicas.push(2);
+    replicated.partition_epoch += 1;
+    old.decide_unseen(&MetadataRecord::Partition(replicated));
+    old.wait_s(4);
+
+    let mut new = old.restored(&[]);
+    assert!(new.problems().contains("restored topics lack replicas (1 of them; t had 2)"));
+    let name = "remote.storage.restore.replication.factor.max".to_owned();
+    let configs = vec![AlterableConfig { name, config_operation: 0, value: Some("1".into()) }];
+    let resources = vec![AlterConfigsResource { resource_type: 4, resource_name: "".into(), configs }];
+    ask!(new.world, IncrementalAlterConfigs, IncrementalAlterConfigsRequest { resources, validate_only: false }, 1);
+    assert_eq!(new.problems(), "");
+}
+
+#[test]
 fn an_open_transaction_is_aborted_and_its_producer_cannot_continue_it() {
     let mut old = Tiered::with_points(LARGE_EXTENTS, NOT_YET_UPLOADED);
     ask!(old.world, Produce, write(0, 0), 12);
