@@ -24,7 +24,7 @@ pub use self::bucket::{Selection, Store, find_point, generations, image_of, list
 use self::log::LogWriter;
 use self::metadata::Rebuild;
 pub use self::metadata::uncovered_topics;
-pub use self::prune::{Prune, Pruned};
+pub use self::prune::{Prune, Pruned, is_pruned};
 use crate::config::BrokerConfig;
 use crate::controller::{create_first_node, draw_id};
 use crate::disk::{Disk, LogPath};

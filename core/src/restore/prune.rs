@@ -20,6 +20,7 @@ use crate::time::WallMs;
 pub struct Prune {
     generation: u64,
     needed: BTreeSet<String>,
+    has_successor: bool,
 }
 
 /// Numbers of objects in the generation.
@@ -53,20 +54,28 @@ impl Prune {
             return Err(refusal(generation, reason));
         }
 
-        let mut prune = Self { generation, needed: BTreeSet::new() };
+        let mut prune = Self { generation, needed: BTreeSet::new(), has_successor: false };
         let mut has_survivor = false;
         for other in others {
             if other < generation {
                 has_survivor |= !bucket::point_numbers(store, other)?.is_empty();
             } else if let Some(point) = newest_point(store, config, other)? {
                 prune.keep_point(store, config, &point)?;
+                prune.has_successor = true;
                 has_survivor = true;
             } else if !is_pruned(store, other)? {
-                let reason = format!("generation {other:016x} may need it, and has no restore point that shows what");
+                let reason = format!(
+                    "generation {other:016x} may need it, and has no restore point that shows what; turn its points on"
+                );
                 return Err(refusal(generation, &reason));
             }
         }
         if has_survivor { Ok(prune) } else { Err(refusal(generation, "no other generation has a restore point")) }
+    }
+
+    /// Whether a later generation continues the cluster. If not, this one may be the cluster that is in use.
+    pub fn has_successor(&self) -> bool {
+        self.has_successor
     }
 
     /// Counts the generation's objects, and deletes the unused ones if `deletes`.
@@ -143,7 +152,10 @@ fn newest_point(
 }
 
 /// Whether the operator has declared that a generation's cluster is gone.
-fn is_pruned(store: &mut Store<'_>, generation: u64) -> Result<bool, RestoreError> {
+///
+/// # Errors
+/// The store fails.
+pub fn is_pruned(store: &mut Store<'_>, generation: u64) -> Result<bool, RestoreError> {
     let name = names::pruned(generation);
     match store(Operation::Get { name: name.clone(), range: None }) {
         Err(StoreError::NotFound) => Ok(false),

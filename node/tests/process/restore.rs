@@ -125,4 +125,9 @@ fn a_secure_cluster_is_restored_from_its_bucket_and_its_key() {
         let described = parse(&site.ask("topic describe orders --json", ""));
         described["partitions"][0]["isr"].as_array().unwrap().len() == 2
     });
+
+    let mut prune = highwater();
+    prune.args(["bucket", "prune", parse(&done.stdout)["generation"].as_str().unwrap(), "--yes", "--set", KEY]);
+    prune.args(["--set=remote.storage.delete.delay.ms=0", "--config"]).arg(site.path("server.properties"));
+    assert_fails(&finish(prune, ""), FAILED, "--discard-newest");
 }

@@ -37,21 +37,24 @@ pub(super) struct Log {
 }
 
 impl Catalog {
-    /// Reads a generation, by default the one that a restore would use. `None` if no cluster has claimed it.
+    /// Reads a generation, by default the newest. `None` if no cluster has claimed it, or it is pruned.
     pub fn read(
         store: &mut restore::Store<'_>,
         config: &Arc<BrokerConfig>,
         generation: Option<u64>,
     ) -> Result<Option<Self>, RestoreError> {
-        match restore::find_point(store, &config.encryption.master_keys, Selection { generation, number: None }) {
-            Ok(point) => Self::of_point(&point, config).map(Some),
-            Err(RestoreError::NoPoint) => {
-                let mut claimed = restore::generations(store)?.into_iter();
-                let chosen = claimed.rfind(|claimed| generation.is_none_or(|wanted| wanted == *claimed));
-                chosen.map(|generation| Self::of_listing(store, generation)).transpose()
+        for claimed in restore::generations(store)?.into_iter().rev() {
+            if generation.is_some_and(|wanted| wanted != claimed) || restore::is_pruned(store, claimed)? {
+                continue;
             }
-            Err(error) => Err(error),
+            let selection = Selection { generation: Some(claimed), number: None };
+            let catalog = match restore::find_point(store, &config.encryption.master_keys, selection) {
+                Err(RestoreError::NoPoint) => Self::of_listing(store, claimed)?,
+                point => Self::of_point(&point?, config)?,
+            };
+            return Ok(Some(catalog));
         }
+        Ok(None)
     }
 
     fn of_point(point: &RestorePoint, config: &Arc<BrokerConfig>) -> Result<Self, RestoreError> {

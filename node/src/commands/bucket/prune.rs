@@ -20,6 +20,9 @@ pub struct PruneArgs {
     /// Confirm that the cluster is gone, and delete.
     #[arg(long)]
     yes: bool,
+    /// Allow the newest generation, such as a drill's. All that its cluster has written is lost.
+    #[arg(long)]
+    discard_newest: bool,
     /// Print the result as a JSON object.
     #[arg(long)]
     json: bool,
@@ -38,6 +41,13 @@ pub(super) fn run(args: &PruneArgs) -> Result<(), CliError> {
     let (config, store) = args.store.open()?;
     let mut execute = |operation| store.execute(operation);
     let prune = Prune::plan(&mut execute, &config, args.generation, Clock::start().now().wall).map_err(failed)?;
+    if !prune.has_successor() && !args.discard_newest {
+        return Err(CliError::Failed(format!(
+            "generation {:016x} is the newest, so its cluster may be in use, and nothing else has its records; if it \
+             was a drill, add --discard-newest",
+            args.generation
+        )));
+    }
 
     let mut progress = Progress::alone();
     let mut show = |counts: Pruned| progress.show(|_| format!("{} objects", counts.unused + counts.kept));

@@ -28,7 +28,7 @@ const CATALOG_AGE_MIN: Duration = Duration::from_secs(5);
 /// The arguments of `bucket verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Verify this generation of the bucket instead of the one that a restore would use.
+    /// Verify this generation of the bucket instead of the newest.
     #[arg(long, value_name = "HEX", value_parser = parse_generation)]
     generation: Option<u64>,
     /// Print one JSON object for each problem, and then one for the totals.
@@ -85,7 +85,8 @@ impl Verification {
         let (config, store) = args.store.open()?;
         let catalog = Catalog::read(&mut |operation| store.execute(operation), &config, args.generation);
         let Some(catalog) = catalog.map_err(failed)? else {
-            let missing = if args.generation.is_some() { "no such generation" } else { "no cluster's objects" };
+            let missing =
+                if args.generation.is_some() { "no such generation, or it is pruned" } else { "no cluster's objects" };
             return Err(CliError::NotFound(format!("the bucket has {missing}; check remote.storage.url")));
         };
 
