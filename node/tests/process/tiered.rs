@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::broker::highwater;
-use crate::cli::{DAMAGED, Done, Fixture, NOT_FOUND, assert_fails, finish};
+use crate::cli::{DAMAGED, Done, FAILED, Fixture, NOT_FOUND, assert_fails, finish};
 use crate::encryption::partition_directory;
 
 const RECORDS: usize = 1000;
@@ -50,6 +50,11 @@ fn evicted_records_are_read_from_the_folder_and_damage_there_is_named() {
     let fixture = Fixture::over(fixture.kill(), &flags);
     assert_eq!(fixture.lines(&["consume", "t", "--exit-at-end"]), records);
     assert_eq!(verify(&url).code, 0);
+
+    let target = tempfile::tempdir().unwrap();
+    let mut backup = highwater();
+    backup.arg("backup").arg(target.path()).arg("--data").arg(&root);
+    assert_fails(&finish(backup, ""), FAILED, "topic t is tiered");
 
     let extent = files_below(bucket.path()).into_iter().max_by_key(|path| path.metadata().unwrap().len()).unwrap();
     let problem = format!("offsets 0 to 999: {}", extent.strip_prefix(bucket.path()).unwrap().display());

@@ -47,6 +47,14 @@ impl Metadata {
                  cluster, or stop all nodes and copy their data directories (docs/backup.md)",
             ));
         }
+        // The node deletes a manifest soon after it has replaced it, so the pointers in a backup would lead nowhere.
+        if let Some(topic) = image.topics().find(|topic| topic.config.tier.is_some()) {
+            return Err(Failure::failed(format!(
+                "topic {} is tiered, and a backup could not read its records in the bucket; tier the other topics \
+                 too, and rely on restore points (docs/restore.md)",
+                topic.name
+            )));
+        }
         let broker = image.brokers().next().ok_or_else(not_started)?;
         Ok(Self { files, node: broker.id, incarnation: broker.incarnation, image })
     }
