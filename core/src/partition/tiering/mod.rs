@@ -235,7 +235,11 @@ impl Tiering {
 
     /// This shard's part of what `cluster health` and the console show.
     pub fn status(&self, now: Instant, replicas: &Replicas) -> RemoteStatus {
-        let mut status = RemoteStatus { problems: self.problems.texts(), ..RemoteStatus::default() };
+        let mut status = RemoteStatus {
+            lacks_claim: !self.is_claim_verified(),
+            problems: self.problems.texts(),
+            ..RemoteStatus::default()
+        };
         for measures in self.measures(now, replicas) {
             status.remote_bytes += measures.remote_bytes.cast_signed();
             status.upload_lag_bytes += measures.upload_lag_bytes.cast_signed();

@@ -75,6 +75,8 @@ pub struct RemoteStatus {
     /// The age of the cluster's last restore point; -1 if this broker knows of none.
     #[field(default = -1)]
     pub restore_point_age_ms: i64,
+    /// Whether the broker has not found the cluster's claim in its store, and so cannot use that.
+    pub lacks_claim: bool,
     /// What fails or is delayed at present, and why.
     pub problems: Vec<String>,
 }
@@ -87,6 +89,7 @@ impl RemoteStatus {
         self.upload_lag_bytes = self.upload_lag_bytes.saturating_add(other.upload_lag_bytes);
         self.upload_lag_ms = self.upload_lag_ms.max(other.upload_lag_ms);
         self.restore_point_age_ms = self.restore_point_age_ms.max(other.restore_point_age_ms);
+        self.lacks_claim |= other.lacks_claim;
         other.problems.retain(|problem| !self.problems.contains(problem));
         self.problems.append(&mut other.problems);
         self

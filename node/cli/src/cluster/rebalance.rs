@@ -93,18 +93,23 @@ impl Cluster {
         }
         let mut storage = admin.storage(&brokers, None).await?;
         let sizes = partition_sizes(&storage);
+        let has_store = |storage: &Storage| storage.remote.as_ref().is_some_and(|remote| !remote.lacks_claim);
+        let needs_store = storage.values().flatten().any(has_store);
         let mut eligible = BTreeMap::new();
         for id in brokers.iter().map(|broker| broker.id).filter(|id| !excluded.contains(id)) {
             let state = match storage.remove(&id) {
+                Some(Ok(storage)) if needs_store && !has_store(&storage) && !storage.is_drained => {
+                    "cannot use the cluster's object store; check its remote.storage.url".to_owned()
+                }
                 Some(Ok(storage)) => {
                     eligible.extend((!storage.is_drained).then_some((id, storage)));
                     continue;
                 }
-                Some(Err(reason)) => format!("does not respond ({reason})"),
-                None => "is down".to_owned(),
+                Some(Err(reason)) => format!("does not respond ({reason}); start it"),
+                None => "is down; start it".to_owned(),
             };
             return Err(CliError::Failed(format!(
-                "broker {id} {state}; start it, or rebalance the others with `--exclude {id}`"
+                "broker {id} {state}, or rebalance the others with `--exclude {id}`"
             )));
         }
         let mut partitions = admin.partitions(None).await?;
