@@ -104,7 +104,7 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                 "partition" => partition.index.0, "from" => from.0, "to" => to.0);
         }
         Event::ReplicaStartedOver { partition, topic, at } => {
-            warn!(log, "log emptied; replication restarts at the leader's log start offset"; "topic" => topic,
+            warn!(log, "log emptied; replication restarts at the leader's log start offset, or near its last upload"; "topic" => topic,
                 "partition" => partition.index.0, "offset" => at.0);
         }
         Event::ReplicationFailed { partition, topic, reason } => {

@@ -13,7 +13,7 @@ use highwater_core::config::BrokerConfig;
 use highwater_core::remote::point::{LogCopy, RestorePoint};
 use highwater_core::restore::{self, Founder, RestoreError, Restored, Selection};
 use highwater_store::Store;
-use highwater_terminal::table::print_line;
+use highwater_terminal::table::{counted, print_line};
 use serde::Serialize;
 
 use super::backup::Failure;
@@ -175,9 +175,8 @@ impl Summary {
 
         let local = format_size(self.local_bytes);
         let tiered = format_size(self.tiered_bytes);
-        print_line(&format!(
-            "It covers {partitions} partitions: {local} go to the disk, {tiered} stay in the bucket."
-        ))?;
+        let partitions = counted(*partitions, "partition");
+        print_line(&format!("It covers {partitions}: {local} go to the disk, {tiered} stay in the bucket."))?;
         for topic in &self.uncovered {
             print_line(&format!("Not covered, so empty and without offsets: {topic}"))?;
         }

@@ -32,7 +32,7 @@ impl Partitions {
     /// This shard's part of the broker's state of tiered storage, if the broker has a store.
     pub(in crate::partition) fn remote_status(&self, now: Instant) -> Option<RemoteStatus> {
         let mut status = self.tiering.is_active().then(|| self.tiering.status(now, &self.replicas))?;
-        self.restore_points.add_status(now, &mut status);
+        self.restore_points.add_status(now, self.image.as_deref()?, &mut status);
         status.problems.extend(self.unmet_replication_goals());
         Some(status)
     }

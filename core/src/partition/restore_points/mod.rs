@@ -159,10 +159,12 @@ impl RestorePoints {
         self.status().map(|status| status.age(now))
     }
 
-    /// Adds that age, and the reason for a delay.
-    pub(super) fn add_status(&self, now: Instant, remote: &mut RemoteStatus) {
+    /// Adds that age if there is a point, and the reason for a delay.
+    pub(super) fn add_status(&self, now: Instant, image: &Image, remote: &mut RemoteStatus) {
         let Some(status) = self.status() else { return };
-        remote.restore_point_age_ms = i64::try_from(status.age(now).as_millis()).unwrap_or(i64::MAX);
+        if image.bucket().point != 0 {
+            remote.restore_point_age_ms = i64::try_from(status.age(now).as_millis()).unwrap_or(i64::MAX);
+        }
         remote.problems.extend(status.problem.clone().map(|reason| PointEvent::Delayed(reason).to_string()));
     }
 

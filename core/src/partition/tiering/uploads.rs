@@ -5,6 +5,7 @@
 //! * An upload whose objects are all stored may be committed at any time. It is proposed until the image shows another
 //!   manifest or leader epoch, and only a sweep may decide that its objects are garbage.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::ops::Range;
@@ -114,7 +115,9 @@ impl Uploads {
             Some(TierMeasures {
                 partition,
                 remote_bytes: pointer.manifest.total.bytes,
-                upload_lag_bytes: replica.log.bytes_between(pointer.end(), replica.high_watermark),
+                upload_lag_bytes: led
+                    .waiting
+                    .map_or(0, |_| replica.log.bytes_between(pointer.end(), replica.high_watermark)),
                 upload_lag: led.waited(now),
             })
         };
@@ -146,9 +149,8 @@ impl Tiering {
         let Some(replica) = replica else { return };
 
         let pointer = replica.pointer().cloned();
-        if !self.uploads.led.contains_key(&id) {
-            let led = Led { epoch: replica.state.leader_epoch, start: replica.start_offset(), ..Led::default() };
-            self.uploads.led.insert(id, led);
+        if let Entry::Vacant(entry) = self.uploads.led.entry(id) {
+            entry.insert(Led { epoch: replica.state.leader_epoch, start: replica.start_offset(), ..Led::default() });
             self.is_proposal_due |= pointer.is_none();
             if pointer.is_some() && !planted::is(Bug::TierOrphansKept) {
                 self.collector.schedule_sweep(host, id);
