@@ -232,6 +232,11 @@ impl Session {
         self.client.position_epoch(partition)
     }
 
+    /// See [`Client::fetch_errors`].
+    pub fn fetch_errors(&self) -> impl Iterator<Item = (&TopicPartition, highwater_wire::ErrorCode)> {
+        self.client.fetch_errors()
+    }
+
     /// See [`Client::restored_end`].
     pub fn restored_end(&self, partition: &TopicPartition) -> Option<Offset> {
         self.client.restored_end(partition)

@@ -300,6 +300,11 @@ impl Client {
         self.consumer.restored_end(partition)
     }
 
+    /// The assigned partitions whose last fetch has failed with an error that the client retries.
+    pub fn fetch_errors(&self) -> impl Iterator<Item = (&TopicPartition, highwater_wire::ErrorCode)> {
+        self.consumer.fetch_errors()
+    }
+
     /// The brokers in the latest metadata.
     pub fn brokers(&self) -> impl Iterator<Item = (BrokerId, &Address)> {
         self.metadata.brokers().iter().map(|(broker, address)| (*broker, address))

@@ -4,6 +4,7 @@ mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Stdout, Write};
+use std::time::Duration;
 
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_base::time::WallMs;
@@ -25,6 +26,9 @@ use super::timestamp::parse_timestamp;
 use super::topic::{metadata, select_partitions};
 
 const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
+
+/// After so long without records, a fetch that keeps failing is reported.
+const STALL_WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A share group's members choose neither partitions nor positions, and see no end of a partition.
 const NOT_FOR_SHARE_GROUPS: [&str; 6] =
@@ -205,6 +209,10 @@ impl Consuming<'_> {
                     tokio::select! {
                         next = self.session.next() => next?,
                         () = signals.next() => break,
+                        () = tokio::time::sleep(STALL_WARNING_INTERVAL) => {
+                            self.report_fetch_error();
+                            continue;
+                        }
                     }
                 }
             };
@@ -230,6 +238,12 @@ impl Consuming<'_> {
         Ok(())
     }
 
+    fn report_fetch_error(&self) {
+        if let Some((partition, code)) = self.session.fetch_errors().next() {
+            eprintln!("highwater: cannot read {partition}: {}; retrying", code.description());
+        }
+    }
+
     fn is_done(&self) -> bool {
         let is_at_end = self.unfinished.as_ref().is_some_and(BTreeSet::is_empty);
         self.args.count.is_some_and(|count| self.printed >= count) || (self.args.exit_at_end && is_at_end)
@@ -252,6 +266,11 @@ impl Consuming<'_> {
             }
             Completion::ConsumeFailed { partition, error } => {
                 self.printer.out.flush()?;
+                if let Some(end) = self.session.restored_end(&partition) {
+                    return Err(CliError::Failed(format!(
+                        "the cluster was restored, and {partition} has other records from offset {end} on; continue there"
+                    )));
+                }
                 return Err(CliError::consume(
                     &format!("partition {} of topic {}", partition.index, partition.topic),
                     &error,

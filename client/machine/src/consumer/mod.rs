@@ -74,6 +74,8 @@ struct Assigned {
     /// A leader epoch in which `place` is valid.
     epoch: Option<LeaderEpoch>,
     is_validating: bool,
+    /// The retriable error of the last fetch.
+    fetch_error: Option<ErrorCode>,
     /// The start, if it has a meaning in any topic, until a fetch succeeds: `topic_id` may be from outdated metadata.
     portable_start: Option<Place>,
     failures: u32,
@@ -150,6 +152,7 @@ impl Consumer {
             topic_id,
             epoch,
             is_validating: false,
+            fetch_error: None,
             portable_start: is_portable.then_some(place),
             failures: 0,
             retry_at: Instant::default(),
@@ -365,6 +368,7 @@ impl Consumer {
             self.next_assignment += 1;
             return;
         }
+        assigned.fetch_error = error_of(row.error_code).filter(|code| code.retriable());
         match error_of(row.error_code) {
             None => {
                 assigned.failures = 0;
@@ -388,6 +392,10 @@ impl Consumer {
             }
             Some(code) => self.fail(partition, ConsumeError::Refused(code), out),
         }
+    }
+
+    pub fn fetch_errors(&self) -> impl Iterator<Item = (&TopicPartition, ErrorCode)> {
+        self.partitions.iter().filter_map(|(partition, assigned)| Some((partition, assigned.fetch_error?)))
     }
 
     /// Handles a top-level fetch error, usually an unknown session.
