@@ -15,7 +15,7 @@ use highwater_wire::offset_for_leader_epoch::{
 use crate::{TopicPartition, error_of};
 
 /// The least that a restore adds to the leader epochs of its restore point.
-pub const EPOCH_STEP: i32 = 1 << 16;
+pub const EPOCH_STEP: i32 = highwater_base::features::RESTORE_EPOCH_STEP;
 /// Less than a step, since the lost cluster may have had elections after the restore point.
 const JUMP_MIN: i32 = EPOCH_STEP / 2;
 

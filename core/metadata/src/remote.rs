@@ -5,12 +5,10 @@
 //! * A pointer's start, end and version never decrease.
 //! * While a partition has a pointer, that alone says where the partition starts.
 
+pub use highwater_base::features::RESTORE_EPOCH_STEP;
 use highwater_base::ids::{LeaderEpoch, Offset, PartitionId, PartitionIndex};
 
 use crate::record::Id;
-
-/// A restore raises leader epochs by at least so much, beyond all that the lost cluster may have used.
-pub const RESTORE_EPOCH_STEP: i32 = 1 << 16;
 
 /// The most leader epochs in a pointer.
 pub const EPOCHS_MAX: usize = 16;
