@@ -63,6 +63,8 @@ pub struct RestoreArgs {
 #[derive(Serialize)]
 struct Summary {
     from_generation: String,
+    /// The generation from which that one was restored, if any.
+    origin_generation: Option<String>,
     point: u64,
     taken_ms: i64,
     is_encrypted: bool,
@@ -151,6 +153,7 @@ impl Summary {
         let pointers = point.logs.iter().filter_map(|log| log.pointer.as_ref());
         Self {
             from_generation: format!("{:016x}", point.generation),
+            origin_generation: point.origin.map(|origin| format!("{:016x}", origin.generation)),
             point: point.number,
             taken_ms: point.taken_ms,
             is_encrypted: point.cluster.master_key.is_some(),
@@ -172,6 +175,9 @@ impl Summary {
         let taken = format_timestamp(self.taken_ms);
         let protection = if self.is_encrypted { "encrypted" } else { "not encrypted" };
         print_line(&format!("Restore point {point} of generation {from_generation}, taken at {taken}, {protection}."))?;
+        if let Some(origin) = &self.origin_generation {
+            print_line(&format!("That cluster was itself restored. If it was a drill, use --generation {origin}."))?;
+        }
 
         let local = format_size(self.local_bytes);
         let tiered = format_size(self.tiered_bytes);
