@@ -62,3 +62,35 @@ fn has_covered_records(topic: &Topic) -> bool {
 fn is_of_sql(name: &str) -> bool {
     SQL_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use highwater_base::ids::Offset;
+    use highwater_metadata::Image;
+    use highwater_metadata::record::{ConfigOwner, ConfigRecord, Id, Record, TopicRecord};
+
+    use super::*;
+
+    fn phase(name: &str, key: &str, value: &str) -> Phase {
+        let topic_id = Id::new(2);
+        let owner = Some(ConfigOwner::Topic(topic_id));
+        let records = [
+            Record::Topic(TopicRecord { topic_id, name: name.to_owned() }),
+            Record::Config(ConfigRecord { owner, key: key.to_owned(), value: Some(value.to_owned()) }),
+        ];
+        let image = Image::from_snapshot(Arc::default(), Offset(0), &records);
+        Phase::of(image.topic(name).unwrap()).expect("the topic is covered")
+    }
+
+    #[test]
+    fn offsets_are_cut_before_their_records_and_records_before_their_schemas() {
+        let compacted = |name| phase(name, "cleanup.policy", "compact");
+        for records in [compacted("accounts"), phase("orders", "remote.storage.enable", "true")] {
+            assert!(compacted(OFFSETS_TOPIC) < records);
+            assert!(compacted("connect-offsets") < records);
+            assert!(records < compacted(SCHEMAS_TOPIC));
+        }
+    }
+}
