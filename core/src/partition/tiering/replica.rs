@@ -93,7 +93,9 @@ impl Replica {
         let pointer = self.pointer()?;
         let last = pointer.end().advanced(-1);
         let overlaps = pointer.has_records() && self.log.start_offset() <= last;
-        let diverges = overlaps && self.log.epoch_at(last) != pointer.epoch_at(last);
+        // A crash can undo an eviction, but keep the checkpoint that has dropped the epochs of those records.
+        let epochs = self.log.epoch_at(last).zip(pointer.epoch_at(last));
+        let diverges = overlaps && epochs.is_some_and(|(local, uploaded)| local != uploaded);
         (diverges || self.log.end_offset() < pointer.end()).then(|| pointer.end())
     }
 }
