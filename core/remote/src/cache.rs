@@ -37,6 +37,8 @@ const QUOTA_BURST: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub struct Cache {
     manifests: Pool<Arc<Manifest>>,
+    /// Apart from the roots, or many readers would evict the root that leads to a page in order to load that page.
+    pages: Pool<Arc<Manifest>>,
     footers: Pool<Arc<Footer>>,
     blocks: Pool<Arc<LoadedBlock>>,
     store: StoreClient<(Location, Part)>,
@@ -72,6 +74,7 @@ struct Location {
 #[derive(Debug)]
 enum Part {
     Manifest,
+    Page,
     Footer(Entry),
     Block(Block, Option<PartitionKeys>),
 }
@@ -81,7 +84,8 @@ impl Cache {
     pub fn new(capacity: u64, request_timeout: Duration) -> Self {
         let index_bytes = capacity / 16;
         Self {
-            manifests: Pool::new(index_bytes),
+            manifests: Pool::new(index_bytes / 2),
+            pages: Pool::new(index_bytes / 2),
             footers: Pool::new(index_bytes),
             blocks: Pool::new(capacity - 2 * index_bytes),
             store: StoreClient::new(StoreUser::Reads, request_timeout),
@@ -96,7 +100,7 @@ impl Cache {
 
     /// The memory that is in use or reserved.
     pub fn bytes(&self) -> u64 {
-        self.manifests.bytes() + self.footers.bytes() + self.blocks.bytes()
+        self.manifests.bytes() + self.pages.bytes() + self.footers.bytes() + self.blocks.bytes()
     }
 
     /// Sets the quota for blocks.
@@ -104,7 +108,7 @@ impl Cache {
         self.pacer.set_rate(bytes_per_s);
     }
 
-    /// A root or a page.
+    /// A root, or a page for a caller that does not need its root any more.
     ///
     /// # Errors
     /// It is not in memory.
@@ -113,6 +117,17 @@ impl Cache {
         let reservation = self.manifests.reserve(now, key, 0, Need::Read);
         self.maybe_load(now, reservation, Need::Read, Location { log, key }, Part::Manifest);
         self.manifests.get(now, key)
+    }
+
+    /// A page, for a caller that finds it through its root on each attempt.
+    ///
+    /// # Errors
+    /// It is not in memory.
+    pub fn page(&mut self, now: Instant, log: LogId, object: ObjectId) -> Result<Arc<Manifest>, Miss> {
+        let key = (object, 0);
+        let reservation = self.pages.reserve(now, key, 0, Need::Read);
+        self.maybe_load(now, reservation, Need::Read, Location { log, key }, Part::Page);
+        self.pages.get(now, key)
     }
 
     /// Keeps a root that was just committed in place of its predecessor, if there is space.
@@ -141,10 +156,11 @@ impl Cache {
         let ((location, part), result) = self.store.complete(now, id, result)?;
         let body = result.map(|response| response.body).map_err(|error| error.to_string());
         match (part, body) {
-            (Part::Manifest, body) => {
+            (part @ (Part::Manifest | Part::Page), body) => {
                 let parsed = body.and_then(|body| Manifest::from_bytes(&body).map_err(|error| error.to_string()));
                 let loaded = self.end_load(location, parsed);
-                self.manifests.fill(now, location.key, loaded.map(sized_manifest));
+                let pool = if matches!(part, Part::Page) { &mut self.pages } else { &mut self.manifests };
+                pool.fill(now, location.key, loaded.map(sized_manifest));
             }
             (Part::Footer(entry), body) => {
                 let parsed = body.and_then(|body| Footer::of(&entry, &body).map_err(|error| error.to_string()));
@@ -245,7 +261,7 @@ impl Location {
 impl Part {
     fn range(&self) -> Option<Range<u64>> {
         match self {
-            Self::Manifest => None,
+            Self::Manifest | Self::Page => None,
             Self::Footer(entry) => Some(entry.footer_range()),
             Self::Block(block, _) => Some(block.range()),
         }

@@ -147,7 +147,7 @@ impl Cache {
             if !entry.is_page() {
                 return Ok(Some(*entry));
             }
-            let page = self.manifest(now, source.log.id, entry.object)?;
+            let page = self.page(now, source.log.id, entry.object)?;
             if let Some(extent) = page.entries_from(offset).iter().find(|extent| matches(&extent.span)) {
                 return Ok(Some(*extent));
             }

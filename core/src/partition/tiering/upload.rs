@@ -147,7 +147,8 @@ impl Upload {
 
     /// Drops a root or a page, and returns its entries. It may be unreadable if all its records are deleted.
     fn unpack(&mut self, now: Instant, object: ObjectId, span: &Span, cache: &mut Cache) -> Result<Vec<Entry>, Miss> {
-        let entries = match cache.manifest(now, self.before.id, object) {
+        let load = if self.before.manifest.root == Some(object) { Cache::manifest } else { Cache::page };
+        let entries = match load(cache, now, self.before.id, object) {
             Err(Miss::Failed) if span.end <= self.before.start => {
                 self.needs_sweep = true;
                 Vec::new()
