@@ -12,7 +12,8 @@ fn run(seed: u64) -> Outcome {
 /// Without the clients of a secured run, which would change every later draw. So would direct I/O, a stress,
 /// share groups or tiered storage.
 fn holds_as_it_was(seed: u64, variation: &Variation) {
-    let variation = &Variation { direct_io: Some(false), tiered: Some(false), stress: Some(Stress::None), ..variation.clone() };
+    let variation =
+        &Variation { direct_io: Some(false), tiered: Some(false), stress: Some(Stress::None), ..variation.clone() };
     Case { is_secured: false, has_share_groups: false, ..Case::of_seed(seed, variation) }
         .run(None)
         .assert_holds(variation);
