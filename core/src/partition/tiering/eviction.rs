@@ -12,6 +12,8 @@ use crate::planted::{self, Bug};
 
 /// A replica gives up about so much at a time while the disk needs space, so that all contribute.
 const STEP_BYTES: u64 = 64 << 20;
+/// An eviction writes several small files. It may take their space from the reserve only if it frees this much.
+const RESERVE_GAIN_BYTES_MIN: u64 = 64 << 10;
 
 struct Plan {
     start: Offset,
@@ -55,14 +57,17 @@ fn plan(host: &Host<'_>, replica: &Replica, pressure: Pressure) -> Option<Plan> 
 
 fn apply(host: &mut Host<'_>, id: PartitionId, plan: &Plan) -> io::Result<()> {
     let (replica, disk) = host.replicas.on_disk(id).expect("it has a plan");
-    disk.for_purpose(Purpose::Cleanup, |disk| {
+    let end = replica.log.end_offset();
+    let gain = replica.log.bytes_between(replica.log.start_offset(), if plan.rolls { end } else { plan.start });
+    let purpose = if gain >= RESERVE_GAIN_BYTES_MIN { Purpose::Cleanup } else { Purpose::Coordination };
+
+    disk.for_purpose(purpose, |disk| {
         match replica.log.delete_records_before(disk, plan.start) {
             Ok(()) => {}
             Err(DeleteRecordsError::Io(error)) => return Err(error),
             Err(DeleteRecordsError::OutOfRange { .. }) => unreachable!("only committed records are evicted"),
         }
         if plan.rolls {
-            let end = replica.log.end_offset();
             replica.log.close_segments_before(disk, end)?;
         }
         Ok(())
