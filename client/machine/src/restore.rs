@@ -8,11 +8,9 @@
 
 use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_wire::ErrorCode;
-use highwater_wire::offset_for_leader_epoch::{
-    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
+use highwater_wire::offset_for_leader_epoch::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-use crate::{TopicPartition, error_of};
+use crate::{TopicPartition, admin, error_of};
 
 /// The least that a restore adds to the leader epochs of its restore point.
 pub const EPOCH_STEP: i32 = highwater_base::features::RESTORE_EPOCH_STEP;
@@ -30,14 +28,9 @@ pub fn end_request(
     earlier: LeaderEpoch,
     current: LeaderEpoch,
 ) -> OffsetForLeaderEpochRequest {
-    let query = OffsetForLeaderPartition {
-        partition: partition.index.0,
-        current_leader_epoch: current.0,
-        // The epochs between `earlier` and the restore belong to the same log.
-        leader_epoch: earlier.0.saturating_add(JUMP_MIN - 1),
-    };
-    let topic = OffsetForLeaderTopic { topic: partition.topic.clone(), partitions: vec![query] };
-    OffsetForLeaderEpochRequest { replica_id: -1, topics: vec![topic] }
+    // The epochs between `earlier` and the restore belong to the same log.
+    let last = LeaderEpoch(earlier.0.saturating_add(JUMP_MIN - 1));
+    admin::offsets::epoch_end(&partition.topic, partition.index.0, last, current)
 }
 
 /// The first offset that was used again, from the response to an [`end_request`].

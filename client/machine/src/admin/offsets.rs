@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use highwater_base::ids::BrokerId;
+use highwater_base::ids::{BrokerId, LeaderEpoch};
 use highwater_wire::Isolation;
 use highwater_wire::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
+};
+use highwater_wire::offset_for_leader_epoch::{
+    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 
 /// The timestamp that stands for the end of a log: its high watermark, or its last stable offset.
@@ -33,6 +36,18 @@ pub fn list(
         topics: topics.collect(),
         ..Default::default()
     }
+}
+
+/// Asks a partition's leader, which is in the epoch `current`, where the epoch `earlier` has ended.
+pub fn epoch_end(
+    topic: &str,
+    partition: i32,
+    earlier: LeaderEpoch,
+    current: LeaderEpoch,
+) -> OffsetForLeaderEpochRequest {
+    let query = OffsetForLeaderPartition { partition, current_leader_epoch: current.0, leader_epoch: earlier.0 };
+    let topic = OffsetForLeaderTopic { topic: topic.into(), partitions: vec![query] };
+    OffsetForLeaderEpochRequest { replica_id: CONSUMER, topics: vec![topic] }
 }
 
 /// One request for each leader, with its topics sorted by name. Each query comes with its leader and its topic.

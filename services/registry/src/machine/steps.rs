@@ -17,9 +17,7 @@ use highwater_wire::create_topics::CreateTopicsRequest;
 use highwater_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use highwater_wire::list_groups::ListGroupsRequest;
 use highwater_wire::list_offsets::{CONFIRMED_LATEST, ListOffsetsPartition, ListOffsetsRequest};
-use highwater_wire::offset_for_leader_epoch::{
-    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
+use highwater_wire::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use highwater_wire::produce::{ACKS_ALL_AT_BASE_OFFSET, PartitionProduceData, ProduceRequest, TopicProduceData};
 use highwater_wire::{AnyRequest, ErrorCode, Isolation, Records, RequestMessage, Uuid};
 
@@ -88,7 +86,9 @@ impl Registry {
             (_, None) => return self.link.fail(now, "it has no leader".to_owned()),
             (Step::ConfirmEnd { .. }, Some((leader, epoch))) => (leader, list_offset(CONFIRMED_LATEST, epoch)),
             (Step::FindStart, Some((leader, epoch))) => (leader, list_offset(EARLIEST, epoch)),
-            (Step::CheckEpoch(earlier), Some((leader, epoch))) => (leader, epoch_end(earlier, epoch)),
+            (Step::CheckEpoch(earlier), Some((leader, epoch))) => {
+                (leader, admin::offsets::epoch_end(SCHEMAS_TOPIC, 0, earlier, epoch).into())
+            }
             (Step::CheckLastAppend(offset), Some((leader, epoch))) => (leader, self.fetch(offset, 0, epoch)),
             (Step::Fetch, Some((leader, epoch))) => (leader, self.fetch(self.replica.end(), 0, epoch)),
             (Step::AwaitRecords, Some((leader, epoch))) => {
@@ -305,12 +305,6 @@ fn create(image: &Image, validate_only: bool) -> AnyRequest {
 fn list_offset(timestamp: i64, epoch: LeaderEpoch) -> AnyRequest {
     let partitions = vec![ListOffsetsPartition { partition_index: 0, current_leader_epoch: epoch.0, timestamp }];
     admin::offsets::list([(SCHEMAS_TOPIC, partitions)], Isolation::ReadCommitted).into()
-}
-
-fn epoch_end(earlier: LeaderEpoch, current: LeaderEpoch) -> AnyRequest {
-    let partition = OffsetForLeaderPartition { partition: 0, current_leader_epoch: current.0, leader_epoch: earlier.0 };
-    let topics = vec![OffsetForLeaderTopic { topic: SCHEMAS_TOPIC.into(), partitions: vec![partition] }];
-    OffsetForLeaderEpochRequest { replica_id: -1, topics }.into()
 }
 
 fn created(answer: &Answer) -> Result<(), Failure> {
