@@ -69,7 +69,8 @@ def main(binary, screenshot=None):
         return [binary, *words, "--bootstrap", cluster.bootstrap]
 
     def start(broker):
-        cluster.start("--only", str(broker), "--set", f"metrics.listener=127.0.0.1:{ports[broker]}")
+        cluster.start("--only", str(broker), "--set", f"metrics.listener=127.0.0.1:{ports[broker]}",
+                      "--set", f"remote.storage.url=file://{cluster.dir}/bucket")
 
     def linger():
         time.sleep(8 if screenshot else 0)

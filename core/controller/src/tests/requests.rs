@@ -296,7 +296,7 @@ fn bad_topic_configurations_are_refused() {
     check(&[("retention.ms", None)], "retention.ms has no value; omit the key to use its default");
     check(
         &[("remote.storage.enable", Some("true"))],
-        "invalid value \"true\" for remote.storage.enable: it is not supported: Highwater only has \"false\"",
+        "remote.storage.enable needs remote.storage.url on every node: node 1, the controller, has none",
     );
     check(
         &[("min.compaction.lag.ms", Some("10")), ("max.compaction.lag.ms", Some("5"))],
