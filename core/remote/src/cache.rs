@@ -270,7 +270,7 @@ impl Part {
 
 fn sized_manifest(mut manifest: Manifest) -> (Arc<Manifest>, u64) {
     manifest.entries.shrink_to_fit();
-    let bytes = size_of_val(&manifest.entries[..]);
+    let bytes = size_of_val(&manifest.entries[..]) + manifest.producers.len();
     (Arc::new(manifest), bytes as u64)
 }
 

@@ -12,7 +12,7 @@ use highwater_storage::encryption::has_plaintext_checksum;
 use highwater_storage::log::Export;
 use highwater_storage::log::small_file::SmallFileError;
 use highwater_wire::fetch::AbortedTransaction;
-use highwater_wire::records::{Batches, crc32c};
+use highwater_wire::records::{BatchHeader, Batches, crc32c};
 
 use crate::framing::Framed;
 use crate::manifest::Entry;
@@ -96,6 +96,11 @@ impl Extent {
     /// The records that it has.
     pub fn span(&self) -> Span {
         self.span
+    }
+
+    /// The headers of its batches.
+    pub fn headers(&self) -> impl Iterator<Item = BatchHeader> {
+        self.blocks.iter().flat_map(|block| Batches(block.clone()).flatten()).map(|(header, _)| header)
     }
 
     /// Its entry in a manifest, and the contents of its object.

@@ -4,6 +4,7 @@
 //! * Entries are in offset order and do not overlap.
 //! * A page lists only extents, and the root's first entry is an extent.
 
+use bytes::Bytes;
 use highwater_metadata::remote::{ObjectId, Span};
 
 use crate::framing::Framed;
@@ -14,6 +15,9 @@ pub struct Manifest {
     /// The extents and pages.
     #[prost(message, repeated, tag = "1")]
     pub entries: Vec<Entry>,
+    /// In a root, the [state of the producers](highwater_storage::log::uploaded_producers) at its end.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub producers: Bytes,
 }
 
 /// An extent or a page.
@@ -55,7 +59,7 @@ impl Manifest {
             return None;
         }
 
-        let page = Self { entries: self.entries.split_off(first) };
+        let page = Self { entries: self.entries.split_off(first), producers: Bytes::new() };
         self.entries.push(Entry { object, span: page.span()?, footer_bytes: 0 });
         Some(page)
     }

@@ -156,7 +156,7 @@ impl Partitions {
     }
 
     /// Turns a follower into the leader, keeping its log.
-    fn become_leader(&mut self, now: Now, id: PartitionId, state: PartitionState, out: &mut Outbox) {
+    pub(super) fn become_leader(&mut self, now: Now, id: PartitionId, state: PartitionState, out: &mut Outbox) {
         self.durability.truncations_mut().cancel(id);
         let mut replica = self.replicas.followers.remove(&id).expect("checked by the caller").into_replica();
         self.requests.watches.mark_changed(&replica.watchers);
@@ -186,8 +186,13 @@ impl Partitions {
 
     fn begin_leading(&mut self, now: Now, id: PartitionId, mut replica: Replica, out: &mut Outbox) {
         self.replication.fetchers_mut().remove(id);
-        if let Some(start) = replica.required_restart() {
-            return self.replace_log(id, replica, start.into(), out);
+        if let Some(pointer) = replica.required_restart() {
+            if let Some(start) = self.tiering.restarts.start(now.mono, pointer, &mut self.replicas.cache) {
+                self.replace_log(id, replica, start, out);
+            } else {
+                self.replicas.followers.insert(id, Follower::new(replica));
+            }
+            return;
         }
         if let Some(pointer) = replica.pointer() {
             // Only committed records are uploaded or deleted.
@@ -252,6 +257,7 @@ impl Partitions {
                 self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
                 let leads = assignment.state.leader == Some(self.config.broker);
                 let replica = Replica::new(log, assignment.state);
+                self.replicas.lane.mark_dirty(id);
                 if leads {
                     self.begin_leading(now, id, replica, out);
                 } else {

@@ -60,6 +60,12 @@ impl Partitions {
         if !self.tiering.is_active() || self.readiness != Readiness::Ready {
             return;
         }
+        if !self.is_stopping() {
+            for id in self.tiering.restarts.waiting(self.config.broker, &self.replicas) {
+                self.become_leader(now, id, self.replicas.state_of(id).clone(), out);
+            }
+        }
+
         let woken = self.replicas.cache.take_woken(now.mono);
         for id in self.with_tiering(now, out, |tiering, host| tiering.advance(host, &woken)).unwrap_or_default() {
             self.apply_retention(now, id, out);

@@ -6,6 +6,7 @@
 //! | `uploads`, `upload`, `policy` | when and how a leader changes its pointer |
 //! | `eviction` | when a replica deletes segments that are uploaded |
 //! | `replica` | a replica's view of both tiers |
+//! | `restarts` | a new leader that is behind the bucket |
 //! | `collector`, `sweep` | deleting objects that nothing refers to |
 //! | `problems` | what the operator is told |
 //!
@@ -17,6 +18,7 @@ mod eviction;
 mod policy;
 mod problems;
 mod replica;
+mod restarts;
 mod sweep;
 mod upload;
 mod uploads;
@@ -32,6 +34,7 @@ use policy::Pressure;
 use problems::Problems;
 use rand_chacha::ChaCha12Rng;
 pub use replica::Tier;
+use restarts::Restarts;
 use upload::{ExtentsJob, ExtentsRead};
 use uploads::Uploads;
 
@@ -64,6 +67,7 @@ const TICKET: Ticket = Ticket(0);
 pub(super) struct Tiering {
     /// The tiered partitions with a replica on this shard.
     partitions: BTreeSet<PartitionId>,
+    pub restarts: Restarts,
     claim: Claim,
     uploads: Uploads,
     collector: Collector,
@@ -120,6 +124,7 @@ impl Tiering {
         let timeout = config.remote.request_timeout;
         Self {
             partitions: BTreeSet::new(),
+            restarts: Restarts::default(),
             claim: Claim::new(timeout),
             uploads: Uploads::new(timeout),
             collector: Collector::new(timeout),

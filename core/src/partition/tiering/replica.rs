@@ -88,14 +88,14 @@ impl Replica {
         Some(self.log.snapshot_offset(self.pointer()?.end()))
     }
 
-    /// Where this replica must start again before it can lead, if its log does not continue the bucket's.
-    pub(in crate::partition) fn required_restart(&self) -> Option<Offset> {
+    /// The pointer at whose end this replica must start again before it can lead, if its log does not continue there.
+    pub(in crate::partition) fn required_restart(&self) -> Option<&Arc<RemoteLog>> {
         let pointer = self.pointer()?;
         let last = pointer.end().advanced(-1);
         let overlaps = pointer.has_records() && self.log.start_offset() <= last;
         // A crash can undo an eviction, but keep the checkpoint that has dropped the epochs of those records.
         let epochs = self.log.epoch_at(last).zip(pointer.epoch_at(last));
         let diverges = overlaps && epochs.is_some_and(|(local, uploaded)| local != uploaded);
-        (diverges || self.log.end_offset() < pointer.end()).then(|| pointer.end())
+        (diverges || self.log.end_offset() < pointer.end()).then_some(pointer)
     }
 }

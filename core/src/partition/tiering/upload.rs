@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::policy::Expiry;
 use crate::ids::{LeaderEpoch, Offset, PartitionId};
-use crate::log::{Export, Log};
+use crate::log::{Export, Log, uploaded_producers};
 use crate::metadata::remote::{ManifestRef, ObjectId, RemoteLog, Span};
 use crate::remote::cache::{Cache, Miss};
 use crate::remote::extent::Extent;
@@ -48,6 +48,8 @@ pub struct ExtentsJob {
     pub(super) count: u64,
     pub(super) extent_bytes: u64,
     pub(super) now: WallMs,
+    /// Their state before the extents.
+    pub(super) producers: Bytes,
 }
 
 /// The result of an [`ExtentsJob`].
@@ -56,6 +58,8 @@ pub struct ExtentsRead {
     pub(super) upload: UploadId,
     pub(super) reserved_bytes: u64,
     pub(super) extents: io::Result<Vec<Extent>>,
+    /// Their state after the extents.
+    pub(super) producers: Bytes,
 }
 
 impl Upload {
@@ -69,7 +73,7 @@ impl Upload {
     ) -> Result<Self, Miss> {
         let mut upload = Self { number, before: Arc::clone(before), ..Self::default() };
         let Some(root) = before.manifest.root else { return Ok(upload) };
-        upload.root.entries = upload.unpack(now, root, &before.manifest.total, cache)?;
+        upload.root = upload.unpack(now, root, &before.manifest.total, cache)?;
 
         let mut expired = 0;
         while upload.root.entries.get(expired).is_some_and(|oldest| expiry.take(&oldest.span))
@@ -140,23 +144,23 @@ impl Upload {
                 Err(Miss::Failed) => return Ok(false),
                 unpacked => unpacked?,
             };
-            self.root.entries.splice(index..=index, extents);
+            self.root.entries.splice(index..=index, extents.entries);
         }
         Ok(true)
     }
 
-    /// Drops a root or a page, and returns its entries. It may be unreadable if all its records are deleted.
-    fn unpack(&mut self, now: Instant, object: ObjectId, span: &Span, cache: &mut Cache) -> Result<Vec<Entry>, Miss> {
+    /// Drops a root or a page, and returns its contents. It may be unreadable if all its records are deleted.
+    fn unpack(&mut self, now: Instant, object: ObjectId, span: &Span, cache: &mut Cache) -> Result<Manifest, Miss> {
         let load = if self.before.manifest.root == Some(object) { Cache::manifest } else { Cache::page };
-        let entries = match load(cache, now, self.before.id, object) {
+        let contents = match load(cache, now, self.before.id, object) {
             Err(Miss::Failed) if span.end <= self.before.start => {
                 self.needs_sweep = true;
-                Vec::new()
+                Manifest::default()
             }
-            manifest => manifest?.entries.clone(),
+            manifest => Arc::unwrap_or_clone(manifest?),
         };
         self.dropped.push(object);
-        Ok(entries)
+        Ok(contents)
     }
 }
 
@@ -166,7 +170,9 @@ impl ExtentsJob {
     }
 
     pub(super) fn run(mut self) -> ExtentsRead {
-        ExtentsRead { upload: self.upload, reserved_bytes: self.reserved_bytes(), extents: self.read() }
+        let extents = self.read();
+        let producers = uploaded_producers(&self.producers, extents.iter().flatten().flat_map(Extent::headers));
+        ExtentsRead { upload: self.upload, reserved_bytes: self.reserved_bytes(), extents, producers }
     }
 
     fn read(&mut self) -> io::Result<Vec<Extent>> {

@@ -246,9 +246,8 @@ impl Tiering {
 
     pub(super) fn handle_extents(&mut self, host: &mut Host<'_>, read: ExtentsRead) {
         self.uploads.bytes -= read.reserved_bytes;
-        if self.uploads.upload(read.upload).is_none() {
-            return;
-        }
+        let Some(upload) = self.uploads.upload(read.upload) else { return };
+        upload.root.producers = read.producers;
         let (id, _) = read.upload;
         match read.extents {
             // The stable offsets end within their first batch, after DeleteRecords.
@@ -323,7 +322,8 @@ impl Tiering {
 
         match log.export(&host.replicas.disk, offsets, count * extent_bytes) {
             Ok(source) => {
-                let job = ExtentsJob { upload, source, count, extent_bytes, now: host.now.wall };
+                let producers = self.uploads.upload(upload).expect("it has just begun").root.producers.clone();
+                let job = ExtentsJob { upload, source, count, extent_bytes, now: host.now.wall, producers };
                 self.uploads.bytes += job.reserved_bytes();
                 host.submit(TierJob::Extents(job));
             }

@@ -88,7 +88,7 @@ pub use scrub::{Corruption, Scrub, ScrubStep, ScrubStepDone};
 pub use search::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use segment::Segment;
 pub use tail_sync::SyncNeed;
-pub use tiering::{AgeLimit, LogStart};
+pub use tiering::{AgeLimit, LogStart, uploaded_producers};
 use transactions::EndedTransactions;
 pub use transactions::{ProducerTxnStatus, TransactionEnd};
 pub use validate::{AppendError, RecordError, Rejection};

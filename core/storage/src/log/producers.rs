@@ -180,6 +180,15 @@ impl Producers {
         });
     }
 
+    /// Keeps only the `count` producers with the newest batches, and treats their transactions as ended.
+    pub fn retain_newest(&mut self, count: usize) {
+        let mut states: Vec<_> = std::mem::take(self).states.into_iter().collect();
+        states.sort_by_key(|(_, state)| state.batches.back().map(|batch| batch.base_offset));
+        for (id, state) in states.into_iter().rev().take(count) {
+            self.states.insert(id, ProducerState { transaction_start: None, ..state });
+        }
+    }
+
     /// Where the first batch begins that the state rests on; none if there is no producer.
     pub fn first_offset(&self) -> Option<Offset> {
         let first = |state: &ProducerState| {

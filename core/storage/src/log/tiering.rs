@@ -8,11 +8,15 @@ use std::io;
 use bytes::Bytes;
 use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_base::time::WallMs;
+use highwater_wire::records::BatchHeader;
 
 use super::producers::Producers;
 use super::rollback::SNAPSHOT_BYTES_MAX;
 use super::{Log, LogConfig, Segment, names};
 use crate::disk::{Disk, LogPath, read_file};
+
+/// Their state takes up to 48 KiB in each root of a manifest.
+const UPLOADED_PRODUCERS_MAX: usize = 256;
 
 /// Where a new log starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -114,6 +118,24 @@ impl From<Offset> for LogStart {
     fn from(offset: Offset) -> Self {
         Self { offset, producers: Bytes::new() }
     }
+}
+
+/// Continues the state of the most recent producers over uploaded batches, as a [`LogStart`] after them needs it. `before`
+/// is the previous result, and is ignored after a gap.
+///
+/// No transaction is open in it: those of uploaded batches have ended, even if their markers come later.
+pub fn uploaded_producers(before: &[u8], headers: impl Iterator<Item = BatchHeader>) -> Bytes {
+    let mut headers = headers.peekable();
+    let Some(first) = headers.peek() else { return Bytes::copy_from_slice(before) };
+    let mut end = Offset(first.base_offset);
+    let mut producers = Producers::from_bytes(before, end).unwrap_or_default();
+    for header in headers {
+        producers.update(&header, None);
+        end = Offset(header.next_offset());
+    }
+
+    producers.retain_newest(UPLOADED_PRODUCERS_MAX);
+    if producers.is_empty() { Bytes::new() } else { producers.to_bytes(end).into() }
 }
 
 /// The state with which the log in `dir` was created, if it was created at `base` with one.

@@ -1,0 +1,46 @@
+//! New leaders that must start again at the bucket's end, and first need the producers' state from its root.
+//!
+//! Without that state they would append a retried batch that the bucket already has. Until they have it, they remain
+//! followers that do not fetch.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::ids::{BrokerId, PartitionId};
+use crate::log::LogStart;
+use crate::metadata::remote::RemoteLog;
+use crate::partition::replicas::Replicas;
+use crate::remote::cache::Cache;
+use crate::time::Instant;
+
+/// A lost root must not keep a partition offline. By default, Java's producer gives up a batch after this time.
+const WAIT_MAX: Duration = Duration::from_mins(2);
+
+/// See the [module](self).
+#[derive(Default)]
+pub(in crate::partition) struct Restarts {
+    deadlines: BTreeMap<PartitionId, Instant>,
+}
+
+impl Restarts {
+    /// How the new log of such a leader starts, unless it has to wait.
+    pub fn start(&mut self, now: Instant, pointer: &RemoteLog, cache: &mut Cache) -> Option<LogStart> {
+        let mut start = LogStart::from(pointer.end());
+        let Some(root) = pointer.manifest.root.filter(|_| pointer.has_records()) else { return Some(start) };
+        let deadline = *self.deadlines.entry(pointer.id.partition()).or_insert(now + WAIT_MAX);
+        match cache.manifest(now, pointer.id, root) {
+            Ok(root) => start.producers = root.producers.clone(),
+            Err(_) if now < deadline => return None,
+            Err(_) => {}
+        }
+        Some(start)
+    }
+
+    /// The partitions that `broker` still waits to lead.
+    pub fn waiting(&mut self, broker: BrokerId, replicas: &Replicas) -> Vec<PartitionId> {
+        self.deadlines.retain(|id, _| {
+            replicas.followers.get(id).is_some_and(|follower| follower.replica.state.leader == Some(broker))
+        });
+        self.deadlines.keys().copied().collect()
+    }
+}
