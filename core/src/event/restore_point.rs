@@ -1,6 +1,6 @@
 //! The events of the broker that coordinates restore points.
 
-/// See the [module](self).
+/// An event about restore points.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PointEvent {
     /// A restore point is in the bucket, and committed.

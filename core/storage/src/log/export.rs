@@ -20,7 +20,7 @@ use crate::disk::{Disk, Pin};
 /// An aborted transaction's producer, and its offsets up to the marker.
 pub(super) type AbortedRange = (ProducerId, RangeInclusive<Offset>);
 
-/// See the [module](self).
+/// A range of a log that a job reads for an upload.
 #[derive(Clone, Debug)]
 pub struct Export {
     segments: VecDeque<PinnedSegment>,
