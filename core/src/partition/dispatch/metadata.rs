@@ -194,10 +194,7 @@ impl Partitions {
             }
             return;
         }
-        if let Some(pointer) = replica.pointer() {
-            // Only committed records are uploaded or deleted.
-            replica.high_watermark = replica.high_watermark.max(pointer.end());
-        }
+        replica.commit_to_pointer(&self.replicas.disk);
 
         let leader = Leader::new(replica, self.config.broker, self.config.replica_lag_max, now.mono);
         self.replicas.leaders.insert(id, leader);

@@ -83,6 +83,19 @@ impl Replica {
         Ok(blocks.map(|slices| TimestampAnswer::Search(TimestampSearch::before(local, slices, timestamp, start))))
     }
 
+    /// Raises a new leader's high watermark over what is uploaded or deleted, since only committed records are.
+    pub(in crate::partition) fn commit_to_pointer(&mut self, disk: &dyn Disk) {
+        let Some(pointer) = self.pointer().filter(|pointer| pointer.end() > self.high_watermark) else { return };
+        let mut end = pointer.end();
+        // DeleteRecords can end inside a batch. If that is unreadable, its next reader reports the error.
+        if pointer.start > pointer.manifest.total.end
+            && let Ok(Some(batch)) = self.log.batch_around(disk, end)
+        {
+            end = batch.end;
+        }
+        self.high_watermark = end;
+    }
+
     /// Where a follower of this leader starts a new log.
     pub(in crate::partition) fn tail_offset(&self) -> Option<Offset> {
         Some(self.log.snapshot_offset(self.pointer()?.end()))

@@ -4,6 +4,7 @@
 //! that, recovery would treat a missing file as damage.
 
 use std::io;
+use std::ops::Range;
 
 use bytes::BufMut;
 use highwater_base::ids::Offset;
@@ -173,11 +174,20 @@ impl Log {
 
     /// Where the batch begins that holds an offset; the offset itself where none does.
     pub(super) fn batch_of(&self, disk: &dyn Disk, offset: Offset) -> io::Result<Offset> {
+        Ok(self.batch_around(disk, offset)?.map_or(offset, |offsets| offsets.start))
+    }
+
+    /// The offsets of the batch that holds `offset` without beginning there.
+    ///
+    /// # Errors
+    /// The disk fails, or a header is corrupt.
+    pub fn batch_around(&self, disk: &dyn Disk, offset: Offset) -> io::Result<Option<Range<Offset>>> {
         // A batch lies in one segment. Most logs start with a segment, so opening them reads none.
         let around = self.segments.range(..=offset).next_back().filter(|(base, _)| **base < offset);
-        let Some((_, segment)) = around else { return Ok(offset) };
+        let Some((_, segment)) = around else { return Ok(None) };
         let header = Headers::new(disk, segment.file, segment.size).at(segment.locate(disk, offset)?)?;
-        Ok(header.map_or(offset, |header| offset.min(Offset(header.base_offset))))
+        let offsets = header.map(|header| Offset(header.base_offset)..Offset(header.next_offset()));
+        Ok(offsets.filter(|offsets| offsets.start < offset))
     }
 
     /// Deletes the records below `offset`, which the next sync makes durable. Whole segments go with the next
