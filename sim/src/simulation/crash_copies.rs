@@ -81,15 +81,19 @@ fn crash_and_recover(log: &Log, mut copy: SimDisk, death: Death, now: Now) -> Re
         log.flushed_offset()
     };
 
+    let files: Vec<_> = copy.list(&LogPath::root()).into_iter().flatten().map(|entry| entry.name).collect();
     let opened = Log::open(&mut copy, LogPath::root(), log.config().clone(), Offset(0), now);
-    let (recovered, _) = opened.map_err(|error| error.to_string())?;
+    let (recovered, recovery) = opened.map_err(|error| error.to_string())?;
     let end = recovered.end_offset();
     let mut found = stored_batches(&mut copy);
     found.retain(|base, _| (recovered.start_offset()..end).contains(base));
 
     for (base, batch) in written.range(log.start_offset().min(promised)..promised) {
         if found.get(base) != Some(batch) {
-            return Err(format!("the batch at {base} is lost: the log was safe up to {promised}, and ends at {end}"));
+            let (safe, kept) = (log.start_offset()..promised, recovered.start_offset()..end);
+            return Err(format!(
+                "the batch at {base} is lost: {safe:?} was safe, and {kept:?} was recovered from {files:?}: {recovery:?}"
+            ));
         }
     }
     // A retried batch may equal a forged one, if the log has forgotten its producer.
