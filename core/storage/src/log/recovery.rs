@@ -526,7 +526,13 @@ impl Opening {
             segment.note(&header, interval);
             self.next = segment.next;
             self.ended.note(&mut self.producers, &header, scanner.batch(&header));
-            self.epochs.assign(LeaderEpoch(header.partition_leader_epoch), Offset(header.base_offset));
+
+            let epoch = LeaderEpoch(header.partition_leader_epoch);
+            if self.epochs.latest() > Some(epoch) {
+                // They belong to deleted records, or the batch would be misplaced.
+                self.epochs = LeaderEpochs::default();
+            }
+            self.epochs.assign(epoch, Offset(header.base_offset));
         }
         self.recovery.bytes_read += scanner.position() - from;
         if scanner.position() < scanner.len() && !planted::is(Bug::TornTailKept) {
@@ -588,9 +594,11 @@ impl Opening {
         if Offset(base) < segment.next || header.last_offset_delta < 0 {
             return Some(format!("found a batch at offset {base} where offset {} was expected", segment.next));
         }
-        // An older epoch's batch after a newer one is left over from before a truncation.
+        // An older epoch's batch after a newer one is left over from before a truncation. But a log whose records
+        // are all deleted has no epoch, and may continue with those of an uncleanly elected leader.
         let epoch = header.partition_leader_epoch;
-        if self.epochs.epoch_at(Offset(base)).is_some_and(|latest| epoch < latest.0) {
+        let follows_records = self.start.is_none_or(|start| start < segment.next);
+        if follows_records && self.epochs.epoch_at(Offset(base)).is_some_and(|latest| epoch < latest.0) {
             return Some(format!("the batch at offset {base} has the stale leader epoch {epoch}"));
         }
         let fits = segment.relative(Offset(header.next_offset())).is_some() && u32::try_from(segment.size).is_ok();
