@@ -90,7 +90,8 @@ fn crash_and_recover(log: &Log, mut copy: SimDisk, death: Death, now: Now) -> Re
 
     for (base, batch) in written.range(log.start_offset().min(promised)..promised) {
         if found.get(base) != Some(batch) {
-            let (safe, kept) = (log.start_offset()..promised, recovered.start_offset()..end);
+            let safe = log.start_offset()..promised;
+            let kept = recovered.start_offset()..end;
             return Err(format!(
                 "the batch at {base} is lost: {safe:?} was safe, and {kept:?} was recovered from {files:?}: {recovery:?}"
             ));
