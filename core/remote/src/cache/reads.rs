@@ -166,27 +166,34 @@ impl Cache {
             return;
         };
         let mut bytes_left = self.blocks.capacity() / 4 * 3 / self.windows.len() as u64;
+        // A footer takes as long as a block, so footers are loaded a second window ahead.
+        let mut footers_left = 0;
 
         while offset < source.local_start
             && let Ok(Some(extent)) = self.first_extent(now, source, offset, &|_| true)
         {
-            // The footer after the window is loaded too, so that its blocks need not wait for it.
             let footer = self.footer(now, source.log.id, &extent, Need::ReadAhead);
+            let from = std::mem::replace(&mut offset, extent.span.end);
             if blocks_left == 0 || bytes_left == 0 {
-                return;
+                footers_left -= 1;
+                if footers_left <= 0 {
+                    return;
+                }
+                continue;
             }
+
+            footers_left += 1;
             if footer.is_err() {
                 blocks_left -= 1;
                 bytes_left = bytes_left.saturating_sub(extent.span.bytes);
             }
-            for block in footer.iter().flat_map(|footer| footer.blocks_from(offset)).take(blocks_left) {
+            for block in footer.iter().flat_map(|footer| footer.blocks_from(from)).take(blocks_left) {
                 blocks_left -= 1;
                 bytes_left = bytes_left.saturating_sub(block.span.bytes);
                 if bytes_left > 0 {
                     self.block(now, source, &extent, block, Need::ReadAhead).ok();
                 }
             }
-            offset = extent.span.end;
         }
     }
 }
