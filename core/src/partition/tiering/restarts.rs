@@ -44,3 +44,27 @@ impl Restarts {
         self.deadlines.keys().copied().collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Offset;
+    use crate::metadata::remote::ObjectId;
+
+    #[test]
+    fn a_leader_waits_two_minutes_for_the_root_and_then_starts_without_producers() {
+        let mut pointer = RemoteLog::default();
+        pointer.manifest.root = Some(ObjectId::default());
+        pointer.manifest.total.end = 7;
+        let mut cache = Cache::new(1 << 20, Duration::from_secs(30));
+        let mut restarts = Restarts::default();
+        let mut start_after = |seconds| restarts.start(Instant(0) + Duration::from_secs(seconds), &pointer, &mut cache);
+
+        assert!(start_after(0).is_none());
+        assert!(start_after(119).is_none());
+
+        let start = start_after(120).unwrap();
+        assert_eq!(start.offset, Offset(7));
+        assert!(start.producers.is_empty());
+    }
+}
