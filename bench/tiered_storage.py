@@ -28,9 +28,12 @@ POINT_INTERVAL = "remote.storage.restore.point.interval.ms"
 RECORD_BYTES = 1024
 EXTENT_BYTES = 16 << 20
 WAIT_S = 900
+MEMORY = "/dev/shm"
 
 PRODUCE_S = 6
 PRODUCE_PARTITIONS = 6
+# A real store does not share the broker's disk. Memory is the only other device that every machine has.
+STORE_PLACES = {"in memory": MEMORY, "on the broker's disk": None}
 READ_BYTES = 3e9
 READ_DELAY_S = 0.1
 CONNECTIONS = (16, 64)
@@ -116,13 +119,14 @@ class Produced:
 def produce(scale: float, pairs: int) -> None:
     seconds = math.ceil(scale * PRODUCE_S)
     rows = []
-    for store in ("Folder", "MinIO"):
-        rounds = [produce_round(side, seconds) for _ in range(pairs) for side in (None, store)]
+    for (place, parent), store in product(STORE_PLACES.items(), ("Folder", "MinIO")):
+        rounds = [produce_round(side, parent, seconds) for _ in range(pairs) for side in (None, store)]
         sides = (rounds[1::2], rounds[::2])
         rates = comparison([[each.mb_per_s for each in side] for side in sides], digits=0)
         _, sustained = comparison([[each.sustained_mb_per_s for each in side] for side in sides], digits=0)
         costs, _ = comparison([[each.broker_s_per_gb for each in side] for side in sides], digits=2)
-        rows.append((store, *rates, sustained, costs, f"{median(each.store_s_per_gb for each in sides[0]):.2f}"))
+        store_cost = median(each.store_s_per_gb for each in sides[0])
+        rows.append((f"{store} {place}", *rates, sustained, costs, f"{store_cost:.2f}"))
 
     print_head("Store", "MiB/s: tiered; untiered", "Ratio", "Ratio until uploaded", "Broker CPU, s per GB",
                "MinIO's CPU, s per GB")
@@ -130,9 +134,9 @@ def produce(scale: float, pairs: int) -> None:
         print_row(*row)
 
 
-def produce_round(store: str | None, seconds: int) -> Produced:
-    with scratch() as directory, ExitStack() as stack:
-        broker = Broker(directory / "broker")
+def produce_round(store: str | None, store_parent: str | None, seconds: int) -> Produced:
+    with scratch() as broker_directory, scratch(store_parent) as directory, ExitStack() as stack:
+        broker = Broker(broker_directory / "broker")
         minio = stack.enter_context(Minio(directory)) if store == "MinIO" else None
         if store:
             broker.configure(*bucket_settings(minio.http_port) if minio else [folder_setting(directory)])
@@ -229,7 +233,7 @@ def extents(scale: float, _pairs: int) -> None:
 
 def extents_row(wanted: float, extent_bytes: int) -> tuple[str, ...]:
     """Each record is a batch, and so an extent if those are tiny. A million fsyncs would take too long on a disk."""
-    with scratch("/dev/shm") as directory:
+    with scratch(MEMORY) as directory:
         broker = Broker(directory / "broker", folder_setting(directory), f"remote.storage.extent.bytes={extent_bytes}",
                         "remote.storage.delete.delay.ms=0", f"{POINT_INTERVAL}=0")
         with broker:
