@@ -173,7 +173,9 @@ impl Follower {
     /// Whether a consumer can read here.
     pub(super) fn admit(&self, target: &FetchTarget) -> Result<(), ErrorCode> {
         let may_be_tiered = self.replica.state.tier.is_some() && target.offset < self.replica.log.start_offset();
-        if target.leader_only || target.replica.is_some() || may_be_tiered {
+        // Such a replica would report uploaded offsets as out of range, or serve records that the bucket has replaced.
+        let is_behind_bucket = self.replica.required_restart().is_some();
+        if target.leader_only || target.replica.is_some() || may_be_tiered || is_behind_bucket {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let (high_watermark, end) = (self.replica.high_watermark, self.replica.log.end_offset());
