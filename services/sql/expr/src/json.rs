@@ -14,7 +14,7 @@ use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, IgnoredAny, Ma
 use serde_json::value::RawValue;
 use smallvec::SmallVec;
 
-pub use self::flat::FlatReader;
+pub use self::flat::{Cell, FlatReader};
 use crate::logical::ConnectSchema;
 use crate::value::{self, Text};
 use crate::{Value, cast};

@@ -27,6 +27,22 @@ pub struct FlatReader {
     is_exact: bool,
 }
 
+/// A value that may borrow from its record.
+#[derive(Debug, Default)]
+pub enum Cell<'a> {
+    /// NULL.
+    #[default]
+    Null,
+    /// An `INT`.
+    Int(i32),
+    /// A `BIGINT`.
+    BigInt(i64),
+    /// A `STRING`.
+    Text(&'a str),
+    /// A value of any type, also of those above.
+    Owned(Value),
+}
+
 #[derive(Clone)]
 struct Column {
     position: usize,
@@ -62,8 +78,20 @@ impl FlatReader {
 
     /// The columns of a document, or `None` if it needs [`Typed::read`].
     pub fn read(&self, bytes: &[u8]) -> Option<Vec<Value>> {
-        let mut cursor = Cursor { bytes, at: 0 };
         let mut values: Vec<_> = (0..self.width).map(|_| Value::Null).collect();
+        self.visit(
+            bytes,
+            #[inline(always)]
+            |position, cell| fill(&mut values[position], cell.into_value()),
+        )?;
+        Some(values)
+    }
+
+    /// Passes each field of a document that has a column to `put`, with the position of that column. After `None`, the
+    /// caller must drop what it has got.
+    #[inline(always)]
+    pub fn visit<'a>(&self, bytes: &'a [u8], mut put: impl FnMut(usize, Cell<'a>)) -> Option<()> {
+        let mut cursor = Cursor { bytes, at: 0 };
         let mut filled = 0_u128;
 
         cursor.take(b'{')?;
@@ -78,7 +106,7 @@ impl FlatReader {
                 Some(column) if filled & (1 << column.position) != 0 => return None,
                 Some(column) => {
                     filled |= 1 << column.position;
-                    self.read_value(&mut cursor, &column.ty, &mut values[column.position])?;
+                    put(column.position, self.read_value(&mut cursor, &column.ty)?);
                 }
                 None => cursor.skip_value()?,
             }
@@ -87,7 +115,7 @@ impl FlatReader {
             }
         }
         cursor.take(b'}')?;
-        cursor.peek().is_none().then_some(values)
+        cursor.peek().is_none().then_some(())
     }
 
     #[inline(always)]
@@ -99,21 +127,32 @@ impl FlatReader {
     }
 
     #[inline(always)]
-    fn read_value(&self, cursor: &mut Cursor<'_>, ty: &Type, value: &mut Value) -> Option<()> {
+    fn read_value<'a>(&self, cursor: &mut Cursor<'a>, ty: &Type) -> Option<Cell<'a>> {
         let is_quoted = cursor.peek()? == b'"';
-        match ty {
-            Type::BigInt if let Some(number) = cursor.integer() => fill(value, Value::Int64(number)),
-            Type::Int if let Some(number) = cursor.integer() => fill(value, Value::Int32(number.try_into().ok()?)),
-            Type::String if is_quoted && let Some(text) = cursor.string() => {
-                fill(value, Value::String(text.to_owned()))
-            }
+        Some(match ty {
+            Type::BigInt if let Some(number) = cursor.integer() => Cell::BigInt(number),
+            Type::Int if let Some(number) = cursor.integer() => Cell::Int(number.try_into().ok()?),
+            Type::String if is_quoted && let Some(text) = cursor.string() => Cell::Text(text),
             _ => {
                 let typed = Typed { ty, schema: None, is_exact: self.is_exact };
                 let raw = cursor.raw_value()?;
-                *value = typed.read_plain(raw.get()).or_else(|| typed.read_scalar(raw).ok())?;
+                Cell::Owned(typed.read_plain(raw.get()).or_else(|| typed.read_scalar(raw).ok())?)
             }
+        })
+    }
+}
+
+impl Cell<'_> {
+    /// The same value, without the borrow.
+    #[inline(always)]
+    pub fn into_value(self) -> Value {
+        match self {
+            Self::Null => Value::Null,
+            Self::Int(number) => Value::Int32(number),
+            Self::BigInt(number) => Value::Int64(number),
+            Self::Text(text) => Value::String(text.to_owned()),
+            Self::Owned(value) => value,
         }
-        Some(())
     }
 }
 
