@@ -8,6 +8,8 @@ mod group;
 mod join;
 mod lookup;
 mod memory;
+mod ranges;
+mod relation;
 mod scan;
 
 use std::cell::{Cell, RefCell};
@@ -20,12 +22,17 @@ use highwater_sql_expr::{Compiled, Context, Expr, Value};
 use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::Stats;
 
+pub use self::conditions::{Comparison, Restriction};
 use self::memory::{Held, Memory};
+pub use self::ranges::{RangeReader, Ranges};
+pub use self::relation::{Attribute, Decoder, Origin, Relation};
 use crate::plan::{Operation, Step};
 use crate::planner::{BatchPlan, Wanted};
 use crate::topology::explode;
 use crate::{Catalog, Counts, Observer, Output, Platform, Settings};
 
+/// What the processing log calls a plain SELECT.
+const QUERY_ID: &str = "transient";
 /// The rows or pairs of rows between two looks at the client.
 const PROGRESS_ROWS: u32 = 4096;
 /// What a row takes in a hash table or a vector, beyond its values.
@@ -62,7 +69,7 @@ pub(crate) fn run(
         platform,
         catalog,
         context: platform.services().context(),
-        observer: Observer::new("transient", plan.root.id + 1),
+        observer: Observer::new(QUERY_ID, plan.root.id + 1),
         output: RefCell::new(output),
         memory: Memory::new(settings.memory_bytes, platform.reserve_memory()),
         ticks: Cell::new(0),
@@ -76,16 +83,10 @@ pub(crate) fn run(
     }
     _ = execution.run(&plan.root, &mut |row| execution.output.borrow_mut().row(&row, false).and(MORE))?;
 
-    execution.observer.summarize(&Stats::default());
-    let counts = execution.observer.counts(&Stats::default());
-    let entries = execution.observer.take_entries();
-    if let Some(first) = entries.first() {
-        let message =
-            format!("{} records could not be read, and were skipped. The first: {}", counts.errors(), first.message);
-        execution.output.borrow_mut().warn(&message);
+    if let Some(warning) = execution.observer.log_skipped(platform) {
+        execution.output.borrow_mut().warn(&warning);
     }
-    platform.log(entries);
-    Ok(counts)
+    Ok(execution.observer.counts(&Stats::default()))
 }
 
 impl Execution<'_> {

@@ -98,8 +98,7 @@ impl Codec {
         if self.width == 0 {
             return Ok(Vec::new());
         }
-        if let Some(reader) = &self.flat_reader
-            && !may_be_envelope(bytes)
+        if let Some(reader) = self.flat_reader_for(bytes)
             && let Some(columns) = reader.read(bytes)
         {
             return Ok(columns);
@@ -112,6 +111,12 @@ impl Codec {
             }
             value => vec![value; self.width],
         })
+    }
+
+    /// The fast path, if it may be tried on these bytes.
+    #[inline]
+    pub fn flat_reader_for(&self, bytes: &[u8]) -> Option<&FlatReader> {
+        self.flat_reader.as_ref().filter(|_| !may_be_envelope(bytes))
     }
 
     /// Whether bytes that [`decode`](Self::decode) rejects are well-formed, and only do not fit inferred columns.

@@ -27,12 +27,16 @@ pub(crate) fn of_topic(platform: &dyn Platform, name: &Name) -> Result<Option<So
     let topics = platform.topics(None)?;
     let by_name: BTreeMap<_, _> = topics.iter().map(|topic| (topic.0.clone(), topic)).collect();
     let Ok((topic, info)) = catalog::find(&by_name, name, "topic") else { return Ok(None) };
+    of_sample(platform, &name.text, topic, info.partitions).map(Some)
+}
 
-    let sample = topics::sample(platform, topic, info.partitions, Edge::Newest)?;
+/// The same for a topic that is known to exist.
+pub(crate) fn of_sample(platform: &dyn Platform, name: &str, topic: &str, partitions: i32) -> Result<Source> {
+    let sample = topics::sample(platform, topic, partitions, Edge::Newest)?;
     let keys: Vec<_> = sample.iter().filter_map(|(_, record)| record.key.as_deref()).collect();
     let values: Vec<_> = sample.iter().filter_map(|(_, record)| record.value.as_deref()).collect();
 
-    let mut source = Source::new(&name.text, topic, info.partitions);
+    let mut source = Source::new(name, topic, partitions);
     if !keys.is_empty() {
         add_columns(&mut source, Part::Key, of_bytes(&keys, Part::Key));
     }
@@ -43,7 +47,7 @@ pub(crate) fn of_topic(platform: &dyn Platform, name: &Name) -> Result<Option<So
     let reserved = [Part::Key.column_name(), ROWTIME, ROWPARTITION, ROWOFFSET];
     fields.retain(|(name, _)| !reserved.contains(&name.to_uppercase().as_str()));
     add_columns(&mut source, Part::Value, (format, fields));
-    Ok(Some(source))
+    Ok(source)
 }
 
 /// The format and the columns of a registered schema.

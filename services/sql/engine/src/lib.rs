@@ -4,6 +4,7 @@
 //! * `topology` runs a plan on Streams, for persistent and push queries. `batch` runs it up to the present end of its
 //!   topics.
 //! * [`Session`] executes statements, and changes the [`Catalog`] by [`Change`]s.
+//! * A [`Relation`] lets another executor read a source.
 //! * [`Sandbox`] is a platform in memory.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -39,6 +40,7 @@ pub use highwater_sql_expr::{Environment, Value};
 pub use highwater_sql_syntax::{Error, Piece, Result, Type};
 
 pub use self::access::{Authority, Owner, Permission};
+pub use self::batch::{Attribute, Comparison, Decoder, Origin, RangeReader, Ranges, Relation, Restriction};
 pub use self::catalog::{Catalog, Change, PersistentQuery};
 pub use self::chains::Chain;
 pub use self::codec::Registry;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_client_machine::partition_of_key;
 use highwater_serdes::SerdeError;
+use highwater_sql_expr::json::Cell;
 use highwater_sql_expr::value::{self, is_null};
 use highwater_sql_expr::{TimePattern, Value};
 use highwater_sql_syntax::ast::Role;
@@ -41,6 +42,8 @@ pub(crate) struct Reader {
     fields: Vec<Field>,
     /// Stands for `fields` if all of them are in the value.
     selection: Option<Selection>,
+    /// Whether a row is exactly the values in use, in their order.
+    is_plain: bool,
     time: Option<(Field, Option<TimePattern>)>,
 }
 
@@ -108,14 +111,14 @@ impl Reader {
             value: Codec::new(source, Part::Value, Some(&used), registry)?,
             fields,
             selection: positions.as_deref().and_then(Selection::new),
+            is_plain: time.is_none() && positions.is_some_and(|positions| positions.is_sorted()),
             time: time.map(|(at, pattern)| (Field::of(layout[at].2, &used), pattern)),
         })
     }
 
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Decoded> {
-        let has_key = self.key_width > 0 || self.window.is_some();
-        let key = if has_key { self.key(record.key.as_deref())? } else { Vec::new() };
+        let key = if self.has_key() { self.key(record.key.as_deref())? } else { Vec::new() };
         let Some(bytes) = &record.value else { return Ok(Decoded { key, row: None, timestamp: record.timestamp }) };
         let mut values = decode(&self.value, Part::Value, bytes)?;
 
@@ -140,6 +143,33 @@ impl Reader {
             Field::Offset => Value::Int64(record.offset),
         });
         Ok(Decoded { row: Some(row.collect()), key, timestamp })
+    }
+
+    /// Like [`read`](Self::read), but plain JSON needs no allocation. The cells must be NULL, and stay so unless the
+    /// result is true.
+    pub fn read_cells<'a>(&self, partition: i32, record: &'a RawRecord, cells: &mut [Cell<'a>]) -> Result<bool> {
+        if self.is_plain
+            && let Some(bytes) = &record.value
+            && let Some(reader) = self.value.flat_reader_for(bytes)
+        {
+            if self.has_key() {
+                self.key(record.key.as_deref())?;
+            }
+            if reader.visit(bytes, |position, cell| cells[position] = cell).is_some() {
+                return Ok(true);
+            }
+            cells.fill_with(Cell::default);
+        }
+
+        let Some(row) = self.read(partition, record)?.row else { return Ok(false) };
+        for (cell, value) in cells.iter_mut().zip(row) {
+            *cell = Cell::Owned(value);
+        }
+        Ok(true)
+    }
+
+    fn has_key(&self) -> bool {
+        self.key_width > 0 || self.window.is_some()
     }
 
     /// The key's columns, and the bounds of its window.

@@ -73,6 +73,21 @@ impl Sandbox {
         sandbox.follow(catalog).map(|()| sandbox)
     }
 
+    /// Creates sandboxes on any thread that have its present catalog and records. Their queries are paused.
+    pub fn copier(&self) -> impl Fn() -> Self + Send + Sync + use<> {
+        let services = self.services.clone();
+        let topics = self.state.borrow().topics.clone();
+        let mut catalog = self.catalog();
+        for query in Arc::make_mut(&mut catalog).queries.values_mut() {
+            Arc::make_mut(query).is_paused = true;
+        }
+
+        move || {
+            let state = State { catalog: Arc::clone(&catalog), topics: topics.clone(), ..State::default() };
+            Self { services: services.clone(), state: RefCell::new(state) }
+        }
+    }
+
     /// The changes of the last statement that had any.
     pub fn submitted(&self) -> Vec<Change> {
         self.state.borrow().submitted.clone()

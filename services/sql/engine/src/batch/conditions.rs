@@ -6,6 +6,7 @@ use highwater_sql_expr::value::{compare, integer};
 use highwater_sql_expr::{Compiled, Context, Expr, Function, Op, Value};
 use highwater_sql_syntax::Type;
 
+use crate::Source;
 use crate::source::Slot;
 
 /// Each operator, its meaning, and its meaning with the operands swapped.
@@ -27,12 +28,29 @@ struct Condition<'a> {
     values: Vec<Value>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Comparison {
+/// A comparison between a column of a [`Relation`](super::Relation) and constants of its type.
+#[derive(Clone, Debug)]
+pub struct Restriction {
+    /// The position of the column.
+    pub column: usize,
+    /// How it compares.
+    pub comparison: Comparison,
+    /// The constants.
+    pub values: Vec<Value>,
+}
+
+/// How a column compares with constants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Comparison {
+    /// `=` or `IN`.
     OneOf,
+    /// `<`.
     Below,
+    /// `<=`.
     AtMost,
+    /// `>`.
     Above,
+    /// `>=`.
     AtLeast,
 }
 
@@ -50,6 +68,16 @@ impl<'a> Conditions<'a> {
             }
         }
         Self(conditions)
+    }
+
+    pub fn of_restrictions(restrictions: &[Restriction], source: &'a Source) -> Self {
+        let layout = source.layout();
+        let condition = |restriction: &Restriction| Condition {
+            slot: layout[restriction.column].2,
+            comparison: restriction.comparison,
+            values: restriction.values.clone(),
+        };
+        Self(restrictions.iter().map(condition).collect())
     }
 
     /// The values of which a column must have one.

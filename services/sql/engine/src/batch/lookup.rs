@@ -11,12 +11,12 @@ use highwater_sql_syntax::ast::{Role, Shape};
 use highwater_sql_syntax::{Error, Result};
 use highwater_streams_engine::{self as streams, Query, Rows};
 
+use super::Row;
 use super::conditions::Conditions;
-use super::{Execution, Row};
 use crate::plan::{Aggregation, Operation, Step};
 use crate::source::Slot;
 use crate::topology::{self, Accumulators, Key, RESULT_STORE};
-use crate::{Plan, Platform, Source};
+use crate::{Catalog, Plan, Platform, Source};
 
 /// With more keys, the topic is read instead.
 const KEYS_MAX: usize = 1000;
@@ -59,46 +59,45 @@ impl Plan {
     }
 }
 
-impl Execution<'_> {
-    /// `None` if the topic must be read: no store has the table, the whole key is not given, or a pseudocolumn is used.
-    pub(super) fn look_up(
-        &self,
-        source: &Source,
-        slots: &[Slot<'_>],
-        conditions: &Conditions<'_>,
-    ) -> Result<Option<Vec<Row>>> {
-        let key_width = source.columns_in(&Role::Key).len();
-        let Some(keys) = keys(key_width, conditions) else { return Ok(None) };
+/// `None` if the topic must be read: no store has the table, the whole key is not given, or a pseudocolumn is used.
+pub(super) fn look_up(
+    platform: &dyn Platform,
+    catalog: &Catalog,
+    source: &Source,
+    slots: &[Slot<'_>],
+    conditions: &Conditions<'_>,
+) -> Result<Option<Vec<Row>>> {
+    let key_width = source.columns_in(&Role::Key).len();
+    let Some(keys) = keys(key_width, conditions) else { return Ok(None) };
 
-        let Some(query) = self.catalog.creating_query(&source.name).filter(|query| !query.is_paused) else {
-            return Ok(None);
-        };
-        if self.platform.is_suspended(&query.id) {
-            return Ok(None);
-        }
-
-        let Ok(plan) = query.plan() else { return Ok(None) };
-        let Some(sink) = &plan.sink else { return Ok(None) };
-        let has_store = sink.is_materialized || plan.last_aggregation().is_some();
-        if !has_store || !slots.iter().all(|slot| matches!(slot, Slot::Key(_) | Slot::Value(_))) {
-            return Ok(None);
-        }
-
-        // `WINDOWSTART` follows the key's own columns.
-        let starts = conditions.bounds(Slot::Key(key_width));
-        let lookup = Lookup { platform: self.platform, context: &self.context, query: &query.id, plan: &plan, starts };
-        let mut rows = Vec::new();
-        for parts in keys {
-            let key = plan.layout.key_encoding.key_of(&parts, sink.is_materialized);
-            if key.is_none() {
-                continue;
-            }
-
-            let Some(found) = lookup.find(&parts, &key)? else { return Ok(None) };
-            rows.extend(found.iter().map(|found| select(found, slots, &sink.values)));
-        }
-        Ok(Some(rows))
+    let Some(query) = catalog.creating_query(&source.name).filter(|query| !query.is_paused) else {
+        return Ok(None);
+    };
+    if platform.is_suspended(&query.id) {
+        return Ok(None);
     }
+
+    let Ok(plan) = query.plan() else { return Ok(None) };
+    let Some(sink) = &plan.sink else { return Ok(None) };
+    let has_store = sink.is_materialized || plan.last_aggregation().is_some();
+    if !has_store || !slots.iter().all(|slot| matches!(slot, Slot::Key(_) | Slot::Value(_))) {
+        return Ok(None);
+    }
+
+    // `WINDOWSTART` follows the key's own columns.
+    let starts = conditions.bounds(Slot::Key(key_width));
+    let lookup = Lookup { platform, context: &platform.services().context(), query: &query.id, plan: &plan, starts };
+    let mut rows = Vec::new();
+    for parts in keys {
+        let key = plan.layout.key_encoding.key_of(&parts, sink.is_materialized);
+        if key.is_none() {
+            continue;
+        }
+
+        let Some(found) = lookup.find(&parts, &key)? else { return Ok(None) };
+        rows.extend(found.iter().map(|found| select(found, slots, &sink.values)));
+    }
+    Ok(Some(rows))
 }
 
 impl Lookup<'_> {

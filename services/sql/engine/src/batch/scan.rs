@@ -1,24 +1,22 @@
-//! Reads a source up to its present end. Conditions on partition, offset and time limit what is fetched.
+//! Reads a source up to its present end.
 
-use std::collections::HashMap;
-use std::ops::{ControlFlow, Range};
+use std::collections::{BTreeMap, HashMap};
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use highwater_base::time::WallMs;
-use highwater_client_machine::Position;
 use highwater_sql_expr::Expr;
 use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result};
-use highwater_streams_engine::RawRecord;
+use highwater_streams_engine::{RawRecord, Stats};
 
 use super::conditions::Conditions;
-use super::{Execution, Flow, Held, MORE, ROW_BYTES, Sink, each, identity};
+use super::lookup::look_up;
+use super::ranges::{RangeReader, Ranges, ranges};
+use super::{Execution, Flow, Held, MORE, QUERY_ID, ROW_BYTES, Sink, each, identity};
 use crate::observer::Stage;
 use crate::records::{Reader, RecordError};
-use crate::source::Slot;
-use crate::topics::partition_count;
-use crate::{Polled, Source};
+use crate::{Observer, Platform, Source};
 
 /// The last record of each key of a table, with its partition.
 struct LastRecords<'a> {
@@ -38,15 +36,15 @@ impl Execution<'_> {
         let layout = source.layout();
         let slots: Vec<_> = columns.iter().map(|at| layout[*at].2).collect();
         let conditions = Conditions::of(test, &slots, &self.context);
-        if let Some(rows) = self.look_up(source, &slots, &conditions)? {
+        if let Some(rows) = look_up(self.platform, self.catalog, source, &slots, &conditions)? {
             return each(rows, sink);
         }
 
         let reader = Reader::new(source, columns, false, &self.platform.services().registry)?;
-        let ranges = self.ranges(source, &conditions)?;
+        let ranges = ranges(self.platform, source, &conditions, &mut BTreeMap::new())?;
         let mut emit = |partition, record: RawRecord| match reader.read(partition, &record) {
             Ok(decoded) => decoded.row.map_or(MORE, &mut *sink),
-            Err(error) => self.skip(step, &source.topic, partition, record.offset, &error),
+            Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),
         };
         if source.kind == SourceKind::Stream {
             return self.read(&source.topic, ranges, &mut emit);
@@ -56,7 +54,7 @@ impl Execution<'_> {
         _ = self.read(&source.topic, ranges, &mut |partition, record| match reader.key(record.key.as_deref()) {
             Ok(key) if key.iter().all(is_null) || !conditions.admit_key(&key) => MORE,
             Ok(key) => last.add(identity(&key), partition, record).and(MORE),
-            Err(error) => self.skip(step, &source.topic, partition, record.offset, &error),
+            Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),
         })?;
 
         let mut records: Vec<_> = last.by_key.into_values().collect();
@@ -64,69 +62,53 @@ impl Execution<'_> {
         each(records, |(partition, record)| emit(partition, record))
     }
 
-    /// Reports an unreadable record, or fails if the record is not at fault.
-    fn skip(&self, step: usize, topic: &str, partition: i32, offset: i64, error: &RecordError) -> Flow {
-        let message = format_args!("offset {offset} of {topic}-{partition}: {error}");
-        if !error.is_skippable() {
-            return Err(Error::new(message));
-        }
-        self.observer.report(step, Stage::Reading(topic.to_owned(), error.part), &message);
-        MORE
-    }
-
-    /// The partitions and offsets to read. A table needs all records of a partition, whatever their offsets and times.
-    fn ranges(&self, source: &Source, conditions: &Conditions<'_>) -> Result<Vec<(i32, Range<i64>)>> {
-        let all = 0..partition_count(self.platform, &source.topic)?;
-        let partitions: Vec<_> = all.filter(|partition| conditions.admit_partition((*partition).into())).collect();
-
-        let is_stream = source.kind == SourceKind::Stream;
-        let from = match conditions.bounds(Slot::Time) {
-            [time @ (1..), _] if is_stream && source.timestamp.is_none() => Position::Timestamp(WallMs(time)),
-            _ => Position::Earliest,
-        };
-        let starts = self.platform.offsets(&source.topic, &partitions, from)?;
-        let ends = self.platform.offsets(&source.topic, &partitions, Position::Latest)?;
-
-        let [first, last] = if is_stream { conditions.bounds(Slot::Offset) } else { [0, i64::MAX] };
-        let offsets =
-            starts.into_iter().zip(ends).map(|(start, end)| start.max(first)..end.min(last.saturating_add(1)));
-        Ok(partitions.into_iter().zip(offsets).filter(|(_, offsets)| !offsets.is_empty()).collect())
-    }
-
-    fn read(
-        &self,
-        topic: &str,
-        mut unread: Vec<(i32, Range<i64>)>,
-        visit: &mut dyn FnMut(i32, RawRecord) -> Flow,
-    ) -> Flow {
-        let starts: Vec<_> = unread.iter().map(|(partition, offsets)| (topic, *partition, offsets.start)).collect();
-        let mut feed = self.platform.consume(&starts)?;
-        let total = unread.iter().map(|(_, offsets)| offsets.end.abs_diff(offsets.start)).sum();
-
-        let mut done = 0;
-        while done < total {
-            self.progress.set((done, total));
+    fn read(&self, topic: &str, ranges: Ranges, visit: &mut dyn FnMut(i32, RawRecord) -> Flow) -> Flow {
+        let mut reader = RangeReader::new(self.platform, topic, ranges)?;
+        while !reader.has_ended() {
+            self.progress.set(reader.progress());
             self.report_progress()?;
-            let (index, records, next) = match feed.poll()? {
-                Polled::Records(index, records, next) => (index, records, next),
-                Polled::Idle => continue,
-                Polled::End => break,
-            };
-
-            let (partition, offsets) = &mut unread[index];
-            let reached = next.clamp(offsets.start, offsets.end);
-            done += reached.abs_diff(offsets.start);
-            offsets.start = reached;
-            if offsets.is_empty() {
-                feed.pause(index, true);
-            }
-
-            let wanted = records.into_iter().filter(|record| record.offset < offsets.end);
-            if each(wanted, |record| visit(*partition, record))?.is_break() {
+            if let Some((partition, records)) = reader.poll()?
+                && each(records, |record| visit(partition, record))?.is_break()
+            {
                 return Ok(ControlFlow::Break(()));
             }
         }
         MORE
+    }
+}
+
+impl Observer {
+    /// Reports an unreadable record, or fails if the record is not at fault.
+    pub(super) fn skip(
+        &self,
+        step: usize,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+        error: &RecordError,
+    ) -> Result<()> {
+        let message = format_args!("offset {offset} of {topic}-{partition}: {error}");
+        if !error.is_skippable() {
+            return Err(Error::new(message));
+        }
+        self.report(step, Stage::Reading(topic.to_owned(), error.part), &message);
+        Ok(())
+    }
+
+    /// One for the scans of a plain SELECT that has no plan of this crate.
+    pub fn of_scans() -> Self {
+        Self::new(QUERY_ID, 1)
+    }
+
+    /// Writes the skipped records of a plain SELECT to the processing log, and returns a warning if there are any.
+    pub fn log_skipped(&self, platform: &dyn Platform) -> Option<String> {
+        self.summarize(&Stats::default());
+        let count = self.counts(&Stats::default()).errors();
+        let entries = self.take_entries();
+        let warning =
+            format!("{count} records could not be read, and were skipped. The first: {}", entries.first()?.message);
+        platform.log(entries);
+        Some(warning)
     }
 }
 

@@ -1,0 +1,174 @@
+//! A source for an executor outside this crate, with the permissions, seeks, lookups and formats of a plain SELECT.
+//!
+//! Invariant: all scans of one [`Relation`] end at the same offsets, so both sides of a self-join have the same rows.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use highwater_sql_expr::Value;
+use highwater_sql_expr::json::Cell;
+use highwater_sql_expr::value::is_null;
+use highwater_sql_syntax::ast::{Name, SourceKind};
+use highwater_sql_syntax::{Result, Span, Type};
+use highwater_streams_engine::RawRecord;
+
+use super::conditions::{Conditions, Restriction};
+use super::identity;
+use super::lookup::look_up;
+use super::ranges::{Ranges, ranges};
+use crate::records::{Reader, RecordError};
+use crate::source::Slot;
+use crate::{Catalog, Observer, Platform, Source, inference};
+
+/// A stream, a table or a topic, for one statement.
+#[derive(Debug)]
+pub struct Relation {
+    source: Arc<Source>,
+    /// The catalog that has declared it.
+    catalog: Option<Arc<Catalog>>,
+    ends: Mutex<BTreeMap<i32, i64>>,
+}
+
+/// A column of a source.
+#[derive(Clone, Debug)]
+pub struct Attribute {
+    /// Its name.
+    pub name: String,
+    /// Its type. The nested fields of an undeclared topic have the names that its records have.
+    pub ty: Type,
+    /// Where its values come from.
+    pub origin: Origin,
+}
+
+/// Where the values of a column come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// A record's key.
+    Key,
+    /// A bound of the key's window, in milliseconds.
+    Window,
+    /// A record's value or headers.
+    Value,
+    /// The pseudocolumn with a record's time, in milliseconds.
+    Time,
+    /// The pseudocolumn with a record's partition or offset.
+    Position,
+}
+
+/// Decodes some columns of a relation, and reports the records that are unreadable.
+pub struct Decoder<'a> {
+    topic: &'a str,
+    reader: Reader,
+    conditions: Conditions<'a>,
+    observer: &'a Observer,
+}
+
+impl Source {
+    /// All its columns. The pseudocolumns come last.
+    pub fn attributes(&self) -> Vec<Attribute> {
+        let key_width = self.key_types().len() - self.window.map_or(0, |_| 2);
+        let attribute = |(name, ty, slot): (&str, &Type, Slot<'_>)| {
+            let ty = match (slot, &self.value.inferred) {
+                (Slot::Value(at), Some(fields)) => &fields[at].1,
+                _ => ty,
+            };
+            let origin = match slot {
+                Slot::Key(at) if at < key_width => Origin::Key,
+                Slot::Key(_) => Origin::Window,
+                Slot::Value(_) | Slot::Headers | Slot::Header(_) => Origin::Value,
+                Slot::Time => Origin::Time,
+                Slot::Partition | Slot::Offset => Origin::Position,
+            };
+            Attribute { name: name.to_owned(), ty: ty.clone(), origin }
+        };
+        self.layout().into_iter().map(attribute).collect()
+    }
+
+    /// Whether its columns come from a sample of its topic.
+    pub fn is_inferred(&self) -> bool {
+        self.value.inferred.is_some()
+    }
+}
+
+#[expect(clippy::missing_errors_doc, reason = "each fails if the platform is unavailable or rejects the caller")]
+impl Relation {
+    /// A source of the catalog, if the caller may see it.
+    pub fn declared(platform: &dyn Platform, catalog: &Arc<Catalog>, name: &str) -> Result<Self> {
+        let source = catalog.visible_source(platform, &Name { text: name.to_owned(), span: Span::default() })?;
+        Ok(Self { source: Arc::clone(source), catalog: Some(Arc::clone(catalog)), ends: Mutex::default() })
+    }
+
+    /// A topic, with columns from the registry or from its last records.
+    pub fn inferred(platform: &dyn Platform, topic: &str, partitions: i32) -> Result<Self> {
+        let source = inference::of_sample(platform, topic, topic, partitions)?;
+        Ok(Self { source: Arc::new(source), catalog: None, ends: Mutex::default() })
+    }
+
+    /// Its source.
+    pub fn source(&self) -> &Source {
+        &self.source
+    }
+
+    /// Whether only the last record of each key is a row.
+    pub fn is_table(&self) -> bool {
+        self.source.kind == SourceKind::Table
+    }
+
+    /// The rows of some keys, from the state of the query that writes it. `None` if its topic must be read.
+    pub fn look_up(
+        &self,
+        platform: &dyn Platform,
+        columns: &[usize],
+        restrictions: &[Restriction],
+    ) -> Result<Option<Vec<Vec<Value>>>> {
+        let Some(catalog) = &self.catalog else { return Ok(None) };
+        let layout = self.source.layout();
+        let slots: Vec<_> = columns.iter().map(|at| layout[*at].2).collect();
+        look_up(platform, catalog, &self.source, &slots, &Conditions::of_restrictions(restrictions, &self.source))
+    }
+
+    /// The offsets that may have rows within the restrictions.
+    pub fn ranges(&self, platform: &dyn Platform, restrictions: &[Restriction]) -> Result<Ranges> {
+        let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
+        ranges(platform, &self.source, &Conditions::of_restrictions(restrictions, &self.source), &mut ends)
+    }
+
+    /// A decoder for the columns at some distinct positions.
+    pub fn decoder<'a>(
+        &'a self,
+        platform: &dyn Platform,
+        columns: &[usize],
+        restrictions: &[Restriction],
+        observer: &'a Observer,
+    ) -> Result<Decoder<'a>> {
+        Ok(Decoder {
+            topic: &self.source.topic,
+            reader: Reader::new(&self.source, columns, false, &platform.services().registry)?,
+            conditions: Conditions::of_restrictions(restrictions, &self.source),
+            observer,
+        })
+    }
+}
+
+#[expect(clippy::missing_errors_doc, reason = "each fails if a record is unreadable without being at fault")]
+impl Decoder<'_> {
+    /// Fills cells that are NULL. They stay so, and the result is false, if the record has no value or is unreadable.
+    #[inline]
+    pub fn row<'a>(&self, partition: i32, record: &'a RawRecord, cells: &mut [Cell<'a>]) -> Result<bool> {
+        let outcome = self.reader.read_cells(partition, record, cells);
+        outcome.or_else(|error| self.skip(partition, record, &error).and(Ok(false)))
+    }
+
+    /// Bytes that are equal for equal keys. `None` if the key is NULL, unreadable or outside the restrictions.
+    pub fn key(&self, partition: i32, record: &RawRecord) -> Result<Option<Vec<u8>>> {
+        match self.reader.key(record.key.as_deref()) {
+            Ok(key) if key.iter().all(is_null) || !self.conditions.admit_key(&key) => Ok(None),
+            Ok(key) => Ok(Some(identity(&key))),
+            Err(error) => self.skip(partition, record, &error).and(Ok(None)),
+        }
+    }
+
+    fn skip(&self, partition: i32, record: &RawRecord, error: &RecordError) -> Result<()> {
+        self.observer.skip(0, self.topic, partition, record.offset, error)
+    }
+}
