@@ -1,0 +1,44 @@
+//! Who runs a statement, with which settings and limits.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use highwater_sql_engine::Platform;
+
+/// The name of the database that has this dialect.
+pub const DATABASE: &str = "highwater_pg";
+
+/// Creates a platform with the caller's credentials. Each thread of a statement needs its own.
+pub type Caller = Arc<dyn Fn() -> Box<dyn Platform> + Send + Sync>;
+
+/// What a statement is planned and run with.
+#[derive(Clone)]
+pub struct Context {
+    /// Whose permissions it has.
+    pub caller: Caller,
+    /// The value of `current_user`. It grants nothing.
+    pub user: String,
+    /// The session's run-time parameters, by their names in lower case.
+    pub settings: Arc<BTreeMap<String, String>>,
+    /// What it may use.
+    pub limits: Limits,
+}
+
+/// What the operator allows one statement.
+#[derive(Clone, Debug)]
+pub struct Limits {
+    /// The memory of its operators.
+    pub memory_bytes: usize,
+    /// The size of its spill files.
+    pub spill_bytes: u64,
+    /// The folder for those files.
+    pub spill_folder: PathBuf,
+}
+
+impl Context {
+    /// The session's time zone: an IANA name, or an offset such as `+09:00`.
+    pub(crate) fn time_zone(&self) -> &str {
+        self.settings.get("timezone").map_or("UTC", String::as_str)
+    }
+}

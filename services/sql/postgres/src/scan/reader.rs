@@ -1,0 +1,205 @@
+//! The threads that fetch and decode the partitions of a scan.
+//!
+//! Invariants:
+//! * A scan ends without an error only if each of its threads has sent all its rows.
+//! * The threads start when the first batch is wanted, and end soon after their stream is dropped.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryPool};
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::prelude::SessionConfig;
+use futures::{Stream, TryStreamExt as _, stream};
+use highwater_sql_engine::{Decoder, Observer, Platform, RangeReader, Ranges};
+use highwater_sql_expr::json::Cell;
+use highwater_streams_engine::RawRecord;
+use tokio::sync::mpsc;
+
+use super::batch::BatchBuilder;
+use super::{Scan, latest, positions_of, schema_of};
+use crate::error::contain;
+use crate::relations::{Column, audit};
+use crate::{Caller, Result, SqlState};
+
+const THREADS_MAX: usize = 8;
+/// A thread has a connection of its own, which pays off only for so many offsets.
+const THREAD_OFFSETS_MIN: u64 = 20_000;
+/// The memory that is charged for a thread's fetch and batches. It also bounds the threads of a user.
+const THREAD_BYTES: usize = 2 << 20;
+/// The threads of a scan take at most this fraction of the statement's memory.
+const MEMORY_DIVISOR: usize = 16;
+const STACK_BYTES: usize = 8 << 20;
+/// The bytes of records after which a batch ends, however few rows it has.
+const BATCH_BYTES_MAX: usize = 1 << 20;
+
+/// What the scans of one execution share.
+pub(crate) struct Readers {
+    caller: Caller,
+    observer: Observer,
+    /// The offsets that were read, and all of the scans that have begun.
+    done: AtomicU64,
+    total: AtomicU64,
+}
+
+/// One thread of a scan.
+struct Reader {
+    readers: Arc<Readers>,
+    scan: Scan,
+    builder: BatchBuilder,
+    batch_rows_max: usize,
+    batch_bytes: usize,
+    output: mpsc::Sender<Result<RecordBatch>>,
+}
+
+impl Readers {
+    pub fn new(caller: Caller) -> Self {
+        Self { caller, observer: Observer::of_scans(), done: AtomicU64::new(0), total: AtomicU64::new(0) }
+    }
+
+    pub fn of(config: &SessionConfig) -> Arc<Self> {
+        config.get_extension().expect("a cursor adds its readers to the configuration")
+    }
+
+    pub fn platform(&self) -> Box<dyn Platform> {
+        (self.caller)()
+    }
+
+    pub fn progress(&self) -> (u64, u64) {
+        (self.done.load(Ordering::Relaxed), self.total.load(Ordering::Relaxed))
+    }
+
+    /// Logs the records that were skipped since the last call, and returns a warning about them.
+    pub fn take_warning(&self) -> Option<String> {
+        self.observer.log_skipped(&*self.platform())
+    }
+}
+
+/// The rows of a stream, or the changes of a table. They have `columns`, which begin with those of the scan.
+pub(super) fn batches(scan: Scan, columns: Vec<Column>, context: &Arc<TaskContext>) -> SendableRecordBatchStream {
+    let schema = schema_of(&columns);
+    let context = Arc::clone(context);
+    let batches = stream::once(async move { start(&scan, &columns, &context) }).try_flatten();
+    Box::pin(RecordBatchStreamAdapter::new(schema, batches.err_into()))
+}
+
+fn start(
+    scan: &Scan,
+    columns: &[Column],
+    context: &TaskContext,
+) -> Result<impl Stream<Item = Result<RecordBatch>> + use<>> {
+    let readers = Readers::of(context.session_config());
+    readers.total.fetch_add(scan.offset_count(), Ordering::Relaxed);
+    let (output, mut receiver) = mpsc::channel(1);
+
+    for ranges in divide(scan, &**context.memory_pool()) {
+        let memory = MemoryConsumer::new("a scan").register(context.memory_pool());
+        memory.try_grow(THREAD_BYTES)?;
+        let mut reader = Reader {
+            readers: Arc::clone(&readers),
+            scan: Scan { ranges, ..scan.clone() },
+            builder: BatchBuilder::new(columns),
+            batch_rows_max: context.session_config().batch_size(),
+            batch_bytes: 0,
+            output: output.clone(),
+        };
+
+        let run = move || {
+            let _memory = memory;
+            if let Err(error) = contain(|| reader.run()) {
+                _ = reader.output.blocking_send(Err(error));
+            }
+        };
+        let spawned = thread::Builder::new().name("scan".to_owned()).stack_size(STACK_BYTES).spawn(run);
+        spawned
+            .map_err(|error| SqlState::INSUFFICIENT_RESOURCES.error(format_args!("cannot start a thread: {error}")))?;
+    }
+    Ok(stream::poll_fn(move |task| receiver.poll_recv(task)))
+}
+
+/// The ranges of each thread.
+fn divide(scan: &Scan, pool: &dyn MemoryPool) -> Vec<Ranges> {
+    let mut count = thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
+    count = count.min((scan.offset_count() / THREAD_OFFSETS_MIN) as usize);
+    if let MemoryLimit::Finite(bytes) = pool.memory_limit() {
+        count = count.min(bytes / MEMORY_DIVISOR / THREAD_BYTES);
+    }
+    count = count.max(1).min(scan.ranges.len());
+    (0..count).map(|first| scan.ranges.iter().skip(first).step_by(count).cloned().collect()).collect()
+}
+
+impl Reader {
+    fn run(&mut self) -> Result<()> {
+        let readers = Arc::clone(&self.readers);
+        let relation = Arc::clone(&self.scan.relation);
+        let source = relation.source();
+        let platform = readers.platform();
+        let positions = positions_of(&self.scan.columns);
+        let decoder = relation.decoder(&*platform, &positions, &self.scan.restrictions, &readers.observer)?;
+
+        let mut fetcher = RangeReader::new(&*platform, &source.topic, self.scan.ranges.clone())?;
+        while !fetcher.has_ended() && !self.output.is_closed() {
+            let (done_before, _) = fetcher.progress();
+            let fetched = fetcher.poll().inspect_err(|error| audit(&*platform, &source.name, error))?;
+            readers.done.fetch_add(fetcher.progress().0 - done_before, Ordering::Relaxed);
+
+            match fetched {
+                Some((partition, records)) if relation.is_table() => self.add_changes(&decoder, partition, &records)?,
+                Some((partition, records)) => self.add_rows(&decoder, partition, &records)?,
+                None => {}
+            }
+        }
+        self.flush()
+    }
+
+    fn add_rows(&mut self, decoder: &Decoder<'_>, partition: i32, records: &[RawRecord]) -> Result<()> {
+        let mut cells: Vec<_> = self.scan.columns.iter().map(|_| Cell::Null).collect();
+        for record in records {
+            if decoder.row(partition, record, &mut cells)? {
+                self.push(record, &mut cells)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves out the records that a later one of the same fetch replaces.
+    fn add_changes(&mut self, decoder: &Decoder<'_>, partition: i32, records: &[RawRecord]) -> Result<()> {
+        let mut cells = Vec::new();
+        let mut keys = HashSet::with_capacity(records.len());
+        for record in records.iter().rev() {
+            let Some(key) = decoder.key(partition, record)?.map(bytes::Bytes::from) else { continue };
+            if keys.insert(key.clone()) {
+                cells.resize_with(self.scan.columns.len(), Cell::default);
+                let has_row = decoder.row(partition, record, &mut cells)?;
+                cells.extend(latest::version(key, partition, record, has_row));
+                self.push(record, &mut cells)?;
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn push(&mut self, record: &RawRecord, cells: &mut [Cell<'_>]) -> Result<()> {
+        self.builder.push(cells)?;
+        let parts = [&record.key, &record.value].into_iter().chain(record.headers.iter().map(|(_, value)| value));
+        self.batch_bytes += parts.flatten().map(|part| part.len()).sum::<usize>();
+
+        if self.builder.rows() >= self.batch_rows_max || self.batch_bytes >= BATCH_BYTES_MAX {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.batch_bytes = 0;
+        if self.builder.rows() > 0 {
+            // If nobody reads any more, the loop in `run` ends.
+            _ = self.output.blocking_send(Ok(self.builder.finish()?));
+        }
+        Ok(())
+    }
+}
