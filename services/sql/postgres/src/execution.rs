@@ -1,8 +1,7 @@
-//! Runs a plan, on the thread that asks for its rows.
+//! Runs a plan.
 //!
 //! Invariants:
-//! * Operators run only inside [`Cursor::next`]. So a statement takes one core besides its scans, and a client that
-//!   does not read holds up only itself.
+//! * The operators of a statement have one thread of their own, so a client that does not read holds up only itself.
 //! * An error, a panic or a drop of the cursor releases the statement's memory, spill files and threads.
 //!
 //! Hash joins do not spill. A statement that runs out of memory before its first row starts again with merge joins and
@@ -11,23 +10,25 @@
 mod joins;
 mod memory;
 mod spill;
+mod worker;
 
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use datafusion::arrow::array::RecordBatch;
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::execution::disk_manager::DiskManagerBuilder;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
-use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder};
-use datafusion::logical_expr::LogicalPlan;
-use datafusion::physical_plan::execute_stream;
-use futures::TryStreamExt as _;
-use tokio::runtime::{Builder, Runtime};
+use datafusion::execution::{SessionState, SessionStateBuilder};
+use datafusion::logical_expr::{Expr, LogicalPlan};
 
 use self::joins::JoinRule;
 use self::memory::Memory;
 use self::spill::Spills;
+pub(crate) use self::worker::spawn;
+use self::worker::{StopSignal, Worker};
 use crate::error::contain;
 use crate::scan::Readers;
 use crate::{Context, Result, SqlState};
@@ -36,6 +37,8 @@ use crate::{Context, Result, SqlState};
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// The rows of a batch in each attempt. A merge of spilled runs holds several batches, so wide rows need small ones.
 const BATCH_ROWS: [usize; 3] = [8192, 1024, 32];
+/// The copies of constants in one batch.
+const CONSTANT_BYTES_MAX: usize = 64 << 20;
 /// A sort keeps this fraction of the statement's memory for its merge.
 const MERGE_DIVISOR: usize = 128;
 
@@ -46,15 +49,10 @@ pub struct Cursor {
     plan: LogicalPlan,
     readers: Arc<Readers>,
     /// `None` after the end or an error.
-    running: Option<Running>,
+    worker: Option<Worker>,
     attempt: usize,
     has_returned_rows: bool,
     reported_at: Instant,
-}
-
-struct Running {
-    batches: SendableRecordBatchStream,
-    runtime: Runtime,
 }
 
 impl Cursor {
@@ -65,12 +63,12 @@ impl Cursor {
             state,
             plan,
             readers: Arc::new(Readers::new(Arc::clone(&context.caller))),
-            running: None,
+            worker: None,
             attempt: 0,
             has_returned_rows: false,
             reported_at: Instant::now(),
         };
-        cursor.running = Some(cursor.start()?);
+        cursor.worker = Some(cursor.start()?);
         Ok(cursor)
     }
 
@@ -81,11 +79,11 @@ impl Cursor {
     /// The query or `progress` fails. The cursor has then ended.
     pub fn next(&mut self, progress: &mut dyn FnMut(u64, u64) -> Result<()>) -> Result<Option<RecordBatch>> {
         loop {
-            match contain(|| self.wait(progress)) {
+            match self.wait(progress) {
                 Err(error) if error.state == SqlState::OUT_OF_MEMORY && self.may_restart() => {
                     self.attempt += 1;
                     self.readers = Arc::new(Readers::new(Arc::clone(&self.context.caller)));
-                    self.running = Some(contain(|| self.start())?);
+                    self.worker = Some(contain(|| self.start())?);
                 }
                 outcome => return outcome,
             }
@@ -101,19 +99,20 @@ impl Cursor {
         !self.has_returned_rows && self.attempt + 1 < BATCH_ROWS.len()
     }
 
-    fn start(&self) -> Result<Running> {
+    fn start(&self) -> Result<Worker> {
         let mut config = self.state.config().clone().with_extension(Arc::clone(&self.readers));
-        config = config.with_target_partitions(1).with_batch_size(BATCH_ROWS[self.attempt]);
+        config = config.with_target_partitions(1).with_batch_size(self.batch_rows()?);
         let options = config.options_mut();
         options.optimizer.enable_dynamic_filter_pushdown = false;
         options.optimizer.enable_join_dynamic_filter_pushdown = false;
         options.execution.sort_spill_reservation_bytes = self.context.limits.memory_bytes / MERGE_DIVISOR;
 
+        let signal = StopSignal::default();
         let mut rules = self.state.physical_optimizers().to_vec();
         if self.attempt > 0 {
-            rules.insert(0, Arc::new(JoinRule::Merge));
+            rules.insert(0, Arc::new(JoinRule::Merge(signal.clone())));
         }
-        rules.push(Arc::new(JoinRule::Yield));
+        rules.push(Arc::new(JoinRule::Interrupt(signal.clone())));
 
         let state = SessionStateBuilder::new_from_existing(self.state.clone())
             .with_config(config)
@@ -122,11 +121,20 @@ impl Cursor {
             .build();
         // Planning blocks on the brokers, which is not allowed inside a runtime.
         let plan = futures::executor::block_on(state.query_planner().create_physical_plan(&self.plan, &state))?;
+        Worker::start(plan, state.task_ctx(), signal)
+    }
 
-        let runtime = Builder::new_current_thread().enable_time().event_interval(1).build();
-        let runtime = runtime.map_err(|error| SqlState::INSUFFICIENT_RESOURCES.error(error))?;
-        let _entered = runtime.enter();
-        Ok(Running { batches: execute_stream(plan, state.task_ctx())?, runtime })
+    /// DataFusion copies a constant to each row of a batch, without asking for the memory.
+    fn batch_rows(&self) -> Result<usize> {
+        let mut bytes = 1;
+        let mut add = |expr: &Expr| {
+            if let Some(constant) = expr.as_literal() {
+                bytes += constant.size() - size_of_val(constant);
+            }
+            Ok(TreeNodeRecursion::Continue)
+        };
+        self.plan.apply_with_subqueries(|step| step.apply_expressions(|expr| expr.apply(&mut add)))?;
+        Ok((CONSTANT_BYTES_MAX / bytes).clamp(1, BATCH_ROWS[self.attempt]))
     }
 
     fn resources(&self) -> Result<Arc<RuntimeEnv>> {
@@ -141,7 +149,7 @@ impl Cursor {
     }
 
     fn wait(&mut self, progress: &mut dyn FnMut(u64, u64) -> Result<()>) -> Result<Option<RecordBatch>> {
-        let Some(mut running) = self.running.take() else { return Ok(None) };
+        let Some(worker) = self.worker.take() else { return Ok(None) };
         loop {
             if self.reported_at.elapsed() >= PROGRESS_INTERVAL {
                 self.reported_at = Instant::now();
@@ -149,14 +157,11 @@ impl Cursor {
                 progress(done, total)?;
             }
 
-            let next = async { tokio::time::timeout(PROGRESS_INTERVAL, running.batches.try_next()).await };
-            let Ok(outcome) = running.runtime.block_on(next) else { continue };
-            let Some(batch) = outcome? else { return Ok(None) };
-            if batch.num_rows() > 0 {
-                self.has_returned_rows = true;
-                self.running = Some(running);
-                return Ok(Some(batch));
-            }
+            let Poll::Ready(next) = worker.poll(PROGRESS_INTERVAL) else { continue };
+            let Some(batch) = next.transpose()? else { return Ok(None) };
+            self.has_returned_rows = true;
+            self.worker = Some(worker);
+            return Ok(Some(batch));
         }
     }
 }

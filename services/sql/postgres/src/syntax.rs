@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{Expr, ObjectName, Query, Statement, Visit as _, Visitor};
+use datafusion::sql::sqlparser::ast::{Expr, Query, Statement, TableFactor, Visit as _, Visitor};
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
@@ -68,13 +68,18 @@ fn check_tokens(tokens: &[TokenWithSpan]) -> Result<()> {
     let mut nesting = 0_usize;
     let mut set_operations = 0;
     let mut count = 0;
-    for token in tokens {
-        match &token.token {
-            Token::Whitespace(_)
-            | Token::Comma
-            | Token::Number(..)
-            | Token::SingleQuotedString(_)
-            | Token::Placeholder(_) => continue,
+    let mut subscripts = 0;
+    let mut previous = &Token::EOF;
+    for token in tokens.iter().map(|token| &token.token).filter(|token| !matches!(token, Token::Whitespace(_))) {
+        // A chain such as `a[1][2]` or `(a).b.c` is flat in the syntax tree, but not in a plan or a type.
+        match (std::mem::replace(&mut previous, token), token) {
+            (Token::RBracket, Token::LBracket) | (_, Token::Period) => subscripts += 1,
+            (Token::RBracket | Token::Word(_), _) => subscripts = 0,
+            _ => {}
+        }
+
+        match token {
+            Token::Comma | Token::Number(..) | Token::SingleQuotedString(_) | Token::Placeholder(_) => continue,
             Token::LParen | Token::LBracket => nesting += 1,
             Token::RParen | Token::RBracket => nesting = nesting.saturating_sub(1),
             Token::Word(word)
@@ -85,7 +90,7 @@ fn check_tokens(tokens: &[TokenWithSpan]) -> Result<()> {
             _ => {}
         }
         count += 1;
-        if nesting > NESTING_MAX {
+        if nesting + subscripts > NESTING_MAX {
             return Err(too_deep());
         }
     }
@@ -143,7 +148,8 @@ impl Visitor for Size {
         ControlFlow::Continue(())
     }
 
-    fn pre_visit_relation(&mut self, name: &ObjectName) -> ControlFlow<Error> {
+    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<Error> {
+        let TableFactor::Table { name, .. } = factor else { return self.add_sources(1) };
         let name = name.0.last().and_then(|part| part.as_ident()).map(|name| name.value.to_lowercase());
         self.add_sources(name.and_then(|name| self.named_sources.get(&name).copied()).unwrap_or(1))
     }

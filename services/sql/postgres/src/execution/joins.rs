@@ -1,15 +1,24 @@
-//! Changes to the joins of a physical plan.
+//! Makes the joins of a physical plan spill, and end when their statement does.
 
+use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::compute::SortOptions;
+use datafusion::arrow::datatypes::{FieldRef, Schema};
 use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult as _, TreeNode as _};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
-use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
-use datafusion::physical_plan::joins::{HashJoinExec, SortMergeJoinExec};
+use datafusion::physical_plan::joins::utils::JoinFilter;
+use datafusion::physical_plan::joins::{
+    HashJoinExec, NestedLoopJoinExec, NestedLoopJoinExecBuilder, SortMergeJoinExec,
+};
+use datafusion::physical_plan::{ColumnarValue, ExecutionPlan, PhysicalExpr};
+
+use super::worker::StopSignal;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -17,23 +26,31 @@ type Plan = Arc<dyn ExecutionPlan>;
 pub(super) enum JoinRule {
     /// Replaces hash joins with merge joins, which spill. DataFusion chooses those only for several threads. This must
     /// be the first rule, since later ones add the sorts.
-    Merge,
-    /// Lets each join yield. DataFusion yields only in scans, and a join can work for hours on a few of their batches.
-    Yield,
+    Merge(StopSignal),
+    /// DataFusion yields only in scans, and a join can work for hours on a few of their batches. With this rule a join
+    /// yields between its own batches, and its filter checks the signal, in case that it rejects all pairs.
+    Interrupt(StopSignal),
+}
+
+/// A join's filter that fails after the signal.
+#[derive(Debug)]
+struct Interruptible {
+    test: Arc<dyn PhysicalExpr>,
+    signal: StopSignal,
 }
 
 impl PhysicalOptimizerRule for JoinRule {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
         match self {
-            Self::Merge => plan.transform_up(merging).data(),
-            Self::Yield => plan.transform_up(|plan| Ok(yielding(plan))).data(),
+            Self::Merge(signal) => plan.transform_up(|plan| merge(plan, signal)).data(),
+            Self::Interrupt(signal) => plan.transform_up(|plan| interrupt(plan, signal)).data(),
         }
     }
 
     fn name(&self) -> &str {
         match self {
-            Self::Merge => "MergeJoins",
-            Self::Yield => "YieldInJoins",
+            Self::Merge(_) => "MergeJoins",
+            Self::Interrupt(_) => "InterruptJoins",
         }
     }
 
@@ -42,27 +59,84 @@ impl PhysicalOptimizerRule for JoinRule {
     }
 }
 
-fn merging(plan: Plan) -> Result<Transformed<Plan>> {
+impl Interruptible {
+    fn wrap(filter: Option<&JoinFilter>, signal: &StopSignal) -> Option<JoinFilter> {
+        let filter = filter?;
+        let test = Self { test: Arc::clone(filter.expression()), signal: signal.clone() };
+        Some(JoinFilter::new(Arc::new(test), filter.column_indices().to_vec(), Arc::clone(filter.schema())))
+    }
+}
+
+impl PhysicalExpr for Interruptible {
+    fn return_field(&self, schema: &Schema) -> Result<FieldRef> {
+        self.test.return_field(schema)
+    }
+
+    fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
+        self.signal.check()?;
+        self.test.evaluate(batch)
+    }
+
+    fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {
+        vec![&self.test]
+    }
+
+    fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn PhysicalExpr>>) -> Result<Arc<dyn PhysicalExpr>> {
+        Ok(Arc::new(Self { test: children.remove(0), signal: self.signal.clone() }))
+    }
+
+    fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.test.fmt_sql(f)
+    }
+}
+
+impl fmt::Display for Interruptible {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.test, f)
+    }
+}
+
+impl PartialEq for Interruptible {
+    fn eq(&self, other: &Self) -> bool {
+        self.test.eq(&other.test)
+    }
+}
+
+impl Eq for Interruptible {}
+
+impl Hash for Interruptible {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.test.hash(state);
+    }
+}
+
+fn merge(plan: Plan, signal: &StopSignal) -> Result<Transformed<Plan>> {
     // Only the hash join treats NULL as `NOT IN` needs it.
     let Some(join) = plan.downcast_ref::<HashJoinExec>().filter(|join| !join.null_aware) else {
         return Ok(Transformed::no(plan));
     };
-    let merge = SortMergeJoinExec::try_new(
+    let merging = SortMergeJoinExec::try_new(
         Arc::clone(join.left()),
         Arc::clone(join.right()),
         join.on().to_vec(),
-        join.filter().cloned(),
+        Interruptible::wrap(join.filter(), signal),
         *join.join_type(),
         vec![SortOptions::default(); join.on().len()],
         join.null_equality(),
     )?;
-    Ok(Transformed::yes(Arc::new(merge)))
+    Ok(Transformed::yes(Arc::new(merging)))
 }
 
-fn yielding(plan: Plan) -> Transformed<Plan> {
+fn interrupt(mut plan: Plan, signal: &StopSignal) -> Result<Transformed<Plan>> {
     if plan.children().len() < 2 {
-        Transformed::no(plan)
-    } else {
-        Transformed::yes(Arc::new(CooperativeExec::new(plan)))
+        return Ok(Transformed::no(plan));
     }
+
+    if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
+        plan = join.builder().with_filter(Interruptible::wrap(join.filter(), signal)).build_exec()?;
+    } else if let Some(join) = plan.downcast_ref::<NestedLoopJoinExec>() {
+        let filter = Interruptible::wrap(join.filter(), signal);
+        plan = Arc::new(NestedLoopJoinExecBuilder::from(join).with_filter(filter).build()?);
+    }
+    Ok(Transformed::yes(Arc::new(CooperativeExec::new(plan))))
 }

@@ -23,8 +23,9 @@ use tokio::sync::mpsc;
 use super::batch::BatchBuilder;
 use super::{Scan, latest, positions_of, schema_of};
 use crate::error::contain;
+use crate::execution::spawn;
 use crate::relations::{Column, audit};
-use crate::{Caller, Result, SqlState};
+use crate::{Caller, Result};
 
 const THREADS_MAX: usize = 8;
 /// A thread has a connection of its own, which pays off only for so many offsets.
@@ -33,7 +34,6 @@ const THREAD_OFFSETS_MIN: u64 = 20_000;
 const THREAD_BYTES: usize = 2 << 20;
 /// The threads of a scan take at most this fraction of the statement's memory.
 const MEMORY_DIVISOR: usize = 16;
-const STACK_BYTES: usize = 8 << 20;
 /// The bytes of records after which a batch ends, however few rows it has.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
@@ -108,15 +108,12 @@ fn start(
             output: output.clone(),
         };
 
-        let run = move || {
+        spawn("scan", move || {
             let _memory = memory;
             if let Err(error) = contain(|| reader.run()) {
                 _ = reader.output.blocking_send(Err(error));
             }
-        };
-        let spawned = thread::Builder::new().name("scan".to_owned()).stack_size(STACK_BYTES).spawn(run);
-        spawned
-            .map_err(|error| SqlState::INSUFFICIENT_RESOURCES.error(format_args!("cannot start a thread: {error}")))?;
+        })?;
     }
     Ok(stream::poll_fn(move |task| receiver.poll_recv(task)))
 }
