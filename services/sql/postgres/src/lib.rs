@@ -4,6 +4,7 @@
 //! * `dialect` and `functions` give PostgreSQL's meaning to what DataFusion lacks or does differently.
 //! * `relations` and `scan` read streams, tables and topics into Arrow. `catalog` describes them.
 //! * `execution` runs a query as a [`Cursor`], within its memory and spill limits.
+//! * `session` has the state of a connection, and `types` the formats of values.
 //!
 //! Invariants:
 //! * A statement has PostgreSQL's result or fails, apart from the differences that the manual lists.
@@ -18,6 +19,7 @@ mod functions;
 mod planning;
 mod relations;
 mod scan;
+mod session;
 mod syntax;
 mod types;
 
@@ -25,4 +27,6 @@ pub use self::context::{Caller, Context, DATABASE, Limits};
 pub use self::error::{Error, Result, SqlState};
 pub use self::execution::Cursor;
 pub use self::planning::Query;
+pub use self::session::{Binding, Client, Column, Completion, Scope, Session, Status, is_complete, split};
 pub use self::syntax::parse;
+pub use self::types::{PgType, read_numeric, write_numeric};
