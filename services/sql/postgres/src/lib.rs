@@ -26,6 +26,7 @@ mod types;
 pub use self::context::{Caller, Context, DATABASE, Limits};
 pub use self::error::{Error, Result, SqlState};
 pub use self::execution::Cursor;
+pub use self::functions::function_names;
 pub use self::planning::Query;
 pub use self::session::{Binding, Client, Column, Completion, Scope, Session, Status, is_complete, split};
 pub use self::syntax::parse;

@@ -97,7 +97,6 @@ fn new_state(context: &Context, catalog: &Catalog) -> SessionState {
     builder.file_formats().take();
     builder.table_factories().take();
     dialect::install(&mut builder, context);
-    functions::install(&mut builder, context);
     catalog.install(&mut builder);
     builder.build()
 }

@@ -127,7 +127,8 @@ fn string(text: &str, base: &BaseType) -> Result<String> {
             let digits = output::hex(&uuid_bytes(text).ok_or_else(invalid)?);
             [&digits[..8], &digits[8..12], &digits[12..16], &digits[16..20], &digits[20..]].join("-")
         }
-        "json" | "jsonb" => {
+        "jsonb" => crate::functions::normalize_jsonb(text)?,
+        "json" => {
             serde_json::from_str::<serde::de::IgnoredAny>(text).map_err(|_| invalid())?;
             text.to_owned()
         }
