@@ -25,6 +25,7 @@ use highwater_sql_engine::{
     Access, Action, Authority, Catalog, Change, Error, Feed, LogEntry, NewTopic, Permission, Platform, QueryStatus,
     Reservation, Result, ServerPlatform, Services, TopicInfo,
 };
+use highwater_sql_postgres::Caller;
 use highwater_streams_engine::{Query, RawRecord, Rows};
 
 pub(crate) use self::context::Context;
@@ -64,6 +65,19 @@ impl Brokers {
             session: SessionCache::default(),
             server: OnceCell::new(),
         }
+    }
+
+    /// Creates platforms like this one, for the other threads of a statement.
+    pub fn factory(&self) -> Caller {
+        let context = Arc::clone(&self.context);
+        let cluster = Arc::clone(&self.cluster);
+        let identity = self.identity.clone();
+        let audit = self.audit.clone();
+        let memory = self.memory.clone();
+        Arc::new(move || {
+            let brokers = Self::new(&context, Arc::clone(&cluster), identity.clone());
+            Box::new(Self { audit: audit.clone(), memory: memory.clone(), ..brokers })
+        })
     }
 
     pub fn cluster_id(&self) -> Result<Option<String>> {

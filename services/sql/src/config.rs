@@ -11,6 +11,7 @@ use highwater_platform::URL_KEY;
 use highwater_program::failure::{Failure, invalid};
 use highwater_service_join::Membership;
 use highwater_sql_engine::{PROPERTIES, Settings, Venue};
+use highwater_sql_postgres::Limits;
 use highwater_sql_syntax::did_you_mean;
 use highwater_text::properties;
 use highwater_text::text_file;
@@ -24,6 +25,7 @@ const BOOTSTRAP: &str = "bootstrap.servers";
 const BOOTSTRAP_VARIABLE: &str = "HIGHWATER_BOOTSTRAP";
 const CONFIG_VARIABLE: &str = "HIGHWATER_CLIENT_CONFIG";
 const CONNECT_VARIABLE: &str = "HIGHWATER_CONNECT";
+const SPILL_FOLDER: &str = "highwater.query.spill.dir";
 const USER_MEMORY: &str = "highwater.user.memory.bytes";
 pub(crate) const REGISTRY_AS_CALLER: &str = "highwater.registry.as.caller";
 pub(crate) const DEFAULT_CONNECT: &str = "http://127.0.0.1:8083";
@@ -83,8 +85,14 @@ pub(crate) const KEYS: &[Key] = &[
     Key::text(
         "highwater.query.memory.bytes",
         "268435456",
-        "The memory of one plain SELECT or push query. With more it fails.",
+        "The memory of one plain SELECT or push query. With more it fails, or spills in PostgreSQL's dialect.",
     ),
+    Key::text(
+        SPILL_FOLDER,
+        "",
+        "The folder for spill files. By default the state folder, or the temporary folder for a shell.",
+    ),
+    Key::text("highwater.query.spill.bytes", "17179869184", "The spill files of one query. With more it fails."),
     Key::text(
         USER_MEMORY,
         "auto",
@@ -93,7 +101,7 @@ pub(crate) const KEYS: &[Key] = &[
     Key::text(
         "highwater.statements.max",
         "100",
-        "The running statements, push queries and PostgreSQL connections of one user. At most 255.",
+        "The running statements, push queries, PostgreSQL connections and cursors of one user. At most 255.",
     ),
     Key::text(
         "security.protocol",
@@ -279,6 +287,20 @@ impl Config {
             memory_bytes: self.parsed("highwater.query.memory.bytes")?,
             venue,
             properties: properties.collect(),
+        })
+    }
+
+    /// The limits of a statement in PostgreSQL's dialect.
+    pub fn limits(&self, default_spill_folder: PathBuf) -> Result<Limits, Failure> {
+        let spill_folder = match self.text(SPILL_FOLDER) {
+            "" => default_spill_folder,
+            path if Path::new(path).is_dir() => path.into(),
+            path => return Err(invalid(format_args!("{SPILL_FOLDER}: {path} is not a folder"))),
+        };
+        Ok(Limits {
+            memory_bytes: self.parsed("highwater.query.memory.bytes")?,
+            spill_bytes: self.parsed("highwater.query.spill.bytes")?,
+            spill_folder,
         })
     }
 

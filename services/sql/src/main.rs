@@ -9,6 +9,7 @@ mod audit;
 mod brokers;
 mod cluster;
 mod config;
+mod dialect;
 #[cfg(test)]
 mod manual;
 mod permissions;

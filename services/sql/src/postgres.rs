@@ -1,13 +1,16 @@
-//! PostgreSQL's protocol, version 3.0. Each connection has a thread, and a session.
+//! PostgreSQL's protocol, version 3.0. Each connection has a thread, and a session. The name of its database
+//! chooses the dialect: `native` serves PostgreSQL's, and `connection` ksqlDB's.
 //!
 //! The password is that of a Kafka user. It is checked again for each statement, as it is for each HTTP request.
 //!
 //! Source: the chapter "Frontend/Backend Protocol" of PostgreSQL's manual.
-//! Deliberately absent: COPY and transactions. `BEGIN` and `COMMIT` are accepted, but each statement takes effect at
-//! once, and `ROLLBACK` fails after a change.
+//! Deliberately absent: COPY, and transactions in ksqlDB's dialect. There `BEGIN` and `COMMIT` are accepted, but each
+//! statement takes effect at once, and `ROLLBACK` fails after a change.
 
 mod builtin;
 mod connection;
+mod messages;
+mod native;
 mod rows;
 mod starting;
 mod values;
@@ -22,6 +25,7 @@ use std::time::Duration;
 
 use highwater_http_access::Listener;
 use highwater_http_server::{Authorization, Rejection};
+use highwater_sql_postgres::DATABASE;
 use highwater_streams::internal::STACK_BYTES;
 use pgwire::messages::startup::{Authentication, BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey};
 use pgwire::messages::{
@@ -40,6 +44,8 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// The major version is in the upper 16 bits.
 const PROTOCOL_3_0: i32 = 3 << 16;
 
+/// The parameters of a connection's first message.
+type Startup = BTreeMap<String, String>;
 type Verdict = Result<Identity, LoginError>;
 
 /// Why a connection's credentials are not accepted.
@@ -117,9 +123,9 @@ async fn check(admission: &Admission, authorization: Authorization, peer: IpAddr
 }
 
 /// Tells a client that it has authenticated, with the server's settings and the key that cancels its statements.
-fn send_greeting(wire: &mut Wire, (process_id, secret): BackendKey) -> std::io::Result<()> {
+fn send_greeting(wire: &mut Wire, settings: &[(&str, &str)], (process_id, secret): BackendKey) -> std::io::Result<()> {
     wire.send(Backend::Authentication(Authentication::Ok))?;
-    for (name, value) in builtin::SETTINGS {
+    for &(name, value) in settings {
         wire.send(Backend::ParameterStatus(ParameterStatus::new(name.to_owned(), value.to_owned())))?;
     }
     wire.send(Backend::BackendKeyData(BackendKeyData::new(process_id, SecretKey::I32(secret))))
@@ -130,7 +136,7 @@ impl Shared {
     fn run(self, socket: TcpStream, tls: Option<Arc<rustls::ServerConfig>>, starting: Slot) -> std::io::Result<()> {
         let peer = socket.peer_addr()?.ip().to_canonical();
         let mut wire = Wire::new(socket)?;
-        let Some(user) = self.start(&mut wire, tls)? else { return Ok(()) };
+        let Some(startup) = self.start(&mut wire, tls)? else { return Ok(()) };
 
         let mut authorization = Authorization::None;
         if self.checks.is_some() {
@@ -139,6 +145,7 @@ impl Shared {
                 return wire.end(sqlstate::PROTOCOL_VIOLATION, "expected a password");
             };
             let password = password.into_password().map_err(std::io::Error::other)?.password;
+            let user = startup.get("user").cloned().unwrap_or_default();
             authorization = Authorization::Basic { user, password: password.as_str().into() };
         }
         let server = Arc::clone(&self.server);
@@ -157,17 +164,28 @@ impl Shared {
         }
         drop(starting);
 
+        // This replaces the deadline for the startup with the idle timeout.
+        wire.authenticated()?;
+        self.serve_session(wire, login, identity, startup)
+    }
+
+    fn serve_session(&self, mut wire: Wire, login: Login, identity: Identity, startup: Startup) -> std::io::Result<()> {
         // The process id has 31 bits, so that it is not negative.
-        let random = server.context.services.environment.random();
+        let random = self.server.context.services.environment.random();
         let key = ((random >> 33) as i32, random as i32);
-        send_greeting(&mut wire, key)?;
+
+        // A session in PostgreSQL's dialect reports its own settings.
+        let is_native = startup.get("database").is_some_and(|name| name == DATABASE);
+        send_greeting(&mut wire, if is_native { &[] } else { &builtin::SETTINGS }, key)?;
 
         let is_cancelled = Arc::<AtomicBool>::default();
         lock(&self.cancellations).insert(key, Arc::clone(&is_cancelled));
-        // `authenticated` replaces the deadline for the startup with the idle timeout.
-        let outcome = wire
-            .authenticated()
-            .and_then(|()| Connection::new(wire, login, server.platform(identity), is_cancelled).run());
+        let brokers = self.server.platform(identity);
+        let outcome = if is_native {
+            native::serve(wire, login, brokers, is_cancelled, startup)
+        } else {
+            messages::serve(Connection::new(wire, login, brokers, is_cancelled))
+        };
         lock(&self.cancellations).remove(&key);
         outcome
     }
@@ -179,8 +197,8 @@ impl Shared {
         }
     }
 
-    /// Negotiates TLS and the protocol's version. Returns the user, unless the connection has ended.
-    fn start(&self, wire: &mut Wire, tls: Option<Arc<rustls::ServerConfig>>) -> std::io::Result<Option<String>> {
+    /// Negotiates TLS and the protocol's version. Returns `None` if the connection has ended.
+    fn start(&self, wire: &mut Wire, tls: Option<Arc<rustls::ServerConfig>>) -> std::io::Result<Option<Startup>> {
         loop {
             match wire.receive()? {
                 Frontend::SslNegotiation(Negotiation::PostgresSsl(_)) => wire.negotiate(tls.clone())?,
@@ -195,12 +213,12 @@ impl Shared {
                 Frontend::Startup(_) if tls.is_some() && !wire.has_tls() => {
                     return wire.end(sqlstate::INVALID_AUTHORIZATION, "this server needs TLS").map(|()| None);
                 }
-                Frontend::Startup(mut startup) => {
+                Frontend::Startup(startup) => {
                     if startup.protocol_number_minor > 0 {
                         let offer = NegotiateProtocolVersion::new(PROTOCOL_3_0, Vec::new());
                         wire.send(Backend::NegotiateProtocolVersion(offer))?;
                     }
-                    return Ok(Some(startup.parameters.remove("user").unwrap_or_default()));
+                    return Ok(Some(startup.parameters));
                 }
                 _ => return Ok(None),
             }

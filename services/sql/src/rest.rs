@@ -35,6 +35,7 @@ pub(crate) use self::queries::PROGRESS_HEADER;
 use self::routes::Route;
 use crate::audit;
 use crate::brokers::{Brokers, Identity};
+use crate::dialect::Dialect;
 use crate::server::{Admission, Server};
 
 const JSON: &str = "application/json";
@@ -72,6 +73,14 @@ struct Submitted {
     streams_properties: Option<BTreeMap<String, Value>>,
     session_variables: Option<BTreeMap<String, Value>>,
     command_sequence_number: Option<i64>,
+    dialect: Option<Dialect>,
+}
+
+/// What the statements of a request run in.
+enum Environment {
+    Ksql(Session),
+    /// The run-time parameters. The session is created on the statement's thread.
+    Postgres(Vec<(String, String)>),
 }
 
 /// Serves the API on each listener, in a task on this thread.
@@ -173,14 +182,17 @@ impl Rest {
         }
     }
 
-    /// The statements of a request, and a session with the request's properties and variables.
-    async fn session(&self, body: &[u8]) -> Result<(String, Session), Response> {
+    /// The statements of a request, with what they run in.
+    async fn session(&self, body: &[u8]) -> Result<(String, Environment), Response> {
         let submitted: Submitted = parse(body)?;
-        let mut session = Session::new(self.server.settings.clone());
-        submitted.configure(&mut session).map_err(|why| error(400, &why.message))?;
+        let environment = match submitted.dialect.unwrap_or_default() {
+            Dialect::Ksql => submitted.session(&self.server).map(Environment::Ksql),
+            Dialect::Postgres => submitted.parameters().map(Environment::Postgres),
+        };
+        let environment = environment.map_err(|why| error(400, &why.message))?;
 
         self.wait_for_catalog(submitted.command_sequence_number.unwrap_or(0)).await?;
-        Ok((submitted.ksql, session))
+        Ok((submitted.ksql, environment))
     }
 
     fn close_query(&self, request: &Request) -> Result<Response, Response> {
@@ -270,20 +282,33 @@ impl Service for Rest {
 }
 
 impl Submitted {
-    /// Sets the request's properties and variables in `session`.
-    fn configure(&self, session: &mut Session) -> Result<(), Error> {
-        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-
-        for (key, value) in self.streams_properties.iter().flatten() {
-            if !value.is_null() {
-                session.set(key, Some(&text(value)))?;
-            }
+    /// A session with the request's properties and variables.
+    fn session(&self, server: &Server) -> Result<Session, Error> {
+        let mut session = Session::new(server.settings.clone());
+        for (key, value) in self.properties() {
+            session.set(&key, Some(&value))?;
         }
         for (name, value) in self.session_variables.iter().flatten() {
-            session.define(name, Some(text(value)))?;
+            session.define(name, Some(text_of(value)))?;
         }
-        Ok(())
+        Ok(session)
     }
+
+    fn parameters(&self) -> Result<Vec<(String, String)>, Error> {
+        if self.session_variables.as_ref().is_some_and(|variables| !variables.is_empty()) {
+            return Err(Error::new("PostgreSQL's dialect has no variables"));
+        }
+        Ok(self.properties())
+    }
+
+    fn properties(&self) -> Vec<(String, String)> {
+        let given = self.streams_properties.iter().flatten().filter(|(_, value)| !value.is_null());
+        given.map(|(key, value)| (key.clone(), text_of(value))).collect()
+    }
+}
+
+fn text_of(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Response> {
@@ -307,13 +332,16 @@ fn error_body(status: u16, message: &str) -> Value {
 
 /// The response for a statement that has failed. `entities` are the results of the statements before it.
 fn statement_error(error: &Error, statement: &str, entities: &[Value]) -> Response {
+    Response::json(400, JSON, &statement_error_body(error, statement, entities))
+}
+
+fn statement_error_body(error: &Error, statement: &str, entities: &[Value]) -> Value {
     let statement = &statement[..statement.floor_char_boundary(ECHO_BYTES_MAX)];
-    let body = json!({
+    json!({
         "@type": "statement_error",
         "error_code": 40001,
         "message": error.message,
         "statementText": statement,
         "entities": entities,
-    });
-    Response::json(400, JSON, &body)
+    })
 }

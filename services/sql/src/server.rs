@@ -15,6 +15,7 @@ use highwater_security::Principal;
 use highwater_service_join::{JoinOptions, Membership};
 use highwater_shares::{Share, Shares};
 use highwater_sql_engine::{Catalog, Discard, Session, Settings, Venue};
+use highwater_sql_postgres::Limits;
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, split};
 use highwater_streams::internal::STACK_BYTES;
@@ -49,6 +50,8 @@ pub(crate) struct Server {
     pub context: Arc<Context>,
     pub workers: Arc<Workers>,
     pub settings: Settings,
+    /// Those of a statement in PostgreSQL's dialect.
+    pub limits: Limits,
     pub service_id: String,
     /// The URL at which other servers reach it.
     pub url: String,
@@ -122,6 +125,7 @@ async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log
         membership.maintain(https_port(&url), log)?;
     }
     let settings = config.settings(if fixed.is_some() { Venue::Headless } else { Venue::Interactive })?;
+    let limits = config.limits(config.text("ksql.streams.state.dir").into())?;
 
     let stop = watch::Sender::new(false);
     let launch = Launch {
@@ -140,6 +144,7 @@ async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log
         context,
         workers,
         settings,
+        limits,
         service_id: config.service_id().to_owned(),
         url,
         audit: listeners.audit.clone(),

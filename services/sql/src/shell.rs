@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use highwater_platform::{Kind, PlatformError, URL_KEY};
 use highwater_program::exit::Exit;
 use highwater_program::failure::Failure;
-use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Session, Venue};
+use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Sandbox, Session, Venue};
+use highwater_sql_postgres::{self as postgres, Caller, Scope};
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{ErrorKind, fail, split};
 use highwater_terminal::sanitize::printable;
@@ -23,6 +24,7 @@ use self::remote::Remote;
 use crate::brokers::{Brokers, Context, Identity};
 use crate::cluster::Local;
 use crate::config::{self, Config, Sources};
+use crate::dialect::{self, Dialect, plain_error, with_hint};
 
 const DEFAULT_SERVER: &str = "http://127.0.0.1:8088";
 /// How deep `RUN SCRIPT` may be nested.
@@ -40,6 +42,9 @@ pub(crate) struct Args {
     /// How rows are printed.
     #[arg(long, short = 'o', value_enum, default_value_t = Format::Table)]
     output: Format,
+    /// The language of the statements. PostgreSQL's only reads.
+    #[arg(long, value_enum, default_value_t = Dialect::Ksql)]
+    dialect: Dialect,
     /// Define a variable; repeatable.
     #[arg(long, short = 'd', value_name = "NAME=VALUE")]
     define: Vec<String>,
@@ -62,6 +67,8 @@ pub(crate) struct Args {
 
 struct Shell {
     session: Session,
+    /// Set for PostgreSQL's dialect.
+    postgres: Option<postgres::Session>,
     backend: Backend,
     format: Format,
     /// Set by SIGINT.
@@ -102,13 +109,28 @@ impl Shell {
             let (name, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--define: expected NAME=VALUE"))?;
             session.define(name, Some(value.to_owned())).map_err(Failure::usage)?;
         }
-        Ok(Self { session, backend, format: args.output, is_interrupted })
+
+        let postgres = match args.dialect {
+            Dialect::Ksql => None,
+            Dialect::Postgres if args.define.is_empty() => Some(backend.postgres_session(&config)?),
+            Dialect::Postgres => return Err(Failure::usage("--define: PostgreSQL's dialect has no variables")),
+        };
+        Ok(Self { session, postgres, backend, format: args.output, is_interrupted })
     }
 
     fn script(&mut self, script: &str, depth: usize) -> Result<()> {
         self.is_interrupted.store(false, Ordering::Relaxed);
+        if let Some(session) = &mut self.postgres {
+            for text in postgres::split(script).take_while(|_| !self.is_interrupted.load(Ordering::Relaxed)) {
+                let mut printer = Printer::new(self.format, Arc::clone(&self.is_interrupted));
+                let outcome = self.backend.execute_postgres(session, text, &mut printer);
+                printer.finish(outcome.map(|()| Outcome::Rows(false)))?;
+            }
+            return Ok(());
+        }
+
         for piece in split(script)? {
-            match self.session.parse(piece)?.1 {
+            match self.session.parse(piece).map_err(|error| with_hint(error, piece.text))?.1 {
                 Statement::RunScript(_) if depth == SCRIPTS_MAX => {
                     fail!("scripts are nested more than {SCRIPTS_MAX} times")
                 }
@@ -131,7 +153,9 @@ impl Shell {
 
     fn execute(&mut self, piece: Piece<'_>, output: &mut dyn Output) -> Result<Outcome> {
         match &mut self.backend {
-            Backend::Local(brokers) => self.session.execute(&**brokers, piece, &[], output),
+            Backend::Local(brokers) => {
+                self.session.execute(&**brokers, piece, &[], output).map_err(|error| with_hint(error, piece.text))
+            }
             Backend::Remote(remote) => remote.execute(&mut self.session, piece, output),
         }
     }
@@ -165,6 +189,27 @@ impl Backend {
             }
         }
         Ok(Self::Local(brokers.into()))
+    }
+
+    /// With a server, the session only keeps the parameters, so an empty sandbox stands in for the brokers.
+    fn postgres_session(&self, config: &Config) -> Result<postgres::Session, Failure> {
+        let (caller, user): (Caller, _) = match self {
+            Self::Local(brokers) => (brokers.factory(), brokers.identity.name()),
+            Self::Remote(_) => (Arc::new(|| Box::new(Sandbox::default())), String::new()),
+        };
+        postgres::Session::new(caller, user, config.limits(std::env::temp_dir())?, &[]).map_err(Failure::failed)
+    }
+
+    fn execute_postgres(&self, session: &mut postgres::Session, text: &str, output: &mut dyn Output) -> Result<()> {
+        let remote = match self {
+            Self::Local(brokers) => return dialect::run(session, text, &**brokers, output).map_err(plain_error),
+            Self::Remote(remote) => remote,
+        };
+        match Scope::of(text).map_err(plain_error)? {
+            Scope::Query => remote.query_postgres(text, &session.changed_parameters(), output),
+            Scope::Session => dialect::run(session, text, &Sandbox::default(), output).map_err(plain_error),
+            Scope::Both => fail!("on a server, cursors and set_config need PostgreSQL's protocol: use psql"),
+        }
     }
 }
 

@@ -82,6 +82,15 @@ impl Identity {
         self.lookup_permissions.is_some()
     }
 
+    /// The value of `current_user`: the principal without its type, or else the user of the credentials.
+    pub fn name(&self) -> String {
+        let login = self.client().ok().and_then(|(client, _)| client.login);
+        match login {
+            Some(login) if !self.is_remote() => login.user,
+            _ => self.user.principal.to_string().trim_start_matches("User:").to_owned(),
+        }
+    }
+
     /// The configuration of a Kafka client with these credentials.
     pub fn client(&self) -> Result<(ClientConfig, Connector)> {
         let (mut config, connector) = (self.client)().map_err(Error::new)?;

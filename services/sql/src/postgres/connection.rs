@@ -1,4 +1,4 @@
-//! Simple and extended queries on a connection that has authenticated.
+//! Simple and extended queries in ksqlDB's dialect.
 //!
 //! A parameter is a value, and never part of a statement's text.
 //!
@@ -17,18 +17,20 @@ use highwater_sql_engine::{
 };
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, parameter_count, split};
+use pgwire::messages::PgWireBackendMessage as Backend;
 use pgwire::messages::data::{DataRow, NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{
     Bind, BindComplete, Close, CloseComplete, Describe, Execute, Parse, ParseComplete, PortalSuspended,
 };
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus};
-use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
 
 use super::builtin::{self, Builtin};
+use super::messages::Handler;
 use super::rows::{Rows, SUSPENDED_BYTES_MAX};
 use super::wire::{Wire, sqlstate};
 use super::{Login, values};
 use crate::brokers::Brokers;
+use crate::dialect::with_hint;
 
 /// Limits on a connection's prepared statements and portals: their number, and the bytes of texts and parameters.
 const NAMED_MAX: usize = 1000;
@@ -77,43 +79,138 @@ impl Connection {
         }
     }
 
-    pub fn run(mut self) -> io::Result<()> {
-        // After an error in an extended query, messages are skipped up to the next `Sync`.
-        let mut is_failed = false;
-        self.ready()?;
-        loop {
-            let message = self.wire.receive()?;
-            let ends_query = match message {
-                Frontend::Sync(_) => true,
-                Frontend::Query(_) => !is_failed,
-                _ => false,
-            };
-
-            let outcome = match message {
-                Frontend::Terminate(_) => return Ok(()),
-                Frontend::Sync(_) => Ok(()),
-                _ if is_failed => Ok(()),
-                Frontend::Query(query) => self.simple(&query.query),
-                Frontend::Parse(parse) => self.parse(parse),
-                Frontend::Bind(bind) => self.bind(bind),
-                Frontend::Describe(describe) => self.describe(&describe),
-                Frontend::Execute(execute) => self.execute(&execute),
-                Frontend::Close(close) => self.close(&close),
-                Frontend::Flush(_) => self.wire.flush().map_err(Error::new),
-                _ => return self.wire.end(sqlstate::PROTOCOL_VIOLATION, "this server does not take that message"),
-            };
-
-            if let Err(error) = &outcome {
-                let is_cancelled = self.is_cancelled.load(Ordering::Relaxed);
-                let code = if is_cancelled { sqlstate::QUERY_CANCELED } else { sqlstate::SYNTAX_OR_ACCESS_ERROR };
-                self.wire.error(code, &error.message)?;
-                is_failed = true;
-            }
-            if ends_query {
-                is_failed = false;
-                self.ready()?;
-            }
+    /// Fails unless the connection can keep another statement or portal of `added_bytes`.
+    fn check_limits(&mut self, added_bytes: usize) -> Result<()> {
+        let bytes = self.named_bytes() + added_bytes;
+        if self.statements.len() + self.portals.len() >= NAMED_MAX || bytes > NAMED_BYTES_MAX + SUSPENDED_BYTES_MAX {
+            fail!("the connection has too many prepared statements and portals");
         }
+        self.reservation.resize(bytes)
+    }
+
+    fn named_bytes(&self) -> usize {
+        let statement_bytes = self.statements.values().map(|(text, types)| text.len() + 4 * types.len());
+        let portal_bytes = self.portals.values().map(|portal| portal.bytes + portal.result_bytes);
+        statement_bytes.chain(portal_bytes).sum()
+    }
+
+    fn columns(&mut self, piece: Piece<'_>, parameters: &[Parameter]) -> Result<Option<Columns>> {
+        match builtin::recognize(piece.text, &self.brokers)? {
+            Some(Builtin::Rows(columns, _)) => Ok(Some(columns)),
+            Some(Builtin::Tag(_)) => Ok(None),
+            None => match self.session.parse(piece)?.1 {
+                Statement::Explain { .. } => Ok(Some(vec![("QUERY PLAN".to_owned(), Type::String)])),
+                // Only running these statements shows their columns. They change nothing, so they can run twice.
+                Statement::Show(_)
+                | Statement::Describe(_)
+                | Statement::DescribeAll(_)
+                | Statement::DescribeFunction(_) => {
+                    let outcome =
+                        self.session.execute(&self.brokers, piece, &[], &mut highwater_sql_engine::Discard(None))?;
+                    Ok(if let Outcome::Entity(entity) = outcome {
+                        table_of(&entity).map(|(columns, _)| columns)
+                    } else {
+                        None
+                    })
+                }
+                _ => self.session.columns(&self.brokers, piece, parameters),
+            },
+        }
+    }
+
+    /// Runs a statement, and returns its tag for `CommandComplete`. See [`Rows`] for `describes` and `held`.
+    fn statement(
+        &mut self,
+        piece: Piece<'_>,
+        portal: &Portal,
+        describes: bool,
+        held: Option<&mut VecDeque<DataRow>>,
+    ) -> Result<String> {
+        self.brokers.identity = self.login.check().map_err(Error::new)?;
+        self.is_cancelled.store(false, Ordering::Relaxed);
+        let mut output = Rows {
+            wire: &mut self.wire,
+            login: &self.login,
+            is_cancelled: &self.is_cancelled,
+            formats: &portal.formats,
+            describes,
+            held: held.map(|rows| (rows, 0)),
+            columns: Vec::new(),
+            count: 0,
+            checked_at: Instant::now(),
+        };
+
+        let explain =
+            |error| if self.is_cancelled.load(Ordering::Relaxed) { error } else { with_hint(error, piece.text) };
+        let (columns, rows) = match builtin::recognize(piece.text, &self.brokers)? {
+            Some(Builtin::Tag(tag)) => return self.control(tag, piece.text),
+            Some(Builtin::Rows(columns, rows)) => (columns, rows),
+            None => {
+                match self.session.execute(&self.brokers, piece, &portal.parameters, &mut output).map_err(explain)? {
+                    Outcome::Rows(_) => return Ok(format!("SELECT {}", output.count)),
+                    Outcome::Entity(entity)
+                        if let Some(table) =
+                            table_of(&entity).filter(|_| describes || !is_about_connectors(&entity)) =>
+                    {
+                        for warning in entity.warnings() {
+                            output.warn(warning);
+                        }
+                        table
+                    }
+                    Outcome::Entity(entity) => {
+                        let inserted = entity.0["rows"].as_u64();
+                        if let Some(has_changed) = &mut self.transaction {
+                            *has_changed |= inserted.is_some() || !entity.is_silent();
+                        }
+                        send_as_notices(&entity, &mut output);
+                        return Ok(command_tag(piece.text, inserted));
+                    }
+                }
+            }
+        };
+
+        output.begin(&columns, false)?;
+        for row in &rows {
+            output.row(row, false)?;
+        }
+        Ok(format!("SELECT {}", rows.len()))
+    }
+
+    /// Handles transaction and session commands. Nothing can be undone, so `ROLLBACK` fails after a change.
+    fn control(&mut self, tag: &'static str, text: &str) -> Result<String> {
+        match tag {
+            "BEGIN" => _ = self.transaction.get_or_insert(false),
+            "ROLLBACK" if self.transaction.take() == Some(true) => {
+                fail!("there are no transactions: each statement has taken effect, and stays")
+            }
+            "COMMIT" => self.transaction = None,
+            "DEALLOCATE" => _ = self.statements.remove(&Some(builtin::deallocated_name(text))),
+            "DEALLOCATE ALL" | "DISCARD ALL" => self.statements.clear(),
+            _ => {}
+        }
+        Ok(tag.to_owned())
+    }
+
+    fn complete(&mut self, tag: String) -> Result<()> {
+        self.send(Backend::CommandComplete(CommandComplete::new(tag)))
+    }
+
+    fn send(&mut self, message: Backend) -> Result<()> {
+        self.wire.send(message).map_err(Error::new)
+    }
+}
+
+impl Handler for Connection {
+    type Error = Error;
+
+    fn wire(&mut self) -> &mut Wire {
+        &mut self.wire
+    }
+
+    fn report(&mut self, error: &Error) -> io::Result<()> {
+        let is_cancelled = self.is_cancelled.load(Ordering::Relaxed);
+        let code = if is_cancelled { sqlstate::QUERY_CANCELED } else { sqlstate::SYNTAX_OR_ACCESS_ERROR };
+        self.wire.error(code, &error.message)
     }
 
     fn ready(&mut self) -> io::Result<()> {
@@ -183,21 +280,6 @@ impl Connection {
         self.send(Backend::CloseComplete(CloseComplete::new()))
     }
 
-    /// Fails unless the connection can keep another statement or portal of `added_bytes`.
-    fn check_limits(&mut self, added_bytes: usize) -> Result<()> {
-        let bytes = self.named_bytes() + added_bytes;
-        if self.statements.len() + self.portals.len() >= NAMED_MAX || bytes > NAMED_BYTES_MAX + SUSPENDED_BYTES_MAX {
-            fail!("the connection has too many prepared statements and portals");
-        }
-        self.reservation.resize(bytes)
-    }
-
-    fn named_bytes(&self) -> usize {
-        let statement_bytes = self.statements.values().map(|(text, types)| text.len() + 4 * types.len());
-        let portal_bytes = self.portals.values().map(|portal| portal.bytes + portal.result_bytes);
-        statement_bytes.chain(portal_bytes).sum()
-    }
-
     /// A parameter whose type is not given is text.
     fn describe(&mut self, Describe { target_type, name, .. }: &Describe) -> Result<()> {
         let (text, parameters, formats) = match (target_type, self.statements.get(name), self.portals.get(name)) {
@@ -212,39 +294,15 @@ impl Connection {
             _ => fail!("there is no such prepared statement or portal"),
         };
 
+        self.brokers.identity = self.login.check().map_err(Error::new)?;
         let columns = match split(&text)?.first() {
-            Some(piece) => self.columns(*piece, &parameters)?,
+            Some(piece) => self.columns(*piece, &parameters).map_err(|error| with_hint(error, piece.text))?,
             None => None,
         };
         self.send(match columns {
             Some(columns) => Backend::RowDescription(values::description(&columns, &formats)),
             None => Backend::NoData(NoData::new()),
         })
-    }
-
-    fn columns(&mut self, piece: Piece<'_>, parameters: &[Parameter]) -> Result<Option<Columns>> {
-        self.brokers.identity = self.login.check().map_err(Error::new)?;
-        match builtin::recognize(piece.text, &self.brokers)? {
-            Some(Builtin::Rows(columns, _)) => Ok(Some(columns)),
-            Some(Builtin::Tag(_)) => Ok(None),
-            None => match self.session.parse(piece)?.1 {
-                Statement::Explain { .. } => Ok(Some(vec![("QUERY PLAN".to_owned(), Type::String)])),
-                // Only running these statements shows their columns. They change nothing, so they can run twice.
-                Statement::Show(_)
-                | Statement::Describe(_)
-                | Statement::DescribeAll(_)
-                | Statement::DescribeFunction(_) => {
-                    let outcome =
-                        self.session.execute(&self.brokers, piece, &[], &mut highwater_sql_engine::Discard(None))?;
-                    Ok(if let Outcome::Entity(entity) = outcome {
-                        table_of(&entity).map(|(columns, _)| columns)
-                    } else {
-                        None
-                    })
-                }
-                _ => self.session.columns(&self.brokers, piece, parameters),
-            },
-        }
     }
 
     /// Sends a portal's next rows. The first call runs the whole statement, and keeps the rows beyond `max_rows`.
@@ -276,82 +334,6 @@ impl Connection {
         }
         self.portals.insert(name.clone(), Portal { suspended: Some((rows, tag.clone())), ..portal });
         if is_complete { self.complete(tag) } else { self.send(Backend::PortalSuspended(PortalSuspended::new())) }
-    }
-
-    /// Runs a statement, and returns its tag for `CommandComplete`. See [`Rows`] for `describes` and `held`.
-    fn statement(
-        &mut self,
-        piece: Piece<'_>,
-        portal: &Portal,
-        describes: bool,
-        held: Option<&mut VecDeque<DataRow>>,
-    ) -> Result<String> {
-        self.brokers.identity = self.login.check().map_err(Error::new)?;
-        self.is_cancelled.store(false, Ordering::Relaxed);
-        let mut output = Rows {
-            wire: &mut self.wire,
-            login: &self.login,
-            is_cancelled: &self.is_cancelled,
-            formats: &portal.formats,
-            describes,
-            held: held.map(|rows| (rows, 0)),
-            columns: Vec::new(),
-            count: 0,
-            checked_at: Instant::now(),
-        };
-
-        let (columns, rows) = match builtin::recognize(piece.text, &self.brokers)? {
-            Some(Builtin::Tag(tag)) => return self.control(tag, piece.text),
-            Some(Builtin::Rows(columns, rows)) => (columns, rows),
-            None => match self.session.execute(&self.brokers, piece, &portal.parameters, &mut output)? {
-                Outcome::Rows(_) => return Ok(format!("SELECT {}", output.count)),
-                Outcome::Entity(entity)
-                    if let Some(table) = table_of(&entity).filter(|_| describes || !is_about_connectors(&entity)) =>
-                {
-                    for warning in entity.warnings() {
-                        output.warn(warning);
-                    }
-                    table
-                }
-                Outcome::Entity(entity) => {
-                    let inserted = entity.0["rows"].as_u64();
-                    if let Some(has_changed) = &mut self.transaction {
-                        *has_changed |= inserted.is_some() || !entity.is_silent();
-                    }
-                    send_as_notices(&entity, &mut output);
-                    return Ok(command_tag(piece.text, inserted));
-                }
-            },
-        };
-
-        output.begin(&columns, false)?;
-        for row in &rows {
-            output.row(row, false)?;
-        }
-        Ok(format!("SELECT {}", rows.len()))
-    }
-
-    /// Handles transaction and session commands. Nothing can be undone, so `ROLLBACK` fails after a change.
-    fn control(&mut self, tag: &'static str, text: &str) -> Result<String> {
-        match tag {
-            "BEGIN" => _ = self.transaction.get_or_insert(false),
-            "ROLLBACK" if self.transaction.take() == Some(true) => {
-                fail!("there are no transactions: each statement has taken effect, and stays")
-            }
-            "COMMIT" => self.transaction = None,
-            "DEALLOCATE" => _ = self.statements.remove(&Some(builtin::deallocated_name(text))),
-            "DEALLOCATE ALL" | "DISCARD ALL" => self.statements.clear(),
-            _ => {}
-        }
-        Ok(tag.to_owned())
-    }
-
-    fn complete(&mut self, tag: String) -> Result<()> {
-        self.send(Backend::CommandComplete(CommandComplete::new(tag)))
-    }
-
-    fn send(&mut self, message: Backend) -> Result<()> {
-        self.wire.send(message).map_err(Error::new)
     }
 }
 

@@ -15,7 +15,7 @@ use super::{Login, values};
 /// The most bytes of rows that wait for further `Execute` messages.
 pub(super) const SUSPENDED_BYTES_MAX: usize = 64 << 20;
 /// How often the password is checked again while a statement runs.
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct Rows<'a> {
     pub wire: &'a mut Wire,

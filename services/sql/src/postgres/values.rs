@@ -5,6 +5,7 @@ use highwater_sql_engine::{Error, Parameter, Result, Type, Value};
 use highwater_sql_expr::json::{self, Times};
 use highwater_sql_expr::value::Text;
 use highwater_sql_expr::{Expr, cast};
+use highwater_sql_postgres::{read_numeric, write_numeric};
 use highwater_sql_syntax::fail;
 use pgwire::messages::data::{DataRow, FieldDescription, RowDescription};
 
@@ -15,7 +16,6 @@ const NUMERIC: u32 = 1700;
 /// PostgreSQL counts from 2000-01-01.
 const EPOCH_DAYS: i32 = 10_957;
 const EPOCH_MS: i64 = EPOCH_DAYS as i64 * 86_400_000;
-const NEGATIVE: u16 = 0x4000;
 
 /// PostgreSQL's type OIDs and names, each with our type. A result column uses the first entry for its type.
 const TYPES: [(u32, &str, Type); 13] = [
@@ -49,14 +49,15 @@ pub(super) fn is_binary(formats: &[i16], at: usize) -> bool {
 
 pub(super) fn description(columns: &[(String, Type)], formats: &[i16]) -> RowDescription {
     let field = |(at, (name, ty)): (usize, &(String, Type))| {
-        let modifier = if let Type::Decimal(precision, scale) = ty {
-            (i32::from(*precision) << 16 | i32::from(*scale)) + 4
-        } else {
-            -1
-        };
+        let modifier = if let Type::Decimal(precision, scale) = ty { numeric_modifier(*precision, *scale) } else { -1 };
         FieldDescription::new(name.replace('\0', " "), 0, 0, type_of(ty).0, -1, modifier, is_binary(formats, at).into())
     };
     RowDescription::new(columns.iter().enumerate().map(field).collect())
+}
+
+/// The type modifier of `numeric(precision, scale)`.
+pub(super) fn numeric_modifier(precision: u8, scale: u8) -> i32 {
+    (i32::from(precision) << 16 | i32::from(scale)) + 4
 }
 
 pub(super) fn row(columns: &[(String, Type)], row: &[Value], formats: &[i16]) -> DataRow {
@@ -99,41 +100,6 @@ fn binary(value: &Value) -> Option<Vec<u8>> {
         Value::Decimal(number) => write_numeric(&number.to_string()),
         _ => return None,
     })
-}
-
-/// The number of digits in base 10,000, the weight of the first, the sign, the scale, and the digits.
-fn write_numeric(text: &str) -> Vec<u8> {
-    let unsigned = text.trim_start_matches('-');
-    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
-
-    // Four decimal digits make one digit, counted from the point in both directions.
-    let padded =
-        format!("{whole:0>0$}{fraction:0<1$}", whole.len().next_multiple_of(4), fraction.len().next_multiple_of(4));
-    let digit_of = |decimals: &[u8]| decimals.iter().fold(0, |sum, decimal| sum * 10 + u16::from(decimal - b'0'));
-    let digits: Vec<u16> = padded.as_bytes().chunks(4).map(digit_of).collect();
-
-    // Zeros at either end are not sent.
-    let first = digits.iter().position(|digit| *digit != 0).unwrap_or(0);
-    let end = digits.iter().rposition(|digit| *digit != 0).map_or(0, |at| at + 1);
-
-    let weight = (whole.len().div_ceil(4) as i16 - 1 - first as i16).cast_unsigned();
-    let sign = if text.starts_with('-') { NEGATIVE } else { 0 };
-    let head = [(end - first) as u16, weight, sign, fraction.len() as u16];
-    head.iter().chain(&digits[first..end]).flat_map(|word| word.to_be_bytes()).collect()
-}
-
-/// The reverse of [`write_numeric`], for at most 40 decimal digits on each side of the point.
-fn read_numeric(bytes: &[u8]) -> Option<String> {
-    let words: Vec<_> = bytes.as_chunks().0.iter().map(|pair| u16::from_be_bytes(*pair)).collect();
-    let [_, weight, sign @ (0 | NEGATIVE), scale @ ..=40, digits @ ..] = &words[..] else { return None };
-    let weight = Some(i32::from(weight.cast_signed())).filter(|weight| *weight < 10)?;
-
-    // `place` is the power of 10,000.
-    let digit =
-        |place: i32| format!("{:04}", usize::try_from(weight - place).ok().and_then(|at| digits.get(at)).unwrap_or(&0));
-    let whole: String = (0..=weight.max(0)).rev().map(digit).collect();
-    let fraction: String = (1..=10).map(|place| digit(-place)).collect();
-    Some(format!("{}{whole}.{}", if *sign == 0 { "" } else { "-" }, &fraction[..usize::from(*scale)]))
 }
 
 /// Decodes a bound parameter. Text of an unspecified or unsupported type becomes a string.

@@ -1,7 +1,7 @@
 //! The messages of one connection, with or without TLS.
 
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -119,21 +119,34 @@ impl Wire {
 
     pub fn flush(&mut self) -> io::Result<()> {
         let output = self.output.split();
-        match &mut self.tls {
+        let written = match &mut self.tls {
             _ if output.is_empty() => Ok(()),
             Some(tls) => {
                 let mut stream = rustls::Stream::new(tls, &mut self.socket);
                 stream.write_all(&output).and_then(|()| stream.flush())
             }
             None => self.socket.write_all(&output),
+        };
+
+        // A message may have been sent in part, so nothing can follow it.
+        if written.is_err() {
+            _ = self.socket.shutdown(Shutdown::Both);
         }
+        written
     }
 
-    /// Whether the client has closed the connection.
-    pub fn is_closed(&self) -> bool {
-        use rustix::net::{RecvFlags, recv};
-        let peeked = recv(&self.socket, &mut [0], RecvFlags::PEEK | RecvFlags::DONTWAIT);
-        !matches!(peeked, Ok((1, _)) | Err(rustix::io::Errno::AGAIN))
+    /// Whether bytes of a further message have been read.
+    pub fn has_input(&self) -> bool {
+        !self.input.is_empty()
+    }
+
+    /// Whether the client has closed the connection. It reads ahead, since a `Terminate` may come before the end.
+    pub fn is_closed(&mut self) -> bool {
+        let mut outcome = self.socket.set_nonblocking(true);
+        while outcome.is_ok() && self.input.len() <= MESSAGE_BYTES_MAX {
+            outcome = self.read_chunk();
+        }
+        self.socket.set_nonblocking(false).and(outcome).is_err_and(|error| error.kind() != io::ErrorKind::WouldBlock)
     }
 
     pub fn error(&mut self, code: &str, message: &str) -> io::Result<()> {

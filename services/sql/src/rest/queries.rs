@@ -15,13 +15,17 @@ use std::time::{Duration, Instant};
 use highwater_http::{Request, Response, Stream};
 use highwater_sql_engine::{Columns, Error, Outcome, Output, Platform, Result, Session, Type, Value};
 use highwater_sql_expr::json::write_array;
+use highwater_sql_postgres::{self as postgres, Scope, SqlState};
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{Quoted, fail, split};
 use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::relay::{Chunk, Relay};
-use super::{DELIMITED, JSON, Rest, RunningQuery, error_body, statement_error, wants_array};
+use super::{DELIMITED, Environment, JSON, Rest, RunningQuery, error_body, statement_error_body, wants_array};
+use crate::brokers::Brokers;
+use crate::dialect;
+use crate::server::Server;
 
 /// Asks `/query-stream` for objects between the rows: `progress`, `warning`, and `deleted` for the deletion of a
 /// table's row.
@@ -50,6 +54,7 @@ struct Sender {
     is_closed: Arc<AtomicBool>,
     id: String,
     framing: Framing,
+    is_postgres: bool,
     columns: Columns,
     /// Whether the head has been sent, which fixes the status.
     is_head_sent: bool,
@@ -64,7 +69,7 @@ impl Rest {
         is_classic: bool,
         stream: &mut dyn Stream,
     ) -> Result<(), Response> {
-        let (text, session) = self.session(&self.read_body(stream).await?).await?;
+        let (text, environment) = self.session(&self.read_body(stream).await?).await?;
 
         let id = format!("transient_{}", self.server.context.services.environment.random());
         let is_closed = Arc::<AtomicBool>::default();
@@ -74,11 +79,12 @@ impl Rest {
             is_closed: Arc::clone(&is_closed),
             id: id.clone(),
             framing: if is_classic { Framing::Classic } else { Framing::requested_by(request) },
+            is_postgres: matches!(environment, Environment::Postgres(_)),
             columns: Vec::new(),
             is_head_sent: false,
             sent_at: Instant::now(),
         };
-        self.spawn(request, move |_, brokers| sender.run(&text, session, brokers))?;
+        self.spawn(request, move |server, brokers| sender.run(&text, environment, server, brokers))?;
 
         let running = RunningQuery { owner: request.caller.principal.clone(), is_closed };
         self.queries.borrow_mut().insert(id.clone(), running);
@@ -110,8 +116,7 @@ impl Framing {
     }
 
     /// The last chunk of a query that has failed after its head was sent.
-    fn end_with_error(self, error: &Error) -> String {
-        let body = error_body(500, &error.message);
+    fn end_with_error(self, body: &serde_json::Value) -> String {
         match self {
             Self::Classic => format!("{}]\n", json!({"errorMessage": body})),
             Self::Array => format!(",{body}]"),
@@ -122,15 +127,27 @@ impl Framing {
 
 impl Sender {
     /// Runs the query and ends its response. Errors in sending are ignored, since they mean that the client has gone.
-    fn run(mut self, text: &str, mut session: Session, platform: &dyn Platform) {
-        let last = match self.execute(text, &mut session, platform) {
+    fn run(mut self, text: &str, environment: Environment, server: &Server, brokers: &Brokers) {
+        let outcome = match environment {
+            Environment::Ksql(mut session) => {
+                self.execute(text, &mut session, brokers).map_err(|error| (dialect::with_hint(error, text), None))
+            }
+            Environment::Postgres(parameters) => self
+                .execute_postgres(text, &parameters, server, brokers)
+                .map_err(|error| (Error::new(error.message), Some(error.state))),
+        };
+
+        let last = match outcome {
             Ok(Outcome::Rows(has_reached_limit)) if has_reached_limit => self.framing.end("Limit Reached"),
             Ok(Outcome::Rows(_) | Outcome::Entity(_)) => self.framing.end("Query Completed"),
             Err(_) if self.is_closed.load(Ordering::Relaxed) => self.framing.end("Query Closed"),
-            Err(error) if self.is_head_sent => self.framing.end_with_error(&error),
-            Err(error) => {
+            Err((error, state)) if self.is_head_sent => {
+                self.framing.end_with_error(&with_state(error_body(500, &error.message), state))
+            }
+            Err((error, state)) => {
                 let earlier_results = [];
-                _ = self.enqueue(Chunk::Head(statement_error(&error, text, &earlier_results)));
+                let body = with_state(statement_error_body(&error, text, &earlier_results), state);
+                _ = self.enqueue(Chunk::Head(Response::json(400, JSON, &body)));
                 return;
             }
         };
@@ -146,6 +163,25 @@ impl Sender {
             }
             _ => fail!("this route takes one SELECT or PRINT; other statements go to /ksql"),
         }
+    }
+
+    fn execute_postgres(
+        &mut self,
+        text: &str,
+        parameters: &[(String, String)],
+        server: &Server,
+        brokers: &Brokers,
+    ) -> postgres::Result<Outcome> {
+        if Scope::of(text)? != Scope::Query {
+            return Err(
+                SqlState::FEATURE_NOT_SUPPORTED.error("a request has no session, and takes one SELECT or EXPLAIN")
+            );
+        }
+
+        let user = brokers.identity.name();
+        let mut session = postgres::Session::new(brokers.factory(), user, server.limits.clone(), parameters)?;
+        dialect::run(&mut session, text, brokers, self)?;
+        Ok(Outcome::Rows(false))
     }
 
     /// Sends the head if that has not been sent, and then `body` unless it is empty.
@@ -180,12 +216,20 @@ impl Sender {
     fn metadata(&self) -> serde_json::Value {
         let names: Vec<_> = self.columns.iter().map(|(name, _)| name).collect();
         let types: Vec<_> = self.columns.iter().map(|(_, ty)| ty.to_string()).collect();
-        json!({"queryId": self.id, "columnNames": names, "columnTypes": types})
+        self.with_dialect(json!({"queryId": self.id, "columnNames": names, "columnTypes": types}))
     }
 
     fn classic_metadata(&self) -> serde_json::Value {
         let schema: Vec<_> = self.columns.iter().map(|(name, ty)| format!("{} {ty}", Quoted(name))).collect();
-        json!({"header": {"queryId": self.id, "schema": schema.join(", ")}})
+        json!({"header": self.with_dialect(json!({"queryId": self.id, "schema": schema.join(", ")}))})
+    }
+
+    /// An older server ignores a request's dialect, so a client needs this confirmation.
+    fn with_dialect(&self, mut metadata: serde_json::Value) -> serde_json::Value {
+        if self.is_postgres {
+            metadata["dialect"] = "postgres".into();
+        }
+        metadata
     }
 }
 
@@ -234,4 +278,11 @@ impl Output for Sender {
             _ = self.send(format!("{}\n", json!({"warning": message})).into_bytes());
         }
     }
+}
+
+fn with_state(mut error: serde_json::Value, state: Option<SqlState>) -> serde_json::Value {
+    if let Some(SqlState(code)) = state {
+        error["sqlState"] = code.into();
+    }
+    error
 }

@@ -5,11 +5,13 @@ use highwater_sql_engine::{Discard, Error, Outcome, Piece, Platform, Session};
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::split;
 
-use super::{JSON, Rest, statement_error};
+use super::{Environment, JSON, Rest, error, statement_error};
 
 impl Rest {
     pub(super) async fn statements(&self, request: &Request) -> Result<Response, Response> {
-        let (script, session) = self.session(&request.body).await?;
+        let (script, Environment::Ksql(session)) = self.session(&request.body).await? else {
+            return Err(error(400, "Queries in PostgreSQL's dialect go to /query or /query-stream"));
+        };
         self.run(request, move |_, brokers| execute_script(&script, session, brokers)).await
     }
 }

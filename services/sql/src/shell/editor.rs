@@ -21,10 +21,16 @@ const KEYWORDS: &str = "ALTER ANALYZE ASSERT BETWEEN CHANGES CONNECTOR CONNECTOR
     FINAL FROM FUNCTIONS GRACE GROUP HAVING HOPPING INSERT INTO JOIN KAFKA_TOPIC KEY_FORMAT LIMIT ORDER PARTITION PARTITIONS PAUSE PRIMARY \
     PRINT PROPERTIES QUERIES RESUME ROWOFFSET ROWPARTITION ROWTIME SELECT SESSION SHOW STREAM STREAMS TABLE TABLES TERMINATE TOPICS \
     TUMBLING UNION VALUES VALUE_FORMAT WHERE WINDOW WINDOWEND WINDOWSTART WITH WITHIN";
+const POSTGRES_KEYWORDS: &str = "ANALYZE BETWEEN DISTINCT EXCEPT EXISTS EXPLAIN FILTER FROM GROUP HAVING INTERSECT \
+    INTERVAL JOIN LIMIT OFFSET ORDER OVER PARTITION ROWOFFSET ROWPARTITION ROWTIME SELECT SHOW UNION VALUES WHERE WITH";
 const HISTORY_MAX: usize = 1000;
 
-/// What can be completed, in capitals.
-struct Words(BTreeSet<String>);
+struct Words {
+    /// What can be completed, in capitals.
+    words: BTreeSet<String>,
+    /// Whether an input has whole statements only, in the shell's dialect.
+    is_complete: fn(&str) -> bool,
+}
 
 pub(super) fn run(shell: &mut Shell) -> Result<(), Failure> {
     let config = rustyline::Config::builder()
@@ -39,6 +45,7 @@ pub(super) fn run(shell: &mut Shell) -> Result<(), Failure> {
 
     match &shell.backend {
         Backend::Remote(remote) => println!("Statements go to {}.", remote.url()),
+        Backend::Local(_) if shell.postgres.is_some() => println!("There is no server: queries run here, on topics."),
         Backend::Local(_) => println!("There is no server: queries run here, and declarations last until you leave."),
     }
     println!("A statement ends with ';'. Ctrl-C ends a query, and Ctrl-D the shell.");
@@ -81,7 +88,12 @@ impl Words {
     fn of(shell: &mut Shell) -> Self {
         let aggregates = AGGREGATES.iter().map(|aggregate| aggregate.name);
         let functions = Function::all().map(|function| function.name).chain(aggregates);
-        let mut words: BTreeSet<_> = KEYWORDS.split(' ').chain(functions).map(str::to_owned).collect();
+        let is_postgres = shell.postgres.is_some();
+        let mut words: BTreeSet<_> = if is_postgres {
+            POSTGRES_KEYWORDS.split(' ').map(str::to_owned).collect()
+        } else {
+            KEYWORDS.split(' ').chain(functions).map(str::to_owned).collect()
+        };
 
         for (text, list) in [
             ("SHOW TOPICS", "topics"),
@@ -98,7 +110,7 @@ impl Words {
             }
         }
         words.retain(|word| word.chars().all(is_word_part));
-        Self(words)
+        Self { words, is_complete: if is_postgres { highwater_sql_postgres::is_complete } else { is_complete } }
     }
 }
 
@@ -118,14 +130,14 @@ impl Completer for Words {
         let start = line[..position].trim_end_matches(is_word_part).len();
         let typed = &line[start..position];
         let prefix = line[start..position].to_uppercase();
-        let found = self.0.range(prefix.clone()..).take_while(|word| word.starts_with(&prefix));
+        let found = self.words.range(prefix.clone()..).take_while(|word| word.starts_with(&prefix));
         Ok((start, found.map(|word| if typed == prefix { word.clone() } else { word.to_lowercase() }).collect()))
     }
 }
 
 impl Validator for Words {
     fn validate(&self, context: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
-        Ok(if is_complete(context.input()) || is_exit(context.input()) {
+        Ok(if (self.is_complete)(context.input()) || is_exit(context.input()) {
             ValidationResult::Valid(None)
         } else {
             ValidationResult::Incomplete

@@ -1,5 +1,6 @@
 //! The shell's client of a server's REST API. Properties and variables stay in the shell, and go with each request.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader, Read};
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use serde_json::{Value, json};
 
 use crate::brokers::Brokers;
 use crate::config::Config;
+use crate::dialect::Dialect;
 use crate::rest::PROGRESS_HEADER;
 
 /// The request timeout is practically unlimited, since a push query has no end.
@@ -40,6 +42,8 @@ struct Control<'a> {
     column_names: Option<Vec<String>>,
     #[serde(default)]
     column_types: Vec<Type>,
+    #[serde(default)]
+    dialect: Dialect,
     progress: Option<[u64; 2]>,
     warning: Option<String>,
     #[serde(borrow)]
@@ -88,24 +92,26 @@ impl Remote {
         };
 
         let path = if is_query { "/query-stream" } else { "/ksql" };
-        let (status, response) = self.post(path, session, piece)?;
-        if is_query && status == 200 {
-            read_rows(response, output, |error| self.explain_disconnect(error))?;
+        let response = self.post(path, &self.body(session, piece))?;
+        if is_query {
+            read_rows(response, Dialect::Ksql, output, |error| self.explain_disconnect(error))?;
             return Ok(Outcome::Rows(false));
         }
 
-        let mut response: Value =
-            serde_json::from_reader(BufReader::new(response.take(LINE_BYTES_MAX))).unwrap_or_default();
-        if status != 200 {
-            match response["message"].as_str() {
-                Some(message) => fail!("{message}"),
-                None => fail!("the server has responded with status {status}"),
-            }
-        }
-
-        let entity = response.get_mut(0).map(Value::take).unwrap_or_default();
+        let entity = read_json(response).get_mut(0).map(Value::take).unwrap_or_default();
         self.sequence = entity["commandSequenceNumber"].as_u64().unwrap_or(self.sequence);
         Ok(Outcome::Entity(Entity(entity)))
+    }
+
+    /// Runs a query in PostgreSQL's dialect, with these run-time parameters.
+    pub fn query_postgres(
+        &self,
+        text: &str,
+        parameters: &BTreeMap<String, String>,
+        output: &mut dyn Output,
+    ) -> Result<()> {
+        let body = json!({"sql": text, "dialect": "postgres", "properties": parameters});
+        read_rows(self.post("/query-stream", &body)?, Dialect::Postgres, output, |error| self.explain_disconnect(error))
     }
 
     /// The status and the body of `/info`, if the server responds.
@@ -122,22 +128,38 @@ impl Remote {
         }
     }
 
-    /// Sends a statement with the session's state, and returns the status and the body as it arrives.
-    fn post(&self, path: &str, session: &Session, piece: Piece<'_>) -> Result<(u16, impl Read + use<>)> {
+    /// A request with a statement and the session's state.
+    fn body(&self, session: &Session, piece: Piece<'_>) -> Value {
         // The empty lines give the server's messages the script's line numbers.
         let text = "\n".repeat(piece.line - 1) + piece.text;
         let [properties, variables] = session.state();
-        let body = json!({
+        json!({
             "ksql": text,
             "streamsProperties": properties,
             "sessionVariables": variables,
             "commandSequenceNumber": self.sequence,
-        });
+        })
+    }
 
+    /// Sends a request, and returns the body of a successful response as it arrives.
+    fn post(&self, path: &str, body: &Value) -> Result<impl Read + use<>> {
         let headers = [("Content-Type", "application/json"), (PROGRESS_HEADER, "true")];
         let sent = self.endpoint.stream("POST", path, &headers, Some(body.to_string().as_bytes()));
-        sent.map_err(|error| Error::new(format_args!("cannot reach {}: {error}", self.url())))
+        let (status, response) =
+            sent.map_err(|error| Error::new(format_args!("cannot reach {}: {error}", self.url())))?;
+        if status == 200 {
+            return Ok(response);
+        }
+
+        match read_json(response)["message"].as_str() {
+            Some(message) => fail!("{message}"),
+            None => fail!("the server has responded with status {status}"),
+        }
     }
+}
+
+fn read_json(response: impl Read) -> Value {
+    serde_json::from_reader(BufReader::new(response.take(LINE_BYTES_MAX))).unwrap_or_default()
 }
 
 fn credentials_of_user(user: &str, server: &Endpoint) -> Result<Credentials, Failure> {
@@ -160,7 +182,12 @@ fn credentials_of_config(config: &Config, server: &Endpoint) -> Result<Option<Cr
 }
 
 /// Passes the lines of a `/query-stream` response to `output`, until the response ends.
-fn read_rows(response: impl Read, output: &mut dyn Output, explain: impl Fn(io::Error) -> Error) -> Result<()> {
+fn read_rows(
+    response: impl Read,
+    requested: Dialect,
+    output: &mut dyn Output,
+    explain: impl Fn(io::Error) -> Error,
+) -> Result<()> {
     let mut response = BufReader::new(response);
     let mut line = String::new();
     let mut columns = Columns::new();
@@ -182,6 +209,9 @@ fn read_rows(response: impl Read, output: &mut dyn Output, explain: impl Fn(io::
         }
         match serde_json::from_str(&line).map_err(broken_off)? {
             Control { message: Some(message), .. } => fail!("{message}"),
+            Control { column_names: Some(_), dialect, .. } if dialect != requested => {
+                fail!("the server does not have this dialect: upgrade it")
+            }
             Control { column_names: Some(names), column_types, .. } => {
                 columns = names.into_iter().zip(column_types).collect();
                 output.begin(&columns, true)?;
