@@ -1,12 +1,34 @@
-//! What DataFusion lacks or does differently.
+//! PostgreSQL's types of expressions, and its meaning of numbers and casts.
+//!
+//! Invariants:
+//! * Exact arithmetic never wraps. A result that does not fit its type is an error.
+//! * A `numeric` expression has one scale for all rows, and at most 38 digits.
+//!
+//! Source: the chapters "Type Conversion" and "Functions and Operators" of PostgreSQL's manual.
 
-use datafusion::execution::SessionStateBuilder;
-use datafusion::sql::sqlparser::ast::Statement;
+pub(crate) mod arithmetic;
+pub(crate) mod casts;
+pub(crate) mod lists;
+pub(crate) mod math;
+pub(crate) mod moving_sum;
+pub(crate) mod numeric;
+pub(crate) mod summaries;
+pub(crate) mod type_names;
+mod typed;
 
-use crate::{Context, Result};
+use std::fmt::Display;
 
-pub(crate) fn rewrite(_statement: &mut Statement) -> Result<()> {
-    Ok(())
+pub(crate) use self::typed::{Type, Typed, Typing};
+use crate::{Error, SqlState};
+
+pub(crate) fn unsupported(what: impl Display) -> Error {
+    SqlState::FEATURE_NOT_SUPPORTED.error(format_args!("{what} is not supported"))
 }
 
-pub(crate) fn install(_builder: &mut SessionStateBuilder, _context: &Context) {}
+fn out_of_range(ty: &Type) -> Error {
+    SqlState::NUMERIC_VALUE_OUT_OF_RANGE.error(format_args!("{ty} out of range"))
+}
+
+fn division_by_zero() -> Error {
+    SqlState::DIVISION_BY_ZERO.error("division by zero")
+}

@@ -1,28 +1,53 @@
-//! Turns a statement into a logical plan.
+//! Turns a statement into a logical plan, with PostgreSQL's rules for names and types.
+//!
+//! DataFusion's own SQL planner is not used: it resolves names and types differently, and ignores some clauses.
+//!
+//! * `preparation` names the result columns, and corrects the parser's precedences.
+//! * `binder` holds the scopes. `query`, `set_operations`, `select`, `grouping`, `from` and `sets` plan the clauses.
+//! * `expression`, `operators`, `calls`, `aggregates` and `windows` plan the expressions.
+//! * `subqueries` and `decorrelation` turn subqueries into joins.
+//!
+//! Invariants:
+//! * Each column of a plan has a name of its own, such as `id#3`. The names that a statement uses are only in scopes.
+//! * Syntax that is not implemented is rejected.
+
+mod aggregates;
+mod binder;
+mod calls;
+mod decorrelation;
+mod environment;
+mod expression;
+mod from;
+mod grouping;
+mod nodes;
+mod operators;
+mod preparation;
+mod query;
+mod select;
+mod set_operations;
+mod sets;
+mod subqueries;
+mod windows;
 
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::FieldRef;
-use datafusion::catalog::MemorySchemaProvider;
-use datafusion::common::config::Dialect;
-use datafusion::common::{ScalarValue, TableReference};
-use datafusion::execution::context::SQLOptions;
-use datafusion::execution::{SessionState, SessionStateBuilder};
-use datafusion::logical_expr::LogicalPlan;
-use datafusion::prelude::SessionConfig;
-use datafusion::sql::parser;
-use datafusion::sql::sqlparser::ast::Statement;
-use futures::executor::block_on;
+use datafusion::arrow::datatypes::{DataType, FieldRef};
+use datafusion::common::ScalarValue;
+use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, lit};
+use datafusion::sql::sqlparser::ast::{self, DescribeAlias, Statement};
 use highwater_sql_engine::Platform;
 
-use crate::catalog::Catalog;
+use self::binder::Binder;
+use self::environment::Environment;
+use crate::dialect::{Type, Typed, Typing, unsupported};
 use crate::error::contain;
-use crate::{Context, Cursor, DATABASE, Result, SqlState, dialect, functions, relations};
+use crate::{Context, Cursor, Result, SqlState, functions};
 
 /// A planned SELECT or EXPLAIN. It runs once, so that each execution has the present permissions and columns.
 pub struct Query {
-    context: Context,
-    state: SessionState,
+    environment: Environment,
+    statement: Statement,
+    /// With NULL for each parameter.
     plan: LogicalPlan,
     columns: Vec<FieldRef>,
     parameters: Vec<FieldRef>,
@@ -40,30 +65,33 @@ impl Query {
         declared: &[Option<FieldRef>],
     ) -> Result<Self> {
         contain(|| {
-            let catalog = Catalog::new(context);
-            catalog.rewrite(&mut statement)?;
+            query_of(&statement)?;
+            let mentions = preparation::prepare(&mut statement);
+            let environment = Environment::new(context, mentions.pseudocolumns)?;
+            environment.catalog.rewrite(&mut statement)?;
             functions::rewrite(&mut statement)?;
-            dialect::rewrite(&mut statement)?;
 
-            let state = new_state(context, &catalog);
-            let statement = parser::Statement::Statement(Box::new(statement));
-            for reference in state.resolve_table_references(&statement)? {
-                register(&state, context, platform, &catalog, &reference)?;
+            let mut values = Vec::new();
+            for index in 0..mentions.parameter_count.max(declared.len()) {
+                values.push(match declared.get(index) {
+                    Some(Some(field)) => null_of(Type::of(field))?,
+                    _ => Typed { typing: Typing::Parameter(Default::default()), ..Typed::untyped(None) },
+                });
             }
-            let plan = block_on(state.statement_to_plan(statement))?;
-            SQLOptions::new()
-                .with_allow_ddl(false)
-                .with_allow_dml(false)
-                .with_allow_statements(false)
-                .verify_plan(&plan)?;
+            // The type that one use gives a parameter also applies to its earlier uses.
+            if values.iter().any(Typed::is_untyped) {
+                bind(&statement, Binder::new(&environment, Some(platform), &values))?;
+                values = values.iter().map(|value| null_of(inferred_type(value))).collect::<Result<_>>()?;
+            }
 
-            let columns = plan.schema().fields().to_vec();
-            let parameters = declared.iter().flatten().cloned().collect();
-            Ok(Self { context: context.clone(), state, plan, columns, parameters })
+            let (plan, columns) = bind(&statement, Binder::new(&environment, Some(platform), &values))?;
+            let parameters = values.iter().map(|value| Arc::new(value.ty.field(""))).collect();
+            Ok(Self { environment, statement, plan, columns, parameters })
         })
     }
 
-    /// The names and types of its result's columns, as a client gets them.
+    /// The names and types of its result's columns, as a client gets them. The scale of a `numeric` may still depend on
+    /// the parameters.
     pub fn columns(&self) -> &[FieldRef] {
         &self.columns
     }
@@ -73,59 +101,71 @@ impl Query {
         &self.parameters
     }
 
-    /// Starts it, with a value of each parameter's type.
+    /// Starts it, with a value of each parameter's type. A `numeric` may have any precision and scale.
     ///
     /// # Errors
     /// It cannot be optimised, or a relation cannot be read.
     pub fn execute(self, values: Vec<ScalarValue>) -> Result<Cursor> {
         contain(|| {
-            let plan = self.state.optimize(&self.plan.with_param_values(values)?)?;
-            Cursor::new(&self.context, self.state, plan)
+            let mut plan = self.plan;
+            if !self.parameters.is_empty() {
+                let mut constants = Vec::new();
+                for (value, field) in values.into_iter().zip(&self.parameters) {
+                    let ty = Type { data: value.data_type(), ..Type::of(field) };
+                    constants.push(Typed::new(lit(value), ty));
+                }
+                (plan, _) = bind(&self.statement, Binder::new(&self.environment, None, &constants))?;
+            }
+
+            let plan = self.environment.state.optimize(&plan)?;
+            Cursor::new(&self.environment.context, self.environment.state, plan)
         })
     }
 }
 
-fn new_state(context: &Context, catalog: &Catalog) -> SessionState {
-    let mut config = SessionConfig::new().with_default_catalog_and_schema(DATABASE, "public");
-    let options = config.options_mut();
-    options.sql_parser.dialect = Dialect::PostgreSQL;
-    options.sql_parser.parse_float_as_decimal = true;
-    options.sql_parser.map_string_types_to_utf8view = false;
-    options.execution.time_zone = Some(context.time_zone().to_owned());
-
-    let mut builder = SessionStateBuilder::new_with_default_features().with_config(config);
-    builder.file_formats().take();
-    builder.table_factories().take();
-    dialect::install(&mut builder, context);
-    catalog.install(&mut builder);
-    builder.build()
+fn null_of(ty: Type) -> Result<Typed> {
+    Ok(Typed::new(lit(ScalarValue::try_new_null(&ty.data)?), ty))
 }
 
-fn register(
-    state: &SessionState,
-    context: &Context,
-    platform: &dyn Platform,
-    catalog: &Catalog,
-    reference: &TableReference,
-) -> Result<()> {
-    let name = reference.table();
-    let schema = reference.schema().unwrap_or("public");
-    let mut table = catalog.table(reference.schema(), name)?;
-    if table.is_none() && schema == "public" {
-        table = relations::find(context, platform, name, &[])?;
+fn inferred_type(parameter: &Typed) -> Type {
+    match &parameter.typing {
+        Typing::Parameter(inferred) => inferred.get().cloned().unwrap_or_else(|| DataType::Utf8.into()),
+        Typing::Fixed | Typing::Literal => parameter.ty.clone(),
     }
-    let Some(table) = table else {
-        if state.table_functions().contains_key(name) {
-            return Ok(());
-        }
-        return Err(SqlState::UNDEFINED_TABLE.error(format_args!("relation \"{reference}\" does not exist")));
+}
+
+fn query_of(statement: &Statement) -> Result<&ast::Query> {
+    let explained = match statement {
+        Statement::Explain { describe_alias: DescribeAlias::Explain, statement, .. } => statement,
+        other => other,
+    };
+    let Statement::Query(query) = explained else { return Err(read_only()) };
+    Ok(query)
+}
+
+fn read_only() -> crate::Error {
+    SqlState::READ_ONLY_SQL_TRANSACTION.error("this database is read-only: only queries are allowed")
+}
+
+fn bind(statement: &Statement, mut binder: Binder<'_>) -> Result<(LogicalPlan, Vec<FieldRef>)> {
+    let relation = binder.query(query_of(statement)?)?;
+    let plan = nodes::project(relation.plan.clone(), Typed::exprs(relation.values()))?;
+    let Statement::Explain { analyze, verbose, format, options, .. } = statement else {
+        let columns = relation.columns.iter().map(|column| Arc::new(column.value.ty.field(&column.name)));
+        return Ok((plan, columns.collect()));
     };
 
-    let database = state.catalog_list().catalog(DATABASE).expect("the state has its default catalog");
-    let tables = database.schema(schema).unwrap_or_else(|| Arc::new(MemorySchemaProvider::new()));
-    if !tables.table_exist(name) {
-        tables.register_table(name.to_owned(), table)?;
+    let mut analyze = *analyze;
+    let mut verbose = *verbose;
+    for option in options.iter().flatten().map(ToString::to_string).chain(format.map(|format| format.to_string())) {
+        match option.to_lowercase().trim_end_matches(" true") {
+            "analyze" => analyze = true,
+            "verbose" => verbose = true,
+            "format text" => {}
+            _ => return Err(unsupported(format_args!("the option {option} of EXPLAIN"))),
+        }
     }
-    database.register_schema(schema, tables)?;
-    Ok(())
+    let plan = LogicalPlanBuilder::from(plan).explain(verbose, analyze)?.build()?;
+    let columns = plan.schema().fields().to_vec();
+    Ok((plan, columns))
 }

@@ -1,0 +1,147 @@
+//! GROUP BY and HAVING.
+
+use datafusion::logical_expr::{Expr, GroupingSet, LogicalPlan, ident};
+use datafusion::sql::sqlparser::ast::{self, GroupByExpr, Select};
+
+use super::binder::{Binder, Deferred, Named, Stage, find};
+use super::nodes;
+use super::preparation::{fold, without_brackets};
+use crate::dialect::unsupported;
+use crate::{Result, SqlState};
+
+const GROUPING_SETS_MAX: usize = 256;
+
+/// Each set has the positions of its keys.
+type Sets = Vec<Vec<usize>>;
+
+impl Binder<'_> {
+    /// Aggregates the rows if the SELECT asks for that, and returns whether it does.
+    pub fn group(&mut self, stage: &mut Stage, select: &Select, outputs: &[Named]) -> Result<bool> {
+        let items = match &select.group_by {
+            GroupByExpr::Expressions(items, modifiers) if modifiers.is_empty() => items,
+            other => return Err(unsupported(other)),
+        };
+        let mut keys = Vec::new();
+        let mut sets = vec![Vec::new()];
+        for item in items {
+            sets = product(&sets, &self.grouping_sets(item, outputs, &mut keys)?)?;
+        }
+        let having = select.having.as_ref().map(|having| self.condition(having)).transpose()?;
+
+        let has_aggregates = self.scope.deferred.iter().any(|(_, deferred)| matches!(deferred, Deferred::Aggregate(_)));
+        if items.is_empty() && having.is_none() && !has_aggregates {
+            return Ok(false);
+        }
+        // DataFusion needs a key or an aggregate.
+        if keys.is_empty() && !has_aggregates {
+            self.count_rows();
+        }
+
+        let keys = self.key_columns(stage, keys)?;
+        let plan = self.aggregation(stage, &keys, &sets)?;
+        let varying = keys.into_iter().filter(|(key, _)| key.as_literal().is_none() || sets.len() > 1);
+        *stage = Stage { keys: varying.collect(), ..Stage::new(plan) };
+        self.filter_stage(stage, having.into_iter().collect())?;
+        Ok(true)
+    }
+
+    fn grouping_sets(&mut self, item: &ast::Expr, outputs: &[Named], keys: &mut Vec<Expr>) -> Result<Sets> {
+        let lists = match item {
+            ast::Expr::Rollup(lists) | ast::Expr::Cube(lists) | ast::Expr::GroupingSets(lists) => lists.clone(),
+            ast::Expr::Tuple(list) => vec![list.clone()],
+            single => vec![vec![single.clone()]],
+        };
+        let mut parts: Sets = Vec::new();
+        for list in lists {
+            parts.push(list.iter().map(|expr| self.key(expr, outputs, keys)).collect::<Result<_>>()?);
+        }
+
+        match item {
+            ast::Expr::Rollup(_) => {
+                Ok((0..=parts.len().min(GROUPING_SETS_MAX)).map(|end| parts[..end].concat()).collect())
+            }
+            ast::Expr::Cube(_) => {
+                parts.into_iter().try_fold(vec![Vec::new()], |sets, part| product(&sets, &[part, Vec::new()]))
+            }
+            _ => Ok(parts),
+        }
+    }
+
+    /// The position of a key. Unlike in ORDER BY, a column of the input takes precedence over one of the output.
+    fn key(&mut self, expr: &ast::Expr, outputs: &[Named], keys: &mut Vec<Expr>) -> Result<usize> {
+        let value = match without_brackets(expr) {
+            ast::Expr::Identifier(name) if find(&self.scope.columns, None, &fold(name))?.is_some() => {
+                self.expression(expr)?
+            }
+            _ => self.output_or_expression(expr, outputs)?,
+        };
+        self.comparable(value.clone())?;
+
+        let position = keys.iter().position(|key| *key == value.expr).unwrap_or(keys.len());
+        if position == keys.len() {
+            keys.push(value.expr);
+        }
+        Ok(position)
+    }
+
+    /// Pairs each key with a column of the stage that has its value.
+    fn key_columns(&mut self, stage: &mut Stage, keys: Vec<Expr>) -> Result<Vec<(Expr, Expr)>> {
+        self.expand_sets(stage, keys.clone(), false)?;
+        let mut pairs = Vec::new();
+        let mut computed = Vec::new();
+        for key in keys {
+            let mut column = self.compute(stage, key.clone())?;
+            if column.try_as_col().is_none() {
+                let name = self.new_name("key");
+                computed.push(column.alias(&name));
+                column = ident(name);
+            }
+            pairs.push((key, column));
+        }
+        stage.plan = nodes::extend(stage.plan.clone(), computed)?;
+        Ok(pairs)
+    }
+
+    fn aggregation(&mut self, stage: &mut Stage, keys: &[(Expr, Expr)], sets: &Sets) -> Result<LogicalPlan> {
+        let mut outputs: Vec<_> = keys.iter().map(|(_, column)| column.clone()).collect();
+        let columns_of = |set: &Vec<usize>| set.iter().map(|key| outputs[*key].clone()).collect();
+        let groups = match &sets[..] {
+            [set] => columns_of(set),
+            _ => vec![Expr::GroupingSet(GroupingSet::GroupingSets(sets.iter().map(columns_of).collect()))],
+        };
+
+        // The arguments of `grouping` must be the columns of keys.
+        stage.keys = keys.iter().filter(|(key, _)| key.as_literal().is_none()).cloned().collect();
+        let mut aggregates = Vec::new();
+        let mut taken = std::collections::BTreeSet::new();
+        for (name, deferred) in self.scope.deferred.clone() {
+            let Deferred::Aggregate(aggregate) = deferred else { continue };
+            let mut aggregate = self.compute(stage, aggregate)?;
+            // Some rules of the optimiser skip an aggregate that has an alias.
+            if !taken.insert(nodes::name_of(&aggregate)) {
+                aggregate = aggregate.alias(&name);
+            }
+            outputs.push(ident(nodes::name_of(&aggregate)).alias(name));
+            aggregates.push(aggregate);
+        }
+        nodes::project(nodes::aggregate(stage.plan.clone(), groups, aggregates)?, outputs)
+    }
+}
+
+/// The union of each set on the left with each on the right.
+fn product(left: &[Vec<usize>], right: &[Vec<usize>]) -> Result<Sets> {
+    if left.len() * right.len() > GROUPING_SETS_MAX {
+        return Err(SqlState::STATEMENT_TOO_COMPLEX
+            .error(format_args!("a query has at most {GROUPING_SETS_MAX} grouping sets")));
+    }
+    let mut sets = Vec::new();
+    for first in left {
+        for second in right {
+            let mut set = [first.as_slice(), second].concat();
+            set.sort_unstable();
+            set.dedup();
+            sets.push(set);
+        }
+    }
+    Ok(sets)
+}
