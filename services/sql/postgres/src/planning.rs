@@ -37,6 +37,7 @@ use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, lit};
 use datafusion::sql::sqlparser::ast::{self, DescribeAlias, Statement};
 use highwater_sql_engine::Platform;
 
+pub(crate) use self::aggregates::is_aggregate;
 use self::binder::Binder;
 use self::environment::Environment;
 use crate::dialect::{Type, Typed, Typing, unsupported};

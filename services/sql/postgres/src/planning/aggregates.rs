@@ -59,7 +59,7 @@ struct Rows {
     window: Option<WindowFunctionParams>,
 }
 
-pub(super) fn is_aggregate(name: &str) -> bool {
+pub(crate) fn is_aggregate(name: &str) -> bool {
     [&GENERAL[..], &DEVIATIONS, &REGRESSIONS, &ORDERED_SETS].iter().any(|names| names.contains(&name))
 }
 

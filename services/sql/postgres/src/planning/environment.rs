@@ -63,7 +63,7 @@ impl Environment {
             [database, schema, name] if database == DATABASE => (Some(schema.as_str()), name),
             _ => return Err(missing()),
         };
-        if let Some(table) = self.catalog.table(schema, name)? {
+        if let Some(table) = self.catalog.table(schema, name) {
             return Ok(table);
         }
         if schema.is_some_and(|schema| schema != "public") {
