@@ -19,6 +19,7 @@ mod environment;
 mod expression;
 mod from;
 mod grouping;
+mod guards;
 mod nodes;
 mod operators;
 mod preparation;
@@ -118,7 +119,7 @@ impl Query {
                 (plan, _) = bind(&self.statement, Binder::new(&self.environment, None, &constants))?;
             }
 
-            let plan = self.environment.state.optimize(&plan)?;
+            let plan = guards::guard_filters(self.environment.state.optimize(&plan)?)?;
             Cursor::new(&self.environment.context, self.environment.state, plan)
         })
     }

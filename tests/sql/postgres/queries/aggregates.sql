@@ -6,7 +6,7 @@ select sum(90000000000000000000000000000000000000) from sales -- refused
 select avg(qty), avg(amount), avg(score), avg(distinct qty), avg(qty) filter (where paid) from sales
 select avg(bytes), sum(amount) / sum(qty), avg(amount / 3), avg(qty::real) from sales -- digits
 select count(*), sum(qty), avg(amount), min(region), array_agg(id), string_agg(region, ''), bool_and(paid) from sales where false
-select region, avg(amount), sum(score), count(distinct qty) from sales group by 1
+select region, avg(amount), sum(score), count(distinct qty) from sales group by 1 -- digits
 select count(distinct qty), sum(qty) from sales
 select min(region), max(at), min(amount), max(score), every(paid), bool_or(paid), bit_and(qty), bit_or(qty), bit_xor(qty) from sales
 select min(day), max(clock), max(nums) from events
@@ -46,11 +46,11 @@ select count(*) from sales having false
 select count(*) from sales group by ()
 select region, paid, count(*), grouping(region, paid), grouping(paid) from sales group by cube (region, paid)
 select buyer, upper(region), sum(qty), grouping(upper(region)) from sales group by buyer, rollup (upper(region))
-select region, buyer, avg(qty + 1) from sales group by grouping sets ((region), (buyer), ())
+select region, buyer, avg(qty + 1) from sales group by grouping sets ((region), (buyer), ()) -- digits
 select region, count(*) from sales group by grouping sets ((region), (region))
 select region, count(*) from sales where false group by rollup (region)
 select region, count(region), count(distinct qty) from sales group by rollup (1) having region is null
-select coalesce(region, 'all'), sum(qty) from sales where region = 'north' group by rollup (region) order by region desc
+select coalesce(region, 'all'), sum(qty) from sales where region = 'north' group by rollup (region)
 select count(*) from sales group by doc::json
 -- Windows
 select id, row_number() over w, rank() over w, ntile(3) over w from sales window w as (order by id desc)

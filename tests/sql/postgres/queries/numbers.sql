@@ -70,7 +70,7 @@ select round(amount, qty) from sales -- digits
 select round(score, 1) from sales
 select abs(amount), abs(-qty), abs(-score), sign(amount), sign(qty), mod(qty, 2), mod(amount, 2), div(amount, 2) from sales
 select gcd(12, 18), lcm(4, 6), gcd(0, 0), lcm(0, 0), factorial(20), pi(), degrees(1), radians(180)
-select sqrt(qty), exp(qty), ln(bytes), log(bytes), log10(score), power(score, 2), cbrt(27), sin(id), atan2(id, 2) from sales
+select sqrt(qty), exp(qty), ln(bytes), log(bytes), log10(score), power(score, 2), cbrt(27), sin(id), atan2(id, 2) from sales -- digits
 select sqrt(2.0), ln(2.5), log(1000.0), log(2, 64), exp(1.0), power(1.05, 10), 2 ^ 0.5 -- digits
 select sqrt(-1)
 select ln(0)

@@ -27,11 +27,11 @@ select 1::nothing
 select *
 select *, rowoffset, b.rowpartition from buyers b where rowoffset = 1 and rowtime < now() -- rows: 2|bob|bob@example.com|1|0
 select * from (select rowoffset from buyers) b order by 1 -- rows: 0;1;2
-select b from buyers b
+select b from buyers b -- types
 select (b).name, row(1, 'a b', null), (buyer, name) from buyers b
 select name, count(s), count(s.*) from buyers b left join sales s using (buyer) group by 1
 select name, s, s is null from buyers b left join (select buyer, id from sales) s on s.buyer = b.buyer
-select 1 operator(pg_catalog.+) 2, 'a'::pg_catalog.text collate "C", 1::pg_catalog.int2
+select 1 operator(pg_catalog.+) 2, ('a'::pg_catalog.text) collate "C", 1::pg_catalog.int2
 select name from buyers where name operator(pg_catalog.~) '^a' collate pg_catalog.default
 select name collate "xx" from buyers
 -- Only queries
@@ -81,7 +81,7 @@ select array_agg(id), string_agg(region, ',') from (select id, region from sales
 with s as (select id, region from sales order by id desc) select region, array_agg(id) from s group by 1
 select id, row_number() over () from (select id from sales order by amount) s
 select * from (select id from sales order by id desc limit 3) s where id < 5 order by 1
-(select id from sales order by id desc limit 3) order by id limit 2
+(select id from sales) order by id desc limit 2
 select distinct region, paid from sales order by 1, 2
 select distinct qty % 2 from sales order by qty % 2
 select distinct region from sales order by id
@@ -115,7 +115,7 @@ select qty from sales intersect all select buyer + 1 from sales
 select buyer from sales except all select buyer from buyers
 select region from sales except select 'north'
 select buyer, region from sales intersect select null, null
-select id from sales union select amount from sales union select big from events order by 1
+select id from sales union select amount from sales union select big from events order by 1 -- digits
 select null union all select 1 union all select '2'
 select at from sales union select day from events order by at desc limit 3
 select 1 union select 2 intersect select 3

@@ -101,6 +101,27 @@ pub(crate) fn interval_of(parts: Vec<Typed>) -> Result<Typed> {
     }))
 }
 
+/// An integer that has the order of a `float8`, with NaN as the largest.
+pub(crate) fn rank_of_float(float: Typed) -> Typed {
+    Typed::call("rank_of_float", vec![float], DataType::Int64.into(), |call| {
+        let rank = |float: f64| if float.is_nan() { i64::MAX } else { reverse_negative(float.to_bits().cast_signed()) };
+        Ok(Arc::new(call.arrays[0].as_primitive::<Float64Type>().unary::<_, Int64Type>(rank)))
+    })
+}
+
+/// The opposite of [`rank_of_float`].
+pub(crate) fn float_of_rank(rank: Typed) -> Typed {
+    Typed::call("float_of_rank", vec![rank], DataType::Float64.into(), |call| {
+        let float =
+            |rank| if rank == i64::MAX { f64::NAN } else { f64::from_bits(reverse_negative(rank).cast_unsigned()) };
+        Ok(Arc::new(call.arrays[0].as_primitive::<Int64Type>().unary::<_, Float64Type>(float)))
+    })
+}
+
+fn reverse_negative(bits: i64) -> i64 {
+    if bits < 0 { bits ^ i64::MAX } else { bits }
+}
+
 fn fraction(call: &Call, row: usize) -> Result<f64> {
     let fraction = call.arrays[1].as_primitive::<Float64Type>().value(row);
     if !(0.0..=1.0).contains(&fraction) {

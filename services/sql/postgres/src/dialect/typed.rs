@@ -75,7 +75,9 @@ impl Typed {
         ty: Type,
         body: impl Fn(&Call) -> Result<ArrayRef> + Send + Sync + 'static,
     ) -> Self {
-        let function = Scalar::new(name, Arguments::Any, Returns::Field(ty.field("")), body).build();
+        // The optimiser takes functions of the same name for the same function.
+        let name = if ty.is_marked() { format!("{name}[{ty}]") } else { format!("{name}[{}]", ty.data) };
+        let function = Scalar::new(&name, Arguments::Any, Returns::Field(ty.field("")), body).build();
         Self::new(function.call(Self::exprs(arguments)), ty)
     }
 

@@ -112,22 +112,13 @@ impl Binder<'_> {
             ("count", [value]) => self.count(value.clone(), rows),
             ("sum", [value]) if is_summable => self.sum(value.clone(), rows),
             ("avg", [value]) if is_summable => self.average(value.clone(), rows),
-            ("min" | "max", [value]) if ty.name() == "interval" => {
-                let order = vec![self.comparable(value.clone())?.sort(name == "min", false)];
-                self.apply("first_value", arguments, ty, Rows { order, distinct: false, ..rows })
-            }
-            ("min" | "max", [_]) if !matches!(ty.name(), "bool" | "json" | "jsonb" | "record") => {
-                self.apply(name, arguments, ty, rows)
-            }
+            ("min" | "max", [value]) => self.min_or_max(name, value.clone(), rows),
             ("bool_and" | "bool_or", [_]) if ty.name() == "bool" => self.apply(name, arguments, ty, rows),
             ("every", [_]) if ty.name() == "bool" => self.apply("bool_and", arguments, ty, rows),
             ("bit_and" | "bit_or" | "bit_xor", [_]) if ty.is_integer() => self.apply(name, arguments, ty, rows),
             ("array_agg", [_]) => self.apply(name, arguments, ty.array(), rows),
             ("string_agg", [value, separator]) if ty.is_string() && separator.ty.is_string() => {
-                let separator =
-                    evaluate(&separator.expr)?.ok_or_else(|| unsupported("a separator that is not a constant"))?;
-                let joined = self.apply(name, vec![value.clone(), Typed::constant(separator)], ty, rows)?;
-                Ok(Typed::new(cast(joined.expr, DataType::Utf8), DataType::Utf8.into()))
+                self.concatenation(value.clone(), separator.clone(), rows)
             }
             ("grouping", _) => self.apply(name, arguments, DataType::Int32.into(), rows),
             (_, [_]) if DEVIATIONS.contains(&name) && are_numbers => {
@@ -192,12 +183,47 @@ impl Binder<'_> {
         self.operator("/", vec![sum, count])
     }
 
+    /// Unlike DataFusion's `string_agg`, several of its `array_agg` can have different orders.
+    fn concatenation(&mut self, value: Typed, separator: Typed, rows: Rows) -> Result<Typed> {
+        if evaluate(&separator.expr)?.is_none() {
+            return Err(unsupported("a separator that is not a constant"));
+        }
+        let separator = self.coalesce(vec![separator, Typed::untyped(Some(""))])?;
+        let values = self.collect(value, rows)?;
+        self.scalar_call("array_to_string", vec![values, separator])
+    }
+
+    /// The array of the values that are not NULL; NULL if there are none.
+    fn collect(&mut self, value: Typed, mut rows: Rows) -> Result<Typed> {
+        rows.filter = rows.filter.into_iter().chain([value.expr.clone().is_not_null()]).reduce(Expr::and);
+        let ty = value.ty.array();
+        self.apply("array_agg", vec![value], ty, rows)
+    }
+
+    fn min_or_max(&mut self, name: &str, value: Typed, rows: Rows) -> Result<Typed> {
+        let ty = value.ty.clone();
+        match ty.name() {
+            "bool" | "json" | "jsonb" | "record" => Err(undefined_function(name, &[value])),
+            "interval" => {
+                let order = vec![self.comparable(value.clone())?.sort(name == "min", false)];
+                self.apply("first_value", vec![value], ty, Rows { order, distinct: false, ..rows })
+            }
+            // DataFusion starts each group at a finite float, and has no order for NaN.
+            "float4" | "float8" => {
+                let rank = summaries::rank_of_float(self.cast(value, &DataType::Float64.into())?);
+                let best = self.apply(name, vec![rank], DataType::Int64.into(), rows)?;
+                self.cast(summaries::float_of_rank(best), &ty)
+            }
+            _ => self.apply(name, vec![value], ty, rows),
+        }
+    }
+
     fn of_floats(&mut self, name: &str, arguments: Vec<Typed>, rows: Rows) -> Result<Typed> {
         let ty = DataType::Float64.into();
         self.apply(name, casts::cast_all(arguments, &ty)?, ty, rows)
     }
 
-    fn ordered_set(&mut self, name: &str, arguments: &[Typed], key: &OrderByExpr, mut rows: Rows) -> Result<Typed> {
+    fn ordered_set(&mut self, name: &str, arguments: &[Typed], key: &OrderByExpr, rows: Rows) -> Result<Typed> {
         let float = Type::from(DataType::Float64);
         let value = self.expression(&key.expr)?;
         let (kind, value) = match (name, arguments) {
@@ -211,8 +237,7 @@ impl Binder<'_> {
         };
 
         let ty = value.ty.clone();
-        rows.filter = rows.filter.into_iter().chain([value.expr.clone().is_not_null()]).reduce(Expr::and);
-        let values = self.apply("array_agg", vec![value], ty.array(), rows)?;
+        let values = self.collect(value, rows)?;
         let pick = |fraction: Vec<Typed>| {
             let arguments = [vec![values.clone()], casts::cast_all(fraction, &float)?].concat();
             Ok(kind.plan(arguments, ty.clone(), key.options.asc == Some(false)))

@@ -4,12 +4,13 @@ use std::cmp::Ordering::{self, Equal, Greater, Less};
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
-use datafusion::logical_expr::{Case, Expr, Like, Operator, binary_expr, lit};
+use datafusion::logical_expr::{Expr, Like, Operator, binary_expr, lit};
 use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr as Syntax, UnaryOperator, Value};
 
 use super::binder::Binder;
 use super::calls::arguments_of;
 use super::expression::{check_size, number, type_list};
+use super::guards::{lazy_case, may_fail};
 use super::nodes;
 use super::preparation::without_brackets;
 use crate::dialect::arithmetic::{self, Arithmetic, operand_type};
@@ -238,7 +239,14 @@ impl Binder<'_> {
 
         // The optimiser merges lists as if their elements were distinct constants other than NULL.
         let is_constant = |element: &Expr| element.as_literal().is_some_and(|constant| !constant.is_null());
-        let (constants, others): (Vec<_>, Vec<_>) = list.into_iter().partition(is_constant);
+        let (mut constants, others): (Vec<_>, Vec<_>) = list.into_iter().partition(is_constant);
+        // A list is searched by the bits of a float, and zero has two signs.
+        for (zero, negative) in [(lit(0.0_f32), lit(-0.0_f32)), (lit(0.0_f64), lit(-0.0_f64))] {
+            if constants.contains(&zero) {
+                constants.push(negative);
+            }
+        }
+
         check_size(&operand, others.len())?;
         let mut tests: Vec<_> = others.into_iter().map(|other| operand.clone().eq(other)).collect();
         if !constants.is_empty() {
@@ -317,25 +325,10 @@ impl Binder<'_> {
     }
 }
 
-/// Whether an expression has one of the operations that users guard with another condition.
-pub(super) fn may_fail(expr: &Expr) -> bool {
-    nodes::any_part(expr, &mut |part| {
-        let Expr::ScalarFunction(call) = part else { return false };
-        let is_partial = matches!(call.name(), "divide" | "remainder" | "parse" | "sqrt" | "ln" | "log");
-        is_partial && call.args.last().is_some_and(Expr::any_column_refs)
-    })
-}
-
-/// A CASE that the optimiser keeps, so that each result is computed only for its rows.
-pub(super) fn lazy_case(operand: Expr, branches: Vec<(Expr, Expr)>, otherwise: Expr) -> Expr {
-    let branches = branches.into_iter().map(|(test, result)| (Box::new(test), Box::new(result)));
-    Expr::Case(Case::new(Some(Box::new(operand)), branches.collect(), Some(Box::new(otherwise))))
-}
-
 /// The operand of an IN or NOT IN whose list would be intersected with another by this operator.
 fn listed_operand(condition: &Expr, operator: Operator) -> Option<&Expr> {
     match condition {
-        Expr::InList(list) if operator == Operator::And => Some(&list.expr),
+        Expr::InList(list) if list.negated || operator == Operator::And => Some(&list.expr),
         Expr::Not(negated) => listed_operand(negated, Operator::And),
         _ => None,
     }

@@ -6,7 +6,6 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::binder::{Binder, Deferred, Named, Relation, Stage};
-use super::operators::{lazy_case, may_fail};
 use super::preparation::{column_name, fold, path_of, without_brackets};
 use super::{nodes, read_only};
 use crate::dialect::unsupported;
@@ -43,7 +42,7 @@ impl Binder<'_> {
 
         let is_plain = |expr: &Expr| nodes::references(expr).iter().all(|name| nodes::has_column(&plan, name));
         let (plain, others): (Vec<_>, Vec<_>) = conditions.into_iter().partition(is_plain);
-        let mut stage = Stage::new(nodes::filter(plan, self.guard(plain))?);
+        let mut stage = Stage::new(nodes::filter(plan, plain)?);
         for semi_join in semi_joins {
             self.apply_semi_join(&mut stage, semi_join)?;
         }
@@ -56,30 +55,6 @@ impl Binder<'_> {
             conditions.into_iter().map(|condition| self.compute(stage, condition)).collect::<Result<_>>()?;
         stage.plan = nodes::filter(stage.plan.clone(), conditions)?;
         Ok(())
-    }
-
-    /// Evaluates a condition that may fail only where the others on its table hold, as in `n <> 0 AND 1 / n > 0`.
-    fn guard(&self, conditions: Vec<Expr>) -> Vec<Expr> {
-        let table_of = |condition: &Expr| {
-            let used = condition.column_refs();
-            let is_used = |column: &&Named| column.value.expr.try_as_col().is_some_and(|own| used.contains(own));
-            let mut tables = self.scope.columns.iter().filter(is_used).map(|column| &column.table);
-            let first = tables.next()?;
-            (tables.all(|other| other == first) && !condition.contains_outer() && !condition.is_volatile())
-                .then_some(first)
-        };
-
-        let (failing, safe): (Vec<_>, Vec<_>) = conditions.into_iter().partition(may_fail);
-        let mut guarded = Vec::new();
-        for condition in failing {
-            let table = table_of(&condition);
-            let guards = safe.iter().filter(|guard| table.is_some() && table_of(guard) == table).cloned().collect();
-            guarded.push(match nodes::combine(guards, Expr::and) {
-                Some(guard) => lazy_case(lit(true), vec![(guard, condition)], lit(false)),
-                None => condition,
-            });
-        }
-        [safe, guarded].concat()
     }
 
     fn outputs(&mut self, mut stage: Stage, select: &Select, order: &[OrderByExpr]) -> Result<Relation> {
