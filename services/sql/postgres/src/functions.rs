@@ -36,7 +36,7 @@ use std::sync::{Arc, LazyLock};
 use datafusion::arrow::datatypes::{Field, FieldRef};
 use datafusion::logical_expr::ScalarUDF;
 
-use self::calendar::Zone;
+pub(crate) use self::calendar::Zone;
 pub(crate) use self::jsonb::normalize as normalize_jsonb;
 use self::row::{Compute, Evaluator};
 use self::scalar::{Arguments, Returns, Scalar};

@@ -31,7 +31,7 @@ const ABBREVIATIONS: &[(&[&str], i32)] = &[
 
 /// A time zone.
 #[derive(Clone)]
-pub(super) struct Zone(TimeZone);
+pub(crate) struct Zone(TimeZone);
 
 impl Zone {
     /// An IANA name, or an offset east of Greenwich.

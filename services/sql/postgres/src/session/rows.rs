@@ -4,12 +4,12 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Instant;
 
-use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
 
 use super::Client;
 use super::settings::{Settings, spelling};
+use crate::functions::Zone;
 use crate::types::{Datum, PgType, to_text};
 use crate::{Cursor, Result, SqlState};
 
@@ -48,11 +48,11 @@ impl Column {
         Self { name: field.name().clone(), ty: PgType::of(field), digits, is_binary: false }
     }
 
-    fn encode(&self, array: &ArrayRef, row: usize, zone: Tz) -> Result<Option<Vec<u8>>> {
+    fn encode(&self, array: &ArrayRef, row: usize, zone: &Zone) -> Result<Option<Vec<u8>>> {
         let Some(datum) = Datum::at(array, row)? else { return Ok(None) };
         Ok(Some(match datum {
             _ if self.is_binary => datum.into_binary(self.ty.base)?,
-            Datum::Timestamp(micros, Some(_)) => Datum::Timestamp(micros, Some(zone)).into_text()?.into_bytes(),
+            Datum::Timestamp(micros, Some(_)) => Datum::Timestamp(micros, Some(zone.clone())).into_text()?.into_bytes(),
             _ => datum.into_text()?.into_bytes(),
         }))
     }
@@ -91,7 +91,7 @@ impl Rows {
         client: &mut dyn Client,
     ) -> Result<u64> {
         let deadline = settings.statement_timeout().map(|timeout| Instant::now() + timeout);
-        let zone: Tz = settings.value("timezone")?.parse()?;
+        let zone = Zone::of_session(settings.value("timezone")?)?;
 
         let mut count = 0;
         while count < limit && self.load(deadline, client)? {
@@ -100,7 +100,7 @@ impl Rows {
                 if count == 0 || self.position == 0 {
                     column.check(array)?;
                 }
-                values.push(column.encode(array, self.position, zone)?);
+                values.push(column.encode(array, self.position, &zone)?);
             }
             self.assign(&mut values, settings)?;
             if columns.is_some() {

@@ -6,6 +6,7 @@ use datafusion::arrow::array::{Array, StructArray};
 use super::datetime::{DAY_US, out_of_range};
 use super::interval::Interval;
 use super::{BaseType, Datum, PgType, Storage, input, numeric, output};
+use crate::functions::Zone;
 use crate::{Error, Result, SqlState};
 
 /// PostgreSQL counts from 2000-01-01.
@@ -159,7 +160,7 @@ fn read(mut bytes: &[u8], base: &BaseType) -> Option<String> {
         Storage::Date => Datum::Date(bytes.get_i32().checked_add(EPOCH_DAYS)?),
         Storage::Time => Datum::Time(Some(bytes.get_i64()).filter(|micros| *micros >= 0)?),
         Storage::Timestamp | Storage::Instant => {
-            Datum::Timestamp(bytes.get_i64().checked_add(EPOCH_US)?, Some("UTC".parse().ok()?))
+            Datum::Timestamp(bytes.get_i64().checked_add(EPOCH_US)?, Some(Zone::fixed(0).ok()?))
         }
         Storage::Interval => {
             Datum::Interval(Interval { micros: bytes.get_i64(), days: bytes.get_i32(), months: bytes.get_i32() })

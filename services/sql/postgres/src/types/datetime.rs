@@ -1,8 +1,9 @@
-//! The text of dates, times and timestamps. Zones have the rules that DataFusion computes with.
+//! The text of dates, times and timestamps.
 
-use chrono::{DateTime, Datelike as _, NaiveDate, NaiveDateTime, Offset as _, TimeDelta, TimeZone as _};
+use chrono::{DateTime, Datelike as _, NaiveDate, NaiveDateTime};
 use datafusion::arrow::array::timezone::Tz;
 
+use crate::functions::Zone;
 use crate::{Error, Result, SqlState};
 
 pub(super) const SECOND_US: i64 = 1_000_000;
@@ -30,12 +31,6 @@ struct Written {
     zone: Option<Zone>,
 }
 
-enum Zone {
-    /// In seconds east of Greenwich.
-    Offset(i32),
-    Named(Tz),
-}
-
 /// Why a text is not accepted.
 enum Invalid {
     Syntax,
@@ -61,10 +56,9 @@ pub(super) fn time_text(micros: u64) -> String {
     )
 }
 
-pub(super) fn timestamp_text(micros: i64, zone: Option<Tz>) -> Result<String> {
-    let utc = civil(micros)?;
-    let offset = zone.map(|zone| zone.offset_from_utc_datetime(&utc).fix().local_minus_utc());
-    let local = micros + i64::from(offset.unwrap_or(0)) * SECOND_US;
+pub(super) fn timestamp_text(micros: i64, zone: Option<Zone>) -> Result<String> {
+    let offset = zone.map(|zone| zone.offset(micros));
+    let local = micros.saturating_add(offset.unwrap_or(0));
 
     let time = time_text(local.rem_euclid(DAY_US).unsigned_abs());
     Ok(with_date(civil(local)?.date(), &format!(" {time}{}", offset.map(offset_text).unwrap_or_default())))
@@ -87,13 +81,11 @@ pub(super) fn parse_time(text: &str) -> Result<i64> {
 pub(super) fn parse_timestamp(text: &str, default_zone: Option<&str>) -> Result<i64> {
     let written = Written::parse(text).map_err(|why| why.error("timestamp", text))?;
     let local = i64::from(written.days) * DAY_US + written.time_us;
-    let offset = match (default_zone, written.zone) {
-        (None, _) => 0,
-        (_, Some(Zone::Offset(offset))) => offset,
-        (_, Some(Zone::Named(zone))) => offset_of_local(zone, civil(local)?),
-        (Some(name), None) => offset_of_local(name.parse()?, civil(local)?),
-    };
-    Ok(local - i64::from(offset) * SECOND_US)
+    match (default_zone, written.zone) {
+        (None, _) => Ok(local),
+        (_, Some(zone)) => zone.instant(local),
+        (Some(name), None) => Zone::of_session(name)?.instant(local),
+    }
 }
 
 /// The seconds of `+9`, `-0330` or `+05:30`.
@@ -111,7 +103,7 @@ pub(crate) fn parse_offset(text: &str) -> Option<i32> {
     (hours < 16 && minutes < 60 && seconds < 60).then(|| sign * (hours * 3600 + minutes * 60 + seconds).cast_signed())
 }
 
-/// The IANA name that equals `name` apart from its case.
+/// The IANA name that equals `name` apart from its case, if Arrow knows it too.
 pub(crate) fn zone_name(name: &str) -> Option<String> {
     let zone = jiff::tz::TimeZoneDatabase::bundled().get(name).ok()?;
     zone.iana_name().filter(|name| name.parse::<Tz>().is_ok()).map(str::to_owned)
@@ -121,7 +113,7 @@ impl Written {
     fn parse(text: &str) -> Result<Self, Invalid> {
         let text = text.trim_ascii().to_ascii_lowercase();
         match text.as_str() {
-            "epoch" => return Ok(Self { days: 0, time_us: 0, zone: Some(Zone::Offset(0)) }),
+            "epoch" => return Ok(Self { days: 0, time_us: 0, zone: zone("utc") }),
             "infinity" | "-infinity" | "now" | "today" | "tomorrow" | "yesterday" => return Err(Invalid::Special),
             _ if text.len() > TEXT_BYTES_MAX || !text.is_ascii() => return Err(Invalid::Syntax),
             _ => {}
@@ -233,28 +225,18 @@ pub(super) fn parse_clock(text: &str) -> Option<Option<i64>> {
     Some(is_in_range.then(|| (hours * 3600 + minutes * 60 + seconds) * SECOND_US + fraction_us))
 }
 
-/// Abbreviations are not accepted: `CET` is a fixed offset in PostgreSQL, but has summer time as an IANA name.
+/// A bare offset counts east here, unlike in the name of a zone.
 fn zone(text: &str) -> Option<Zone> {
-    match text {
-        "z" | "utc" | "gmt" => Some(Zone::Offset(0)),
-        _ if text.contains('/') => zone_name(text)?.parse().ok().map(Zone::Named),
-        _ => parse_offset(text).map(Zone::Offset),
-    }
+    parse_offset(text).map_or_else(|| Zone::named(text), |seconds| Zone::fixed(seconds.into())).ok()
 }
 
 fn number(digits: &str) -> Result<u32, Invalid> {
     digits.parse().ok().filter(|_| !digits.starts_with('+')).ok_or(Invalid::Syntax)
 }
 
-/// A repeated local time has the offset after the transition, and a skipped one that before it.
-fn offset_of_local(zone: Tz, local: NaiveDateTime) -> i32 {
-    let before = || zone.offset_from_utc_datetime(&local.checked_sub_signed(TimeDelta::days(1)).unwrap_or(local));
-    zone.offset_from_local_datetime(&local).latest().unwrap_or_else(before).fix().local_minus_utc()
-}
-
-fn offset_text(seconds: i32) -> String {
-    let clock = time_text(u64::from(seconds.unsigned_abs()) * 1_000_000);
-    format!("{}{}", if seconds < 0 { '-' } else { '+' }, clock.trim_end_matches(":00"))
+fn offset_text(micros: i64) -> String {
+    let clock = time_text(micros.unsigned_abs());
+    format!("{}{}", if micros < 0 { '-' } else { '+' }, clock.trim_end_matches(":00"))
 }
 
 /// The era comes after the time.

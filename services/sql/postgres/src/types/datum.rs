@@ -1,6 +1,5 @@
 //! One element of an Arrow array, whichever of Arrow's layouts and units it has.
 
-use datafusion::arrow::array::timezone::Tz;
 use datafusion::arrow::array::{Array, ArrayRef, AsArray as _, StructArray};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
 use datafusion::arrow::datatypes::{
@@ -11,6 +10,7 @@ use datafusion::arrow::datatypes::{
 
 use super::Storage;
 use super::interval::Interval;
+use crate::functions::Zone;
 use crate::{Result, SqlState};
 
 /// A value that is not NULL. Dates count days and timestamps count microseconds, both from 1970.
@@ -25,7 +25,7 @@ pub(crate) enum Datum<'a> {
     Bytes(&'a [u8]),
     Date(i32),
     Time(i64),
-    Timestamp(i64, Option<Tz>),
+    Timestamp(i64, Option<Zone>),
     Interval(Interval),
     Array(ArrayRef),
     Record(&'a StructArray, usize),
@@ -80,7 +80,7 @@ impl<'a> Datum<'a> {
                 Self::Time(array.as_primitive::<Time64MicrosecondType>().value(row))
             }
             DataType::Timestamp(TimeUnit::Microsecond, zone) => {
-                let zone = zone.as_deref().map(str::parse).transpose()?;
+                let zone = zone.as_deref().map(Zone::of_session).transpose()?;
                 Self::Timestamp(array.as_primitive::<TimestampMicrosecondType>().value(row), zone)
             }
             DataType::Interval(IntervalUnit::MonthDayNano) => {
