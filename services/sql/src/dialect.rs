@@ -7,7 +7,7 @@ use std::any::Any;
 
 use highwater_sql_engine::{Columns, Error, Output, Platform, Type, Value};
 use highwater_sql_expr::cast;
-use highwater_sql_postgres::{self as postgres, Client, Column, DATABASE, Scope, Session, SqlState};
+use highwater_sql_postgres::{self as postgres, Client, Column, DATABASE, Session, SqlState};
 use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, ErrorKind};
 
 /// The language of statements.
@@ -51,9 +51,9 @@ pub(crate) fn plain_error(error: postgres::Error) -> Error {
     Error { kind, ..Error::new(error) }
 }
 
-/// Adds a pointer to PostgreSQL's dialect to an error of ksqlDB's, if the statement is a query there.
+/// Adds a pointer to PostgreSQL's dialect to an error of ksqlDB's, if the statement is a plain SELECT.
 pub(crate) fn with_hint(mut error: Error, statement: &str) -> Error {
-    if error.kind == ErrorKind::Failed && Scope::of(statement) == Ok(Scope::Query) {
+    if error.kind == ErrorKind::Failed && is_plain_select(statement) {
         error.message += &format!(
             "\nPostgreSQL's dialect has more of SQL, and spills to disk: use the database {DATABASE}, \
              --dialect postgres, or the console's switch"
@@ -100,6 +100,13 @@ impl Client for Converter<'_> {
     fn warn(&mut self, message: &str) {
         self.output.warn(message);
     }
+}
+
+/// The statement may be malformed, so only its words count.
+fn is_plain_select(statement: &str) -> bool {
+    let text = postgres::split(statement).next().unwrap_or_default().to_ascii_uppercase();
+    let mut words = text.split(|next: char| !next.is_alphanumeric() && next != '_').filter(|word| !word.is_empty());
+    matches!(words.next(), Some("SELECT" | "WITH")) && words.all(|word| word != "EMIT")
 }
 
 fn type_of(column: &Column) -> Type {
