@@ -68,6 +68,8 @@ struct Statement {
     sql: String,
     #[serde(default)]
     from_start: bool,
+    /// `None` is ksqlDB's.
+    dialect: Option<String>,
 }
 
 /// Connect or SQL.
@@ -162,7 +164,11 @@ impl Statement {
     fn request(&self, path: &str) -> Request {
         let reset = if self.from_start { "earliest" } else { "latest" };
         let properties = if path == "/ksql" { json!({}) } else { json!({"auto.offset.reset": reset}) };
-        Request::new(Method::Post, path).with_body(JSON, json!({"sql": self.sql, "properties": properties}).to_string())
+        let body = match &self.dialect {
+            Some(dialect) => json!({"sql": self.sql, "dialect": dialect}),
+            None => json!({"sql": self.sql, "properties": properties}),
+        };
+        Request::new(Method::Post, path).with_body(JSON, body.to_string())
     }
 }
 

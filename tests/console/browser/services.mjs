@@ -169,6 +169,18 @@ await check(async () => {
       assert.deepEqual(await textsOf(":focus"), ["Run"]);
     },
 
+    async "a switch chooses PostgreSQL's dialect, and the address keeps it"() {
+      await user.fill({ Statement: "SELECT item, log(100::float8) AS digits FROM orders" });
+      await user.fill({ "PostgreSQL's dialect": true });
+      await user.click("Run");
+      await user.sees("1 row", /tea\s+2\b/);
+      assert(user.page.url().includes("dialect=postgres"));
+
+      await user.fill({ Statement: "SELECT item, log(100) AS digits FROM orders", "PostgreSQL's dialect": false });
+      await user.click("Run");
+      await user.sees(/tea\s+4\.6/);
+    },
+
     async "the first page names a failed connector"() {
       await createConnector(MARKUP, { ...sink, file: "strict" });
       await user.open("cluster", "need attention");

@@ -54,13 +54,15 @@ class Run {
    * @param {View} view
    * @param {string} sql
    * @param {boolean} fromStart
+   * @param {"postgres"} [dialect]
    */
-  async start(view, sql, fromStart) {
+  async start(view, sql, fromStart, dialect) {
     const [bare, signal] = [sql.replace(COMMENTS, " "), AbortSignal.any([this.stopper.signal, view.signal])];
-    this.isPush = /\bEMIT\b|^\s*PRINT\b/i.test(bare);
+    this.isPush = !dialect && /\bEMIT\b|^\s*PRINT\b/i.test(bare);
     try {
-      if (/^[\s(]*(SELECT|WITH|PRINT)\b/i.test(bare)) {
-        for await (const line of stream("query", { sql, from_start: fromStart }, signal)) {
+      if (dialect || /^[\s(]*(SELECT|WITH|PRINT)\b/i.test(bare)) {
+        for await (const line of stream("query", { sql, from_start: fromStart, dialect }, signal)) {
+          if (line.columnNames && line.dialect !== dialect) throw new Error("The SQL server lacks this dialect.");
           this.#take(line);
           view.updateSoon();
         }
@@ -116,6 +118,9 @@ export async function sqlPage(view) {
     functions: functions.data?.[0].functions ?? [],
   }));
 
+  const dialect = () => (view.param("dialect") === "postgres" ? "postgres" : undefined);
+  const switchDialect = () => view.set({ dialect: dialect() ? "" : "postgres" });
+
   /** @type {Run | undefined} */
   let run;
   // A statement in the address is only shown, since anybody can send a link.
@@ -126,10 +131,10 @@ export async function sqlPage(view) {
       run = new Run();
       // A connector's statement may have a password.
       view.set({ sql: /\bCONNECTOR\b/i.test(sql) ? "" : sql, "rows.page": "" });
-      run.start(view, sql, Boolean(fromStart));
+      run.start(view, sql, Boolean(fromStart), dialect());
     };
     const destructive = sql.replace(COMMENTS, " ").match(/(?<=^|;)\s*(DROP|TERMINATE)\b[^;]*/gi);
-    if (!destructive || view.session.is_read_only) return begin();
+    if (!destructive || dialect() || view.session.is_read_only) return begin();
     const [name, consequence] = [
       destructive.map((it) => it.trim()).join("; "),
       "What it names is removed for all users. DELETE TOPIC also deletes the records.",
@@ -158,7 +163,8 @@ export async function sqlPage(view) {
             h("button", { class: "primary" }, "Run"),
             run?.isRunning && button("Stop", () => run?.stopper.abort()),
             h("span", { class: "muted grow" }, "Ctrl+Enter runs · Ctrl+Space suggests · Tab completes"),
-            checkbox("Start push queries at the oldest record", "fromStart"),
+            checkbox("Start push queries at the oldest record", "fromStart", { disabled: Boolean(dialect()) }),
+            checkbox("PostgreSQL's dialect", "dialect", { checked: Boolean(dialect()), onchange: switchDialect }),
           ),
         ),
         run
@@ -171,7 +177,7 @@ export async function sqlPage(view) {
       ),
       card(
         "Streams and tables",
-        sourceList(known.data.sources, (sql) => editor.replaceAll(sql)),
+        sourceList(known.data.sources, (source) => editor.replaceAll(firstQuery(source, dialect()))),
       ),
     ),
     problemBanner(queries.data),
@@ -258,8 +264,19 @@ function entity(it) {
 }
 
 /**
+ * @param {{name: string, type: string}} source
+ * @param {"postgres"} [dialect]
+ */
+function firstQuery({ name, type }, dialect) {
+  if (!dialect) return `SELECT * FROM ${quoted(name)} ${type === "STREAM" ? "EMIT CHANGES" : "LIMIT 100"};`;
+
+  const folded = name === name.toUpperCase() ? name.toLowerCase() : name;
+  return `SELECT * FROM "${folded.replaceAll('"', '""')}" LIMIT 100;`;
+}
+
+/**
  * @param {Source[]} sources
- * @param {(sql: string) => void} edit
+ * @param {(source: {name: string, type: string}) => void} edit
  */
 function sourceList(sources, edit) {
   return h(
@@ -278,9 +295,7 @@ function sourceList(sources, edit) {
         h(
           "p",
           {},
-          button("Query", () =>
-            edit(`SELECT * FROM ${quoted(name)} ${type === "STREAM" ? "EMIT CHANGES" : "LIMIT 100"};`),
-          ),
+          button("Query", () => edit({ name, type })),
           " ",
           link("topics", topic),
         ),
