@@ -15,16 +15,15 @@ use super::value::check_size;
 use crate::{Result, SqlState};
 
 type Coercion = dyn Fn(&[DataType]) -> Option<Vec<DataType>> + Send + Sync;
-type Derivation = dyn Fn(&ReturnFieldArgs<'_>) -> Result<Field> + Send + Sync;
 type Body = dyn Fn(&Call) -> Result<ArrayRef> + Send + Sync;
 
-/// A scalar function. Two with the same name and the same fixed result are equal, so whatever else the body depends
+/// A scalar function. Two with the same name and the same result type are equal, so whatever else the body depends
 /// on within a statement must be an argument or a part of the name.
 pub(crate) struct Scalar {
     name: String,
     signature: Signature,
     arguments: Arguments,
-    returns: Returns,
+    result: FieldRef,
     body: Box<Body>,
     expands_constants: bool,
 }
@@ -45,8 +44,6 @@ pub(crate) enum Returns {
     Type(DataType),
     /// The type and mark of this field.
     Field(Field),
-    /// Computed from the arguments' fields and from those arguments that are literals.
-    Derived(Box<Derivation>),
 }
 
 /// One evaluation of a function.
@@ -70,7 +67,11 @@ impl Scalar {
         body: impl Fn(&Call) -> Result<ArrayRef> + Send + Sync + 'static,
     ) -> Self {
         let signature = arguments.signature();
-        Self { name: name.to_owned(), signature, arguments, returns, body: Box::new(body), expands_constants: true }
+        let result = Arc::new(match returns {
+            Returns::Type(data_type) => Field::new(name, data_type, true),
+            Returns::Field(field) => field.with_name(name).with_nullable(true),
+        });
+        Self { name: name.to_owned(), signature, arguments, result, body: Box::new(body), expands_constants: true }
     }
 
     /// Passes each constant argument as an array of one element.
@@ -81,14 +82,6 @@ impl Scalar {
     /// The function as DataFusion registers and calls it.
     pub fn build(self) -> Arc<ScalarUDF> {
         Arc::new(ScalarUDF::new_from_impl(self))
-    }
-
-    fn fixed_result(&self) -> Option<Field> {
-        match &self.returns {
-            Returns::Type(data_type) => Some(Field::new("", data_type.clone(), true)),
-            Returns::Field(field) => Some(field.clone()),
-            Returns::Derived(_) => None,
-        }
     }
 }
 
@@ -124,19 +117,12 @@ impl ScalarUDFImpl for Scalar {
         })
     }
 
-    fn return_type(&self, types: &[DataType]) -> DataFusionResult<DataType> {
-        let fields: Vec<_> = types.iter().map(|data_type| Arc::new(Field::new("", data_type.clone(), true))).collect();
-        let arguments = ReturnFieldArgs { arg_fields: &fields, scalar_arguments: &vec![None; types.len()] };
-        Ok(self.return_field_from_args(arguments)?.data_type().clone())
+    fn return_type(&self, _types: &[DataType]) -> DataFusionResult<DataType> {
+        Ok(self.result.data_type().clone())
     }
 
-    fn return_field_from_args(&self, arguments: ReturnFieldArgs<'_>) -> DataFusionResult<FieldRef> {
-        let field = match &self.returns {
-            Returns::Type(data_type) => Field::new("", data_type.clone(), true),
-            Returns::Field(field) => field.clone(),
-            Returns::Derived(derive) => derive(&arguments)?,
-        };
-        Ok(Arc::new(field.with_name(&self.name).with_nullable(true)))
+    fn return_field_from_args(&self, _arguments: ReturnFieldArgs<'_>) -> DataFusionResult<FieldRef> {
+        Ok(Arc::clone(&self.result))
     }
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> DataFusionResult<ColumnarValue> {
@@ -170,7 +156,7 @@ impl fmt::Debug for Scalar {
 
 impl PartialEq for Scalar {
     fn eq(&self, other: &Self) -> bool {
-        self.name == other.name && self.fixed_result() == other.fixed_result()
+        self.name == other.name && self.result == other.result
     }
 }
 
@@ -178,6 +164,7 @@ impl Eq for Scalar {}
 
 impl Hash for Scalar {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
+        // The elimination of common subexpressions compares only the names and hashes of functions.
+        self.result.hash(state);
     }
 }
