@@ -41,7 +41,7 @@ pub(crate) use self::jsonb::normalize as normalize_jsonb;
 use self::row::{Compute, Evaluator};
 use self::scalar::{Arguments, Returns, Scalar};
 use self::signature::Signature;
-pub(crate) use self::syntax::rewrite;
+pub(crate) use self::syntax::{complete_trim, rewrite};
 pub(crate) use self::text_format::quote_ident;
 use crate::types::PgType;
 use crate::{Context, Result, SqlState};

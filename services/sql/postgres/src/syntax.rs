@@ -46,6 +46,7 @@ pub(crate) fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>> {
 
 /// Parses the result of [`tokenize`], or a part of it.
 pub(crate) fn parse_tokens(tokens: Vec<TokenWithSpan>) -> Result<Vec<Statement>> {
+    let tokens = crate::functions::complete_trim(tokens);
     let parser = Parser::new(&PostgreSqlDialect {}).with_recursion_limit(NESTING_MAX);
     let statements = contain(|| Ok(parser.with_tokens_with_locations(tokens).parse_statements()?))?;
     for statement in &statements {

@@ -19,3 +19,6 @@ select id, generate_subscripts(tags, 1) from events
 select id, tags[i] from events, generate_subscripts(tags, 1) i
 select id from events where tags && $1 and array_position(nums, $2) > 0 -- parameters: ["{a,b}", "2"]
 select cardinality(array[[1, 2], [3, 4]]) -- refused
+select array[doc::jsonb] || '1'::jsonb, (array[doc::json])[1] -> 'os', to_json(array[doc::json]) from sales
+select array[interval '1 day'] @> array[interval '24 hours'], array_position(array['1.0'::jsonb], '1') -- refused
+select array_append(array[at::timestamptz], at::timestamptz), (array[at::date])[1], array[paid] || true, array_remove(array[paid], false) from sales

@@ -17,7 +17,7 @@ select doc::json -> 'geo', doc::jsonb -> 'geo', doc::json ->> 'os', doc::jsonb -
 select doc::json #> '{geo,zip}', doc::jsonb #>> array['geo', 'zip'], doc::jsonb #> '{}', doc::json #> '{geo,NULL}' from sales
 select n, j::json -> n, j::jsonb -> n, j::json ->> n, j::jsonb #>> array[n::text] from unnest(array['[1.0, "a",null,[ 2]]', '{"0":1}', '7', '"s"']) j, generate_series(-5, 4) n
 select '{"a":1,"a":2}'::json -> 'a', '{"a":null}'::json -> 'a', '{"a":null}'::json ->> 'a', '[1]'::json -> '0', '{"north":1}'::json -> region from sales
-select (doc::jsonb)['geo']['zip'], ('[1,2]'::jsonb)[qty] from sales
+select (doc::jsonb)['geo']['zip'], ('[1,2]'::jsonb)[qty] as element from sales
 select doc ->> 'os' from sales
 select json_extract_path(doc::json, 'geo'), jsonb_extract_path(doc::jsonb, 'geo'), json_extract_path_text(doc::json, 'geo', 'zip'), jsonb_extract_path_text(doc::jsonb, 'os') from sales
 select doc::json ->> 'os' as os, count(*) from sales where doc::json ->> 'os' <> 'x' group by 1 order by 1
@@ -39,7 +39,7 @@ select doc::jsonb @> '{"os":"ios"}', '{"geo":{}}' <@ doc::jsonb, doc::jsonb ? 'g
 with v as (select jsonb_array_elements('[1, 1.0, 10, -1, -1.5, 0, 0.5, "a", "ab", "1", null, true, false, [], {}, [1], [1,1], [[1]], ["a",1], {"a":1}, {"a":[1]}, {"a":[1,2],"b":1}, [{"a":1,"b":2}], [{"a":1}]]') j) select a.j, b.j, a.j @> b.j, a.j = b.j, a.j < b.j, a.j || b.j, a.j ? 'a' from v a, v b
 select j from jsonb_array_elements('[10, 9, "a", null, [1], -3]') j order by j
 select count(*) from sales where doc::jsonb = '{ "os":"ios" }' or doc::jsonb -> 'os' in ('"web"')
-select count(distinct j) from jsonb_array_elements('[1, 1.0]') j -- differs: jsonb is grouped by its text
+select distinct j from jsonb_array_elements('[1, 1.0]') j -- differs: jsonb is grouped by its text
 select doc::jsonb - 'os', doc::jsonb - array['os', 'geo'], '["a",1,"b"]'::jsonb - 'a', '[1,2,3]'::jsonb - qty, '[1,2]'::jsonb - -1 from sales
 select '1'::jsonb - 'a'
 select jsonb_pretty('{"a":[1,{"b":null}],"c":{},"d":[]}'), jsonb_pretty('1'), jsonb_strip_nulls('{"a":null,"b":[null,{"c":null}]}')
@@ -59,3 +59,9 @@ select row_to_json(b), to_jsonb(b) from buyers b
 select json_agg(b order by buyer) from buyers b
 select doc::jsonb ->> $1, doc::jsonb @> $2, $3::jsonb from sales -- parameters: ["os", "{\"os\":\"\\u0069os\"}", "{\"b\":1,\"a\":1e1}"]
 select jsonb_path_query('{"a":1}', '$.a') -- refused
+select case when doc like '{%' then doc::json ->> 'os' end, case when region = 'x' then region::json ->> 'a' end from sales
+select json_each('{"a":1}')
+select * from jsonb_array_elements('[1,2]') with ordinality
+select json_agg(t order by id) from (select id, doc::jsonb d, at from sales) t
+select 'null'::jsonb::int -- error
+select ('{"a":1.25}'::jsonb ->> 'a')::numeric, ('{"a":1.25}'::jsonb -> 'a')::numeric -- digits

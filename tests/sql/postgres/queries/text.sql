@@ -13,7 +13,7 @@ select position('e' in note), strpos(note, ''), strpos(note, 'z'), strpos('a 42 
 select n, split_part('a,b,,c', ',', n), split_part('abc', '', n), split_part('', ',', n) from generate_series(-5, 5) n where n <> 0
 select split_part(mail, '@', 2), split_part(mail, 'ex', -1), split_part(mail, null, 1) from buyers
 select split_part('aaa', 'aa', -1), split_part('a---b', '--', -2)
-select split_part(mail, '@', 0) from buyers -- error
+select split_part(mail, '@', 0) from buyers
 select translate(note, 'öß1', 'os'), translate('aab', 'aa', 'xy'), translate(note, '', 'x') from events
 select replace(note, '2', 'two'), replace(note, '', 'x'), replace(note, ' ', ''), replace(note, 'a', null) from events
 select lpad(note, 10, 'äb'), rpad(note, 10, 'äb'), lpad(note, 3), rpad(note, 6), lpad(note, -1), lpad(note, 9, '') from events
@@ -44,6 +44,10 @@ select convert_from('\xff', 'LATIN1') -- refused
 select upper(id) from sales
 select upper(left(region, 1)) || substr(region, 2), count(*) from sales group by 1
 select upper($1), left(name, $2), name || $3 from buyers -- parameters: ["a", "2", "x"]
+select left(region, 1) = 'n', coalesce(substr(region, 2), 'x'), array[left(region, 1)], substr(region, 1, 1) in ('n'), to_json(substr(region, 2)), left(id::text, 1)::int from sales
+select left(name, 1) from buyers union select substr(region, 1, 1) from sales
+select name::varchar(2) || 'x', length(name::varchar), upper(name::name), to_json(name::varchar) from buyers
+select array[substr(name, 2)], array[btrim(name)], array[ltrim(name)], array[rtrim(name)], array[reverse(name)], array[translate(name, 'a', 'b')] from buyers
 
 -- Patterns.
 select mail like '%\_%', mail like '%!_%' escape '!', mail ilike 'A#_N%' escape '#', mail not like '_y%' from buyers
@@ -77,6 +81,13 @@ select m[1] from buyers, regexp_matches(mail, 'org') m
 select regexp_split_to_array(note, '\s+'), regexp_split_to_array(note, ''), regexp_split_to_array(note, '\s*') from events
 select id, regexp_split_to_table(note, ' ') from events
 select regexp_count(note, '\d'), regexp_count(note, '', 5), regexp_substr(note, '\d+'), regexp_substr(note, '\w', 3, 2) from events
+select name like 'a\' from buyers
+select E'a\nb' like 'a%b', note ilike 'GRÖ_E%', note like null, note like '%', note not like '%', note ilike '' from events
+select t, t like '%\\', t like '\\%', t like '%\\%%', t like 'a\%%', t like '%\%', t ilike '%\\%' from unnest(array['a\', '\a', 'a%b', 'a%', '\%']) t
+select mail like any(array['a%', 'b%']), mail ~ any(array['^c']) from buyers
+select name ~ '^' || 'a' from buyers -- differs: || takes precedence over ~
+select name || 'x' like '%x', -buyer || 'a', 'a' || buyer + 1 from buyers
+select t, p, regexp_match(t, p), regexp_replace(t, p, '<\&>', 'g') from unnest(array['https://www.a.org/x/y?q=1&r=2', 'a1 b22  c', '', 'Ab_ä-9.5']) t, unnest(array['^https?://(?:www\.)?([^/]+)/.*$', '[?&]q=([^&#]*)', '(\w+)\s*(\d*)', '[^[:alnum:] ]', '(^|\s)(.)', '\m.', '(\d+(\.\d+)?)', '(a|b)+', '[\d.]{2,}', '.{0}', '$', '(.*)(\d+)', '\W', '[a\-z]', '(|a)', '[[:punct:]]', ' #']) p
 
 -- Functions of DataFusion that PostgreSQL lacks.
 select arrow_typeof(1)

@@ -25,7 +25,7 @@ select interval '1 2:03' day to minute -- refused
 select interval '1 day' = interval '24 hours', interval '1 mon' < interval '31 days', at - '2024-03-09' > interval '30 hours', at - '2024-03-09' between '24 hours' and '48 hours' from sales
 select i from (values (interval '1 day'), (interval '30 hours'), (interval '1 mon'), (interval '40 days')) v(i) order by i
 select min(i), max(i), sum(i), avg(i), greatest(interval '1 day', interval '30 hours') from (values (interval '1 day'), (interval '1000 hours'), (interval '1 mon')) v(i)
-select count(distinct i) from (values (interval '1 day'), (interval '24 hours')) v(i) -- differs: intervals are grouped by their fields
+select distinct i from (values (interval '1 day'), (interval '24 hours')) v(i) -- differs: intervals are grouped by their fields
 select justify_days(i), justify_hours(i), justify_interval(i) from unnest('{"65 days 50 hours","1 mon -1 hour","-1 mon 5 days","1 day -49 hours"}'::interval[]) i
 select age(at, day), age(day, at), age(day, date '2023-01-31'), age(day) = age(current_date, day) from sales, events
 select make_date(2024, id, 29), make_time(id, qty, score), make_timestamp(2024, 2, id, 24, 0, 0), make_date(-44, 3, 15) from sales
@@ -37,6 +37,15 @@ select * from generate_series(timestamp '2024-01-31', '2024-05-01', '1 month')
 select generate_series(max(at), min(at), interval '-1 week') from sales
 select generate_series(at, at, '0') from sales
 select at + $1, date_trunc($2, at), to_char(at, $3) from sales -- parameters: ["1 day", "month", "YYYY"]
+select at + interval '1 day' * 2, at::date - interval '1' day, interval '1 day'::text, interval '1 hour' + at > at from sales
+select (at, at + interval '1 day') overlaps (date '2024-03-10', date '2024-03-11') from sales -- refused
+select extract(epoch from at) * 1000, (extract(epoch from at) * 1000)::bigint, extract(year from at)::text, extract(month from at) = 3, extract(year from at) * 100 + extract(month from at) from sales
+select extract(epoch from at - lag(at) over (order by id)) / 60 from sales -- digits
+select timestamp 'epoch' + bytes * interval '1 second', timestamp 'epoch' + 1700000000123 * interval '1 millisecond' from sales
+select cast(date_trunc('week', at + interval '1 day') as date) + interval '-1 day', extract(days from at), extract(isodow from at), extract(quarter from at) from sales
+select to_timestamp(1700000000000)
+select to_timestamp(1700000000000000)
+select age(timestamp '2024-03-01', timestamp '2023-01-31 12:00'), age('2024-03-31'::date, '2024-02-29')
 
 -- Templates.
 select to_char(at, 'YYYY-MM-DD"T"HH24:MI:SS.MS'), to_char(at, 'FMDay, FMDDth FMMonth yyyy FMHH12:MI am'), to_char(at, ''), to_char(at, region) from sales
@@ -44,8 +53,9 @@ select p, to_char(day + clock + interval '0.012345 s', p), to_char(day + clock, 
 select to_char(clock, 'HH12:MI AM'), to_char(interval '1 year 2 mons 3 days 40:05:06.7', 'YYYY MM DD HH24:MI:SS.MS') from events
 select to_char(at, 'RM') from sales -- refused
 select to_char(at, 'TMMonth') from sales -- refused
-select n, p, to_char(n, p), to_char(n::float8, p), to_char(n::int, p) from unnest(array[0, 0.5, -0.004, 1, -12.345, 99.995, 1234.5, -1234567.891]) n, string_to_table('999|000|0999|990.99|999.99|9,999.00|9G999G999D99|FM999.99|FM990.00|FM9,999,990.09|fm000|S999|FMS990.0|999MI|FM999MI|$9,999.99|990.9%|99 99|"No "9|999.|9999999.9999999999', '|') p
+select n::float8, p, to_char(n, p), to_char(n::float8, p), to_char(n::int, p) from unnest(array[0, 0.5, -0.004, 1, -12.345, 99.995, 1234.5, -1234567.891]) n, string_to_table('999|000|0999|990.99|999.99|9,999.00|9G999G999D99|FM999.99|FM990.00|FM9,999,990.09|fm000|S999|FMS990.0|999MI|FM999MI|$9,999.99|990.9%|99 99|"No "9|999.|9999999.9999999999', '|') p
 select to_char(big, 'FM9,999,999,999,999,999,999') from events
+select to_char(1, '9.9,9') -- refused
 select to_char(1, 'RN') -- refused
 select to_char(1, '9.9EEEE') -- refused
 select to_date(to_char(day, p), p) from events, string_to_table('YYYY-MM-DD|YYYYMMDD|DD/MM/YY|DD Mon YYYY|Day, Month DDth, YYYY|YYYY DDD|YYYY-MM|DDMONYYYY', '|') p
@@ -57,8 +67,17 @@ select to_date(region, 'YYYY') from sales
 select to_timestamp('2024 13', 'YYYY HH')
 select to_timestamp('2024 24', 'YYYY HH24')
 select to_date('2024 10', 'IYYY IW') -- refused
+select to_char(avg(amount), 'FM990.00'), to_char(count(*), '000'), to_char(sum(score), '999D9'), to_char(1::smallint, '9'), to_char(1.2345678::real, '9.9999999') from sales
+select n::float8, p, to_char(n, p) from unnest(array[0, 0.5, -0.5, 7, -12.3, 100, 12345]) n, string_to_table('MI999|FM9.9|FM0.99|FM9.00|FM999.|9,9|,999|999,|FM99.99%|S000|FMS999|x|FM$9,990.00|9 9 0.0|0|909|FM90.90|999.99MI', '|') p
+select to_char(1, ''), to_char(null::int, '9')
+select to_timestamp('2024-03-10T01:02:03', 'YYYY-MM-DDTHH24:MI:SS')
+select to_timestamp('2024-03-10T01:02:03', 'YYYY-MM-DD HH24:MI:SS')
+select to_date('20240310', 'YYYY-MM-DD')
+select to_date('', 'YYYY'), to_date('0000-00-00', 'YYYY-MM-DD'), to_date('24-3-1', 'YYYY-MM-DD')
 
 -- Time zones.
+select at at time zone 'UTC'::text, (at at time zone 'UTC')::date, at at time zone 'UTC' + interval '1 hour' from sales
+select clock at time zone 'UTC' from events -- refused
 select z, at at time zone z, at at time zone 'UTC' at time zone z from sales, unnest('{America/New_York,asia/kolkata,UTC+3,-05:30,+02,CET,PST,Etc/GMT+4,EST5EDT,NULL}'::text[]) z
 select at at time zone interval '2 hours', timezone('Europe/Berlin', at), date_trunc('day', at::timestamptz, 'Asia/Tokyo') from sales
 select at at time zone 'Nowhere' from sales

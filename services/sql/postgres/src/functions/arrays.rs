@@ -8,8 +8,8 @@ use datafusion::arrow::compute::{SortOptions, concat, filter, not, sort_to_indic
 use super::row::Row;
 use super::value::{Value, slice_bytes};
 use super::{Definition, nullable, strict};
-use crate::Result;
 use crate::types::to_text;
+use crate::{Result, SqlState};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     strict("[](anyarray, int8) anyelement", element),
@@ -70,8 +70,17 @@ fn join<'a>(row: &Row<'a>, left: &ArrayRef, right: &ArrayRef) -> Result<Value<'a
     Ok(Value::Elements(concat(&[left, right])?))
 }
 
+/// Equal values of these types may have different representations.
+fn require_searchable(row: &Row<'_>) -> Result<()> {
+    if let name @ ("interval" | "json" | "jsonb") = row.type_name(0) {
+        return Err(SqlState::FEATURE_NOT_SUPPORTED.error(format_args!("an array of {name} cannot be searched")));
+    }
+    Ok(())
+}
+
 /// How many elements of one argument are in the other. NULL is never found.
 fn count_found(row: &Row<'_>, sought: usize, searched: usize) -> Result<usize> {
+    require_searchable(row)?;
     let sought = row.elements(sought);
     let searched = row.elements(searched);
     let order = sort_to_indices(&searched, None, None)?;
@@ -83,6 +92,7 @@ fn count_found(row: &Row<'_>, sought: usize, searched: usize) -> Result<usize> {
 
 /// Which elements are the second argument; `None` if the array is NULL.
 fn occurrences(row: &Row<'_>) -> Result<Option<BooleanArray>> {
+    require_searchable(row)?;
     if row.is_null(0) {
         return Ok(None);
     }

@@ -15,7 +15,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("*(interval, float8) interval", |row| row.interval(0).scaled(row.float(1), 1.0)?.value()),
     strict("*(float8, interval) interval", |row| row.interval(1).scaled(row.float(0), 1.0)?.value()),
     strict("/(interval, float8) interval", |row| row.interval(0).scaled(1.0, row.float(1))?.value()),
-    strict("sort_key(interval) scale(6)", |row| Ok(Value::Decimal(row.interval(0).span()))),
+    strict("_sort_key(interval) scale(6)", |row| Ok(Value::Decimal(row.interval(0).span()))),
     strict("justify_days(interval) interval", |row| row.interval(0).with_whole_months().value()),
     strict("justify_hours(interval) interval", |row| row.interval(0).with_whole_days().value()),
     strict("justify_interval(interval) interval", justify),

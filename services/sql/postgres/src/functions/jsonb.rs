@@ -16,7 +16,7 @@ use crate::{Result, SqlState};
 pub(super) const FUNCTIONS: &[Definition] = &[
     strict("_to_jsonb(text) jsonb", |row| Ok(normalize(row.text(0))?.into())),
     strict("_to_jsonb(json) jsonb", |row| Ok(normalize(row.text(0))?.into())),
-    strict("sort_key(jsonb) bytea", sort_key),
+    strict("_sort_key(jsonb) bytea", sort_key),
     strict("@>(jsonb, jsonb) bool", |row| contains(document(row, 0), document(row, 1))),
     strict("<@(jsonb, jsonb) bool", |row| contains(document(row, 1), document(row, 0))),
     strict("? jsonb_exists(jsonb, text) bool", has_key),

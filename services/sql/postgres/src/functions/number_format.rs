@@ -63,7 +63,7 @@ impl Template {
                     template.fraction = Some(String::new());
                     template.items.push(Item::Point);
                 }
-                Some("," | "G") => template.items.push(Item::Comma),
+                Some("," | "G") if template.fraction.is_none() => template.items.push(Item::Comma),
                 Some("FM") => template.is_compact = true,
                 Some("MI") if !template.shows_plus => template.items.push(Item::Minus),
                 Some("S") if template.whole.is_empty() => template.shows_plus = true,
@@ -81,9 +81,8 @@ impl Template {
     /// A character for each digit and the point, with spaces before the number. Omitted decimals are left out.
     fn cells(&self, digits: &Digits) -> String {
         let width = self.whole.len();
-        let point = if digits.fraction.is_empty() { "" } else { "." };
         if digits.whole.len() > width {
-            return format!("{}{point}{}", "#".repeat(width), "#".repeat(digits.fraction.len()));
+            return format!("{}.{}", "#".repeat(width), "#".repeat(digits.fraction.len()));
         }
 
         let mut fraction = digits.fraction.as_str();
@@ -93,6 +92,7 @@ impl Template {
         }
         let shown = self.whole.trim_start_matches('9').len().max(usize::from(fraction.is_empty()));
         let whole = format!("{:0>shown$}", digits.whole);
+        let point = if digits.fraction.is_empty() { "" } else { "." };
         format!("{whole:>width$}{point}{fraction}")
     }
 

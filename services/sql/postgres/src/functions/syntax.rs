@@ -6,11 +6,33 @@ use datafusion::sql::sqlparser::ast::{
     AccessExpr, BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
     FunctionArguments, Ident, Interval, ObjectName, Statement, Subscript, TrimWhereField, Value, visit_expressions_mut,
 };
+use datafusion::sql::sqlparser::keywords::Keyword;
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::date_parts::extract_function;
 use crate::{Result, SqlState};
 
 const MAKE_INTERVAL_PARAMETERS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
+
+/// Inserts the default characters into `TRIM(BOTH FROM text)`, because the parser requires them.
+pub(crate) fn complete_trim(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let mut completed = Vec::with_capacity(tokens.len());
+    let mut follows_parenthesis = false;
+    let mut follows_side = false;
+    for token in tokens {
+        let keyword = if let Token::Word(word) = &token.token { word.keyword } else { Keyword::NoKeyword };
+        if follows_side && keyword == Keyword::FROM {
+            completed.push(TokenWithSpan::new(Token::SingleQuotedString(" ".to_owned()), token.span));
+        }
+        if !matches!(token.token, Token::Whitespace(_)) {
+            follows_side =
+                follows_parenthesis && matches!(keyword, Keyword::BOTH | Keyword::LEADING | Keyword::TRAILING);
+            follows_parenthesis = token.token == Token::LParen;
+        }
+        completed.push(token);
+    }
+    completed
+}
 
 /// Rewrites every expression of a statement. The names of its columns must have been derived before.
 pub(crate) fn rewrite(statement: &mut Statement) -> Result<()> {
@@ -59,10 +81,12 @@ fn plain(mut expression: Expr) -> Result<Expr> {
 /// Gives `LIKE` the default escape character, and a slice both of its bounds.
 fn apply_defaults(expression: &mut Expr) {
     match expression {
-        Expr::Like { pattern, escape_char, .. } | Expr::ILike { pattern, escape_char, .. } => {
-            if let Some(escape) = escape_char.take() {
-                **pattern = call("like_escape", vec![take(pattern), Expr::Value(escape)]);
-            }
+        Expr::Like { pattern, escape_char, .. } | Expr::ILike { pattern, escape_char, .. }
+            if escape_char.is_some() || ends_with_backslash(pattern) =>
+        {
+            // This also rejects a backslash at the end, which DataFusion takes literally.
+            let escape = escape_char.take().map_or_else(|| string("\\".to_owned()), Expr::Value);
+            **pattern = call("like_escape", vec![take(pattern), escape]);
         }
         Expr::CompoundFieldAccess { access_chain, .. } => {
             for access in access_chain {
@@ -74,6 +98,10 @@ fn apply_defaults(expression: &mut Expr) {
         }
         _ => {}
     }
+}
+
+fn ends_with_backslash(pattern: &Expr) -> bool {
+    matches!(pattern, Expr::Value(value) if value.clone().into_string().is_some_and(|text| text.ends_with('\\')))
 }
 
 fn trim_function(side: Option<TrimWhereField>) -> &'static str {

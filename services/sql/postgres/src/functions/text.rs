@@ -14,14 +14,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     library("ascii(text) int4", string::ascii),
     library("bit_length(text) int4", string::bit_length),
     library("btrim(text, text?) text", string::btrim),
-    library("left(text, int4) text", unicode::left),
     library("length char_length character_length(text) int4", unicode::character_length),
     library("ltrim(text, text?) text", string::ltrim),
     library("octet_length(text) int4", string::octet_length),
     library("reverse(text) text", unicode::reverse),
-    library("right(text, int4) text", unicode::right),
     library("rtrim(text, text?) text", string::rtrim),
-    library("split_part(text, text, int4) text", string::split_part),
     library("strpos(text, text) int4", unicode::strpos),
     library("substr substring(text, int4, int4?) text", unicode::substr),
     library("translate(text, text, text) text", unicode::translate),
@@ -33,6 +30,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     nullable("concat(any, any...) text", |row| join(row, 0, "")),
     nullable("concat_ws(text, any, any...) text", concat_ws),
     strict("initcap(text) text", initcap),
+    strict("left(text, int4) text", left),
+    strict("right(text, int4) text", right),
     strict("lower(text) text", |row| Ok(row.text(0).chars().map(lower).collect::<String>().into())),
     strict("upper(text) text", |row| Ok(row.text(0).chars().map(upper).collect::<String>().into())),
     strict("lpad(text, int4, text?) text", |row| pad(row).map(|(text, fill)| (fill + text).into())),
@@ -42,6 +41,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("overlay(text, text, int4, int4?) text", overlay),
     strict("repeat(text, int4) text", repeat),
     strict("replace(text, text, text) text", replace),
+    strict("split_part(text, text, int4) text", split_part),
     strict("starts_with ^@(text, text) bool", |row| Ok(row.text(0).starts_with(row.text(1)).into())),
     nullable("string_to_array(text, text, text?) text[]", split),
     nullable("string_to_table(text, text, text?) setof text", split),
@@ -68,6 +68,21 @@ pub(super) fn cast_to_text(row: &Row<'_>, position: usize) -> Result<Option<Stri
 /// The offset in bytes after this many characters, or the end.
 fn byte_offset(text: &str, characters: i64) -> usize {
     text.char_indices().nth(characters.max(0) as usize).map_or(text.len(), |(offset, _)| offset)
+}
+
+/// DataFusion's `left` and `right` return views, whereas the planner requires one Arrow type for `text`.
+fn left<'a>(row: &Row<'a>) -> Result<Value<'a>> {
+    let text = row.text(0);
+    let count = row.integer(1);
+    let end = if count < 0 { text.chars().count() as i64 + count } else { count };
+    Ok(text[..byte_offset(text, end)].into())
+}
+
+fn right<'a>(row: &Row<'a>) -> Result<Value<'a>> {
+    let text = row.text(0);
+    let count = row.integer(1);
+    let start = if count < 0 { -count } else { text.chars().count() as i64 - count };
+    Ok(text[byte_offset(text, start)..].into())
 }
 
 fn concatenate<'a>(row: &Row<'a>) -> Result<Value<'a>> {
@@ -172,6 +187,18 @@ fn replace<'a>(row: &Row<'a>) -> Result<Value<'a>> {
         row.reserve(text.len() + text.matches(from).count() * (to.len() - from.len()))?;
     }
     Ok(text.replace(from, to).into())
+}
+
+/// DataFusion splits from the right for a negative position, which differs where delimiters overlap.
+fn split_part<'a>(row: &Row<'a>) -> Result<Value<'a>> {
+    let mut parts = row.text(0).split(row.text(1));
+    let part = match row.integer(2) {
+        0 => return Err(SqlState::INVALID_PARAMETER_VALUE.error("the position in split_part cannot be zero")),
+        position if row.text(1).is_empty() => (position.abs() == 1).then(|| row.text(0)),
+        position @ 1.. => parts.nth(position as usize - 1),
+        position => parts.clone().count().checked_add_signed(position as isize).and_then(|index| parts.nth(index)),
+    };
+    Ok(part.unwrap_or_default().into())
 }
 
 fn split<'a>(row: &Row<'a>) -> Result<Value<'a>> {

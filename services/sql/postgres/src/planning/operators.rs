@@ -117,7 +117,7 @@ impl Binder<'_> {
         let operands = [value];
         let key = match operands[0].ty.name() {
             "json" => None,
-            "interval" | "jsonb" => self.overload("sort_key", &operands)?,
+            "interval" | "jsonb" => self.overload("_sort_key", &operands)?,
             _ => return Ok(operands[0].expr.clone()),
         };
         key.map(|key| key.expr).ok_or_else(|| undefined_operator("=", &operands))
