@@ -39,6 +39,10 @@ def callers_need_credentials(server):
     tls = {"user": "alice", "password": ALICE[1], "sslmode": "verify-full", "sslrootcert": CA}
     with server.connect(**tls) as connection:
         assert connection.execute(LOOKUP).fetchall() == [(1,)] * 4
+    with server.connect(dbname="highwater_pg", **tls) as connection:
+        # Between the statements of a script, the server checks whether its client has left.
+        connection.execute("SELECT 1; SELECT 2")
+        assert connection.execute(LOOKUP).fetchall() == [(1,)] * 4
     for wrong, cause in (({"password": "not-her-password"}, "credentials"), ({"sslmode": "disable"}, "TLS")):
         try:
             server.connect(**tls | wrong)
