@@ -38,9 +38,9 @@ pub use self::dsl::{
     ProcessorContext, Schedule, Session, SessionGrouped, SessionStore, Sessions, Store, Stream, Table, VersionedStore,
     WindowGrouped, WindowStore, Windowed, Windows,
 };
-pub use self::dsl::{Call, CallOutcome, Executor, RunningCall};
 #[doc(hidden)]
-pub use self::dsl::{CollectionId, ElementAggregate, Elements};
+pub use self::dsl::{Calendar, CollectionId, ElementAggregate, Elements, Group, GroupOperator, RowChange};
+pub use self::dsl::{Call, CallOutcome, Executor, RunningCall};
 pub use self::error::{Error, ErrorKind, Fault, Remedy, Result};
 pub use self::heartbeats::{Heartbeats, Membership};
 pub use self::machine::{Driver, Input, Level, Machine, Outbox, SLICE_TIME, Untimed};

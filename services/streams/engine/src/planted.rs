@@ -41,4 +41,6 @@ pub enum Bug {
     IdleUnverified,
     /// A partial aggregate advances stream time to its last record, ahead of the records in between.
     PartialsOvertake,
+    /// Records that are sorted by time do not wait for the grace period.
+    NoSortGrace,
 }

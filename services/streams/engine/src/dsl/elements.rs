@@ -57,6 +57,10 @@ pub trait Elements {
     fn put(&mut self, id: CollectionId, element: &[u8], value: Option<Vec<u8>>) -> Result<()>;
     /// The elements from `first` on and their values, in the order of their bytes.
     fn scan(&self, id: CollectionId, first: &[u8]) -> Result<Vec<(Vec<u8>, Vec<u8>)>>;
+    /// The value of the first element from `first` on.
+    fn first_from(&self, id: CollectionId, first: &[u8]) -> Result<Option<Vec<u8>>> {
+        Ok(self.scan(id, first)?.into_iter().next().map(|(_, value)| value))
+    }
     /// Deletes a collection after the current record.
     fn release(&mut self, id: CollectionId) -> Result<()>;
 }
@@ -329,6 +333,12 @@ impl Elements for ElementStore<'_, '_> {
         let end = end_of_prefix(&id.key(&[]));
         let entries = self.cx.state.scan(self.store, (&id.key(first), end.as_deref()), usize::MAX)?;
         Ok(entries.iter().map(|(key, value)| (key[PREFIX_BYTES..].to_vec(), split_stamp(value).1.to_vec())).collect())
+    }
+
+    fn first_from(&self, id: CollectionId, first: &[u8]) -> Result<Option<Vec<u8>>> {
+        let end = end_of_prefix(&id.key(&[]));
+        let entries = self.cx.state.scan(self.store, (&id.key(first), end.as_deref()), 1)?;
+        Ok(entries.first().map(|(_, value)| split_stamp(value).1.to_vec()))
     }
 
     fn release(&mut self, id: CollectionId) -> Result<()> {

@@ -154,7 +154,13 @@ impl<K: Data, V: Clone + 'static> Grouped<K, V> {
 
     /// Aggregates in tumbling, hopping or sliding windows.
     pub fn windowed_by(&self, windows: Windows) -> WindowGrouped<K, V> {
-        WindowGrouped { grouped: self.clone(), is_null: Arc::clone(&self.is_null), windows, is_final: false }
+        WindowGrouped {
+            grouped: self.clone(),
+            is_null: Arc::clone(&self.is_null),
+            windows,
+            is_final: false,
+            calendar: None,
+        }
     }
 
     /// Aggregates in sessions.

@@ -2,6 +2,7 @@
 //!
 //! A filtered, mapped or joined table has no store. A lookup repeats its functions on the stores that it comes from.
 
+mod expiring;
 mod join;
 
 use std::sync::Arc;

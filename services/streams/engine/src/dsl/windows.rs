@@ -19,6 +19,11 @@ use crate::{DropReason, Record, Result};
 
 /// The most hopping windows that one record may be in.
 const OVERLAP_MAX: i64 = 10_000;
+/// How much daylight saving time lengthens a window at most.
+const CLOCK_CHANGE_MS_MAX: i64 = 7_200_000;
+
+/// The ascending starts of the windows that contain a time. A window that starts later must not end earlier.
+pub type Calendar = Arc<dyn Fn(i64) -> Vec<i64> + Send + Sync>;
 
 /// Windows of a fixed size. A window takes records until stream time has passed its end by the grace period, which is
 /// zero unless it is set.
@@ -105,10 +110,12 @@ pub struct WindowGrouped<K, V> {
     pub(super) is_null: Arc<dyn Fn(&V) -> bool + Send + Sync>,
     pub(super) windows: Windows,
     pub(super) is_final: bool,
+    pub(super) calendar: Option<Calendar>,
 }
 
 struct Aggregation<K, V, A> {
     windows: Windows,
+    calendar: Option<Calendar>,
     store: StoreId,
     /// Where final results wait: `store` itself, unless that keeps windows after they have closed.
     pending: Option<StoreId>,
@@ -205,8 +212,8 @@ impl Windows {
     }
 
     /// A new sliding window is made from one that starts up to two sizes before a record that is not too late.
-    fn first_kept(self, time: i64) -> i64 {
-        let needed = self.first_open(time) - if self.advance.is_some() { 0 } else { 2 * self.size + 1 };
+    fn first_kept(self, time: i64, first_open: i64) -> i64 {
+        let needed = first_open - if self.advance.is_some() { 0 } else { 2 * self.size + 1 };
         needed.min(if self.retention > 0 { time - self.retention + 1 } else { needed })
     }
 }
@@ -228,6 +235,12 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
     /// Emits each window once, when it closes, instead of every update.
     pub fn final_results(self) -> Self {
         Self { is_final: true, ..self }
+    }
+
+    /// For SQL: hopping windows in a time zone. They must not be combined, since panes have a fixed size.
+    #[doc(hidden)]
+    pub fn with_calendar(self, calendar: Calendar) -> Self {
+        Self { calendar: Some(calendar), ..self }
     }
 
     /// Counts the records of each key and window.
@@ -310,7 +323,7 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
         let pending =
             || if keeps_closed { builder.store(&format!("{name}-open"), Shape::Window, &signature) } else { store };
         let pending = self.is_final.then(pending);
-        Aggregation { windows, store, pending, fold, old_values: OldValues::default() }
+        Aggregation { windows, calendar: self.calendar.clone(), store, pending, fold, old_values: OldValues::default() }
     }
 }
 
@@ -325,6 +338,7 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
         let Self { windows, store, pending, .. } = self;
         let old_values = self.old_values.clone();
         let stores: Vec<_> = self.stores().collect();
+        let size_max = windows.size + self.calendar.as_ref().map_or(0, |_| CLOCK_CHANGE_MS_MAX);
         let aggregation = Arc::new(self);
         let closing = Arc::clone(&aggregation);
 
@@ -333,7 +347,7 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
             input.then(name, &stores, move |cx, node, record| handle(&aggregation, cx, node, record));
         builder.edit(changes.node, |node| {
             node.timing.holds = pending;
-            node.timing.delay = pending.map_or(0, |_| windows.size + windows.grace);
+            node.timing.delay = pending.map_or(0, |_| size_max + windows.grace);
             node.timing.grace = pending.map_or(0, |_| windows.grace);
         });
         builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
@@ -349,17 +363,35 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
         [self.store].into_iter().chain(self.pending.filter(|pending| *pending != self.store))
     }
 
+    /// At this stream time, the windows that start before the result are closed.
+    fn first_open(&self, time: i64) -> i64 {
+        let Some(calendar) = &self.calendar else { return self.windows.first_open(time) };
+        calendar(time - self.windows.grace).first().copied().unwrap_or(0)
+    }
+
     /// Adds a record to its open windows. Returns whether it is late for any.
     fn add(&self, cx: &mut Context<'_>, node: NodeId, record: &Record<K, V>, stream_time: i64) -> Result<bool> {
         let key = cx.bytes(&record.key)?;
         let time = record.timestamp;
-        let first_open = self.windows.first_open(stream_time);
+        let first_open = self.first_open(stream_time);
         let Some(advance) = self.windows.advance else { return self.add_sliding(cx, node, &key, record, first_open) };
+
+        let mut add_to = |start| {
+            let base = cx.get(self.store, &Slot { key: &key, time: start, extra: 0 }.key())?;
+            self.apply(cx, node, &key, record, Update { start, is_new: base.is_none(), base, has_record: true })
+        };
+        if let Some(calendar) = &self.calendar {
+            let starts = calendar(time);
+            let closed = starts.partition_point(|start| *start < first_open);
+            for start in &starts[closed..] {
+                add_to(*start)?;
+            }
+            return Ok(closed > 0);
+        }
 
         let first = (time - self.windows.size + advance).max(0) / advance * advance;
         for start in (first.max(first_open)..=time).step_by(advance as usize) {
-            let base = cx.get(self.store, &Slot { key: &key, time: start, extra: 0 }.key())?;
-            self.apply(cx, node, &key, record, Update { start, is_new: base.is_none(), base, has_record: true })?;
+            add_to(start)?;
         }
         Ok(first < first_open)
     }
@@ -424,7 +456,7 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
     fn close(&self, cx: &mut Context<'_>, node: NodeId, time: i64) -> Result<()> {
         let time = cx.state.observe(self.store, time);
         if let Some(pending) = self.pending {
-            let closed = self.close_before(cx, node, (pending, self.windows.first_open(time)), |_| Ok(true))?;
+            let closed = self.close_before(cx, node, (pending, self.first_open(time)), |_| Ok(true))?;
             if pending == self.store {
                 self.fold.release(cx, pending, &closed)?;
             }
@@ -432,7 +464,7 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
 
         // Results that are still pending need the elements of their windows.
         if self.pending != Some(self.store) && !(self.pending.is_some() && cx.has_backlog) {
-            let expired = expire(cx, self.store, self.windows.first_kept(time))?;
+            let expired = expire(cx, self.store, self.windows.first_kept(time, self.first_open(time)))?;
             self.fold.release(cx, self.store, &expired)?;
         }
         Ok(())
