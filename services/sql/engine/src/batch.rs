@@ -115,7 +115,12 @@ impl Execution<'_> {
             Operation::Limit { offset, count } => self.limit(*offset, count.unwrap_or(u64::MAX), input(), sink),
             Operation::Distinct => self.distinct(input(), sink),
             Operation::Union => each(&step.inputs, |input| self.run(input, sink)),
-            Operation::Rekey { .. } | Operation::Repartition => unreachable!("only a streaming query has keys"),
+            Operation::Rekey { .. }
+            | Operation::Repartition
+            | Operation::UnionAll { .. }
+            | Operation::TopN(_)
+            | Operation::Over(_)
+            | Operation::WindowRows(_) => unreachable!("only a streaming query has keys"),
         }
     }
 

@@ -102,6 +102,8 @@ pub(crate) fn needs_order(step: &Step) -> bool {
     let has_stream = || step.sources().iter().any(|source| source.kind == SourceKind::Stream);
     matches!(&step.operation, Operation::Aggregate(aggregation) if aggregation.window.is_some())
         || matches!(step.operation, Operation::Join(_)) && has_stream()
+        || matches!(step.operation, Operation::Over(_) | Operation::WindowRows(_))
+        || matches!(&step.operation, Operation::TopN(top) if top.expiry.is_some())
 }
 
 #[cfg(test)]

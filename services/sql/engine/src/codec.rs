@@ -3,6 +3,7 @@
 //! Columns are *wrapped* if they are the fields of a record, and not one bare value. They are *inferred* if they come
 //! from a sample of an undeclared topic. *Native* bytes are those of Java's serializers, as in the format KAFKA.
 
+pub(crate) mod debezium;
 mod envelope;
 mod model;
 mod schemas;
@@ -123,8 +124,12 @@ impl Codec {
     pub fn is_refuted_by(&self, bytes: &[u8]) -> bool {
         self.is_inferred
             && match self.encoding {
-                Encoding::Json | Encoding::JsonSr => json::read(unframed(bytes), &Type::Struct(Vec::new())).is_ok(),
-                Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr => self.schemas.is_well_formed(bytes),
+                Encoding::Json | Encoding::JsonSr | Encoding::DebeziumJson => {
+                    json::read(unframed(bytes), &Type::Struct(Vec::new())).is_ok()
+                }
+                Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::DebeziumAvro => {
+                    self.schemas.is_well_formed(bytes)
+                }
                 Encoding::Kafka | Encoding::Delimited | Encoding::None => true,
             }
     }
@@ -145,6 +150,9 @@ impl Codec {
         match (self.encoding, &self.delimited) {
             (_, Some(codec)) => codec.encode(&value, &mut out).map_err(SerdeError::new)?,
             (Encoding::Kafka | Encoding::None | Encoding::Delimited, None) => write_native(&value, &mut out),
+            (Encoding::DebeziumJson | Encoding::DebeziumAvro, None) => {
+                return Err(SerdeError::new("Debezium's formats can only be read"));
+            }
             (Encoding::Json, None) => json::write(&value, &self.written, Times::Numbers, &mut out),
             (Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::JsonSr, None) => {
                 self.schemas.encode(value, &mut out)?;
@@ -167,7 +175,9 @@ impl Codec {
                 str::from_utf8(bytes).map(|text| Value::String(text.to_owned())).map_err(SerdeError::new)
             }
             Encoding::Kafka => read_native(bytes, &self.read),
-            Encoding::Json => self.envelopes.read(unframed(bytes), typed, &self.written).map_err(SerdeError::new),
+            Encoding::Json | Encoding::DebeziumJson => {
+                self.envelopes.read(unframed(bytes), typed, &self.written).map_err(SerdeError::new)
+            }
             Encoding::JsonSr => {
                 let schema = self.schemas.logical_types(bytes)?;
                 Typed { schema: schema.as_deref(), ..typed }.read(unframed(bytes)).map_err(SerdeError::new)
@@ -177,7 +187,9 @@ impl Codec {
                 let value = codec.decode(bytes).map_err(SerdeError::new)?;
                 Conversion { writer: codec.schema(), reader: None, is_exact: false }.read(value, &self.read)
             }
-            Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr => self.schemas.decode(bytes),
+            Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::DebeziumAvro => {
+                self.schemas.decode(bytes)
+            }
         }
     }
 }
@@ -199,7 +211,9 @@ fn check_format(format: &Format, ty: &Type) -> crate::Result<Option<DelimitedCod
         | Encoding::Avro
         | Encoding::Protobuf
         | Encoding::ProtobufNosr
-        | Encoding::JsonSr => Ok(None),
+        | Encoding::JsonSr
+        | Encoding::DebeziumJson
+        | Encoding::DebeziumAvro => Ok(None),
     }
 }
 

@@ -69,7 +69,13 @@ impl Step {
     fn dropped(&self, root: &Self, counts: &Counts) -> Vec<(String, u64)> {
         let has_store = matches!(
             self.operation,
-            Operation::Scan(..) | Operation::Aggregate(_) | Operation::Join(_) | Operation::Repartition
+            Operation::Scan(..)
+                | Operation::Aggregate(_)
+                | Operation::Join(_)
+                | Operation::Repartition
+                | Operation::TopN(_)
+                | Operation::Over(_)
+                | Operation::WindowRows(_)
         );
 
         let mut dropped = Vec::new();
@@ -115,6 +121,11 @@ impl fmt::Display for Step {
             Operation::Limit { offset, count: None } => write!(f, "Limit all from row {}", offset + 1),
             Operation::Distinct => f.write_str("Distinct"),
             Operation::Union => f.write_str("Union"),
+            Operation::UnionAll { repartitions: false } => f.write_str("Union all"),
+            Operation::UnionAll { repartitions: true } => f.write_str("Union all, repartitioned"),
+            Operation::TopN(top) => top.fmt(f),
+            Operation::Over(over) => over.fmt(f),
+            Operation::WindowRows(windows) => write!(f, "Keep windows for {} ms after their end", windows.retention_ms),
         }
     }
 }
@@ -128,6 +139,9 @@ impl fmt::Display for Aggregation {
             Some(Shape::Hopping { size, advance }) => write!(f, " in windows of {size} ms every {advance} ms")?,
             Some(Shape::Session { gap }) => write!(f, " in sessions with a gap of {gap} ms")?,
             None => {}
+        }
+        if let Some(zone) = &self.time_zone {
+            write!(f, " in {zone}")?;
         }
         f.write_str(if self.is_final { ", final" } else { "" })
     }

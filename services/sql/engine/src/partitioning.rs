@@ -144,7 +144,11 @@ impl Step {
     pub fn origins(&self) -> Vec<Option<&Source>> {
         match &self.operation {
             Operation::Scan(source, _) => vec![Some(source)],
-            Operation::Rekey { .. } | Operation::Repartition => vec![None],
+            Operation::Rekey { .. }
+            | Operation::Repartition
+            | Operation::TopN(_)
+            | Operation::Over(_)
+            | Operation::WindowRows(_) => vec![None],
             Operation::Aggregate(_) if self.inputs[0].kind() == SourceKind::Table => vec![None],
             // The right table's responses come through an internal topic.
             Operation::Join(join) if join.is_foreign => [self.inputs[0].origins(), vec![None]].concat(),
@@ -152,10 +156,10 @@ impl Step {
         }
     }
 
-    fn kind(&self) -> SourceKind {
+    pub fn kind(&self) -> SourceKind {
         match &self.operation {
             Operation::Scan(source, _) => source.kind,
-            Operation::Aggregate(_) => SourceKind::Table,
+            Operation::Aggregate(_) | Operation::TopN(_) => SourceKind::Table,
             _ => self.inputs.first().map_or(SourceKind::Stream, Self::kind),
         }
     }

@@ -1,9 +1,10 @@
 //! A query as a tree of steps. A persistent query is stored in this form, so a new planner does not change what runs.
 
 mod check;
+mod over;
 mod prune;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use highwater_sql_expr::{Aggregate, Expr};
@@ -11,14 +12,17 @@ use highwater_sql_syntax::Type;
 use highwater_sql_syntax::ast::{JoinKind, Window, Within};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::over::{Expiry, Ordering, Over, OverFunction, PRECEDING_ROWS_MAX, RANKS_MAX, SortKey, TopN};
 use crate::partitioning::Partitioning;
 use crate::topology::KeyEncoding;
 use crate::{Columns, Source};
 
 const FIRST_VERSION: u32 = 1;
 const VERSION_WITH_PARTIALS: u32 = 2;
+/// Adds topics with several scans, and all that [`Operation::needs_version_with_over`] lists.
+const VERSION_WITH_OVER: u32 = 3;
 /// The versions of the plans that this program reads.
-pub(crate) const PLAN_VERSIONS: RangeInclusive<u32> = FIRST_VERSION..=VERSION_WITH_PARTIALS;
+pub(crate) const PLAN_VERSIONS: RangeInclusive<u32> = FIRST_VERSION..=VERSION_WITH_OVER;
 
 /// A streaming query.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -115,6 +119,21 @@ pub(crate) enum Operation {
     },
     Distinct,
     Union,
+    /// Merges streams, each of which ends in a projection. With `repartitions`, each passes through a topic first.
+    UnionAll {
+        repartitions: bool,
+    },
+    TopN(TopN),
+    Over(Over),
+    WindowRows(WindowRows),
+}
+
+/// Stores a windowed table as a plain one, until `retention_ms` after the end of each window.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct WindowRows {
+    /// If all windows have one size, their end is left out of the key.
+    pub size_ms: Option<i64>,
+    pub retention_ms: i64,
 }
 
 /// Its columns are the group, the bounds of the window if there is one, and the calls.
@@ -126,6 +145,8 @@ pub(crate) struct Aggregation {
     /// A row's time, for windows in a plain SELECT.
     pub time: Option<Expr>,
     pub is_final: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -134,6 +155,9 @@ pub(crate) struct Call {
     pub args: Vec<Expr>,
     pub ty: Type,
     pub is_distinct: bool,
+    /// Whether it is `MIN` or `MAX` over a table, which keeps all values in their order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_values: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -152,16 +176,50 @@ impl Plan {
     /// Whether an aggregation combines its rows into partial aggregates before they reach their windows.
     pub(crate) fn combines(&self, aggregation: &Aggregation) -> bool {
         let is_enabled = if aggregation.is_final { self.layout.combines_rows } else { self.coalesces_updates };
-        is_enabled && aggregation.window.is_some() && aggregation.calls.iter().all(|call| call.merges(&self.layout))
+        let has_panes = aggregation.window.is_some() && aggregation.time_zone.is_none();
+        is_enabled && has_panes && aggregation.calls.iter().all(|call| call.merges(&self.layout))
     }
 
     /// The lowest version that has all that its state depends on. An older server would ignore a field of the layout.
     pub(crate) fn version(&self) -> u32 {
+        let has_shared_topics = !self.root.shared_topics().is_empty();
+        if has_shared_topics || self.root.steps().iter().any(|step| step.operation.needs_version_with_over()) {
+            return VERSION_WITH_OVER;
+        }
+
         let has_partials = |step: &&Step| {
             let Operation::Aggregate(aggregation) = &step.operation else { return false };
             aggregation.is_final && self.combines(aggregation)
         };
         if self.root.steps().iter().any(has_partials) { VERSION_WITH_PARTIALS } else { FIRST_VERSION }
+    }
+}
+
+impl Operation {
+    fn needs_version_with_over(&self) -> bool {
+        match self {
+            Self::UnionAll { .. } | Self::TopN(_) | Self::Over(_) | Self::WindowRows(_) => true,
+            Self::Scan(source, _) => source.value.encoding.is_debezium(),
+            Self::Aggregate(aggregation) => {
+                aggregation.time_zone.is_some() || aggregation.calls.iter().any(|call| call.keeps_values)
+            }
+            Self::Filter(_)
+            | Self::Project(_)
+            | Self::Explode { .. }
+            | Self::Rekey { .. }
+            | Self::Repartition
+            | Self::Join(_)
+            | Self::Values(_)
+            | Self::Sort { .. }
+            | Self::Limit { .. }
+            | Self::Distinct
+            | Self::Union => false,
+        }
+    }
+
+    /// Whether it removes old windows from its state, and leaves their rows in the result.
+    pub fn forgets_windows(&self) -> bool {
+        matches!(self, Self::WindowRows(_) | Self::TopN(TopN { expiry: Some(Expiry::Window { .. }), .. }))
     }
 }
 
@@ -189,6 +247,8 @@ impl Step {
             Operation::Project(columns) => columns.len(),
             Operation::Explode { arrays, kept } => kept.len() + arrays.len(),
             Operation::Aggregate(aggregation) => aggregation.width(),
+            Operation::TopN(_) => self.width + 1,
+            Operation::Over(over) => self.width + over.functions.len(),
             _ => self.width,
         };
         Self { operation, inputs: vec![self], width, id: 0 }
@@ -206,11 +266,35 @@ impl Step {
         self.inputs.iter().flat_map(Self::steps).chain([self]).collect()
     }
 
+    /// Each source once, in the order of the scans.
     pub fn sources(&self) -> Vec<&Source> {
-        self.steps()
-            .into_iter()
-            .filter_map(|step| if let Operation::Scan(source, _) = &step.operation { Some(&**source) } else { None })
-            .collect()
+        let mut sources = Vec::new();
+        for (source, _) in self.scans() {
+            if !sources.contains(&source) {
+                sources.push(source);
+            }
+        }
+        sources
+    }
+
+    /// The topics with more than one scan.
+    pub fn shared_topics(&self) -> BTreeSet<String> {
+        let mut seen = BTreeSet::new();
+        self.scans().map(|(source, _)| &source.topic).filter(|topic| !seen.insert(*topic)).cloned().collect()
+    }
+
+    /// The columns that any scan of a topic reads. Its records are decoded once for all of them.
+    pub fn scanned_columns(&self, topic: &str) -> Vec<usize> {
+        let scans = self.scans().filter(|(source, _)| source.topic == topic);
+        let mut seen = BTreeSet::new();
+        scans.flat_map(|(_, columns)| columns).copied().filter(|column| seen.insert(*column)).collect()
+    }
+
+    fn scans(&self) -> impl Iterator<Item = (&Source, &[usize])> {
+        self.steps().into_iter().filter_map(|step| {
+            let Operation::Scan(source, columns) = &step.operation else { return None };
+            Some((&**source, &columns[..]))
+        })
     }
 
     /// Removes the columns that nothing uses, and numbers the steps from `next_id`.

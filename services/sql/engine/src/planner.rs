@@ -8,12 +8,16 @@ mod binder;
 mod clauses;
 mod join;
 mod operators;
+mod over;
 mod placement;
 mod relation;
 mod select;
 #[cfg(test)]
 mod tests;
+mod union;
+mod window_rows;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_sql_expr::{Expr, Op, Value, value};
@@ -57,6 +61,12 @@ pub(crate) struct Planner<'a> {
     evidence: Evidence,
     /// The name and value of the key of the current SELECT's last join, if no source has it as a column.
     synthetic_key: Option<(String, Expr)>,
+    /// For the next SELECT, from the one that has it in `FROM`.
+    upper_bounds: over::UpperBounds,
+    /// The topics that a streaming query scans more than once.
+    shared_topics: BTreeSet<String>,
+    /// The session's time to live for state.
+    ttl_ms: Option<i64>,
 }
 
 /// What a subquery in an expression yields.
@@ -107,12 +117,19 @@ impl<'a> Planner<'a> {
             },
             evidence: Evidence::Layout,
             synthetic_key: None,
+            upper_bounds: over::UpperBounds::new(),
+            shared_topics: BTreeSet::new(),
+            ttl_ms: None,
         }
     }
 
     /// For a persistent query. With a layout, it may continue from state that exists.
     pub fn with_layout(self, layout: Option<Layout>, evidence: Evidence) -> Self {
         Self { layout: layout.unwrap_or(self.layout), evidence, ..self }
+    }
+
+    pub fn with_ttl(self, ttl_ms: Option<i64>) -> Self {
+        Self { ttl_ms, ..self }
     }
 
     pub fn with_column_rules(mut self, rules: ColumnRules) -> Self {
@@ -130,7 +147,15 @@ impl<'a> Planner<'a> {
     }
 
     pub fn streaming(mut self, query: &'a Query) -> Result<StreamingPlan> {
-        let relation = self.query(query, true)?;
+        let mut relation = self.query(query, true)?;
+
+        // Only a whole plan shows which topics are shared, and that changes their repartitions.
+        self.shared_topics = relation.step.shared_topics();
+        if !self.shared_topics.is_empty() {
+            self.scans = 0;
+            relation = self.query(query, true)?;
+        }
+
         let limit = self.count(query.limit.as_ref())?;
         if let Some(limit) = query.limit.as_ref().filter(|_| self.mode == Mode::Persistent) {
             fail!(limit.span => "a persistent query has no LIMIT");
@@ -174,6 +199,8 @@ impl<'a> Planner<'a> {
         self.named.extend(&query.with);
         let (relation, sort_keys) = if query.unions.is_empty() {
             self.select(&query.first, &query.order_by, query.emit == Some(Emit::Final))?
+        } else if self.is_streaming() {
+            (self.union_all(query)?, Vec::new())
         } else {
             self.union(query)?
         };
@@ -187,8 +214,8 @@ impl<'a> Planner<'a> {
         if let Some(limit) = query.limit.as_ref().filter(|_| !is_outermost) {
             self.require_batch("LIMIT in a subquery", limit.span)?;
         }
-        if let Some((select, _)) = query.unions.first() {
-            self.require_batch("UNION", select.span)?;
+        if let Some((select, _)) = query.unions.iter().find(|(_, is_all)| !is_all) {
+            self.require_batch("UNION without ALL", select.span)?;
         }
         if let Some(order) = query.order_by.first() {
             self.require_batch("ORDER BY", order.expr.span)?;
@@ -306,7 +333,13 @@ impl<'a> Planner<'a> {
             }
             found => Arc::clone(found?),
         };
-        Ok(Relation::scan(&source))
+
+        // Every use of a shared topic is repartitioned, since a task cannot wait for the results of its own input.
+        let mut rows = Relation::scan(&source);
+        if self.shared_topics.contains(&source.topic) {
+            rows.placement = Placement::Elsewhere;
+        }
+        Ok(rows)
     }
 }
 

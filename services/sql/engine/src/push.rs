@@ -97,9 +97,12 @@ impl<'a> PushQuery<'a> {
 
         let mut scanners = BTreeMap::new();
         for step in plan.root.steps() {
-            if let Operation::Scan(source, columns) = &step.operation {
+            if let Operation::Scan(source, _) = &step.operation
+                && !scanners.contains_key(source.topic.as_str())
+            {
+                let columns = plan.root.scanned_columns(&source.topic);
                 let observer = observer.of_step(step.id);
-                let scanner = Scanner::new(source, columns, plan.layout.key_encoding, platform.services(), observer)?;
+                let scanner = Scanner::new(source, &columns, plan.layout.key_encoding, platform.services(), observer)?;
                 scanners.insert(source.topic.as_str(), scanner);
             }
         }
@@ -357,8 +360,5 @@ fn subscribe<'a>(plan: &'a Plan, extent: Extent, platform: &'a dyn Platform) -> 
 
 /// Whether a plan has a window or a join.
 fn depends_on_time(plan: &Plan) -> bool {
-    plan.root.steps().iter().any(|step| match &step.operation {
-        Operation::Aggregate(aggregation) => aggregation.window.is_some(),
-        operation => matches!(operation, Operation::Join(_)),
-    })
+    plan.root.steps().iter().any(|step| needs_order(step) || matches!(step.operation, Operation::Join(_)))
 }

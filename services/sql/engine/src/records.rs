@@ -13,7 +13,7 @@ use highwater_sql_syntax::ast::Role;
 use highwater_sql_syntax::{Error, fail};
 use highwater_streams_engine::RawRecord;
 
-use crate::codec::Codec;
+use crate::codec::{Codec, debezium};
 use crate::selection::Selection;
 use crate::source::{KeyWindow, Part, Slot};
 use crate::{Registry, Source};
@@ -39,6 +39,8 @@ pub(crate) struct Reader {
     key_width: usize,
     window: Option<KeyWindow>,
     value: Codec,
+    /// If `value` decodes Debezium's events, the number of values in use.
+    debezium_width: Option<usize>,
     fields: Vec<Field>,
     /// Stands for `fields` if all of them are in the value.
     selection: Option<Selection>,
@@ -104,14 +106,22 @@ impl Reader {
         let in_value = |field: &Field| if let Field::Value(at) = field { Some(*at) } else { None };
         let positions: Option<Vec<_>> = fields.iter().map(in_value).collect();
 
+        let is_debezium = source.value.encoding.is_debezium();
+        let value = if is_debezium {
+            Codec::new(&debezium::events_of(source, &used), Part::Value, None, registry)
+        } else {
+            Codec::new(source, Part::Value, Some(&used), registry)
+        };
+
         Ok(Self {
             key: Codec::new(source, Part::Key, None, registry)?,
             key_width: source.columns_in(&Role::Key).len(),
             window: source.window,
-            value: Codec::new(source, Part::Value, Some(&used), registry)?,
+            value: value?,
+            debezium_width: is_debezium.then_some(used.len()),
             fields,
             selection: positions.as_deref().and_then(Selection::new),
-            is_plain: time.is_none() && positions.is_some_and(|positions| positions.is_sorted()),
+            is_plain: !is_debezium && time.is_none() && positions.is_some_and(|positions| positions.is_sorted()),
             time: time.map(|(at, pattern)| (Field::of(layout[at].2, &used), pattern)),
         })
     }
@@ -119,8 +129,9 @@ impl Reader {
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Decoded> {
         let key = if self.has_key() { self.key(record.key.as_deref())? } else { Vec::new() };
-        let Some(bytes) = &record.value else { return Ok(Decoded { key, row: None, timestamp: record.timestamp }) };
-        let mut values = decode(&self.value, Part::Value, bytes)?;
+        let Some(mut values) = self.values(record)? else {
+            return Ok(Decoded { key, row: None, timestamp: record.timestamp });
+        };
 
         let timestamp = match &self.time {
             Some((Field::Key(at), pattern)) => time_of(&key[*at], pattern.as_ref())?,
@@ -166,6 +177,15 @@ impl Reader {
             *cell = Cell::Owned(value);
         }
         Ok(true)
+    }
+
+    /// The value's columns in use, or `None` for a deletion.
+    #[inline]
+    fn values(&self, record: &RawRecord) -> Result<Option<Vec<Value>>> {
+        let Some(bytes) = &record.value else { return Ok(None) };
+        let values = decode(&self.value, Part::Value, bytes)?;
+        let Some(width) = self.debezium_width else { return Ok(Some(values)) };
+        debezium::row_after(values, width).map_err(|cause| RecordError::new(Some(Part::Value), cause))
     }
 
     fn has_key(&self) -> bool {

@@ -34,7 +34,7 @@ use crate::push::{self, Extent};
 use crate::{Catalog, Columns, Entity, Output, Platform};
 
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
-pub const PROPERTIES: [&str; 9] = [
+pub const PROPERTIES: [&str; 10] = [
     "auto.offset.reset",
     "commit.interval.ms",
     "max.task.idle.ms",
@@ -44,7 +44,10 @@ pub const PROPERTIES: [&str; 9] = [
     REPARTITION_PROPERTY,
     COMBINE_PROPERTY,
     COALESCE_PROPERTY,
+    TTL_PROPERTY,
 ];
+/// For how much event time a new query keeps the idle partitions of `OVER`, and the windows that it reads.
+const TTL_PROPERTY: &str = "highwater.state.ttl.ms";
 /// Whether a new query combines the rows for its final results.
 const COMBINE_PROPERTY: &str = "highwater.combine.rows";
 /// Whether a query's aggregations emit only the last update of a key before each commit.
@@ -264,7 +267,8 @@ impl<'a> Execution<'a> {
     }
 
     fn planner(&self, mode: Mode) -> Planner<'a> {
-        Planner::new(self.platform, self.catalog, self.parameters, mode)
+        let ttl_ms = self.session.property(TTL_PROPERTY).and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
+        Planner::new(self.platform, self.catalog, self.parameters, mode).with_ttl(ttl_ms)
     }
 
     fn query(&self, query: &'a Query, output: &mut dyn Output) -> Result<Outcome> {
@@ -306,6 +310,9 @@ impl Output for Discard<'_> {
 fn check_property(key: &str, value: &str) -> Result<()> {
     if key == IDLE_PROPERTY && value.parse::<u32>().is_err() {
         fail!("{key} must be a number of milliseconds");
+    }
+    if key == TTL_PROPERTY && !value.parse::<i64>().is_ok_and(|ms| ms > 0) {
+        fail!("{key} must be a positive number of milliseconds");
     }
     if [REPARTITION_PROPERTY, COMBINE_PROPERTY, COALESCE_PROPERTY].contains(&key) && value.parse::<bool>().is_err() {
         fail!("{key} must be true or false");

@@ -19,7 +19,7 @@ pub(crate) const ROWTIME: &str = "ROWTIME";
 pub(crate) const ROWPARTITION: &str = "ROWPARTITION";
 pub(crate) const ROWOFFSET: &str = "ROWOFFSET";
 pub(crate) const WINDOW_BOUNDS: [&str; 2] = ["WINDOWSTART", "WINDOWEND"];
-const ENCODINGS: [(&str, Encoding); 8] = [
+const ENCODINGS: [(&str, Encoding); 10] = [
     ("KAFKA", Encoding::Kafka),
     ("JSON", Encoding::Json),
     ("DELIMITED", Encoding::Delimited),
@@ -28,6 +28,8 @@ const ENCODINGS: [(&str, Encoding); 8] = [
     ("PROTOBUF", Encoding::Protobuf),
     ("PROTOBUF_NOSR", Encoding::ProtobufNosr),
     ("JSON_SR", Encoding::JsonSr),
+    ("DEBEZIUM_JSON", Encoding::DebeziumJson),
+    ("DEBEZIUM_AVRO", Encoding::DebeziumAvro),
 ];
 
 /// A stream or a table.
@@ -107,6 +109,9 @@ pub(crate) enum Encoding {
     Protobuf,
     ProtobufNosr,
     JsonSr,
+    /// The envelope is no field of a format, since an older server would ignore that and read NULL.
+    DebeziumJson,
+    DebeziumAvro,
 }
 
 /// What a scan can put into a row.
@@ -224,6 +229,12 @@ impl Source {
         if self.columns_in(&Role::Key).is_empty() && (is_table || self.window.is_some()) {
             fail!("{} needs a {} column", self.name, if is_table { "PRIMARY KEY" } else { "KEY" });
         }
+        if self.key.encoding.is_debezium() || self.value.encoding.is_debezium() && !is_table {
+            fail!("Debezium's formats are for the values of a table; a stream declares the fields of the events");
+        }
+        if self.value.encoding.is_debezium() && self.columns_in(&Role::Value).is_empty() {
+            fail!("{} must declare a column besides its key, since those of change events are not inferred", self.name);
+        }
         self.time_column().map(drop)
     }
 
@@ -309,6 +320,19 @@ impl Encoding {
         ENCODINGS.iter().find(|(_, encoding)| *encoding == self).map_or("", |(name, _)| name)
     }
 
+    pub fn is_debezium(self) -> bool {
+        self != self.without_envelope()
+    }
+
+    /// The encoding of Debezium's events, or itself.
+    pub fn without_envelope(self) -> Self {
+        match self {
+            Self::DebeziumJson => Self::Json,
+            Self::DebeziumAvro => Self::Avro,
+            plain => plain,
+        }
+    }
+
     /// The language of its schemas in the registry.
     pub fn language(self) -> Option<SchemaType> {
         match self {
@@ -316,6 +340,8 @@ impl Encoding {
             Self::Protobuf => Some(SchemaType::Protobuf),
             Self::JsonSr => Some(SchemaType::Json),
             Self::Kafka | Self::Json | Self::Delimited | Self::None | Self::ProtobufNosr => None,
+            // Their schemas describe events, and not rows.
+            Self::DebeziumJson | Self::DebeziumAvro => None,
         }
     }
 }

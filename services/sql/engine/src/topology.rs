@@ -7,18 +7,25 @@ mod accumulators;
 mod aggregate;
 mod collection;
 mod evaluator;
+mod extreme;
 mod flow;
 mod join;
+mod over;
 mod projection;
 mod rows;
 mod scan;
 mod sink;
+mod sorter;
+#[cfg(test)]
+mod tests;
+mod top_n;
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_sql_expr::{Compiled, Context, Expr};
+use highwater_sql_expr::{Compiled, Context, Expr, value};
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result, Type, fail};
 use highwater_streams_engine::{Builder, Topology};
@@ -32,11 +39,11 @@ pub(crate) use self::scan::Scanner;
 pub(crate) use self::sink::{RESULT_STORE, RESULT_TOPIC};
 use crate::observer::StepObserver;
 use crate::partitioning::PlacementChecks;
-use crate::plan::{Operation, Step};
+use crate::plan::{Operation, Step, WindowRows};
 use crate::{Observer, Plan, Services};
 
 /// The grace period of ksqlDB.
-const DEFAULT_GRACE_MS: i64 = 86_400_000;
+pub(crate) const DEFAULT_GRACE_MS: i64 = 86_400_000;
 
 /// Builds the topology of one plan.
 struct Assembly<'a> {
@@ -46,6 +53,8 @@ struct Assembly<'a> {
     context: Context,
     observer: Arc<Observer>,
     placement_checks: PlacementChecks,
+    /// The rows of each topic that has been scanned.
+    decoded: RefCell<BTreeMap<String, Changes>>,
 }
 
 impl Plan {
@@ -57,7 +66,7 @@ impl Plan {
         self.check()?;
         let mut topics = BTreeSet::new();
         if !self.root.sources().iter().all(|source| topics.insert(&source.topic)) {
-            fail!("a persistent or push query can read each topic only once");
+            fail!("a persistent or push query can read a topic through only one stream or table");
         }
 
         let assembly = Assembly {
@@ -67,6 +76,7 @@ impl Plan {
             context: services.context(),
             observer: Arc::new(Observer::new(id, self.root.id + 1)),
             placement_checks: PlacementChecks::of(self),
+            decoded: RefCell::default(),
         };
         if let Some(idle) = idle {
             assembly.builder.advance_time_when_idle(idle);
@@ -89,6 +99,10 @@ impl Step {
             Operation::Aggregate(_) => "aggregate",
             Operation::Join(_) => "join",
             Operation::Repartition => "partitioned",
+            Operation::UnionAll { .. } => "union",
+            Operation::TopN(_) => "top",
+            Operation::Over(_) => "over",
+            Operation::WindowRows(_) => "windows",
             _ => "table",
         };
         format!("{kind}-{number}")
@@ -104,6 +118,16 @@ impl Step {
                 if aggregation.window.is_some() {
                     types.extend([Type::BigInt, Type::BigInt]);
                 }
+                types
+            }
+            Operation::TopN(top) => {
+                let mut types = types_of(&top.ordering.partition);
+                types.extend(top.has_number_in_key().then_some(Type::BigInt));
+                types
+            }
+            Operation::WindowRows(WindowRows { size_ms: Some(_), .. }) => {
+                let mut types = self.inputs[0].key_types();
+                types.pop();
                 types
             }
             _ => self.inputs[0].key_types(),
@@ -126,6 +150,10 @@ impl Assembly<'_> {
             (Operation::Repartition, [input]) => self.repartition(step, input),
             (Operation::Aggregate(aggregation), [input]) => self.aggregate(step, aggregation, input).map(counted),
             (Operation::Join(join), [left, right]) => self.join(step, join, left, right).map(counted),
+            (Operation::UnionAll { repartitions }, [_, ..]) => self.union_all(step, *repartitions).map(counted),
+            (Operation::TopN(top), [input]) => self.top_n(step, top, input).map(counted),
+            (Operation::Over(over), [input]) => self.over(step, over, input).map(counted),
+            (Operation::WindowRows(windows), [input]) => self.window_rows(step, *windows, input).map(counted),
             _ => fail!("the plan has a step that a streaming query cannot have"),
         }
     }
@@ -161,6 +189,31 @@ impl Assembly<'_> {
         // Streams repartitions a stream whose key may have changed.
         let moved = changes.select_key(|key, _| key.clone());
         Ok(Flow::Table(moved.to_table(&step.store_name(&self.plan.root))))
+    }
+
+    fn union_all(&self, step: &Step, repartitions: bool) -> Result<Flow> {
+        let name = step.store_name(&self.plan.root);
+        let mut streams = Vec::new();
+        for (input, number) in step.inputs.iter().zip(1..) {
+            let stream = self.step(input)?.into_stream()?;
+            streams.push(if repartitions { stream.repartition(&format!("{name}-{number}"), None) } else { stream });
+        }
+        Ok(Flow::stream(streams.into_iter().reduce(|merged, next| merged.merge(&next)).expect("it has an input")))
+    }
+
+    fn window_rows(&self, step: &Step, windows: WindowRows, input: &Step) -> Result<Flow> {
+        let encoding = self.plan.layout.key_encoding;
+        let input_types = input.key_types();
+        let types = step.key_types();
+        let width = types.len();
+
+        let changes = self.step(input)?.into_changes(&input_types, encoding);
+        let keyed = changes.select_key(move |key, _| encoding.key_of(&parts_of(key, &input_types)[..width], true));
+
+        let after_last_bound = windows.retention_ms.saturating_add(windows.size_ms.unwrap_or(0));
+        Ok(Flow::Table(keyed.to_expiring_table(&step.store_name(&self.plan.root), move |key| {
+            parts_of(key, &types).last().and_then(value::integer).unwrap_or(0).saturating_add(after_last_bound)
+        })))
     }
 
     /// Like [`step`](Self::step), and a table has a store.

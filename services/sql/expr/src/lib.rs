@@ -18,8 +18,10 @@ mod functions;
 pub mod json;
 pub mod logical;
 mod signature;
+mod sortable;
 mod time;
 pub mod value;
+mod zoned_windows;
 
 pub use highwater_calendar_zoned::TimePattern;
 pub use highwater_formats::model::Value;
@@ -30,3 +32,5 @@ pub use self::compile::{Compiled, Context, Environment};
 pub use self::expr::{Expr, Op};
 pub use self::functions::{FUNCTIONS, Function};
 pub use self::signature::BindLambda;
+pub use self::sortable::encode_sortable;
+pub use self::zoned_windows::ZonedWindows;

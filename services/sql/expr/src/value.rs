@@ -44,7 +44,7 @@ fn compare_all<'a>(
 }
 
 /// Keys and values in turn.
-fn by_key(entries: &[(Value, Value)]) -> Vec<&Value> {
+pub(crate) fn by_key(entries: &[(Value, Value)]) -> Vec<&Value> {
     let mut sorted: Vec<_> = entries.iter().map(|(key, value)| [key, value]).collect();
     sorted.sort_by(|a, b| compare(a[0], b[0]));
     sorted.into_flattened()

@@ -209,6 +209,8 @@ pub struct Select {
     pub from: Option<Relation>,
     pub joins: Vec<Join>,
     pub window: Option<(Window, Span)>,
+    /// Of the window.
+    pub time_zone: Option<String>,
     pub filter: Option<Expr>,
     pub group_by: Vec<Expr>,
     pub partition_by: Vec<Expr>,
@@ -307,6 +309,7 @@ pub enum ExprKind {
         args: Vec<Expr>,
         is_distinct: bool,
     },
+    Over(Box<Over>),
     Cast(Box<Expr>, Type),
     Field(Box<Expr>, Name),
     Struct(Vec<(Name, Expr)>),
@@ -314,6 +317,24 @@ pub enum ExprKind {
     Subquery(Box<Query>),
     Exists(Box<Query>),
     InQuery(Box<Expr>, Box<Query>),
+}
+
+/// A call with `OVER`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Over {
+    pub name: Name,
+    pub args: Vec<Expr>,
+    pub partition_by: Vec<Expr>,
+    pub order_by: Vec<Order>,
+    pub frame: Frame,
+    pub grace: Option<i64>,
+}
+
+/// How many rows or milliseconds a frame starts before the current row, at which it ends. `None` is `UNBOUNDED`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Frame {
+    Rows(Option<i64>),
+    Range(Option<i64>),
 }
 
 impl Owned {
@@ -360,6 +381,11 @@ impl Query {
 }
 
 impl Select {
+    /// Whether one of its columns has a call with `OVER`.
+    pub fn has_over(&self) -> bool {
+        self.items.iter().any(|item| matches!(item, Item::Fields(expr) | Item::Expr(expr, _) if expr.has_over()))
+    }
+
     fn source_names(&self) -> Vec<&Name> {
         let mut names = Vec::new();
         for relation in self.from.iter().chain(self.joins.iter().map(|join| &join.right)) {
@@ -381,6 +407,10 @@ impl Select {
 }
 
 impl Expr {
+    fn has_over(&self) -> bool {
+        matches!(self.kind, ExprKind::Over(_)) || self.kind.children().into_iter().any(Self::has_over)
+    }
+
     fn source_names(&self) -> Vec<&Name> {
         let mut names: Vec<_> = self.kind.children().into_iter().flat_map(Self::source_names).collect();
         if let ExprKind::Subquery(query) | ExprKind::Exists(query) | ExprKind::InQuery(_, query) = &self.kind {
@@ -397,6 +427,10 @@ impl ExprKind {
             Self::Operator(_, args) | Self::Call { args, .. } => args.iter().collect(),
             Self::Cast(inner, _) | Self::Field(inner, _) | Self::Lambda(_, inner) | Self::InQuery(inner, _) => {
                 vec![inner]
+            }
+            Self::Over(over) => {
+                let sorted = over.order_by.iter().map(|order| &order.expr);
+                over.args.iter().chain(&over.partition_by).chain(sorted).collect()
             }
             Self::Struct(fields) => fields.iter().map(|(_, value)| value).collect(),
             Self::Null | Self::Boolean(_) | Self::Number(_) | Self::Text(_) | Self::Parameter(_) => Vec::new(),

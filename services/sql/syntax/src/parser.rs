@@ -1,6 +1,7 @@
 //! A recursive descent parser. This module has its cursor, and the parts that all statements use.
 
 mod expr;
+mod over;
 mod query;
 mod statement;
 #[cfg(test)]

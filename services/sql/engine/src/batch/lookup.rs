@@ -54,6 +54,7 @@ impl Plan {
 
         let Operation::Aggregate(aggregation) = &step.operation else { return None };
         let is_kept = !aggregation.is_final
+            && aggregation.time_zone.is_none()
             && aggregation.window.is_none_or(|window| matches!(window.shape, Shape::Hopping { .. }));
         is_kept.then_some((step, aggregation, after))
     }

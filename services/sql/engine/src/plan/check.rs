@@ -4,7 +4,7 @@ use highwater_sql_expr::{Expr, Op};
 use highwater_sql_syntax::ast::Role;
 use highwater_sql_syntax::{Result, fail};
 
-use super::{Operation, Plan, Step};
+use super::{Operation, OverFunction, Plan, Step};
 
 /// The longest path from a scan to the sink. The planner stays below it by its limit on sources.
 const STEPS_DEPTH_MAX: usize = 256;
@@ -48,7 +48,7 @@ impl Step {
             (Operation::Filter(test), [input]) => (read_within([test], input.width), input.width),
             (Operation::Project(columns), [input]) => (read_within(columns, input.width), columns.len()),
             (Operation::Rekey { key, .. }, [input]) => (read_within(key, input.width), input.width),
-            (Operation::Repartition, [input]) => (true, input.width),
+            (Operation::Repartition | Operation::WindowRows(_), [input]) => (true, input.width),
             (Operation::Explode { arrays, kept }, [input]) => {
                 (read_within(arrays, input.width) && are_below(kept, input.width), kept.len() + arrays.len())
             }
@@ -60,6 +60,18 @@ impl Step {
                 let width = left.width + right.width;
                 let has_keys = read_within(&join.keys[0], left.width) && read_within(&join.keys[1], right.width);
                 (has_keys && read_within(&join.tests, width), width)
+            }
+            (Operation::UnionAll { .. }, [first, others @ ..]) => {
+                (others.iter().all(|other| other.width == first.width), first.width)
+            }
+            (Operation::TopN(top), [input]) => {
+                let has_columns =
+                    read_within(top.ordering.clone().exprs_mut().into_iter().map(|expr| &*expr), input.width);
+                (has_columns && top.is_valid(), input.width + 1)
+            }
+            (Operation::Over(over), [input]) => {
+                let has_columns = read_within(over.clone().exprs_mut().into_iter().map(|expr| &*expr), input.width);
+                (has_columns && over.functions.iter().all(OverFunction::is_valid), input.width + over.functions.len())
             }
             _ => return None,
         };

@@ -25,11 +25,19 @@ impl Step {
             }
             Operation::Filter(test) => (inputs[0].prune_for(needed, [test]), inputs[0].width),
             Operation::Rekey { key, .. } => (inputs[0].prune_for(needed, key), inputs[0].width),
-            Operation::Repartition => (inputs[0].prune(needed), inputs[0].width),
+            Operation::Repartition | Operation::WindowRows(_) => (inputs[0].prune(needed), inputs[0].width),
             Operation::Explode { arrays, kept } => {
                 (prune_explode(arrays, kept, &mut inputs[0], needed), kept.len() + arrays.len())
             }
             Operation::Join(join) => (prune_join(join, inputs, needed), inputs[0].width + inputs[1].width),
+            Operation::TopN(top) => inputs[0].prune_before_appended(needed, top.ordering.exprs_mut()),
+            Operation::Over(over) => inputs[0].prune_before_appended(needed, over.exprs_mut()),
+            Operation::UnionAll { .. } => {
+                for input in &mut inputs[1..] {
+                    input.prune(needed.clone());
+                }
+                (inputs[0].prune(needed), inputs[0].width)
+            }
             Operation::Values(_)
             | Operation::Sort { .. }
             | Operation::Limit { .. }
@@ -44,6 +52,14 @@ impl Step {
 
         self.width = width;
         positions
+    }
+
+    /// Prunes the input of a step that appends columns. Returns that step's positions and width.
+    fn prune_before_appended(&mut self, needed: Vec<bool>, exprs: Vec<&mut Expr>) -> (Vec<usize>, usize) {
+        let appended = needed.len() - self.width;
+        let mut positions = self.prune_for(needed, exprs);
+        positions.extend(self.width..self.width + appended);
+        (positions, self.width + appended)
     }
 
     /// Also keeps the columns of `exprs`, and moves them to their new positions.

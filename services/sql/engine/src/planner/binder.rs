@@ -2,20 +2,22 @@
 //!
 //! The *scope* is the list of input columns that a name can refer to. A bound expression reads them by position.
 
+mod over;
+
 use highwater_sql_expr::{Aggregate, Expr, Op, Value, common_type};
 use highwater_sql_syntax::ast::{self, ExprKind, Name, Query, unit_ms};
 use highwater_sql_syntax::{DEPTH_MAX, Result, Type, did_you_mean, fail};
 
 use super::{Column, Planner, Wanted, operators, reads_from};
 use crate::catalog::TYPE_PARTS_MAX;
-use crate::plan::{Call, ColumnRules, Operation};
+use crate::plan::{Call, ColumnRules, Operation, Over};
 
 /// The most levels of expressions with those of the `WITH` queries that they use, which the parser counts apart.
 const EXPANDED_DEPTH_MAX: usize = 2 * DEPTH_MAX;
 /// The functions whose first argument is a unit of time, as a keyword.
 const WITH_UNIT: [&str; 6] = ["TIMESTAMPADD", "TIMESTAMPSUB", "DATEADD", "DATESUB", "TIMEADD", "TIMESUB"];
 
-/// The result of an aggregate or of `EXPLODE` is a column that follows those of the scope.
+/// The result of an aggregate, of `EXPLODE` or of `OVER` is a column that follows those of the scope.
 pub(crate) struct Binder<'p, 'a> {
     planner: &'p mut Planner<'a>,
     scope: &'p [Column],
@@ -25,13 +27,25 @@ pub(crate) struct Binder<'p, 'a> {
     pub(super) calls: Option<Vec<Call>>,
     /// `None` where there can be no `EXPLODE`.
     pub(super) arrays: Option<Vec<Expr>>,
+    pub(super) allows_over: bool,
+    /// The calls with `OVER` so far.
+    pub(super) over: Option<Over>,
     /// What a name means if no column has it.
     pub(super) aliases: Vec<(String, Expr)>,
 }
 
 impl<'p, 'a> Binder<'p, 'a> {
     pub fn new(planner: &'p mut Planner<'a>, scope: &'p [Column]) -> Self {
-        Self { planner, scope, variables: Vec::new(), calls: None, arrays: None, aliases: Vec::new() }
+        Self {
+            planner,
+            scope,
+            variables: Vec::new(),
+            calls: None,
+            arrays: None,
+            allows_over: false,
+            over: None,
+            aliases: Vec::new(),
+        }
     }
 
     pub fn bind(&mut self, expr: &'a ast::Expr) -> Result<Expr> {
@@ -66,6 +80,7 @@ impl<'p, 'a> Binder<'p, 'a> {
             ExprKind::Column(qualifier, name) => self.column(qualifier.as_ref(), name),
             ExprKind::Operator(name, operands) => self.operator(name, operands),
             ExprKind::Call { name, args, is_distinct } => self.call(&name.text.to_uppercase(), args, *is_distinct),
+            ExprKind::Over(over) => self.over_call(over),
             ExprKind::Cast(value, ty) => self.bind(value)?.cast(&self.planner.catalog.resolve(ty)?),
             ExprKind::Field(value, name) => self.bind(value)?.field(&name.text).map_err(|error| error.at(name.span)),
             ExprKind::Struct(fields) => self.structure(fields),
@@ -166,6 +181,9 @@ impl<'p, 'a> Binder<'p, 'a> {
 
     /// The column that has an element of type `ty` of an array.
     fn explode(&mut self, name: &str, array: Expr, ty: Type) -> Result<Expr> {
+        if self.allows_over {
+            fail!("{name} cannot be in a SELECT with OVER; use a subquery");
+        }
         let is_nested = !self.variables.is_empty() || reads_from(&array, self.scope.len());
         let Some(arrays) = self.arrays.as_mut().filter(|_| !is_nested) else {
             fail!("{name} can only be in the columns of a SELECT without GROUP BY, and not in another {name}")
@@ -223,7 +241,7 @@ impl<'p, 'a> Binder<'p, 'a> {
 
         let (args, ty) = Aggregate::named(name).expect("it is in the table").resolve(args)?;
         check_size(&ty, 0, &mut 0)?;
-        Ok(Call { name: name.to_owned(), args, ty, is_distinct })
+        Ok(Call { name: name.to_owned(), args, ty, is_distinct, keeps_values: false })
     }
 
     /// `compared` is the type of what its values are compared with.

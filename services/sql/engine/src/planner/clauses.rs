@@ -7,7 +7,7 @@ use highwater_sql_syntax::ast::{self, ExprKind, Item, Name, Order, Select};
 use highwater_sql_syntax::{Result, Span, Type, fail};
 
 use super::{Binder, Column, Planner, Relation, UNSELECTED, reads_from};
-use crate::plan::{Call, Operation};
+use crate::plan::{Call, Operation, Over};
 use crate::source::{COLUMNS_MAX, WINDOW_BOUNDS};
 
 /// A column of the result.
@@ -18,7 +18,7 @@ pub(super) struct Selected {
 }
 
 /// The bound clauses, over the columns of `FROM` and those that follow them: the bounds of a window, and then the
-/// aggregates or the elements of `EXPLODE`.
+/// aggregates, the elements of `EXPLODE` or the results of `OVER`.
 #[derive(Default)]
 pub(super) struct Clauses {
     /// The columns of the result, and then what is only sorted by.
@@ -30,6 +30,7 @@ pub(super) struct Clauses {
     pub having: Option<Selected>,
     pub calls: Option<Vec<Call>>,
     pub arrays: Vec<Expr>,
+    pub over: Option<Over>,
 }
 
 /// Names the columns of a result as ksqlDB does.
@@ -58,6 +59,8 @@ impl Clauses {
         let mut binder = Binder::new(planner, &scope);
         if is_grouped(select, order) {
             binder.calls = Some(Vec::new());
+        } else if select.has_over() {
+            binder.allows_over = true;
         } else {
             binder.arrays = Some(Vec::new());
         }
@@ -90,14 +93,14 @@ impl Clauses {
             fail!(span => "{name} cannot aggregate the bounds of this window: use them outside of it");
         }
 
-        Ok(Self { calls: binder.calls, arrays: binder.arrays.unwrap_or_default(), ..clauses })
+        Ok(Self { calls: binder.calls, over: binder.over, arrays: binder.arrays.unwrap_or_default(), ..clauses })
     }
 
     /// `*` includes a key that no column has.
     pub fn add_computed_key(&mut self, input: &Relation, name: &str) {
         let [part] = &input.key[..] else { return };
         let is_selected = self.selected.iter().any(|column| part.contains(&column.expr));
-        if is_selected || matches!(part[0].op, Op::Column(..)) {
+        if is_selected || part[0].is_call(UNSELECTED) || matches!(part[0].op, Op::Column(..)) {
             return;
         }
 

@@ -4,7 +4,9 @@ use highwater_sql_expr::{Expr, Function, Op, Value};
 use highwater_sql_syntax::ast::{self, JoinKind, SourceKind, Within};
 use highwater_sql_syntax::{Result, Type, fail};
 
-use super::{Binder, Column, Placement, Planner, Relation, reads_from};
+use super::window_rows::align_expiry;
+use super::{Binder, Column, Placement, Planner, Relation, key_text, reads_from};
+use crate::explain::list;
 use crate::partitioning::Partitioning;
 use crate::plan::{Join, Operation, Step};
 
@@ -14,6 +16,7 @@ const RIGHT: usize = 1;
 impl<'a> Planner<'a> {
     pub(super) fn join(&mut self, left: Relation, written: &'a ast::Join) -> Result<Relation> {
         let right = self.relation(&written.right)?;
+        let right = self.maybe_window_rows(right);
         let columns = [&left.columns[..], &right.columns].concat();
 
         let mut join = Join {
@@ -37,13 +40,16 @@ impl<'a> Planner<'a> {
         Ok(Relation { columns, ..joined.map_err(|error| error.at(span))? })
     }
 
-    fn streaming_join(&mut self, left: Relation, right: Relation, mut join: Join) -> Result<Relation> {
+    fn streaming_join(&mut self, mut left: Relation, mut right: Relation, mut join: Join) -> Result<Relation> {
         check_kinds(&left, &right, &join)?;
         if right.kind == SourceKind::Table {
             join.align_with_table(&right, left.step.width)?;
         }
         join.is_foreign = left.kind == SourceKind::Table && !left.is_keyed_by(&join.keys[LEFT]);
         join.check_outer(right.kind)?;
+        if left.kind == SourceKind::Table {
+            align_expiry([&mut left, &mut right], join.is_foreign);
+        }
 
         // The sides of a foreign-key join exchange their rows through topics, so each has its own partitions.
         let right = self.place(right, &join.keys[RIGHT], Partitioning::Java, None)?;
@@ -76,6 +82,10 @@ impl Join {
     fn align_with_table(&mut self, table: &Relation, left_width: usize) -> Result<()> {
         let position = |part: &Vec<Expr>| self.keys[RIGHT].iter().position(|key| part.contains(key));
         let Some(order) = table.key.iter().map(position).collect::<Option<Vec<_>>>() else {
+            if !table.window_bounds.is_empty() {
+                let key = list(table.key.iter().map(|part| key_text(&part[0])));
+                fail!("ON must compare the whole key of the windowed table on the right: {key}");
+            }
             fail!("ON must compare the whole PRIMARY KEY of the right table, each part with a value of its own type")
         };
 
@@ -185,9 +195,6 @@ fn check_kinds(left: &Relation, right: &Relation, join: &Join) -> Result<()> {
     use SourceKind::{Stream, Table};
     match (left.kind, right.kind, join.within) {
         _ if join.keys[0].is_empty() => fail!("a join of changes needs ON with an equality between its two sides"),
-        _ if [left, right].iter().any(|side| side.kind == Table && side.window.is_some()) => {
-            fail!("a windowed table cannot be joined; declare a stream over its topic")
-        }
         (Table, Stream, _) => fail!("a stream must be on the left of a table that it joins"),
         (Stream, Stream, None) => fail!("a join of two streams needs WITHIN, such as WITHIN 1 HOUR"),
         (_, Table, Some(_)) => fail!("only a join of two streams has WITHIN"),

@@ -23,6 +23,8 @@ pub(super) struct Relation {
     pub placement: Placement,
     /// With a window, the last two parts of the key are its bounds.
     pub window: Option<KeyWindow>,
+    /// The bounds of a stored window, each with the milliseconds from it to the expiry of its rows.
+    pub window_bounds: Vec<(Expr, i64)>,
 }
 
 #[derive(Clone)]
@@ -58,6 +60,7 @@ impl Relation {
             key: Vec::new(),
             placement: Placement::Elsewhere,
             window: None,
+            window_bounds: Vec::new(),
         }
     }
 
@@ -81,6 +84,7 @@ impl Relation {
             key: (0..source.key_types().len()).map(|at| vec![columns[at].at(at)]).collect(),
             placement: if has_internal_keys { Placement::Fixed(source.partitions) } else { Placement::Elsewhere },
             window: source.window,
+            window_bounds: Vec::new(),
             columns,
         }
     }

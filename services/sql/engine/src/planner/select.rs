@@ -1,11 +1,11 @@
 //! The steps of one `SELECT`.
 
-use highwater_sql_expr::{Aggregate, Expr, Op};
+use highwater_sql_expr::{Aggregate, Expr, Op, ZonedWindows};
 use highwater_sql_syntax::ast::{Item, Order, Select, Shape, SourceKind};
 use highwater_sql_syntax::{Result, Type, fail};
 
 use super::clauses::Clauses;
-use super::{Binder, Placement, Planner, Relation, join};
+use super::{Binder, Placement, Planner, Relation, join, over};
 use crate::partitioning::Partitioning;
 use crate::plan::{Aggregation, Call, ColumnRules, Operation, Step};
 use crate::source::{KeyWindow, WINDOW_BOUNDS};
@@ -19,6 +19,7 @@ impl<'a> Planner<'a> {
         is_final: bool,
     ) -> Result<(Relation, Vec<usize>)> {
         let outer_key = self.synthetic_key.take();
+        let upper_bounds = std::mem::take(&mut self.upper_bounds);
         let mut input = self.input(select)?;
         let partition_key = self.partition_key(select, &input)?;
         let mut clauses = Clauses::bind(self, select, order, &input.columns)?;
@@ -28,6 +29,11 @@ impl<'a> Planner<'a> {
 
         if clauses.calls.is_some() {
             input = self.aggregate(select, input, &mut clauses, is_final)?;
+        } else if let Some(over) = clauses.over.take() {
+            input = self.over(input, over, &clauses.selected, &upper_bounds).map_err(|error| error.at(select.span))?;
+            if partition_key.is_some() && input.kind == SourceKind::Table {
+                fail!(select.span => "a Top-N is a table, so its SELECT cannot have a PARTITION BY outside of OVER");
+            }
         } else if !clauses.arrays.is_empty() {
             if self.is_streaming() && input.kind == SourceKind::Table {
                 fail!(select.span => "EXPLODE needs a stream, since a table has one row for each key");
@@ -64,13 +70,22 @@ impl<'a> Planner<'a> {
     /// `FROM` and `WHERE`.
     fn input(&mut self, select: &'a Select) -> Result<Relation> {
         let mut input = match &select.from {
-            Some(from) => self.relation(from)?,
+            Some(from) => {
+                self.upper_bounds = over::upper_bounds(select, from);
+                self.relation(from)?
+            }
             None => {
                 self.require_batch("a query without FROM", select.span)?;
                 Relation::new(Step::leaf(Operation::Values(vec![Vec::new()]), 0), Vec::new())
             }
         };
-        if select.joins.is_empty() && self.is_streaming() && input.kind == SourceKind::Table && input.window.is_none() {
+        self.upper_bounds.clear();
+
+        if !select.joins.is_empty() || !select.group_by.is_empty() || select.has_over() {
+            input = self.maybe_window_rows(input);
+        }
+        let is_plain_table = input.kind == SourceKind::Table && input.window.is_none();
+        if select.joins.is_empty() && self.is_streaming() && is_plain_table && !is_top_n(&input.step) {
             // A key in two partitions would be two rows. A join places its inputs itself.
             input = self.place(input, &[], Partitioning::Consistent, None)?;
         }
@@ -106,7 +121,7 @@ impl<'a> Planner<'a> {
         is_final: bool,
     ) -> Result<Relation> {
         let group = std::mem::take(&mut clauses.group);
-        let calls = clauses.calls.take().unwrap_or_default();
+        let mut calls = clauses.calls.take().unwrap_or_default();
         let window = select.window.map(|(window, _)| window);
         if let Some((_, span)) = select.window.filter(|_| input.time.is_none() && !self.is_streaming()) {
             fail!(span => "WINDOW needs the ROWTIME of a stream, which a subquery does not pass on");
@@ -118,24 +133,44 @@ impl<'a> Planner<'a> {
 
         let time = input.time.take().filter(|_| window.is_some() && !self.is_streaming());
         if self.is_streaming() {
-            check_streaming(select, &input, &calls)?;
+            for call in &mut calls {
+                call.keeps_values = input.kind == SourceKind::Table && matches!(call.name.as_str(), "MIN" | "MAX");
+            }
+            check_streaming(select, &input, &group, &calls)?;
             input = match input.kind {
                 SourceKind::Stream => self.place(input, &group, Partitioning::Consistent, None)?,
                 SourceKind::Table => Relation { placement: Placement::Repartitioned, ..input },
             };
         }
 
+        let time_zone = self.time_zone(select)?;
         let key = group_key(&group, window.is_some());
-        let step = input.step.then(Operation::Aggregate(Aggregation { group, calls, window, time, is_final }));
+        let step =
+            input.step.then(Operation::Aggregate(Aggregation { group, calls, window, time, is_final, time_zone }));
         let step = step.filtered(clauses.having.take().map(|having| having.expr));
         Ok(Relation {
             kind: SourceKind::Table,
             key,
             placement: input.placement,
-            window: window.map(|window| key_window(window.shape)),
+            window: window.map(|window| key_window(window.shape, select.time_zone.is_some())),
             ..Relation::new(step, Vec::new())
         })
     }
+
+    fn time_zone(&self, select: &Select) -> Result<Option<String>> {
+        let Some(((window, span), zone)) = select.window.zip(select.time_zone.clone()) else { return Ok(None) };
+        if !self.is_streaming() {
+            fail!(span => "TIME ZONE needs a persistent or push query; in PostgreSQL's dialect, group by date_trunc");
+        }
+        ZonedWindows::new(window.shape, &zone).map_err(|error| error.at(span))?;
+        Ok(Some(zone))
+    }
+}
+
+/// Whether the rows are those of a Top-N, which has each key in only one task.
+fn is_top_n(step: &Step) -> bool {
+    matches!(step.operation, Operation::TopN(_))
+        || matches!(step.operation, Operation::Filter(_) | Operation::Project(_)) && is_top_n(&step.inputs[0])
 }
 
 /// The key of an aggregation's rows, which is their first columns.
@@ -147,8 +182,10 @@ fn group_key(group: &[Expr], has_window: bool) -> Vec<Vec<Expr>> {
     parts.into_iter().enumerate().map(|(at, (name, ty))| vec![Expr::leaf(Op::Column(at, name), ty)]).collect()
 }
 
-fn key_window(shape: Shape) -> KeyWindow {
+fn key_window(shape: Shape, has_time_zone: bool) -> KeyWindow {
     match shape {
+        // Their sizes vary, so the key needs both bounds.
+        Shape::Hopping { .. } if has_time_zone => KeyWindow::Session,
         Shape::Hopping { size, advance } if size == advance => KeyWindow::Tumbling { size },
         Shape::Hopping { size, .. } => KeyWindow::Hopping { size },
         Shape::Session { .. } => KeyWindow::Session,
@@ -176,7 +213,7 @@ fn regroup(expr: &mut Expr, group: &[Expr], width: usize, is_whole: bool) -> Res
     Ok(())
 }
 
-fn check_streaming(select: &Select, input: &Relation, calls: &[Call]) -> Result<()> {
+fn check_streaming(select: &Select, input: &Relation, group: &[Expr], calls: &[Call]) -> Result<()> {
     if select.group_by.is_empty() {
         let advice = "for one group, use a constant as in GROUP BY 1";
         fail!(select.span => "an aggregation of changes needs GROUP BY; {advice}");
@@ -185,10 +222,17 @@ fn check_streaming(select: &Select, input: &Relation, calls: &[Call]) -> Result<
         return Ok(());
     }
 
-    if select.window.is_some() || input.window.is_some() {
+    if select.window.is_some() {
         fail!(select.span => "a table is aggregated without windows; declare a stream over its topic");
     }
-    match calls.iter().find(|call| Aggregate::named(&call.name).is_some_and(|aggregate| !aggregate.can_subtract())) {
+    if calls.iter().any(|call| call.keeps_values) {
+        let exprs = calls.iter().flat_map(|call| &call.args).chain(group);
+        over::require_repeatable(&input.step, exprs).map_err(|error| error.at(select.span))?;
+    }
+
+    let can_subtract =
+        |call: &Call| call.keeps_values || Aggregate::named(&call.name).is_none_or(Aggregate::can_subtract);
+    match calls.iter().find(|call| !can_subtract(call)) {
         Some(call) => fail!(select.span => "{} cannot take a row out again, so it cannot aggregate a table", call.name),
         None => Ok(()),
     }

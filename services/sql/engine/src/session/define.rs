@@ -185,7 +185,7 @@ impl Execution<'_> {
     fn delete_subjects(&self, source: &Source) -> Vec<String> {
         let mut warnings = Vec::new();
         for part in [Part::Key, Part::Value] {
-            if source.format(part).encoding.language().is_some()
+            if source.format(part).encoding.without_envelope().language().is_some()
                 && let Err(error) = self.platform.services().registry.delete(&source.subject(part))
             {
                 warnings.push(error.to_string());

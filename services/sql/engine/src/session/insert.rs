@@ -150,7 +150,9 @@ impl<'a> Execution<'a> {
 
 fn writable<'a>(platform: &dyn Platform, catalog: &'a Catalog, target: &Name) -> Result<&'a Source> {
     match catalog.visible_source(platform, target)? {
-        source if source.is_read_only => fail!(target.span => "{} is read-only", source.name),
+        source if source.is_read_only || source.value.encoding.is_debezium() => {
+            fail!(target.span => "{} is read-only", source.name)
+        }
         source if source.window.is_some() => {
             fail!(target.span => "{} has windows, which only its query can write", source.name)
         }

@@ -168,7 +168,11 @@ impl<'a> Execution<'a> {
             window: planned.window,
             ..self.new_source(create, with)
         };
+        source.value.encoding = source.value.encoding.without_envelope();
         with.apply(&mut source)?;
+        if source.value.encoding.is_debezium() {
+            fail!(create.name.span => "the format {} can only be read", source.value.encoding.name());
+        }
 
         let (keys, values) = split_columns(planned).map_err(|error| error.at(create.name.span))?;
         for at in keys.iter().chain(&values) {
@@ -185,6 +189,7 @@ impl<'a> Execution<'a> {
         let is_materialized = planned.kind == SourceKind::Table
             && planned.window.is_none()
             && planned.is_placed
+            && !root.steps().iter().any(|step| step.operation.forgets_windows())
             && planned.plan.last_aggregation().is_none();
         Ok(Sink { source, values, is_materialized })
     }

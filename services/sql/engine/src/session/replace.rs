@@ -7,7 +7,7 @@ use highwater_sql_syntax::ast::{Role, SourceKind};
 use highwater_sql_syntax::{Result, fail};
 
 use crate::explain::list;
-use crate::plan::{Operation, Step};
+use crate::plan::{Operation, OverFunction, Step};
 use crate::source::{Column, Encoding};
 use crate::{Plan, Source};
 
@@ -89,15 +89,22 @@ fn state_signatures(plan: &Plan) -> Vec<String> {
 /// What the state of a step means, if it has any, and the rows that it stores or repartitions.
 fn state_signature(step: &Step) -> Option<String> {
     let reads_table = step.sources().iter().any(|source| source.kind == SourceKind::Table);
-    let is_rekeyed = step.steps().iter().any(|step| matches!(step.operation, Operation::Rekey { .. }));
+    let is_rekeyed = step
+        .steps()
+        .iter()
+        .any(|step| matches!(step.operation, Operation::Rekey { .. } | Operation::TopN(_) | Operation::WindowRows(_)));
     let rows = list(step.inputs.iter().flat_map(column_names));
 
     match &step.operation {
         Operation::Scan(source, _) => Some(format!("the position in {}", source.topic)),
         Operation::Aggregate(_) if !reads_table && !is_rekeyed => Some(step.to_string()),
-        Operation::Aggregate(_) | Operation::Join(_) | Operation::Repartition => {
-            Some(format!("{step}, over rows of ({rows})"))
-        }
+        Operation::Aggregate(_)
+        | Operation::Join(_)
+        | Operation::Repartition
+        | Operation::UnionAll { repartitions: true }
+        | Operation::TopN(_)
+        | Operation::Over(_)
+        | Operation::WindowRows(_) => Some(format!("{step}, over rows of ({rows})")),
         Operation::Filter(_) if is_unstored_table(&step.inputs[0]) => {
             Some(format!("a filtered table with rows of ({rows})"))
         }
@@ -127,6 +134,8 @@ fn column_names(step: &Step) -> Vec<String> {
             kept.chain(arrays.iter().map(Expr::to_string)).collect()
         }
         Operation::Aggregate(_) => vec![step.to_string()],
+        Operation::TopN(_) => inherited.chain([OverFunction::RowNumber.to_string()]).collect(),
+        Operation::Over(over) => inherited.chain(over.functions.iter().map(ToString::to_string)).collect(),
         _ => inherited.collect(),
     }
 }

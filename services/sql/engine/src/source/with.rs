@@ -73,7 +73,12 @@ impl<'a> With<'a> {
     pub fn apply(&self, source: &mut Source) -> Result<()> {
         self.apply_format(Part::Key, &mut source.key)?;
         self.apply_format(Part::Value, &mut source.value)?;
-        source.key.wraps = false;
+
+        // Debezium's key is a record even of one column, and by default from the same converter as the value.
+        source.key.wraps = source.value.encoding.is_debezium();
+        if source.key.wraps {
+            source.key.encoding = self.encoding(Part::Key)?.unwrap_or(source.value.encoding).without_envelope();
+        }
         source.value.wraps =
             self.parsed("WRAP_SINGLE_VALUE", "true or false", |text| text.to_lowercase().parse().ok())?.unwrap_or(true);
 

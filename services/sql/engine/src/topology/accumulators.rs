@@ -6,14 +6,14 @@
 
 use std::borrow::Cow;
 
-use highwater_sql_expr::value::weight;
+use highwater_sql_expr::value::{is_null, weight};
 use highwater_sql_expr::{Aggregate, Compiled, Context, Growth, Value};
 use highwater_sql_syntax::{Error, Result, fail};
 use highwater_streams_engine::{self as streams, CollectionId, ElementAggregate, Elements};
 use smallvec::SmallVec;
 
-use super::Row;
 use super::collection::{Collection, Entries};
+use super::{Row, extreme};
 use crate::observer::StepObserver;
 use crate::plan::Call;
 
@@ -53,7 +53,7 @@ impl Accumulators {
     }
 
     pub fn can_grow(&self) -> bool {
-        self.0.iter().any(|call| call.growth.is_some())
+        self.0.iter().any(|call| call.growth.is_some() || call.call.keeps_values)
     }
 
     /// Adds a row to inline states, or with a `sign` of -1 takes it out. A call with DISTINCT asks `is_new` about its
@@ -93,7 +93,7 @@ impl Accumulators {
         group.reserve(2 + states.len());
         group.extend(bounds.into_iter().flatten().map(Value::Int64));
         for (call, state) in self.0.iter().zip(states) {
-            group.push(call.aggregate.finish(state, &call.call.args));
+            group.push(call.finish(state));
         }
         group
     }
@@ -117,7 +117,7 @@ impl StoredAccumulators {
     }
 
     fn apply(&self, states: &mut Row, row: &Row, sign: i64, store: &mut dyn Elements) -> streams::Result<()> {
-        for (call, state) in self.calls.0.iter().zip(&mut states.0) {
+        for (call, state) in self.calls.0.iter().zip(&mut states.0).filter(|(call, _)| !call.call.keeps_values) {
             let Some(args) = self.observer.ok(call.arguments(&row.0)) else { continue };
             if call.aggregate.ignores(&args) {
                 continue;
@@ -129,6 +129,25 @@ impl StoredAccumulators {
             } else {
                 self.observer.ok(call.update(state, &args, sign));
                 self.maybe_move_out(call, state, store)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Updates `MIN` and `MAX` over a table. The new row comes first, so that a search for the next result ends at it.
+    fn apply_extremes(
+        &self,
+        states: &mut Row,
+        old: Option<&Row>,
+        new: Option<&Row>,
+        store: &mut dyn Elements,
+    ) -> streams::Result<()> {
+        for (call, state) in self.calls.0.iter().zip(&mut states.0).filter(|(call, _)| call.call.keeps_values) {
+            for (row, sign) in [(new, 1), (old, -1)] {
+                let args = row.and_then(|row| self.observer.ok(call.arguments(&row.0))).unwrap_or_default();
+                if let Some(value) = args.first().filter(|value| !is_null(value)) {
+                    extreme::update(state, value, sign, call.call.name == "MAX", store)?;
+                }
             }
         }
         Ok(())
@@ -193,12 +212,14 @@ impl ElementAggregate<Option<Row>, Row> for StoredAccumulators {
         store: &mut dyn Elements,
     ) -> streams::Result<Row> {
         let old = old.flatten().filter(|_| states.is_some());
+        let new = new.flatten();
         let mut states = states.unwrap_or_else(|| Row(self.calls.initial()));
 
+        self.apply_extremes(&mut states, old.as_ref(), new.as_ref(), store)?;
         if let Some(row) = old {
             self.apply(&mut states, &row, -1, store)?;
         }
-        if let Some(row) = new.flatten() {
+        if let Some(row) = new {
             self.apply(&mut states, &row, 1, store)?;
         }
         Ok(states)
@@ -239,6 +260,10 @@ impl Accumulator {
 
     fn update(&self, state: &mut Value, args: &[Cow<'_, Value>], sign: i64) -> Result<()> {
         self.aggregate.update(state, args, sign, &self.call.ty).map_err(|error| self.about(&error))
+    }
+
+    fn finish(&self, state: &Value) -> Value {
+        if self.call.keeps_values { extreme::result(state) } else { self.aggregate.finish(state, &self.call.args) }
     }
 
     fn about(&self, error: &Error) -> Error {

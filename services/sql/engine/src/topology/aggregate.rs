@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use highwater_serdes::Data;
+use highwater_sql_expr::ZonedWindows;
 use highwater_sql_syntax::ast::{Shape, Window};
 use highwater_sql_syntax::{Result, Type};
 use highwater_streams_engine::{DropReason, Grouped, Sessions, Table, Windows};
@@ -21,6 +22,7 @@ struct Aggregator {
     /// Whether rows are combined before they reach their windows. That coalesces updates too.
     combines: bool,
     coalesces: bool,
+    zoned: Option<Arc<ZonedWindows>>,
 }
 
 impl Assembly<'_> {
@@ -32,7 +34,12 @@ impl Assembly<'_> {
             is_over_table: matches!(rows, Flow::Table(_)),
             is_final: aggregation.is_final,
         };
+        let zoned = match (aggregation.window, &aggregation.time_zone) {
+            (Some(window), Some(zone)) => Some(Arc::new(ZonedWindows::new(window.shape, zone)?)),
+            _ => None,
+        };
         let aggregator = Aggregator {
+            zoned,
             store: step.store_name(&self.plan.root),
             group_types: types_of(&aggregation.group),
             stored: Arc::new(stored),
@@ -97,6 +104,9 @@ impl Aggregator {
 
     fn in_windows(self, grouped: &Grouped<Key, Option<Row>>, windows: Windows, size: i64) -> Flow {
         let mut grouped = grouped.windowed_by(windows);
+        if let Some(zoned) = self.zoned.clone() {
+            grouped = grouped.with_calendar(Arc::new(move |time| zoned.starts(time)));
+        }
         if self.stored.is_final {
             grouped = grouped.final_results();
         }
@@ -108,10 +118,13 @@ impl Aggregator {
         } else {
             grouped.aggregate(&self.store, self.initial(), self.updater(1))
         };
-        Flow::Windows(self.maybe_coalesced(states).map_values(move |window, states| {
-            let bounds = [window.start, window.start + size];
-            self.finish(&window.key, Some(bounds), &states)
-        }))
+
+        let zoned = self.zoned.clone();
+        let rows = self.maybe_coalesced(states).map_values(move |window, states| {
+            let end = self.zoned.as_ref().map_or(window.start + size, |zoned| zoned.end(window.start));
+            self.finish(&window.key, Some([window.start, end]), &states)
+        });
+        Flow::Windows(rows, zoned)
     }
 
     fn in_sessions(self, grouped: &Grouped<Key, Option<Row>>, sessions: Sessions) -> Flow {

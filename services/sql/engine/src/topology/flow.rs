@@ -1,6 +1,8 @@
 //! The rows that leave a step, as a stream or one of the kinds of table that Streams has.
 
-use highwater_sql_expr::Value;
+use std::sync::Arc;
+
+use highwater_sql_expr::{Value, ZonedWindows};
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Result, Type, fail};
 use highwater_streams_engine::{Session, Stream, Table, Windowed};
@@ -15,7 +17,7 @@ pub(super) enum Flow {
     /// A table gets a store only when a step needs one.
     Changes(Changes, SourceKind),
     Table(Table<Key, Row>),
-    Windows(Table<Windowed<Key>, Row>),
+    Windows(Table<Windowed<Key>, Row>, Option<Arc<ZonedWindows>>),
     Sessions(Table<Session<Key>, Row>),
 }
 
@@ -33,7 +35,7 @@ impl Flow {
         match self {
             Self::Changes(changes, kind) => Self::Changes(changes.map_values(move |_, row| row.map(&project)), kind),
             Self::Table(table) => Self::Table(table.map_values(move |_, row| project(row))),
-            Self::Windows(table) => Self::Windows(table.map_values(move |_, row| project(row))),
+            Self::Windows(table, zoned) => Self::Windows(table.map_values(move |_, row| project(row)), zoned),
             Self::Sessions(table) => Self::Sessions(table.map_values(move |_, row| project(row))),
         }
     }
@@ -53,7 +55,9 @@ impl Flow {
                 }))
             }
             Self::Table(table) => Self::Table(table.filter(move |_, row| test.holds(row))).counted(observer),
-            Self::Windows(table) => Self::Windows(table.filter(move |_, row| test.holds(row))).counted(observer),
+            Self::Windows(table, zoned) => {
+                Self::Windows(table.filter(move |_, row| test.holds(row)), zoned).counted(observer)
+            }
             Self::Sessions(table) => Self::Sessions(table.filter(move |_, row| test.holds(row))).counted(observer),
         }
     }
@@ -63,7 +67,7 @@ impl Flow {
         match &self {
             Self::Changes(changes, kind) => return Self::Changes(changes.peek(move |_, _| observer.count()), *kind),
             Self::Table(table) => _ = table.to_stream().peek(move |_, _| observer.count()),
-            Self::Windows(table) => _ = table.to_stream().peek(move |_, _| observer.count()),
+            Self::Windows(table, _) => _ = table.to_stream().peek(move |_, _| observer.count()),
             Self::Sessions(table) => _ = table.to_stream().peek(move |_, _| observer.count()),
         }
         self
@@ -89,9 +93,12 @@ impl Flow {
             Self::Changes(changes, _) => changes,
             Self::Table(table) => table.to_stream(),
             // The sink knows the size, and needs no end.
-            Self::Windows(table) => {
+            Self::Windows(table, None) => {
                 table.to_stream().select_key(move |window, _| with_bounds(&window.key, window.start, window.start))
             }
+            Self::Windows(table, Some(zoned)) => table
+                .to_stream()
+                .select_key(move |window, _| with_bounds(&window.key, window.start, zoned.end(window.start))),
             Self::Sessions(table) => {
                 table.to_stream().select_key(move |session, _| with_bounds(&session.key, session.start, session.end))
             }

@@ -6,15 +6,18 @@
 //! * A push query, which sends its rows to a client, runs it beforehand, to merge its partitions by event time. Its
 //!   topology receives the serialized rows.
 
+use std::collections::btree_map::Entry;
+
 use highwater_serdes::{Data as _, SerdeError};
-use highwater_sql_syntax::Result;
 use highwater_sql_syntax::ast::SourceKind;
+use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::{RawRecord, Record};
 
-use super::{Assembly, Flow, Key, KeyEncoding, Row};
+use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row};
 use crate::observer::{Stage, StepObserver};
 use crate::plan::Step;
 use crate::records::{Reader, RecordError};
+use crate::selection::Selection;
 use crate::{Services, Source};
 
 /// Reads the records of one source, counts them, and logs those that are unreadable.
@@ -59,8 +62,31 @@ impl Scanner {
 }
 
 impl Assembly<'_> {
-    /// Adds the source's topic to the topology under assembly, and returns its rows as the input of the next step.
+    /// The rows of a source, as the input of the next step. The first scan of a topic decodes it for all.
     pub(super) fn scan(&self, step: &Step, source: &Source, columns: &[usize]) -> Result<Flow> {
+        let all_columns = self.plan.root.scanned_columns(&source.topic);
+        let observer = self.observer_of(step);
+        let rows = match self.decoded.borrow_mut().entry(source.topic.clone()) {
+            Entry::Vacant(entry) => entry.insert(self.decode(step, source, &all_columns)?).clone(),
+            Entry::Occupied(entry) => entry.get().peek(move |_, _| observer.count()),
+        };
+        if all_columns == columns {
+            return Ok(Flow::Changes(rows, source.kind));
+        }
+
+        let position = |column| all_columns.iter().position(|other| other == column);
+        let positions: Vec<_> = columns.iter().filter_map(position).collect();
+        let Some(selection) = Selection::new(&positions) else { fail!("the plan reads a column twice") };
+        let selected = rows.map_values(move |_, row| {
+            let mut row = row?;
+            selection.apply(&mut row.0);
+            Some(row)
+        });
+        Ok(Flow::Changes(selected, source.kind))
+    }
+
+    /// Adds the source's topic to the topology under assembly.
+    fn decode(&self, step: &Step, source: &Source, columns: &[usize]) -> Result<Changes> {
         let is_table = source.kind == SourceKind::Table;
         let is_push_query = self.plan.sink.is_none();
         if is_push_query {
@@ -69,7 +95,7 @@ impl Assembly<'_> {
                 let row = record.value.as_deref().map(Row::decode).transpose()?;
                 Ok(Record::new(record.key.as_deref().map(<[u8]>::to_vec), row, record.timestamp))
             });
-            return Ok(Flow::Changes(rows, source.kind));
+            return Ok(rows);
         }
 
         let observer = self.observer_of(step);
@@ -88,6 +114,6 @@ impl Assembly<'_> {
                 }
             });
         }
-        Ok(Flow::Changes(rows, source.kind))
+        Ok(rows)
     }
 }

@@ -65,16 +65,14 @@ CREATE STREAM t AS SELECT id, COUNT(*) AS n FROM orders GROUP BY id;
 --> error: line 1:15: the query's result is a table: use CREATE TABLE
 -->   CREATE STREAM t AS SELECT id, COUNT(*) AS n FROM orders GROUP BY id;
 -->                 ^
-CREATE TABLE t AS SELECT age, MAX(id) AS n FROM users GROUP BY age;
---> error: line 1:19: MAX cannot take a row out again, so it cannot aggregate a table
--->   CREATE TABLE t AS SELECT age, MAX(id) AS n FROM users GROUP BY age;
+CREATE TABLE t AS SELECT age, TOPK(id, 2) AS n FROM users GROUP BY age;
+--> error: line 1:19: TOPK cannot take a row out again, so it cannot aggregate a table
+-->   CREATE TABLE t AS SELECT age, TOPK(id, 2) AS n FROM users GROUP BY age;
 -->                     ^^^^^^
 SELECT * FROM orders o JOIN users u ON o.id = u.age EMIT CHANGES;
 --> error: line 1:40: ON must compare the whole PRIMARY KEY of the right table, each part with a value of its own type
 -->   SELECT * FROM orders o JOIN users u ON o.id = u.age EMIT CHANGES;
 -->                                          ^^^^^^^^^^^^
-SELECT * FROM orders a JOIN orders b WITHIN 1 HOUR ON a.id = b.id EMIT CHANGES;
---> error: a persistent or push query can read each topic only once
 -- A plain SELECT fails with its expression, in bounded time and memory.
 SELECT 1 / 0;
 --> error: /: division by zero

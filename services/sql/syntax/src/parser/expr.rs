@@ -3,7 +3,7 @@
 use super::{Parser, check_depth};
 use crate::ast::{Expr, ExprKind, Name, Query};
 use crate::tokens::Token;
-use crate::{Result, Span, Type};
+use crate::{Result, Span, Type, fail};
 
 /// The binary operators above comparisons, from the loosest, each with the name of its function.
 const ARITHMETIC: [&[(&str, &str)]; 3] =
@@ -178,7 +178,13 @@ impl Parser<'_> {
 
         let is_distinct = self.take("DISTINCT");
         let args = if self.take("* )") { Vec::new() } else { self.list_until(")", Self::argument)? };
-        Ok(ExprKind::Call { name, args, is_distinct })
+        if !self.take("OVER (") {
+            return Ok(ExprKind::Call { name, args, is_distinct });
+        }
+        if is_distinct {
+            fail!(name.span => "a call with OVER cannot have DISTINCT");
+        }
+        Ok(ExprKind::Over(self.over(name, args)?.into()))
     }
 
     /// An argument of a call: an expression, or a lambda such as `x => x + 1` or `(x, y) => x + y`.

@@ -49,12 +49,13 @@ impl Parser<'_> {
             joins.push(join);
         }
 
-        let window = self.after("WINDOW", Self::window)?;
+        let mut time_zone = None;
+        let window = self.after("WINDOW", |parser| parser.window(&mut time_zone))?;
         let filter = self.after("WHERE", Self::expr)?;
         let group_by = self.after("GROUP BY", |parser| parser.list(Self::expr))?.unwrap_or_default();
         let partition_by = self.after("PARTITION BY", |parser| parser.list(Self::expr))?.unwrap_or_default();
         let having = self.after("HAVING", Self::expr)?;
-        Ok(Select { span, is_distinct, items, from, joins, window, filter, group_by, partition_by, having })
+        Ok(Select { span, is_distinct, items, from, joins, window, time_zone, filter, group_by, partition_by, having })
     }
 
     fn item(&mut self) -> Result<Item> {
@@ -120,7 +121,7 @@ impl Parser<'_> {
         Ok(Within { before, after, grace: self.after("GRACE PERIOD", Self::duration)? })
     }
 
-    fn window(&mut self) -> Result<(Window, Span)> {
+    fn window(&mut self, time_zone: &mut Option<String>) -> Result<(Window, Span)> {
         let start = self.span();
         let shape = if self.take("SESSION (") {
             Shape::Session { gap: self.duration()? }
@@ -135,13 +136,14 @@ impl Parser<'_> {
             return Err(self.expected("TUMBLING, HOPPING or SESSION"));
         };
 
+        *time_zone = self.after(", TIME ZONE", Self::string)?;
         let retention = self.after(", RETENTION", Self::duration)?;
         let grace = self.after(", GRACE PERIOD", Self::duration)?;
         self.expect(")").map(|()| (Window { shape, retention, grace }, self.since(start)))
     }
 
     /// NULL sorts after every value, as in PostgreSQL.
-    fn order(&mut self) -> Result<Order> {
+    pub(super) fn order(&mut self) -> Result<Order> {
         let expr = self.expr()?;
         let is_descending = self.choose(&[("DESC", true), ("ASC", false)]).unwrap_or(false);
         let has_nulls_first = self.choose(&[("NULLS FIRST", true), ("NULLS LAST", false)]).unwrap_or(is_descending);

@@ -139,7 +139,13 @@ fn a_record_writes_little_in_a_group_of_megabytes_and_a_closed_window_leaves_not
 #[test]
 fn a_large_inline_state_moves_out_with_its_next_record() {
     let argument = Expr::leaf(highwater_sql_expr::Op::Column(0, "V".to_owned()), Type::Int);
-    let call = Call { name: "COUNT_DISTINCT".to_owned(), args: vec![argument], ty: Type::BigInt, is_distinct: false };
+    let call = Call {
+        name: "COUNT_DISTINCT".to_owned(),
+        args: vec![argument],
+        ty: Type::BigInt,
+        is_distinct: false,
+        keeps_values: false,
+    };
     let stored = StoredAccumulators {
         calls: Accumulators::new(&[call], &Fixture::default().sandbox.services().context()).unwrap(),
         observer: Arc::new(Observer::new("Q", 1)).of_step(0),

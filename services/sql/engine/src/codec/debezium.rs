@@ -1,0 +1,36 @@
+//! Debezium's change events as the rows of a table. Only `after` and `op` are read, since the key names the row.
+
+use highwater_serdes::SerdeError;
+use highwater_sql_expr::Value;
+use highwater_sql_syntax::Type;
+use highwater_sql_syntax::ast::Role;
+
+use super::{Result, columns_to_read};
+use crate::Source;
+use crate::source::{Column, Format};
+
+/// The source whose values are the events of `table`, with the value columns at the positions `used`.
+pub(crate) fn events_of(table: &Source, used: &[usize]) -> Source {
+    let after = Type::Struct(columns_to_read(&table.columns_in(&Role::Value), used));
+    let column = |name: &str, ty| Column { name: name.to_owned(), ty, role: Role::Value };
+    Source {
+        columns: vec![column("after", after), column("op", Type::String)],
+        value: Format { encoding: table.value.encoding.without_envelope(), ..table.value.clone() },
+        ..table.clone()
+    }
+}
+
+/// The first `width` columns after an event, or `None` for a deletion.
+pub(crate) fn row_after(mut event: Vec<Value>, width: usize) -> Result<Option<Vec<Value>>> {
+    let Some(Value::String(operation)) = event.pop() else {
+        return Err(SerdeError::new("it has no field op, so it is no change event of Debezium"));
+    };
+    match (operation.as_str(), event.pop()) {
+        ("d", _) => Ok(None),
+        ("c" | "r" | "u", Some(Value::Struct(mut columns))) => {
+            columns.truncate(width);
+            Ok(Some(columns))
+        }
+        _ => Err(SerdeError::new(format!("the change event with op '{operation:.20}' has no row"))),
+    }
+}
