@@ -33,6 +33,8 @@ pub enum Service {
     Streams,
     /// Three SQL servers.
     Sql,
+    /// The same, with unions, self-joins, Top-N, `OVER` and windowed tables as inputs.
+    SqlOperators,
 }
 
 /// A cluster with its faults, and a service on it.
@@ -52,7 +54,9 @@ impl ServiceCase {
         let cluster = match service {
             Service::Registry => registry_cluster(seed),
             Service::Connect => tenant::cluster_for_clients(seed, CONNECT_CHAOS),
-            Service::Streams | Service::Sql => tenant::cluster_for_clients(seed, highwater_streams_sim::CHAOS),
+            Service::Streams | Service::Sql | Service::SqlOperators => {
+                tenant::cluster_for_clients(seed, highwater_streams_sim::CHAOS)
+            }
         };
         Self { service, cluster, plant }
     }
@@ -95,7 +99,9 @@ impl ServiceCase {
             match self.service {
                 Service::Registry => Box::new(Registries::new(rng_seed, Failover::of_seed(cluster.seed), self.plant)),
                 Service::Connect => Box::new(Workers::new(rng_seed, self.plant.and_then(Bug::of_worker))),
-                Service::Sql => sql::tenant(cluster.seed, rng_seed, self.plant.and_then(Bug::of_sql)),
+                Service::Sql | Service::SqlOperators => {
+                    sql::tenant(self.service, cluster.seed, rng_seed, self.plant.and_then(Bug::of_sql))
+                }
                 Service::Streams => streams::tenant(cluster.seed, rng_seed, self.plant.and_then(Bug::of_streams)),
             }
         };

@@ -5,6 +5,7 @@
 
 pub(crate) mod batch;
 mod input;
+mod operator;
 
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use highwater_streams_engine::RawRecord;
 use highwater_streams_sim::internal::{Change, Comparison, InputRecord, Intervention, Scenario};
 
 use self::batch::{Event, Row};
+pub(crate) use self::operator::Operator;
 use crate::Service;
 
 /// The topic of the query's result.
@@ -79,6 +81,8 @@ pub(crate) enum Query {
     Punctuated,
     /// The sums of final tumbling windows, all under one key, in windows of twice the size. Not in SQL.
     Rollup,
+    /// Not in Streams.
+    Sql(Operator),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,7 +151,7 @@ impl Job {
             job.concurrency = rng.chance(200).then(|| rng.skewed(1, 16) as usize);
         }
 
-        job.repartitions_sources = service == Service::Sql && !job.is_direct() && rng.chance(300);
+        job.repartitions_sources = service != Service::Streams && !job.is_direct() && rng.chance(300);
         job
     }
 
@@ -201,6 +205,7 @@ impl Job {
         match self.query {
             Query::Totals | Query::Windows { is_final: false, .. } if self.coalesces => Comparison::Table,
             _ if self.is_direct() => Comparison::Records,
+            Query::Sql(operator) if operator.yields_stream() || operator == Operator::Union => Comparison::Unordered,
             Query::Windows { is_final: true, .. }
             | Query::Sessions { is_final: true }
             | Query::Pairs(_)
@@ -213,7 +218,8 @@ impl Job {
             | Query::Tables(_)
             | Query::ForeignKey(_)
             | Query::Regrouped
-            | Query::Rollup => Comparison::Table,
+            | Query::Rollup
+            | Query::Sql(_) => Comparison::Table,
         }
     }
 
@@ -236,6 +242,10 @@ impl Job {
 
 impl Query {
     fn draw(service: Service, rng: &mut Stream) -> Self {
+        if service == Service::SqlOperators {
+            return Self::Sql(Operator::draw(rng));
+        }
+
         let is_final = rng.chance(600);
         let kind = *rng.pick(&[JoinKind::Inner, JoinKind::Left, JoinKind::Full]);
         let mut queries = vec![
@@ -262,6 +272,7 @@ impl Query {
             Self::Lookup | Self::Chain => &["a", "t"],
             Self::Tables(_) | Self::ForeignKey(_) => &["t", "u"],
             Self::Regrouped => &["t"],
+            Self::Sql(operator) => operator.inputs(),
         }
     }
 }

@@ -86,6 +86,8 @@ pub enum Bug {
     StaleCatalog,
     /// SQL: a query that is terminated keeps running.
     TerminatedRunsOn,
+    /// SQL: `OVER` does not wait for its grace period.
+    NoSortGrace,
 }
 
 const IN_WORKERS: &[(Bug, worker::Bug)] = &[
@@ -124,6 +126,7 @@ const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::DecidedEarly, sql::Bug::DecidedEarly),
     (Bug::StaleCatalog, sql::Bug::StaleCatalog),
     (Bug::TerminatedRunsOn, sql::Bug::TerminatedRunsOn),
+    (Bug::NoSortGrace, sql::Bug::NoSortGrace),
 ];
 
 impl Bug {
@@ -132,6 +135,7 @@ impl Bug {
         match (self.of_worker(), self.of_streams(), self.of_sql()) {
             (Some(_), ..) => Service::Connect,
             (_, Some(_), _) => Service::Streams,
+            (.., Some(sql::Bug::NoSortGrace)) => Service::SqlOperators,
             (.., Some(_)) => Service::Sql,
             (None, None, None) => Service::Registry,
         }

@@ -19,7 +19,7 @@ use highwater_streams_sim::internal::{Comparison, Disk, InputRecord, Run, Start,
 
 use self::script::{Extra, OWNERS, Statement};
 use crate::Service;
-use crate::job::{Job, OUTPUT, Query, batch, evaluate};
+use crate::job::{Job, OUTPUT, Operator, Query, batch, evaluate};
 
 const STREAM: u64 = 64_000;
 const SERVICE: &str = "sim_";
@@ -76,9 +76,9 @@ struct ServerFolders(Disk);
 /// Makes `RANDOM()` a function that takes this long.
 struct SlowEnvironment(Duration);
 
-pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tenant> {
+pub(crate) fn tenant(service: Service, seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tenant> {
     let mut rng = Stream::new(seed, Concern::Client, STREAM);
-    let job = Job::draw(Service::Sql, &mut rng).with_caches(seed);
+    let job = Job::draw(service, &mut rng).with_caches(seed);
     let mut scenario = job.scenario(&mut rng);
 
     // The administrator needs to know which queries read an input.
@@ -129,6 +129,9 @@ fn plan(job: &Job, catalog: &Catalog, text: &str) -> Vec<Change> {
         ("highwater.coalesce.updates", job.coalesces),
     ] {
         session.set(property, Some(&value.to_string())).expect("the property is valid");
+    }
+    if job.query == Query::Sql(Operator::FirstRow) {
+        session.set("highwater.state.ttl.ms", Some(&job.size_ms.to_string())).expect("the property is valid");
     }
 
     let outcome = session.execute(&sandbox, Piece { text, line: 1 }, &[], &mut Discard(None));

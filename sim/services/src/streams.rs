@@ -94,6 +94,7 @@ fn define(job: &Job, builder: &Builder, input: Option<&Stream<String, Option<Str
             let results = placed.process("tumbling", &[store.into()], Tumbling { job: job.clone(), store });
             results.map_values(print).to(OUTPUT);
         }
+        Query::Sql(_) => unreachable!("it is not drawn for Streams"),
         Query::Rollup => {
             let sums = final_windows(job, &facts(), 1).map(|_, (_, sum)| ("all".to_owned(), sum));
             let grouped = sums.group_by_key().windowed_by(Windows::tumbling(ms(2 * job.size_ms)));

@@ -11,6 +11,8 @@ pub enum Bug {
     StaleCatalog,
     /// A query that is terminated keeps running.
     TerminatedRunsOn,
+    /// `OVER` does not wait for its grace period.
+    NoSortGrace,
 }
 
 impl Bug {

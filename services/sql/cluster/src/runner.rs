@@ -220,6 +220,7 @@ impl Running {
             memory_bytes: runner.memory_bytes,
             neighbours: runner.neighbours.clone(),
             slice: config.slice.unwrap_or(settings.slice),
+            bug: crate::Bug::NoSortGrace.is(config.bug).then_some(highwater_streams_engine::Bug::NoSortGrace),
             ..settings
         };
 

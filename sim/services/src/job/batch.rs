@@ -2,6 +2,8 @@
 //!
 //! It uses only the standard library, also to read values and to write keys, so it shares no mistake with the engines.
 
+mod operators;
+
 use std::collections::BTreeMap;
 
 use super::{By, Job, JoinKind, Query};
@@ -65,6 +67,7 @@ pub(crate) fn result(job: &Job, events: &[Event<'_>]) -> Vec<Row> {
             running_totals(&rows)
         }
         Query::Rollup => rollup(job, &facts),
+        Query::Sql(operator) => operators::result(job, operator, events),
     }
 }
 

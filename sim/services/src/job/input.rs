@@ -80,9 +80,12 @@ impl Generator<'_> {
             // A join with a table has no grace period.
             Query::Lookup | Query::Chain => 0,
             Query::Tables(_) | Query::ForeignKey(_) | Query::Regrouped | Query::Totals => 150,
-            Query::Windows { .. } | Query::Sessions { .. } | Query::Pairs(_) | Query::Punctuated | Query::Rollup => {
-                self.job.grace_ms.cast_unsigned()
-            }
+            Query::Windows { .. }
+            | Query::Sessions { .. }
+            | Query::Pairs(_)
+            | Query::Punctuated
+            | Query::Rollup
+            | Query::Sql(_) => self.job.grace_ms.cast_unsigned(),
         }
     }
 

@@ -1,5 +1,7 @@
 //! A job as the statements of two clients.
 
+mod operators;
+
 use highwater_sim::rng::Stream;
 use highwater_sql_engine::Catalog;
 
@@ -155,13 +157,17 @@ fn result(job: &Job) -> String {
         Query::Tables(kind) => format!("{} ON t.k = u.k", join("t", kind, "u", "k")),
         Query::ForeignKey(kind) => format!("{} ON t.r = u.k", join("t", kind, "u", "k")),
         Query::Regrouped => format!("SELECT r, {AGGREGATE} FROM t GROUP BY r HAVING COUNT(*) > 0"),
+        Query::Sql(operator) => operators::select(job, operator),
         Query::Punctuated | Query::Rollup => unreachable!("they are not drawn for SQL"),
     };
-    format!("{} result WITH (kafka_topic='{OUTPUT}') AS {select}", kind_of_result(job))
+    let key_format = if matches!(job.query, Query::Sql(_)) { ", key_format='delimited'" } else { "" };
+    format!("{} result WITH (kafka_topic='{OUTPUT}'{key_format}) AS {select}", kind_of_result(job))
 }
 
 fn kind_of_result(job: &Job) -> &'static str {
-    if matches!(job.query, Query::Pairs(_) | Query::Lookup) { "STREAM" } else { "TABLE" }
+    let is_stream = matches!(job.query, Query::Pairs(_) | Query::Lookup)
+        || matches!(job.query, Query::Sql(operator) if operator.yields_stream());
+    if is_stream { "STREAM" } else { "TABLE" }
 }
 
 fn lookup(job: &Job, values: &str) -> String {
