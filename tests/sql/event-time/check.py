@@ -10,10 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 import duckdb
 import footprint
 from cases import CASES
-from inputs import STEP_MS, Input, Writer
+from inputs import STEP_MS, Input
 from results import Expectation, Results
 from servers import Broker
 from sql_server import SqlServer
+from writer import Writer
 
 # The default of `ksql.streams.state.memory.bytes`. It excludes what a server needs without any query.
 BUDGET_MIB = 256

@@ -6,9 +6,9 @@ Every partition is in the order of time, so no record may be dropped, even witho
 import time
 from collections.abc import Iterator
 
-import confluent_kafka
 import duckdb
 from sql_server import declare
+from writer import Record
 
 STREAMS = ("clicks", "views")
 TABLES = ("users", "accounts")
@@ -18,9 +18,6 @@ STEP_MS = 10
 ACTIVE_KEYS = 200
 CLICKS_PER_KEY = 20
 CLOSING_DELAY_MS = 60_000
-
-# Timestamp, topic, partition, key and value.
-Record = tuple[int, str, int, bytes | None, str | None]
 
 
 def java_partition(key: bytes, partitions: int) -> int:
@@ -102,21 +99,3 @@ class Input:
         rows = self.judge.cursor().execute(f"SELECT * EXCLUDE id FROM ({' UNION ALL '.join(parts)}) ORDER BY ts, id")
         while batch := rows.fetchmany(10_000):
             yield from batch
-
-
-class Writer:
-    """A producer that fails if a record is not delivered."""
-
-    def __init__(self, bootstrap: str) -> None:
-        # A callback that refers to `self` would keep the producer alive after its broker.
-        failures: list[confluent_kafka.KafkaError] = []
-        self.failures = failures
-        self.producer = confluent_kafka.Producer({
-            "bootstrap.servers": bootstrap, "enable.idempotence": True, "queue.buffering.max.messages": 0,
-            "linger.ms": 100, "delivery.report.only.error": True,
-            "on_delivery": lambda error, _: failures.append(error)})
-
-    def write(self, records: Iterator[Record]) -> None:
-        for timestamp, topic, partition, key, value in records:
-            self.producer.produce(topic, value, key, partition, timestamp=timestamp)
-        assert self.producer.flush(120) == 0 and not self.failures, self.failures
