@@ -182,7 +182,7 @@ impl Shared {
         lock(&self.cancellations).insert(key, Arc::clone(&is_cancelled));
         let brokers = self.server.platform(identity);
         let outcome = if is_native {
-            native::serve(wire, login, brokers, is_cancelled, startup)
+            native::serve(wire, login, brokers, is_cancelled, key.0, startup)
         } else {
             messages::serve(Connection::new(wire, login, brokers, is_cancelled))
         };

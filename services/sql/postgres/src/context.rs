@@ -19,6 +19,8 @@ pub struct Context {
     pub caller: Caller,
     /// The value of `current_user`. It grants nothing.
     pub user: String,
+    /// The value of `pg_backend_pid`, if the session has a connection of PostgreSQL's protocol.
+    pub process_id: Option<i32>,
     /// The session's run-time parameters, by their names in lower case.
     pub settings: Arc<BTreeMap<String, String>>,
     /// What it may use.

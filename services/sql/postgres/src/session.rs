@@ -46,6 +46,7 @@ const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
 pub struct Session {
     caller: Caller,
     user: String,
+    process_id: Option<i32>,
     limits: Limits,
     settings: Settings,
     /// The values that the client was last sent.
@@ -99,6 +100,7 @@ impl Session {
             transaction: Transaction::new(&settings, 0),
             caller,
             user,
+            process_id: None,
             limits,
             settings,
             reported: BTreeMap::new(),
@@ -107,6 +109,13 @@ impl Session {
             portal_count: 0,
             last_plan: None,
         })
+    }
+
+    /// Sets the number by which a request for cancellation names this session.
+    #[must_use]
+    pub fn with_process_id(mut self, process_id: i32) -> Self {
+        self.process_id = Some(process_id);
+        self
     }
 
     /// Runs one statement without parameters to its end.
@@ -160,6 +169,7 @@ impl Session {
         Context {
             caller: Arc::clone(&self.caller),
             user: self.user.clone(),
+            process_id: self.process_id,
             settings: Arc::clone(&self.settings.current),
             limits: self.limits.clone(),
         }

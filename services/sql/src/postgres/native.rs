@@ -50,6 +50,7 @@ pub(super) fn serve(
     login: Login,
     brokers: Brokers,
     is_cancelled: Arc<AtomicBool>,
+    process_id: i32,
     mut startup: BTreeMap<String, String>,
 ) -> io::Result<()> {
     let server = Arc::clone(&login.shared.server);
@@ -60,7 +61,7 @@ pub(super) fn serve(
 
     let user = startup.remove("user").unwrap_or_default();
     let session = match run_time_parameters(startup).and_then(|given| Session::new(caller, user, limits, &given)) {
-        Ok(session) => session,
+        Ok(session) => session.with_process_id(process_id),
         Err(error) => return wire.end(error.state.0, &error.message),
     };
 

@@ -43,6 +43,7 @@ const FUNCTIONS: &[(&str, RangeInclusive<usize>, &str, Body)] = &[
     ("has_type_privilege", 2..=3, "bool", |snapshot, given| has_usage(Object::Type, snapshot, given)),
     // A session holds no advisory locks, since there is no function that takes one.
     ("pg_advisory_unlock_all", 0..=0, "void", |_, _| text("")),
+    ("pg_backend_pid", 0..=0, "int4", |snapshot, _| snapshot.context.process_id.map_or(Ok(None), text)),
     ("pg_client_encoding", 0..=0, "name", |_, _| text(ENCODING)),
     ("pg_encoding_to_char", 1..=1, "name", |_, given| text(if given[0] == ENCODING_NUMBER { ENCODING } else { "" })),
     ("pg_get_userbyid", 1..=1, "name", pg_get_userbyid),

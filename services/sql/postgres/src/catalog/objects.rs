@@ -69,7 +69,7 @@ impl Object {
     /// The oid of a name as it is written in SQL.
     pub fn find(self, snapshot: &Snapshot, text: &str) -> Result<Option<u32>> {
         if self == Self::Type {
-            return Ok(find_type(text).map(PgType::oid));
+            return Ok(find_type(text).map(PgType::oid).filter(|oid| *oid != 0));
         }
 
         let parts = TableReference::parse_str(text).to_vec();

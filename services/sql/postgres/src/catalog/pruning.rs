@@ -148,13 +148,26 @@ impl VisitorMut for Unreachable {
     }
 }
 
-/// Stops at the first aggregate outside of subqueries.
-#[derive(Default)]
-struct AggregateSearch {
+/// Stops at the first aggregate of a SELECT. One in a subquery counts if it may use a column of that SELECT.
+struct AggregateSearch<'a> {
+    select: &'a Select,
     depth: usize,
 }
 
-impl Visitor for AggregateSearch {
+impl AggregateSearch<'_> {
+    fn may_be_own_column(&self, expr: &Expr) -> bool {
+        match expr {
+            Expr::Identifier(name) => factors(self.select).any(|factor| may_have_column(factor, &folded(name))),
+            Expr::CompoundIdentifier(parts) => {
+                let table = parts.iter().nth_back(1).map(folded);
+                factors(self.select).map(qualifier).any(|own| own.is_none() || own == table)
+            }
+            _ => false,
+        }
+    }
+}
+
+impl Visitor for AggregateSearch<'_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
@@ -168,7 +181,9 @@ impl Visitor for AggregateSearch {
     }
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
-        if self.depth == 0 && is_aggregate(expr) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        let is_own =
+            is_aggregate(expr) && (self.depth == 0 || contains(expr, &mut |part| self.may_be_own_column(part)));
+        if is_own { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 }
 
@@ -180,9 +195,18 @@ fn has_total(select: &Select, order_by: Option<&OrderBy>) -> bool {
         return keys.iter().any(is_set);
     }
 
+    let mut search = AggregateSearch { select, depth: 0 };
     select.having.is_some()
-        || Visit::visit(&select.projection, &mut AggregateSearch::default()).is_break()
-        || order_by.is_some_and(|order_by| Visit::visit(order_by, &mut AggregateSearch::default()).is_break())
+        || Visit::visit(&select.projection, &mut search).is_break()
+        || order_by.is_some_and(|order_by| Visit::visit(order_by, &mut search).is_break())
+}
+
+/// Only the columns of system tables are known before planning.
+fn may_have_column(factor: &TableFactor, wanted: &str) -> bool {
+    let TableFactor::Table { name, .. } = factor else { return true };
+    let (schema, name) = split(name);
+    let definition = Definition::find(schema.as_deref(), &name);
+    definition.is_none_or(|definition| definition.columns.iter().any(|column| column.name == wanted))
 }
 
 /// The aggregates of JSON become the planner's only in a later rewrite.

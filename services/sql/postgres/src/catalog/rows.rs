@@ -41,6 +41,7 @@ impl Rows {
             "pg_roles" => Self::Local(pg_roles),
             "pg_settings" => Self::Local(pg_settings),
             "pg_tables" => Self::Relations(|_, entry| pg_tables(entry)),
+            "pg_tablespace" => Self::Local(|_| vec![Row::of("spcname", "pg_default")]),
             "pg_type" => Self::Local(pg_type),
             "pg_user" => Self::Local(pg_user),
             "columns" => Self::Columns(standard_name, columns),
