@@ -3,7 +3,7 @@
 //! Source: the appendix "PostgreSQL Error Codes" of PostgreSQL's manual.
 
 use std::fmt::Display;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use datafusion::arrow::error::ArrowError;
 use datafusion::common::{DataFusionError, SchemaError};
@@ -166,9 +166,17 @@ impl From<Error> for DataFusionError {
 /// Turns a panic into an error. The caller must then drop what `work` has used.
 pub(crate) fn contain<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
+        if let Some(error) = panic.downcast_ref::<Error>() {
+            return Err(error.clone());
+        }
         let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
         Err(SqlState::INTERNAL_ERROR.error(format_args!("internal error: {}", message.unwrap_or("a panic"))))
     })
+}
+
+/// Fails the enclosing [`contain`] from a callback that cannot return an error.
+pub(crate) fn unwind(error: Error) -> ! {
+    resume_unwind(Box::new(error))
 }
 
 fn own_cause<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a Error> {

@@ -1,5 +1,7 @@
 //! Parses statements, and rejects those on which the library would recurse too deeply or plan for too long.
 
+mod grammar;
+
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 
@@ -9,6 +11,7 @@ use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 
+use self::grammar::Grammar;
 use crate::error::contain;
 use crate::{Error, Result, SqlState};
 
@@ -47,7 +50,8 @@ pub(crate) fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>> {
 /// Parses the result of [`tokenize`], or a part of it.
 pub(crate) fn parse_tokens(tokens: Vec<TokenWithSpan>) -> Result<Vec<Statement>> {
     let tokens = crate::functions::complete_trim(tokens);
-    let parser = Parser::new(&PostgreSqlDialect {}).with_recursion_limit(NESTING_MAX);
+    let grammar = Grammar::new(tokens.len());
+    let parser = Parser::new(&grammar).with_recursion_limit(NESTING_MAX);
     let statements = contain(|| Ok(parser.with_tokens_with_locations(tokens).parse_statements()?))?;
     for statement in &statements {
         if let ControlFlow::Break(error) = statement.visit(&mut Size::default()) {
