@@ -19,10 +19,22 @@ mod typed;
 use std::fmt::Display;
 
 pub(crate) use self::typed::{Type, Typed, Typing};
-use crate::{Error, SqlState};
+use crate::{Error, Result, SqlState};
+
+/// The size of the arrays, rows or texts that one expression creates for a batch.
+const BATCH_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) fn unsupported(what: impl Display) -> Error {
     SqlState::FEATURE_NOT_SUPPORTED.error(format_args!("{what} is not supported"))
+}
+
+/// Its error lets the statement start again with smaller batches.
+fn check_batch_bytes(bytes: usize) -> Result<()> {
+    if bytes > BATCH_BYTES_MAX {
+        let message = format!("the values of an expression need more than {} MiB", BATCH_BYTES_MAX >> 20);
+        return Err(SqlState::OUT_OF_MEMORY.error(message));
+    }
+    Ok(())
 }
 
 fn out_of_range(ty: &Type) -> Error {

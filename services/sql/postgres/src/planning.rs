@@ -20,6 +20,7 @@ mod expression;
 mod from;
 mod grouping;
 mod guards;
+mod limits;
 mod nodes;
 mod operators;
 mod preparation;
@@ -119,6 +120,7 @@ impl Query {
                 (plan, _) = bind(&self.statement, Binder::new(&self.environment, None, &constants))?;
             }
 
+            let plan = guards::guard_totals(plan)?;
             let plan = guards::guard_filters(self.environment.state.optimize(&plan)?)?;
             Cursor::new(&self.environment.context, self.environment.state, plan)
         })

@@ -211,3 +211,20 @@ select * from generate_series(1, $1) -- parameters: ["2"]
 select lag(id, $1) over (order by id), sum(id) over (order by id rows $2 preceding) from sales -- parameters: ["2", "1"]
 select $1::jsonb -> 'a', $2::uuid -- parameters: ["{\"a\":[1,2]}", "A0EEBC999C0B4EF8BB6D6BB9BD380A11"]
 select $1::jsonb, $1::jsonb = '{"a": 1, "b": 2}' -- parameters: ["{\"b\":2,\"a\":1}"]
+-- What the optimiser must not change
+select count(*) from sales having (select count(*) from buyers) > 5
+select * from (select region, count(*) from sales group by rollup (1)) s where exists (select from buyers where buyer > 5)
+select sum(id) from (select id from sales order by amount offset 2) s
+select sum(id) from (select id from sales order by amount offset 2 limit 2) s
+select sum(id) from (select id from (select * from sales order by amount desc) s limit 2) t
+select g.buyer, g.n from buyers b full join (select buyer, count(*) n from sales group by 1) g using (buyer) order by 1, 2
+select g.buyer, g.n from buyers b full join (select buyer, count(*) n from sales group by 1) g using (buyer) order by 1, 2 desc
+select count(*) from (select distinct g.* from buyers full join (select buyer, count(*) from sales group by 1) g using (buyer)) s
+select region, count(*) from sales group by rollup (1) order by 1, 2
+select region, count(*) from sales group by rollup (1) order by 1, 2 desc
+select region, unnest(array_agg(id)) from sales group by 1 order by 1, 2 desc
+select distinct region, n from (select region, array_agg(id) ids from sales group by 1) s, unnest(ids) n order by 1, 2 desc
+select array[1.5] @> '{1.54}', array_position(array[1.5], '1.54')
+-- Limits
+select row(row(row(row(row(1))))) -- refused
+select (select (select (select (select (select (select (select (select (select (select (select (select 1))))))))))))

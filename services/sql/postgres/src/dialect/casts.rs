@@ -9,7 +9,7 @@ use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{cast as library_cast, lit};
 
 use super::numeric::{self, Digits};
-use super::{Type, Typed, Typing, out_of_range};
+use super::{Type, Typed, Typing, check_batch_bytes, out_of_range};
 use crate::types::{from_text, to_text};
 use crate::{Result, SqlState};
 
@@ -178,8 +178,12 @@ fn parse_each(rows: usize, to: &Type, text_of: &dyn Fn(usize) -> Result<Option<S
     }
     let field = to.field("");
     let mut values = Vec::with_capacity(rows);
+    let mut bytes = 0;
     for row in 0..rows {
-        values.push(match text_of(row)? {
+        let text = text_of(row)?;
+        bytes += text.as_ref().map_or(0, String::len);
+        check_batch_bytes(bytes)?;
+        values.push(match text {
             Some(text) => from_text(&text, &field)?,
             None => ScalarValue::try_new_null(&to.data)?,
         });

@@ -14,7 +14,7 @@ use datafusion::common::ScalarValue;
 use datafusion::common::utils::normalize_float_zero;
 use datafusion::logical_expr::{Expr, lit};
 
-use super::{Type, Typed, numeric};
+use super::{Type, Typed, check_batch_bytes, numeric};
 use crate::functions::scalar::{Arguments, Call, Returns, Scalar};
 use crate::{Result, SqlState};
 
@@ -30,6 +30,7 @@ pub(crate) fn array(values: Vec<Typed>, element: &Type) -> Typed {
     }
 
     Typed::call("array", values, element.array(), |call| {
+        check_arguments(call)?;
         let columns: Vec<&dyn Array> = call.arrays.iter().map(AsRef::as_ref).collect();
         let width = columns.len();
         let positions: Vec<_> = (0..call.rows * width).map(|index| (index % width, index / width)).collect();
@@ -92,6 +93,7 @@ pub(crate) fn record(members: Vec<(String, Typed)>) -> Typed {
     let fields: Fields = members.iter().map(|(name, value)| value.ty.field(name)).collect();
     let values = members.into_iter().map(|(_, value)| value).collect();
     Typed::call("row", values, DataType::Struct(fields.clone()).into(), move |call| {
+        check_arguments(call)?;
         Ok(Arc::new(StructArray::try_new_with_length(fields.clone(), call.arrays.clone(), None, call.rows)?))
     })
 }
@@ -142,6 +144,12 @@ fn generate_series(call: &Call, ty: &Type) -> Result<ArrayRef> {
         }
     }
     list_of(numeric::narrow(numbers.finish(), ty)?, lengths)
+}
+
+/// One large value can be an argument many times.
+fn check_arguments(call: &Call) -> Result<()> {
+    let sizes = call.arrays.iter().map(|array| array.to_data().get_slice_memory_size());
+    check_batch_bytes(sizes.sum::<Result<usize, _>>()?)
 }
 
 fn list_of(values: ArrayRef, lengths: Vec<usize>) -> Result<ArrayRef> {

@@ -34,6 +34,7 @@ pub(super) struct Binder<'a> {
     pub named_queries: Vec<NamedQuery>,
     /// The queries that have been bound.
     pub query_count: usize,
+    pub window_count: usize,
     column_count: usize,
     copied_nodes: usize,
 }
@@ -119,6 +120,7 @@ impl<'a> Binder<'a> {
             enclosing: Vec::new(),
             named_queries: Vec::new(),
             query_count: 0,
+            window_count: 0,
             column_count: 0,
             copied_nodes: 0,
         }

@@ -10,7 +10,8 @@ use datafusion::sql::sqlparser::ast::{self, Function, FunctionArg, FunctionArgEx
 
 use super::aggregates::is_aggregate;
 use super::binder::Binder;
-use super::expression::{check_size, type_list};
+use super::expression::type_list;
+use super::limits::check_size;
 use super::preparation::{builtin_name, path_of};
 use super::windows::is_window_function;
 use crate::dialect::{Type, Typed, lists, math, numeric, unsupported};
@@ -72,6 +73,15 @@ impl Binder<'_> {
         let Some(resolved) = self.environment.functions.resolve(name, &given)? else { return Ok(None) };
 
         let types: Vec<_> = resolved.parameters.iter().map(Type::of).collect();
+        // A literal that becomes a `numeric` keeps its own digits, to which the other arguments are then widened.
+        let needs_digits = |(argument, ty): (&Typed, &Type)| argument.is_untyped() && ty.pg.base.name == "numeric";
+        if let Some(index) = arguments.iter().zip(&types).position(needs_digits) {
+            let mut typed = arguments.to_vec();
+            typed[index] =
+                self.cast(arguments[index].clone(), &numeric::fitted(&types[index], &arguments[index..=index]))?;
+            return self.overload(name, &typed);
+        }
+
         let value = invoke(&resolved.function, self.cast_each(arguments.to_vec(), &types)?)?;
         Ok(Some(if resolved.returns_set { self.elements(value) } else { value }))
     }

@@ -7,22 +7,20 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::binder::{Binder, undefined_column};
-use super::nodes;
+use super::limits::check_value;
 use super::preparation::{builtin_name, fold, parameter_index};
 use crate::dialect::numeric::{self, Digits};
 use crate::dialect::type_names::{self, Modifier};
 use crate::dialect::{Type, Typed, Typing, casts, lists, unsupported};
 use crate::{Result, SqlState};
 
-/// The parts of an expression. Some operands are repeated in the plan, so nested ones could grow exponentially.
-const PARTS_MAX: usize = 200_000;
 /// The collations that sort by code point.
 const COLLATIONS: [&str; 4] = ["default", "C", "POSIX", "ucs_basic"];
 
 impl Binder<'_> {
     pub fn expression(&mut self, syntax: &Syntax) -> Result<Typed> {
         let value = self.dispatch(syntax)?;
-        check_size(&value.expr, 1)?;
+        check_value(&value)?;
         Ok(value)
     }
 
@@ -277,22 +275,4 @@ pub(super) fn common_type(values: &[Typed]) -> Result<Type> {
 pub(super) fn type_list(values: &[Typed]) -> String {
     let name = |value: &Typed| if value.is_untyped() { "unknown".to_owned() } else { value.ty.to_string() };
     values.iter().map(name).collect::<Vec<_>>().join(", ")
-}
-
-/// Checks that a plan may have this many copies of an expression.
-pub(super) fn check_size(expr: &Expr, copies: usize) -> Result<()> {
-    if exceeds(expr, copies, &mut 0) {
-        return Err(SqlState::STATEMENT_TOO_COMPLEX.error("an expression is too large"));
-    }
-    Ok(())
-}
-
-fn exceeds(expr: &Expr, copies: usize, count: &mut usize) -> bool {
-    nodes::any_part(expr, &mut |part| {
-        *count += copies;
-        let Expr::ScalarSubquery(subquery) = part else { return *count > PARTS_MAX };
-        nodes::any_node(&subquery.subquery, &mut |node| {
-            node.expressions().iter().any(|expr| exceeds(expr, copies, count))
-        })
-    })
 }

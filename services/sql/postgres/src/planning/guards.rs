@@ -1,8 +1,8 @@
-//! Keeps conditions such as `n <> 0 AND 1 / n > 0` from failing. DataFusion evaluates both sides for a whole batch.
+//! Keeps conditions from being evaluated too early.
 
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::utils::split_conjunction_owned;
-use datafusion::logical_expr::{Case, Expr, LogicalPlan, lit};
+use datafusion::logical_expr::{Case, Expr, LogicalPlan, LogicalPlanBuilder, lit};
 
 use super::nodes;
 use crate::Result;
@@ -10,7 +10,21 @@ use crate::Result;
 /// The operations that users guard with another condition.
 const PARTIAL_OPERATIONS: [&str; 8] = ["divide", "remainder", "parse", "sqrt", "ln", "log", "_to_json", "_to_jsonb"];
 
-/// Lets each filter of an optimised plan evaluate a condition that may fail only where the others hold.
+/// Puts a limit, which filters do not pass, above each aggregation that has a row even without input. The optimiser would
+/// move a condition without columns below it, where that cannot remove the row.
+pub(super) fn guard_totals(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let guarded = plan.transform_up_with_subqueries(|node| {
+        let LogicalPlan::Aggregate(aggregate) = &node else { return Ok(Transformed::no(node)) };
+        if !matches!(aggregate.group_expr[..], [] | [Expr::GroupingSet(_)]) {
+            return Ok(Transformed::no(node));
+        }
+        LogicalPlanBuilder::from(node).limit_by_expr(None, Some(lit(i64::MAX)))?.build().map(Transformed::yes)
+    })?;
+    Ok(guarded.data)
+}
+
+/// Lets each filter of an optimised plan evaluate a condition that may fail only where the others hold, as in
+/// `n <> 0 AND 1 / n > 0`. DataFusion evaluates both sides for a whole batch.
 pub(super) fn guard_filters(plan: LogicalPlan) -> Result<LogicalPlan> {
     let guarded = plan.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Filter(mut filter) if may_fail(&filter.predicate) => {

@@ -9,8 +9,9 @@ use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr as Syntax, UnaryOpera
 
 use super::binder::Binder;
 use super::calls::arguments_of;
-use super::expression::{check_size, number, type_list};
+use super::expression::{number, type_list};
 use super::guards::{lazy_case, may_fail};
+use super::limits::check_size;
 use super::nodes;
 use super::preparation::without_brackets;
 use crate::dialect::arithmetic::{self, Arithmetic, operand_type};

@@ -56,6 +56,7 @@ pub(super) fn column_name(expr: &Expr) -> String {
     own_name(expr).unwrap_or_else(|| match without_brackets(expr) {
         Expr::Cast { data_type, .. } => base_name(data_type),
         Expr::TypedString(typed) => base_name(&typed.data_type),
+        Expr::Collate { expr, .. } => column_name(expr),
         Expr::Interval(_) => "interval".to_owned(),
         Expr::Case { .. } => "case".to_owned(),
         _ => "?column?".to_owned(),

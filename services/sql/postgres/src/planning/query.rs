@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, Schema};
 use datafusion::catalog::cte_worktable::CteWorkTable;
 use datafusion::common::ScalarValue;
-use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, Sort, SortExpr};
+use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, Sort, SortExpr, ident, lit};
 use datafusion::sql::sqlparser::ast::{
     self, Cte, LimitClause, OrderBy, OrderByExpr, OrderByKind, SetExpr, SetOperator, SetQuantifier, Value, With,
 };
@@ -29,11 +29,8 @@ impl Binder<'_> {
             SetExpr::Select(select) => self.select(select, order)?,
             other => self.ordered_body(other, order)?,
         };
-        if !relation.order.is_empty() {
-            let input = Arc::new(relation.plan);
-            relation.plan = LogicalPlan::Sort(Sort { expr: relation.order.clone(), input, fetch: None });
-        }
-        relation.plan = self.limit(relation.plan, query)?;
+        let (skipped, count) = self.limits(query)?;
+        relation.plan = self.sort_and_limit(relation.plan, &relation.order, skipped, count)?;
 
         self.named_queries.truncate(visible);
         Ok(relation)
@@ -171,7 +168,8 @@ impl Binder<'_> {
         self.recursive_union(table, start, step, *set_quantifier != SetQuantifier::All)
     }
 
-    fn limit(&mut self, plan: LogicalPlan, query: &ast::Query) -> Result<LogicalPlan> {
+    /// The number of rows to skip, and the most to return.
+    fn limits(&mut self, query: &ast::Query) -> Result<(usize, Option<usize>)> {
         let (limit, offset) = match &query.limit_clause {
             None => (None, None),
             Some(LimitClause::LimitOffset { limit, offset, limit_by }) if limit_by.is_empty() => {
@@ -187,7 +185,27 @@ impl Binder<'_> {
             Some(fetch) => self.row_count(fetch.quantity.as_ref(), negative)?,
         };
         let skipped = self.row_count(offset, SqlState::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE)?.unwrap_or(0);
+        Ok((skipped, count))
+    }
 
+    fn sort_and_limit(
+        &mut self,
+        mut plan: LogicalPlan,
+        order: &[SortExpr],
+        mut skipped: usize,
+        count: Option<usize>,
+    ) -> Result<LogicalPlan> {
+        // In a subquery, the optimiser removes the sort below an OFFSET that has no LIMIT.
+        if !order.is_empty() && skipped > 0 && count.is_none() {
+            let number = self.new_name("row_number");
+            let numbered = nodes::number_rows(plan, Vec::new(), order.to_vec(), &number)?;
+            plan = nodes::filter(numbered, vec![ident(number).gt(lit(skipped as u64))])?;
+            skipped = 0;
+        }
+
+        if !order.is_empty() {
+            plan = LogicalPlan::Sort(Sort { expr: order.to_vec(), input: Arc::new(plan), fetch: None });
+        }
         if count.is_none() && skipped == 0 {
             return Ok(plan);
         }

@@ -180,7 +180,11 @@ impl Binder<'_> {
     }
 
     fn subquery_value(&mut self, aggregation: LogicalPlan, value: Typed) -> Result<Typed> {
-        if value.expr.contains_outer() || !nodes::outer_references(&aggregation).is_empty() {
+        // The optimiser's time is exponential in the depth of nested subqueries, unless they are joins.
+        let has_subquery = |expr: &Expr| nodes::any_part(expr, &mut |part| matches!(part, Expr::ScalarSubquery(_)));
+        let is_nested = has_subquery(&value.expr)
+            || nodes::any_node(&aggregation, &mut |node| node.expressions().iter().any(has_subquery));
+        if is_nested || value.expr.contains_outer() || !nodes::outer_references(&aggregation).is_empty() {
             return Ok(self.defer("subquery", Deferred::Subquery(Arc::new(aggregation), value.expr), value.ty));
         }
         let plan = nodes::project(aggregation, vec![value.expr.alias(self.new_name("subquery"))])?;

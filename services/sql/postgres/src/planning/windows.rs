@@ -17,6 +17,8 @@ use crate::dialect::numeric::Digits;
 use crate::dialect::{Type, Typed, unsupported};
 use crate::{Result, SqlState};
 
+/// The window functions of a statement. Each is a level of the plan.
+const WINDOWS_MAX: usize = 100;
 const RANKS: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
 const POSITIONAL: [&str; 7] = ["row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value"];
 
@@ -106,6 +108,12 @@ impl Binder<'_> {
 
     /// Adds the column of a deferred window function to a stage.
     pub fn add_window(&mut self, stage: &mut Stage, mut expr: Expr, name: &str, is_grouped: bool) -> Result<()> {
+        self.window_count += 1;
+        if self.window_count > WINDOWS_MAX {
+            let message = format!("a statement has at most {WINDOWS_MAX} window functions");
+            return Err(SqlState::STATEMENT_TOO_COMPLEX.error(message));
+        }
+
         // Without an order of its own, a function sees the rows as a sorted subquery gives them.
         if let Expr::WindowFunction(function) = &mut expr
             && function.params.order_by.is_empty()
