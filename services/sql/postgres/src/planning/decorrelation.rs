@@ -102,7 +102,7 @@ impl<'a, 'b> Decorrelation<'a, 'b> {
             }
             LogicalPlan::Unnest(unnest) => {
                 let Keyed { plan, keys } = self.rewrite(&unnest.input)?;
-                let builder = LogicalPlanBuilder::from(plan);
+                let builder = LogicalPlanBuilder::from(nodes::without_unique_keys(plan)?);
                 let builder =
                     builder.unnest_columns_with_options(unnest.exec_columns.clone(), unnest.options.clone())?;
                 Ok(Keyed { plan: builder.build()?, keys })

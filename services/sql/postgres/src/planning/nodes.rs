@@ -12,6 +12,7 @@ use datafusion::logical_expr::{
 };
 
 use crate::Result;
+use crate::dialect::{Type, Typed};
 
 pub(super) fn one_row() -> Result<LogicalPlan> {
     Ok(LogicalPlanBuilder::empty(true).build()?)
@@ -48,6 +49,20 @@ pub(super) fn aggregate(input: LogicalPlan, keys: Vec<Expr>, aggregates: Vec<Exp
 pub(super) fn distinct(input: LogicalPlan) -> Result<LogicalPlan> {
     let keys = columns_of(&input);
     aggregate(input, keys, Vec::new())
+}
+
+/// Hides that columns are unique. The optimiser would still assume so after `unnest` has repeated their rows, and then
+/// drop the other keys of a sort or a group.
+pub(super) fn without_unique_keys(input: LogicalPlan) -> Result<LogicalPlan> {
+    let schema = input.schema();
+    let mut exprs = columns_of(&input);
+    for index in schema.functional_dependencies().iter().flat_map(|dependency| &dependency.source_indices) {
+        let field = schema.field(*index);
+        let column = Typed::new(ident(field.name()), Type::of(field));
+        let copy = Typed::call("repeated", vec![column], Type::of(field), |call| Ok(Arc::clone(&call.arrays[0])));
+        exprs[*index] = copy.expr.alias(field.name());
+    }
+    project(input, exprs)
 }
 
 pub(super) fn window(input: LogicalPlan, function: Expr) -> Result<LogicalPlan> {

@@ -99,7 +99,7 @@ impl Binder<'_> {
         let arrays = arrays.into_iter().map(|array| self.compute(stage, array)).collect::<Result<_>>()?;
 
         let empty = if keeps_empty { NullHandling::PreserveAndExpandEmpty } else { NullHandling::Drop };
-        let builder = LogicalPlanBuilder::from(nodes::extend(stage.plan.clone(), arrays)?);
+        let builder = LogicalPlanBuilder::from(nodes::without_unique_keys(nodes::extend(stage.plan.clone(), arrays)?)?);
         stage.plan =
             builder.unnest_columns_with_options(columns, UnnestOptions::new().with_null_handling(empty))?.build()?;
         Ok(())
