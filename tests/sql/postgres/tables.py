@@ -6,7 +6,8 @@ TABLES = {
     "sales": (
         ("id INT, buyer INT, region VARCHAR, amount DECIMAL(10,2), qty INT, score DOUBLE, paid BOOLEAN, "
          "at TIMESTAMP, bytes INT, doc VARCHAR"),
-        ["""1, 1, 'north', 10.75, 2, 1.26, true, '2024-03-09T23:30:00', 1500000000, '{"os":"ios","geo":{"zip":"10"}}'""",
+        ["""1, 1, 'north', 10.75, 2, 1.26, true, '2024-03-09T23:30:00', 1500000000,
+            '{"os":"ios","geo":{"zip":"10"}}'""",
          """2, 1, 'south', 5.50, 1, 2.5, false, '2024-03-10T06:59:00', 1500000000, '{"os":"web"}'""",
          "3, 2, 'north', 99.99, 3, 7.125, true, '2024-03-10T07:01:00', 1200, '{}'",
          "4, NULL, NULL, NULL, 0, NULL, NULL, '2024-03-11T00:00:00', 20, NULL",
