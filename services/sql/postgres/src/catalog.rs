@@ -11,7 +11,6 @@
 //!
 //! Deliberately absent: any recognition of a client's query by its text.
 
-mod ast;
 mod casts;
 mod definitions;
 mod functions;

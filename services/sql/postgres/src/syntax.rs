@@ -1,6 +1,7 @@
 //! Parses statements, and rejects those on which the library would recurse too deeply or plan for too long.
 
 mod grammar;
+pub(crate) mod tree;
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;

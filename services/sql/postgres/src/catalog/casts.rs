@@ -9,8 +9,8 @@ use datafusion::sql::sqlparser::ast::{
     ArrayElemTypeDef, BinaryOperator, DataType, Expr, Statement, visit_expressions_mut,
 };
 
-use super::ast::{call, called, folded, split, take, unnested};
 use super::objects::Object;
+use crate::syntax::tree::{call, called, fold, split, take, without_brackets};
 use crate::{Result, SqlState};
 
 pub(super) fn rewrite(statement: &mut Statement) -> Result<()> {
@@ -43,7 +43,7 @@ pub(super) fn oid_function(object: Object) -> String {
 fn rewrite_expr(expr: &mut Expr) {
     match expr {
         Expr::Identifier(name) if name.quote_style.is_none() => {
-            if let name @ ("current_schema" | "current_role") = folded(name).as_str() {
+            if let name @ ("current_schema" | "current_role") = fold(name).as_str() {
                 *expr = call(name, Vec::new());
             }
         }
@@ -74,7 +74,7 @@ fn maybe_use_oids(operands: Vec<&mut Expr>) {
 }
 
 fn object_of(expr: &Expr) -> Option<Object> {
-    match called(unnested(expr))?.as_str() {
+    match called(without_brackets(expr))?.as_str() {
         "pg_typeof" => Some(Object::Type),
         name => Object::of_type(name.trim_start_matches("to_")),
     }

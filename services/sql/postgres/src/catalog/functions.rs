@@ -12,13 +12,13 @@ use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::logical_expr::ScalarUDF;
 use datafusion::sql::sqlparser::ast::{Statement, visit_expressions, visit_relations};
 
-use super::ast::{called, split};
 use super::casts::oid_function;
 use super::definitions::PUBLIC;
 use super::objects::{self, Object};
 use super::snapshot::Snapshot;
 use super::table::array_of;
 use crate::functions::scalar::{Arguments, Call, Returns, Scalar};
+use crate::syntax::tree::{called, split};
 use crate::types::{self, PgType};
 use crate::{DATABASE, Result, SqlState};
 

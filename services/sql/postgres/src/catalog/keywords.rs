@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, Statement, TableFactor, VisitMut as _, VisitorMut};
 
-use super::ast::split;
 use super::definitions::PG_CATALOG;
+use crate::syntax::tree::split;
 
 pub(super) fn rewrite(statement: &mut Statement) {
     let ControlFlow::Continue(()) = statement.visit(&mut Calls);

@@ -18,11 +18,11 @@ use datafusion::sql::sqlparser::ast::{
     visit_expressions,
 };
 
-use super::ast::{called, contains, folded, split, take, unnested};
 use super::casts::is_array_cast;
 use super::definitions::Definition;
 use super::rows::{Rows, TYPE_KINDS};
 use crate::planning;
+use crate::syntax::tree::{called, contains, fold, split, take, without_brackets};
 
 const SET_RETURNING_FUNCTIONS: [&str; 3] = ["unnest", "generate_subscripts", "_pg_expandarray"];
 
@@ -126,7 +126,7 @@ impl VisitorMut for Pruner {
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Infallible> {
         let named = query.with.iter().flat_map(|with| &with.cte_tables);
-        self.named_queries.extend(named.map(|named| folded(&named.alias.name)));
+        self.named_queries.extend(named.map(|named| fold(&named.alias.name)));
         ControlFlow::Continue(())
     }
 
@@ -157,9 +157,9 @@ struct AggregateSearch<'a> {
 impl AggregateSearch<'_> {
     fn may_be_own_column(&self, expr: &Expr) -> bool {
         match expr {
-            Expr::Identifier(name) => factors(self.select).any(|factor| may_have_column(factor, &folded(name))),
+            Expr::Identifier(name) => factors(self.select).any(|factor| may_have_column(factor, &fold(name))),
             Expr::CompoundIdentifier(parts) => {
-                let table = parts.iter().nth_back(1).map(folded);
+                let table = parts.iter().nth_back(1).map(fold);
                 factors(self.select).map(qualifier).any(|own| own.is_none() || own == table)
             }
             _ => false,
@@ -218,7 +218,7 @@ fn is_aggregate(expr: &Expr) -> bool {
 fn is_hard(expr: &Expr, qualifiers: &[String]) -> bool {
     match expr {
         Expr::CompoundIdentifier(parts) => {
-            parts.iter().nth_back(1).is_some_and(|table| !qualifiers.contains(&folded(table)))
+            parts.iter().nth_back(1).is_some_and(|table| !qualifiers.contains(&fold(table)))
         }
         Expr::Subquery(_) | Expr::InSubquery { .. } | Expr::Exists { .. } => true,
         Expr::Function(function) if matches!(function.args, FunctionArguments::Subquery(_)) => true,
@@ -228,11 +228,11 @@ fn is_hard(expr: &Expr, qualifiers: &[String]) -> bool {
 
 /// Whether a condition asks for a `typtype` that no type has.
 fn is_absent_kind(condition: &Expr, qualifiers: &[String]) -> bool {
-    let Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = unnested(condition) else { return false };
+    let Expr::BinaryOp { left, op: BinaryOperator::Eq, right } = without_brackets(condition) else { return false };
     let (Expr::CompoundIdentifier(parts), Expr::Value(value)) = (&**left, &**right) else { return false };
     let ([table, column], Value::SingleQuotedString(kind)) = (parts.as_slice(), &value.value) else { return false };
-    qualifiers.contains(&folded(table))
-        && folded(column) == "typtype"
+    qualifiers.contains(&fold(table))
+        && fold(column) == "typtype"
         && !TYPE_KINDS.iter().any(|known| kind.starts_with(known))
 }
 
@@ -305,7 +305,7 @@ fn factors(select: &Select) -> impl Iterator<Item = &TableFactor> {
 fn qualifier(factor: &TableFactor) -> Option<String> {
     match factor {
         TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
-            Some(folded(&alias.name))
+            Some(fold(&alias.name))
         }
         TableFactor::Table { name, .. } => Some(split(name).1),
         _ => None,

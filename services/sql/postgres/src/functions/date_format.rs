@@ -1,9 +1,10 @@
 //! `to_char` for timestamps and intervals.
 
 use chrono::{Datelike as _, NaiveDate};
+use highwater_calendar::{MONTHS, WEEKDAYS};
 
 use super::calendar::{DAY_US, HOUR_US, MINUTE_US, SECOND_US, civil};
-use super::date_template::{self, Field, Item, MONTHS, WEEKDAYS, unsupported};
+use super::date_template::{self, Field, Item, unsupported};
 use super::intervals::Interval;
 use super::row::Row;
 use super::times::{local, zone_of};

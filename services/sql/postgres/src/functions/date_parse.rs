@@ -3,8 +3,10 @@
 //! As in PostgreSQL, space around a field is skipped, any separator matches any other, and the text may end before or
 //! after the template does.
 
+use highwater_calendar::{MONTHS, WEEKDAYS};
+
 use super::calendar::{DAY_US, HOUR_US, MINUTE_US, SECOND_US, out_of_range, start_of};
-use super::date_template::{self, Field, Item, MONTHS, WEEKDAYS, unsupported};
+use super::date_template::{self, Field, Item, unsupported};
 use super::row::Row;
 use super::value::Value;
 use super::{Definition, strict};

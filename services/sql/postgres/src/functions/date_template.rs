@@ -4,22 +4,6 @@
 
 use crate::{Error, Result, SqlState};
 
-pub(super) const MONTHS: [&str; 12] = [
-    "January",
-    "February",
-    "March",
-    "April",
-    "May",
-    "June",
-    "July",
-    "August",
-    "September",
-    "October",
-    "November",
-    "December",
-];
-pub(super) const WEEKDAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
-
 const TEMPLATE_BYTES_MAX: usize = 4096;
 
 /// Every pattern of PostgreSQL, so that none is taken for literal text. Each precedes those that it starts with.

@@ -3,13 +3,14 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, Ident, Interval, ObjectName, Statement, Subscript, TrimWhereField, Value, visit_expressions_mut,
+    AccessExpr, BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArguments, Interval,
+    Statement, Subscript, TrimWhereField, Value, visit_expressions_mut,
 };
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::date_parts::extract_function;
+use crate::syntax::tree::{call, call_with, object_name, take, unnamed};
 use crate::{Result, SqlState};
 
 const MAKE_INTERVAL_PARAMETERS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
@@ -182,39 +183,10 @@ fn with_optional(mut arguments: Vec<Expr>, last: Option<Box<Expr>>) -> Vec<Expr>
     arguments
 }
 
-fn call(name: &str, arguments: Vec<Expr>) -> Expr {
-    call_with(name, arguments.into_iter().map(unnamed).collect())
-}
-
-fn call_with(name: &str, args: Vec<FunctionArg>) -> Expr {
-    Expr::Function(Function {
-        name: object_name(name),
-        uses_odbc_syntax: false,
-        parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() }),
-        filter: None,
-        null_treatment: None,
-        over: None,
-        within_group: Vec::new(),
-    })
-}
-
-fn object_name(name: &str) -> ObjectName {
-    vec![Ident::new(name)].into()
-}
-
-fn unnamed(argument: Expr) -> FunctionArg {
-    FunctionArg::Unnamed(FunctionArgExpr::Expr(argument))
-}
-
 fn string(text: String) -> Expr {
     Expr::value(Value::SingleQuotedString(text))
 }
 
 fn integer(number: i32) -> Expr {
     Expr::value(Value::Number(number.to_string(), false))
-}
-
-fn take(expression: &mut Expr) -> Expr {
-    std::mem::replace(expression, Expr::value(Value::Null))
 }

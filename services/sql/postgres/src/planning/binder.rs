@@ -15,8 +15,8 @@ use highwater_sql_engine::Platform;
 
 use super::environment::Environment;
 use super::nodes;
-use super::preparation::fold;
 use crate::dialect::{Type, Typed, lists, unsupported};
+use crate::syntax::tree::fold;
 use crate::{Result, SqlState};
 
 /// The nodes that may be added to a plan as copies of others. Copies of copies would grow exponentially.

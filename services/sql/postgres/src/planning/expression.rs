@@ -8,10 +8,11 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::binder::{Binder, undefined_column};
 use super::limits::check_value;
-use super::preparation::{builtin_name, fold, parameter_index};
+use super::preparation::{builtin_name, parameter_index};
 use crate::dialect::numeric::{self, Digits};
 use crate::dialect::type_names::{self, Modifier};
 use crate::dialect::{Type, Typed, Typing, casts, lists, unsupported};
+use crate::syntax::tree::fold;
 use crate::{Result, SqlState};
 
 /// The collations that sort by code point.

@@ -5,8 +5,8 @@ use datafusion::sql::sqlparser::ast::{self, GroupByExpr, Select};
 
 use super::binder::{Binder, Deferred, Named, Stage, find};
 use super::nodes;
-use super::preparation::{fold, without_brackets};
 use crate::dialect::unsupported;
+use crate::syntax::tree::{fold, without_brackets};
 use crate::{Result, SqlState};
 
 const GROUPING_SETS_MAX: usize = 256;

@@ -13,9 +13,9 @@ use super::expression::{number, type_list};
 use super::guards::{lazy_case, may_fail};
 use super::limits::check_size;
 use super::nodes;
-use super::preparation::without_brackets;
 use crate::dialect::arithmetic::{self, Arithmetic, operand_type};
 use crate::dialect::{Typed, lists, math, numeric, unsupported};
+use crate::syntax::tree::without_brackets;
 use crate::{Error, Result, SqlState};
 
 const DISTINCT: &str = "IS DISTINCT FROM";

@@ -10,6 +10,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use crate::dialect::type_names::base_name;
 use crate::relations::PSEUDOCOLUMNS;
+use crate::syntax::tree::{fold, take, without_brackets};
 
 /// What a statement refers to.
 #[derive(Default)]
@@ -25,11 +26,6 @@ pub(super) fn prepare(statement: &mut Statement) -> Mentions {
     mentions
 }
 
-/// The name that an identifier stands for.
-pub(super) fn fold(identifier: &Ident) -> String {
-    if identifier.quote_style.is_some() { identifier.value.clone() } else { identifier.value.to_ascii_lowercase() }
-}
-
 pub(super) fn path_of(name: &ObjectName) -> Vec<String> {
     name.0.iter().map(|part| part.as_ident().map_or_else(|| part.to_string(), fold)).collect()
 }
@@ -42,13 +38,6 @@ pub(super) fn builtin_name(name: &ObjectName) -> String {
 /// The position of a parameter such as `$1`, from 0.
 pub(super) fn parameter_index(placeholder: &str) -> Option<usize> {
     usize::from(placeholder.strip_prefix('$')?.parse::<u16>().ok()?).checked_sub(1)
-}
-
-pub(super) fn without_brackets(mut expr: &Expr) -> &Expr {
-    while let Expr::Nested(inner) = expr {
-        expr = inner;
-    }
-    expr
 }
 
 /// The name of a result column that has no alias.
@@ -123,10 +112,6 @@ fn correct_precedence(expr: &mut Expr) {
         }
         other => **operand = other,
     }
-}
-
-fn take(expr: &mut Expr) -> Expr {
-    std::mem::replace(expr, Expr::value(Value::Null))
 }
 
 /// A name that a cast around the expression keeps.

@@ -11,9 +11,9 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::binder::{Binder, Named, NamedQuery, Relation, apply_alias, evaluate, find};
-use super::preparation::{fold, without_brackets};
 use super::{nodes, read_only};
 use crate::dialect::{Typed, numeric, unsupported};
+use crate::syntax::tree::{fold, without_brackets};
 use crate::{Result, SqlState};
 
 impl Binder<'_> {

@@ -6,9 +6,10 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::binder::{Binder, Deferred, Named, Relation, Stage};
-use super::preparation::{column_name, fold, path_of, without_brackets};
+use super::preparation::{column_name, path_of};
 use super::{nodes, read_only};
 use crate::dialect::unsupported;
+use crate::syntax::tree::{fold, without_brackets};
 use crate::{Result, SqlState};
 
 /// The columns of a select list, as in PostgreSQL.

@@ -12,9 +12,10 @@ use datafusion::sql::sqlparser::ast::{self, TableAlias, TableFactor};
 use super::binder::{Binder, Deferred, Named, Relation, Stage, Visibility, apply_alias, evaluate};
 use super::calls::positional;
 use super::nodes;
-use super::preparation::{builtin_name, fold};
+use super::preparation::builtin_name;
 use crate::Result;
 use crate::dialect::{Type, Typed, lists, unsupported};
+use crate::syntax::tree::fold;
 
 /// A call in FROM.
 pub(super) struct TableFunction<'a> {

@@ -12,9 +12,9 @@ use datafusion::sql::sqlparser::ast::{
 use super::binder::{Binder, Deferred, Stage, evaluate};
 use super::calls::undefined_function;
 use super::nodes;
-use super::preparation::fold;
 use crate::dialect::numeric::Digits;
 use crate::dialect::{Type, Typed, unsupported};
+use crate::syntax::tree::fold;
 use crate::{Result, SqlState};
 
 /// The window functions of a statement. Each is a level of the plan.

@@ -2,6 +2,7 @@
 
 use chrono::{DateTime, Datelike as _, NaiveDate, NaiveDateTime};
 use datafusion::arrow::array::timezone::Tz;
+use highwater_calendar::MONTHS;
 
 use crate::functions::Zone;
 use crate::{Error, Result, SqlState};
@@ -9,20 +10,6 @@ use crate::{Error, Result, SqlState};
 pub(super) const SECOND_US: i64 = 1_000_000;
 pub(super) const DAY_US: i64 = 86_400 * SECOND_US;
 const TEXT_BYTES_MAX: usize = 128;
-const MONTHS: [&str; 12] = [
-    "january",
-    "february",
-    "march",
-    "april",
-    "may",
-    "june",
-    "july",
-    "august",
-    "september",
-    "october",
-    "november",
-    "december",
-];
 
 /// The parts of a date or a timestamp as it is written.
 struct Written {
@@ -178,10 +165,12 @@ fn date([first, second, third]: [&str; 3], is_before_christ: bool) -> Result<Nai
         (false, false) => return Err(Invalid::Syntax),
     };
 
-    let month = match MONTHS.iter().position(|name| month == *name || month == &name[..3]) {
-        Some(position) => position as u32 + 1,
-        None => number(month)?,
-    };
+    let month =
+        match MONTHS.iter().position(|name| month.eq_ignore_ascii_case(name) || month.eq_ignore_ascii_case(&name[..3]))
+        {
+            Some(position) => position as u32 + 1,
+            None => number(month)?,
+        };
     let day = number(day)?;
     let year = i32::try_from(number(year)?).ok().filter(|year| *year > 0).ok_or(Invalid::Range)?;
     NaiveDate::from_ymd_opt(if is_before_christ { 1 - year } else { year }, month, day).ok_or(Invalid::Range)

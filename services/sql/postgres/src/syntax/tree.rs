@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 /// The name that an identifier stands for.
-pub(super) fn folded(identifier: &Ident) -> String {
+pub(crate) fn fold(identifier: &Ident) -> String {
     match identifier.quote_style {
         Some(_) => identifier.value.clone(),
         None => identifier.value.to_ascii_lowercase(),
@@ -16,41 +16,44 @@ pub(super) fn folded(identifier: &Ident) -> String {
 }
 
 /// The schema, if any, and the last part of a name.
-pub(super) fn split(name: &ObjectName) -> (Option<String>, String) {
-    let mut parts = name.0.iter().rev().filter_map(|part| part.as_ident()).map(folded);
+pub(crate) fn split(name: &ObjectName) -> (Option<String>, String) {
+    let mut parts = name.0.iter().rev().filter_map(|part| part.as_ident()).map(fold);
     let last = parts.next().unwrap_or_default();
     (parts.next(), last)
 }
 
 /// The name of the function that an expression calls, without its schema.
-pub(super) fn called(expr: &Expr) -> Option<String> {
+pub(crate) fn called(expr: &Expr) -> Option<String> {
     let Expr::Function(function) = expr else { return None };
     Some(split(&function.name).1)
 }
 
 /// An expression without its brackets.
-pub(super) fn unnested(expr: &Expr) -> &Expr {
+pub(crate) fn without_brackets(expr: &Expr) -> &Expr {
     match expr {
-        Expr::Nested(inner) => unnested(inner),
+        Expr::Nested(inner) => without_brackets(inner),
         other => other,
     }
 }
 
 /// Whether any part of an expression passes a test, those in subqueries included. Outer parts are tested first.
-pub(super) fn contains(expr: &Expr, test: &mut dyn FnMut(&Expr) -> bool) -> bool {
+pub(crate) fn contains(expr: &Expr, test: &mut dyn FnMut(&Expr) -> bool) -> bool {
     visit_expressions(expr, |part| if test(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         .is_break()
 }
 
 /// Takes an expression, and leaves NULL in its place.
-pub(super) fn take(expr: &mut Expr) -> Expr {
+pub(crate) fn take(expr: &mut Expr) -> Expr {
     std::mem::replace(expr, Expr::value(Value::Null))
 }
 
-pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
-    let args = arguments.into_iter().map(|argument| FunctionArg::Unnamed(FunctionArgExpr::Expr(argument))).collect();
+pub(crate) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
+    call_with(name, arguments.into_iter().map(unnamed).collect())
+}
+
+pub(crate) fn call_with(name: &str, args: Vec<FunctionArg>) -> Expr {
     Expr::Function(Function {
-        name: ObjectName::from(vec![Ident::new(name)]),
+        name: object_name(name),
         uses_odbc_syntax: false,
         parameters: FunctionArguments::None,
         args: FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() }),
@@ -59,4 +62,12 @@ pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
         over: None,
         within_group: Vec::new(),
     })
+}
+
+pub(crate) fn object_name(name: &str) -> ObjectName {
+    vec![Ident::new(name)].into()
+}
+
+pub(crate) fn unnamed(argument: Expr) -> FunctionArg {
+    FunctionArg::Unnamed(FunctionArgExpr::Expr(argument))
 }
