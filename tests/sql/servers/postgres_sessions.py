@@ -146,6 +146,18 @@ def skipped_records_give_a_notice(broker: Broker, server: SqlServer) -> None:
     assert len(notices) == 1 and "skipped" in notices[0], notices
 
 
+def a_key_has_its_windows_past_their_retention(server: SqlServer) -> None:
+    server.run(declare("visits", "page STRING KEY, n INT") + """
+        INSERT INTO visits (ROWTIME, page, n) VALUES (UNIX_TIMESTAMP() - 4 * 86400000, 'home', 1);
+        INSERT INTO visits (page, n) VALUES ('home', 1);
+        SET 'auto.offset.reset' = 'earliest';
+        CREATE TABLE hourly AS SELECT page, COUNT(*) FROM visits WINDOW TUMBLING (SIZE 1 HOUR) GROUP BY page;""")
+    server.wait_for_rows("SELECT COUNT(*) FROM hourly;", [[2]])
+
+    with connect(server) as connection:
+        assert connection.execute("SELECT count(*) FROM hourly WHERE page = 'home'").fetchall() == [(2,)]
+
+
 def main() -> None:
     with Broker() as broker, SqlServer(broker, {"highwater.statements.max": STATEMENTS_MAX}) as server:
         server.run(declare("sales", "item STRING, price DECIMAL(5, 2), sold TIMESTAMP, tags ARRAY<STRING>"))
@@ -160,6 +172,7 @@ def main() -> None:
         the_shell_has_the_dialect(broker, server)
         the_query_routes_have_the_dialect(server)
         skipped_records_give_a_notice(broker, server)
+        a_key_has_its_windows_past_their_retention(server)
     print("PostgreSQL's dialect worked through psycopg, the shell and the REST API")
 
 

@@ -8,7 +8,7 @@ use std::convert::Infallible;
 
 use highwater_formats::SchemaType;
 use highwater_formats::connect::{Decoding, Options};
-use highwater_formats::framing::SchemaRef;
+use highwater_formats::framing::{SchemaRef, split_message_indexes};
 use highwater_formats::json::Json;
 use highwater_sql_expr::common_type;
 use highwater_sql_expr::logical::ConnectSchema;
@@ -22,17 +22,36 @@ use crate::{Columns, Platform, Registry, Source, catalog, codec};
 /// What is deeper stays JSON text.
 const DEPTH_MAX: usize = 8;
 
+/// How the fields of records become columns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mapping {
+    /// Objects are structs with the fields of the sample. A field with the name of a pseudocolumn is left out.
+    Structs,
+    /// Objects of JSON without a schema are decoded as their text. A reserved name gets a trailing underscore.
+    Documents,
+}
+
 /// A stream over the topic of this name, if there is one. Its columns come from the registry, or from its last records.
 pub(crate) fn of_topic(platform: &dyn Platform, name: &Name) -> Result<Option<Source>> {
     let topics = platform.topics(None)?;
     let by_name: BTreeMap<_, _> = topics.iter().map(|topic| (topic.0.clone(), topic)).collect();
     let Ok((topic, info)) = catalog::find(&by_name, name, "topic") else { return Ok(None) };
-    of_sample(platform, &name.text, topic, info.partitions).map(Some)
+    of_sample(platform, &name.text, topic, info.partitions, Mapping::Structs).map(Some)
 }
 
 /// The same for a topic that is known to exist.
-pub(crate) fn of_sample(platform: &dyn Platform, name: &str, topic: &str, partitions: i32) -> Result<Source> {
-    let sample = topics::sample(platform, topic, partitions, Edge::Newest)?;
+pub(crate) fn of_sample(
+    platform: &dyn Platform,
+    name: &str,
+    topic: &str,
+    partitions: i32,
+    mapping: Mapping,
+) -> Result<Source> {
+    let mut sample = topics::sample(platform, topic, partitions, Edge::Newest)?;
+    if mapping == Mapping::Documents && sample.iter().all(|(_, record)| record.value.is_none()) {
+        // The topic may end in tombstones or aborted transactions.
+        sample = topics::sample(platform, topic, partitions, Edge::Oldest)?;
+    }
     let keys: Vec<_> = sample.iter().filter_map(|(_, record)| record.key.as_deref()).collect();
     let values: Vec<_> = sample.iter().filter_map(|(_, record)| record.value.as_deref()).collect();
 
@@ -44,22 +63,32 @@ pub(crate) fn of_sample(platform: &dyn Platform, name: &str, topic: &str, partit
     let subject = source.subject(Part::Value);
     let structured = of_registered(&*platform.services().registry, &subject, &values).or_else(|| of_documents(&values));
     let (format, mut fields) = structured.unwrap_or_else(|| of_bytes(&values, Part::Value));
-    let reserved = [Part::Key.column_name(), ROWTIME, ROWPARTITION, ROWOFFSET];
-    fields.retain(|(name, _)| !reserved.contains(&name.to_uppercase().as_str()));
+    fields.retain(|(name, _)| mapping == Mapping::Documents || !is_reserved(name));
     add_columns(&mut source, Part::Value, (format, fields));
+
+    if mapping == Mapping::Documents
+        && source.value.encoding == Encoding::Json
+        && values.iter().all(|bytes| codec::schema_of_envelope(bytes).is_none())
+    {
+        for (_, ty) in source.value.inferred.iter_mut().flatten().filter(|(_, ty)| is_document(ty)) {
+            *ty = Type::String;
+        }
+    }
     Ok(source)
 }
 
-/// The format and the columns of a registered schema.
+/// The format and the columns of a registered schema. `message` has the indexes of a message of Protobuf.
 pub(crate) fn of_schema(
     registry: &dyn Registry,
     schema: SchemaRef,
+    message: &[usize],
     subject: &str,
     single_name: &str,
     keeps_case: bool,
 ) -> Result<(Format, Columns)> {
     let parsed = registry.schema(schema, subject).map_err(Error::new)?;
-    let decoding = Decoding::new(&parsed, &[0], Options::default()).map_err(Error::new)?;
+    let message = if parsed.kind() == SchemaType::Protobuf { message } else { &[0] };
+    let decoding = Decoding::new(&parsed, message, Options::default()).map_err(Error::new)?;
     let (columns, wraps) = codec::columns_of(decoding.schema(), single_name, keeps_case);
     let encoding = match parsed.kind() {
         SchemaType::Avro => Encoding::Avro,
@@ -69,8 +98,25 @@ pub(crate) fn of_schema(
     Ok((Format::new(encoding, wraps), columns))
 }
 
+fn is_reserved(name: &str) -> bool {
+    [Part::Key.column_name(), ROWTIME, ROWPARTITION, ROWOFFSET].contains(&name.to_uppercase().as_str())
+}
+
+/// Whether a type is neither a scalar nor an array of scalars.
+fn is_document(ty: &Type) -> bool {
+    match ty {
+        Type::Array(element) => element.is_nested(),
+        other => other.is_nested(),
+    }
+}
+
 fn add_columns(source: &mut Source, part: Part, (format, fields): (Format, Columns)) {
-    for (name, ty) in capitalize_fields(&fields) {
+    for (mut name, ty) in capitalize_fields(&fields) {
+        if part == Part::Value && is_reserved(&name) {
+            while fields.iter().any(|(taken, _)| taken.eq_ignore_ascii_case(&name)) {
+                name.push('_');
+            }
+        }
         source.columns.push(Column { name, ty, role: part.role() });
     }
 
@@ -83,13 +129,14 @@ fn add_columns(source: &mut Source, part: Part, (format, fields): (Format, Colum
 
 /// By the newest schema in the sample, since that can read the records of older ones.
 fn of_registered(registry: &dyn Registry, subject: &str, values: &[&[u8]]) -> Option<(Format, Columns)> {
-    let schema_of = |bytes: &&[u8]| SchemaRef::split(bytes).ok().map(|(schema, _)| schema);
-    let last = schema_of(values.last()?)?;
-    let newest = values.iter().filter_map(schema_of).max()?;
+    let last = SchemaRef::split(values.last()?).ok()?;
+    let newest = values.iter().filter_map(|bytes| SchemaRef::split(bytes).ok()).max_by_key(|(schema, _)| *schema)?;
 
     // A damaged record may seem to name a newer one.
-    [newest, last].into_iter().find_map(|schema| {
-        let (mut format, columns) = of_schema(registry, schema, subject, Part::Value.column_name(), true).ok()?;
+    [newest, last].into_iter().find_map(|(schema, payload)| {
+        let message = split_message_indexes(payload).map_or_else(|_| vec![0], |(indexes, _)| indexes);
+        let (mut format, columns) =
+            of_schema(registry, schema, &message, subject, Part::Value.column_name(), true).ok()?;
         if let SchemaRef::Id(id) = schema {
             format.schema_id = Some(id);
         }

@@ -16,6 +16,7 @@ use super::conditions::{Conditions, Restriction};
 use super::identity;
 use super::lookup::look_up;
 use super::ranges::{Ranges, ranges};
+use crate::inference::Mapping;
 use crate::records::{Reader, RecordError};
 use crate::source::Slot;
 use crate::{Catalog, Observer, Platform, Source, inference};
@@ -34,7 +35,8 @@ pub struct Relation {
 pub struct Attribute {
     /// Its name.
     pub name: String,
-    /// Its type. The nested fields of an undeclared topic have the names that its records have.
+    /// Its type. The nested fields of an undeclared topic have the names that its records have. Without a schema,
+    /// a nested value is decoded as a string with its JSON.
     pub ty: Type,
     /// Where its values come from.
     pub origin: Origin,
@@ -69,7 +71,7 @@ impl Source {
         let key_width = self.key_types().len() - self.window.map_or(0, |_| 2);
         let attribute = |(name, ty, slot): (&str, &Type, Slot<'_>)| {
             let ty = match (slot, &self.value.inferred) {
-                (Slot::Value(at), Some(fields)) => &fields[at].1,
+                (Slot::Value(at), Some(fields)) if fields[at].1.is_nested() => &fields[at].1,
                 _ => ty,
             };
             let origin = match slot {
@@ -100,7 +102,7 @@ impl Relation {
 
     /// A topic, with columns from the registry or from its last records.
     pub fn inferred(platform: &dyn Platform, topic: &str, partitions: i32) -> Result<Self> {
-        let source = inference::of_sample(platform, topic, topic, partitions)?;
+        let source = inference::of_sample(platform, topic, topic, partitions, Mapping::Documents)?;
         Ok(Self { source: Arc::new(source), catalog: None, ends: Mutex::default() })
     }
 
@@ -122,6 +124,11 @@ impl Relation {
         restrictions: &[Restriction],
     ) -> Result<Option<Vec<Vec<Value>>>> {
         let Some(catalog) = &self.catalog else { return Ok(None) };
+        // The state lacks the windows that are past their retention.
+        if self.source.window.is_some() {
+            return Ok(None);
+        }
+
         let layout = self.source.layout();
         let slots: Vec<_> = columns.iter().map(|at| layout[*at].2).collect();
         look_up(platform, catalog, &self.source, &slots, &Conditions::of_restrictions(restrictions, &self.source))
@@ -129,6 +136,8 @@ impl Relation {
 
     /// The offsets that may have rows within the restrictions.
     pub fn ranges(&self, platform: &dyn Platform, restrictions: &[Restriction]) -> Result<Ranges> {
+        // A record of any partition can replace a table's row.
+        let restrictions = if self.is_table() { &[] } else { restrictions };
         let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
         ranges(platform, &self.source, &Conditions::of_restrictions(restrictions, &self.source), &mut ends)
     }

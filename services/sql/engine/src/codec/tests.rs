@@ -5,7 +5,7 @@ use crate::Platform as _;
 use crate::fixture::Fixture;
 
 /// Registers a schema for the topic `t`, and returns a payload with its id.
-fn framed(fixture: &Fixture, language: SchemaType, schema: &serde_json::Value, payload: &[u8]) -> Vec<u8> {
+fn framed(fixture: &Fixture, language: SchemaType, schema: &dyn ToString, payload: &[u8]) -> Vec<u8> {
     let parsed = ParsedSchema::parse(language, &schema.to_string(), &[]).unwrap();
     let id = fixture.sandbox.services().registry.register("t-value", &parsed).unwrap();
     [&[0], &id.to_be_bytes()[..], payload].concat()
@@ -15,6 +15,17 @@ fn read(fixture: &mut Fixture, columns: &str, format: &str) -> Vec<String> {
     fixture
         .run(&format!("DROP STREAM IF EXISTS s; CREATE STREAM s {columns} WITH (KAFKA_TOPIC='t', FORMAT='{format}');"));
     fixture.rows("SELECT * FROM s;")
+}
+
+#[test]
+fn an_undeclared_topic_has_the_fields_of_the_message_that_its_records_use() {
+    let mut fixture = Fixture::default();
+    let schema = r#"syntax = "proto3"; message A { int32 a = 1; } message B { int32 b = 1; }"#;
+    let second_message = [2, 2];
+    let field = [8, 7];
+
+    fixture.produce_values("t", [framed(&fixture, SchemaType::Protobuf, &schema, &[second_message, field].concat())]);
+    assert_eq!(fixture.rows("SELECT b FROM t;"), ["7"]);
 }
 
 #[test]

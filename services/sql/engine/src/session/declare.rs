@@ -174,7 +174,8 @@ impl Execution<'_> {
             (None, Part::Value) => fail!("the registry has no subject {subject}, so the columns must be declared"),
         };
 
-        let (found, mut columns) = inference::of_schema(registry, schema, &subject, part.column_name(), keeps_case)?;
+        let (found, mut columns) =
+            inference::of_schema(registry, schema, &[0], &subject, part.column_name(), keeps_case)?;
         if found.encoding != format.encoding {
             fail!("the schema of {subject} is {}, and not {}", found.encoding.name(), format.encoding.name());
         }

@@ -11,6 +11,7 @@ use datafusion::arrow::buffer::OffsetBuffer;
 use datafusion::arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use highwater_sql_engine::{Type, Value};
 use highwater_sql_expr::json::{self, Cell, Times};
+use serde::de::IgnoredAny;
 
 use super::schema_of;
 use crate::relations::Column;
@@ -130,6 +131,7 @@ impl Builder {
                 builder.append_value(number.unscaled().ok_or_else(|| mismatch(value))?);
             }
             (Self::Text(builder), Value::String(text)) => builder.append_value(text),
+            (Self::Json(builder, _), Value::String(text)) => builder.append_value(document(text)?),
             (Self::Json(builder, ty), value) => builder.append_value(json::to_string(value, ty, Times::Text)),
             (Self::Bytes(builder), Value::Bytes(bytes)) => builder.append_value(bytes),
             (Self::Date(builder), Value::Date(days)) => builder.append_value(*days),
@@ -186,6 +188,16 @@ impl Builder {
             }
         }
     }
+}
+
+/// The text of a field that had only objects or arrays in the sample. That of a scalar has lost its type.
+fn document(text: &str) -> Result<&str> {
+    if text.starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok() {
+        return Ok(text);
+    }
+    Err(SqlState::DATA_EXCEPTION.error(format_args!(
+        "{text:.60} is in a field that has objects in the topic's last records: declare the columns with CREATE STREAM"
+    )))
 }
 
 fn microseconds(ms: i64) -> Result<i64> {

@@ -24,6 +24,35 @@ fn a_topic_needs_no_declaration_and_keeps_its_nested_names() {
 }
 
 #[test]
+fn objects_of_an_undeclared_topic_do_not_depend_on_the_sample() {
+    let fixture = Fixture::new("STREAM other (n INT)");
+    fixture.produce(0, 0, "", r#"{"a":{"old":1,"X":"y"},"b":[{}],"c":"text"}"#);
+    for _ in 0..1000 {
+        fixture.produce(0, 0, "", r#"{"a":{"x":1},"b":[{"x":1}],"c":{"x":1}}"#);
+    }
+
+    fixture.check("select a, b from t where a->>'old' = '1'", r#"{"old":1,"X":"y"}|[{}]"#);
+    assert!(fixture.run("select c from t").unwrap_err().message.ends_with("CREATE STREAM"));
+}
+
+#[test]
+fn a_field_with_the_name_of_a_pseudocolumn_is_renamed() {
+    let fixture = Fixture::new("STREAM other (n INT)");
+    fixture.produce(0, 0, "k", r#"{"rowoffset":5,"rowkey":6,"rowkey_":7}"#);
+    fixture.check("select rowoffset, rowoffset_, rowkey, rowkey__, rowkey_ from t", "0|5|k|6|7");
+}
+
+#[test]
+fn a_topic_that_ends_in_tombstones_has_columns() {
+    let fixture = Fixture::new("STREAM other (n INT)");
+    fixture.produce(0, 0, "k", r#"{"a":1}"#);
+    for _ in 0..1000 {
+        fixture.produce(0, 0, "k", "");
+    }
+    fixture.check("select a from t", "1");
+}
+
+#[test]
 fn an_unreadable_record_is_reported_and_leaves_nothing_in_the_next_row() {
     let fixture = Fixture::new("STREAM t (a INT, b INT)");
     for value in [r#"{"a":1,"b":"x"}"#, r#"{"b":2}"#, ""] {
@@ -54,6 +83,7 @@ fn a_table_has_the_last_record_of_each_key() {
     fixture.check("select * from t order by k", "late|2;moved|4");
     fixture.check("select n from t where k in ('moved', 'deleted')", "4");
     fixture.check("select count(*) from t where n = 1 or rowoffset = 0", "0");
+    fixture.check("select k from t where rowpartition = 0 order by k", "late;moved");
 }
 
 #[test]
