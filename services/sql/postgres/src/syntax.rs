@@ -26,6 +26,8 @@ const TOKENS_MAX: usize = 16_000;
 const SET_OPERATIONS_MAX: usize = 200;
 /// The queries and relations of a statement, with each `WITH` query counted at each use.
 const SOURCES_MAX: usize = 200;
+/// The parser's stack. It has its own, so that what it accepts does not depend on the calling thread.
+const STACK_BYTES: usize = 16 << 20;
 
 /// Parses the statements of a text.
 ///
@@ -53,7 +55,8 @@ pub(crate) fn parse_tokens(tokens: Vec<TokenWithSpan>) -> Result<Vec<Statement>>
     let tokens = crate::functions::complete_trim(tokens);
     let grammar = Grammar::new(tokens.len());
     let parser = Parser::new(&grammar).with_recursion_limit(NESTING_MAX);
-    let statements = contain(|| Ok(parser.with_tokens_with_locations(tokens).parse_statements()?))?;
+    let parse = || contain(|| Ok(parser.with_tokens_with_locations(tokens).parse_statements()?));
+    let statements = stacker::grow(STACK_BYTES, parse)?;
     for statement in &statements {
         if let ControlFlow::Break(error) = statement.visit(&mut Size::default()) {
             return Err(error);
@@ -80,6 +83,12 @@ fn check_tokens(tokens: &[TokenWithSpan]) -> Result<()> {
         // A chain such as `a[1][2]` or `(a).b.c` is flat in the syntax tree, but not in a plan or a type.
         match (std::mem::replace(&mut previous, token), token) {
             (Token::RBracket, Token::LBracket) | (_, Token::Period) => subscripts += 1,
+            // Other dialects' way to write a type, which nests without brackets.
+            (Token::Word(word), Token::Lt) if word.keyword == Keyword::ARRAY => {
+                return Err(
+                    SqlState::SYNTAX_ERROR.error("syntax error at \"<\": write an array's type as in integer[]")
+                );
+            }
             (Token::RBracket | Token::Word(_), _) => subscripts = 0,
             _ => {}
         }

@@ -1,7 +1,7 @@
-//! PostgreSQL's grammar with a bound on the parser's work.
+//! PostgreSQL's grammar with bounds on the parser's time and stack.
 //!
-//! The parser backtracks, so a syntax error inside nested constructs takes exponential time. It consults its dialect at
-//! every step, which is the only place to stop it.
+//! The parser backtracks, so a syntax error inside nested constructs takes exponential time, and its own limit on
+//! recursion misses some rules. It consults its dialect at every step, which is the only place to stop it.
 
 use std::any::TypeId;
 use std::cell::Cell;
@@ -15,6 +15,8 @@ use crate::error::unwind;
 
 const STEPS_MIN: usize = 100_000;
 const STEPS_PER_TOKEN: usize = 30;
+/// More than the parser uses between two steps, even without optimisation.
+const STACK_RESERVE_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct Grammar {
@@ -33,6 +35,10 @@ impl Grammar {
             unwind(SqlState::STATEMENT_TOO_COMPLEX.error(message));
         };
         self.steps_left.set(left);
+
+        if stacker::remaining_stack().is_some_and(|bytes| bytes < STACK_RESERVE_BYTES) {
+            unwind(super::too_deep());
+        }
         PostgreSqlDialect {}
     }
 }

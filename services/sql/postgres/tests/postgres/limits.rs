@@ -99,6 +99,7 @@ fn a_statement_of_a_thousand_levels_is_rejected() {
     for query in [
         format!("select {}1{}", "(".repeat(1000), ")".repeat(1000)),
         format!("select {}1", "- ".repeat(1000)),
+        format!("select {}'1'", "interval ".repeat(5000)),
         format!("select 1{}", "+1".repeat(1000)),
         format!("select 1{}", "+1".repeat(100_000)),
         format!("select 1{}", "::int".repeat(1000)),
@@ -112,6 +113,9 @@ fn a_statement_of_a_thousand_levels_is_rejected() {
         let error = fixture.run(&query).unwrap_err();
         assert_eq!(error.state, SqlState::STATEMENT_TOO_COMPLEX, "{query:.40}: {error}");
     }
+
+    let nested_type = format!("select 1::{}int", "array<".repeat(5000));
+    assert_eq!(parse(&nested_type).unwrap_err().state, SqlState::SYNTAX_ERROR);
 }
 
 #[test]
