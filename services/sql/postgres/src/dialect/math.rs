@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, Decimal128Builder, Float64Builder};
+use datafusion::arrow::array::{Array as _, ArrayRef, ArrowPrimitiveType, AsArray as _, PrimitiveArray};
 use datafusion::arrow::datatypes::{DataType, Float64Type, i256};
 use datafusion::common::ScalarValue;
 use datafusion::functions::math::random;
@@ -110,18 +110,28 @@ fn exact(
 fn evaluate_exact(call: &Call, function: &dyn Fn(&[i128]) -> Result<Option<i128>>) -> Result<ArrayRef> {
     let ty = Type::of(&call.result);
     let columns = call.arrays.iter().map(numeric::unscaled).collect::<Result<Vec<_>>>()?;
-    let mut results = Decimal128Builder::with_capacity(call.rows);
+    let results = map_rows(&columns, call.rows, |values| function(values)?.ok_or_else(|| out_of_range(&ty)))?;
+    numeric::narrow(results, &ty)
+}
+
+/// Applies a function to each row. A row with a NULL gives NULL.
+fn map_rows<T: ArrowPrimitiveType>(
+    columns: &[PrimitiveArray<T>],
+    rows: usize,
+    function: impl Fn(&[T::Native]) -> Result<T::Native>,
+) -> Result<PrimitiveArray<T>> {
+    let mut results = PrimitiveArray::<T>::builder(rows);
     let mut values = Vec::new();
-    for row in 0..call.rows {
+    for row in 0..rows {
         if columns.iter().any(|column| column.is_null(row)) {
             results.append_null();
             continue;
         }
         values.clear();
         values.extend(columns.iter().map(|column| column.value(row)));
-        results.append_value(function(&values)?.ok_or_else(|| out_of_range(&ty))?);
+        results.append_value(function(&values)?);
     }
-    numeric::narrow(results.finish(), &ty)
+    Ok(results.finish())
 }
 
 fn gcd(mut left: i128, mut right: i128) -> i128 {
@@ -214,24 +224,15 @@ fn float_function(name: &str, argument_count: usize) -> Option<FloatFunction> {
 }
 
 fn evaluate_floats(call: &Call, function: FloatFunction) -> Result<ArrayRef> {
-    let columns: Vec<_> = call.arrays.iter().map(|array| array.as_primitive::<Float64Type>()).collect();
-    let mut results = Float64Builder::with_capacity(call.rows);
-    let mut values = Vec::new();
-    for row in 0..call.rows {
-        if columns.iter().any(|column| column.is_null(row)) {
-            results.append_null();
-            continue;
-        }
-        values.clear();
-        values.extend(columns.iter().map(|column| column.value(row)));
-
-        let result = function(&values)?;
+    let columns: Vec<_> = call.arrays.iter().map(|array| array.as_primitive::<Float64Type>().clone()).collect();
+    let results = map_rows(&columns, call.rows, |values| {
+        let result = function(values)?;
         if !result.is_finite() && values.iter().all(|value| value.is_finite()) {
             return Err(out_of_range(&Type::of(&call.result)));
         }
-        results.append_value(result);
-    }
-    Ok(Arc::new(results.finish()))
+        Ok(result)
+    })?;
+    Ok(Arc::new(results))
 }
 
 fn check_power(base: f64, exponent: f64) -> Result<()> {

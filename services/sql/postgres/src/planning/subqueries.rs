@@ -160,12 +160,14 @@ impl Binder<'_> {
     /// Whether a comparison is NULL for any row.
     fn has_unknown(&mut self, comparison: Comparison) -> Result<Expr> {
         let rows = self.copy(&comparison.subquery.plan)?;
-        let ([operand], [column]) = (&comparison.operands[..], &comparison.subquery.columns[..]) else {
-            return self.has_rows(nodes::filter(rows, vec![comparison.test.is_null()])?);
-        };
-        let has_null =
-            self.summarize(rows, bool_or(column.value.expr.clone().is_null()), DataType::Boolean.into())?.expr;
-        Ok(has_null.clone().is_true().or(operand.expr.clone().is_null().and(has_null.is_not_null())))
+        if let [operand] = &comparison.operands[..]
+            && let [column] = &comparison.subquery.columns[..]
+        {
+            let has_null =
+                self.summarize(rows, bool_or(column.value.expr.clone().is_null()), DataType::Boolean.into())?.expr;
+            return Ok(has_null.clone().is_true().or(operand.expr.clone().is_null().and(has_null.is_not_null())));
+        }
+        self.has_rows(nodes::filter(rows, vec![comparison.test.is_null()])?)
     }
 
     fn has_rows(&mut self, rows: LogicalPlan) -> Result<Expr> {
