@@ -6,12 +6,14 @@
 //! * `binder` holds the scopes. `query`, `set_operations`, `select`, `grouping`, `from` and `sets` plan the clauses.
 //! * `expression`, `operators`, `calls`, `aggregates` and `windows` plan the expressions.
 //! * `subqueries` and `decorrelation` turn subqueries into joins.
+//! * `guards`, `rules` and `barrier` keep DataFusion's optimiser from changing results.
 //!
 //! Invariants:
 //! * Each column of a plan has a name of its own, such as `id#3`. The names that a statement uses are only in scopes.
 //! * Syntax that is not implemented is rejected.
 
 mod aggregates;
+mod barrier;
 mod binder;
 mod calls;
 mod decorrelation;
@@ -25,6 +27,7 @@ mod nodes;
 mod operators;
 mod preparation;
 mod query;
+mod rules;
 mod select;
 mod set_operations;
 mod sets;

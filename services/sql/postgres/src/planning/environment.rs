@@ -9,6 +9,7 @@ use datafusion::execution::{SessionState, SessionStateBuilder, SessionStateDefau
 use datafusion::prelude::SessionConfig;
 use highwater_sql_engine::Platform;
 
+use super::rules;
 use crate::catalog::Catalog;
 use crate::dialect::moving_sum;
 use crate::functions::Functions;
@@ -38,6 +39,8 @@ impl Environment {
         let catalog = Catalog::new(context);
         let mut builder = SessionStateBuilder::new()
             .with_config(config)
+            .with_optimizer_rules(rules::logical())
+            .with_physical_optimizer_rules(rules::physical())
             .with_aggregate_functions(SessionStateDefaults::default_aggregate_functions())
             .with_window_functions(SessionStateDefaults::default_window_functions());
         builder.aggregate_functions().get_or_insert_default().push(moving_sum::function());

@@ -8,6 +8,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::binder::{Binder, undefined_column};
 use super::limits::check_value;
+use super::operators::add_signed_zeros;
 use super::preparation::{builtin_name, parameter_index};
 use crate::dialect::numeric::{self, Digits};
 use crate::dialect::type_names::{self, Modifier};
@@ -186,8 +187,16 @@ impl Binder<'_> {
         let mut tests = self.comparables("=", tests)?;
         let operand = tests.split_off(results.len()).pop().map(Box::new);
 
-        let branches = tests.into_iter().zip(results).map(|(test, result)| (Box::new(test), Box::new(result.expr)));
-        Ok(Typed::new(Expr::Case(Case::new(operand, branches.collect(), Some(Box::new(otherwise.expr)))), otherwise.ty))
+        let mut branches = Vec::new();
+        for (test, result) in tests.into_iter().zip(results) {
+            let mut equal_values = vec![test];
+            // Only a CASE whose results are constants becomes a lookup table.
+            if !result.expr.any_column_refs() {
+                add_signed_zeros(&mut equal_values);
+            }
+            branches.extend(equal_values.into_iter().map(|value| (Box::new(value), Box::new(result.expr.clone()))));
+        }
+        Ok(Typed::new(Expr::Case(Case::new(operand, branches, Some(Box::new(otherwise.expr)))), otherwise.ty))
     }
 
     fn array(&mut self, elements: &[Syntax]) -> Result<Typed> {

@@ -184,13 +184,6 @@ impl Binder<'_> {
         let left = self.condition(left)?;
         let right = self.condition(right)?;
 
-        // The optimiser reduces disjoint lists to true or false, also for NULL.
-        if let Some(operand) =
-            listed_operand(&left, operator).filter(|operand| listed_operand(&right, operator) == Some(operand))
-        {
-            let branch = (operand.clone().is_not_null(), binary_expr(left, operator, right));
-            return Ok(Typed::boolean(lazy_case(lit(true), vec![branch], lit(ScalarValue::Boolean(None)))));
-        }
         // A condition on several columns may be that of a join, which the optimiser must see.
         if !may_fail(&right) || (operator == Operator::And && left.column_refs().len() > 1) || is_join(&right) {
             return Ok(Typed::boolean(binary_expr(left, operator, right)));
@@ -241,12 +234,7 @@ impl Binder<'_> {
         // The optimiser merges lists as if their elements were distinct constants other than NULL.
         let is_constant = |element: &Expr| element.as_literal().is_some_and(|constant| !constant.is_null());
         let (mut constants, others): (Vec<_>, Vec<_>) = list.into_iter().partition(is_constant);
-        // A list is searched by the bits of a float, and zero has two signs.
-        for (zero, negative) in [(lit(0.0_f32), lit(-0.0_f32)), (lit(0.0_f64), lit(-0.0_f64))] {
-            if constants.contains(&zero) {
-                constants.push(negative);
-            }
-        }
+        add_signed_zeros(&mut constants);
 
         check_size(&operand, others.len())?;
         let mut tests: Vec<_> = others.into_iter().map(|other| operand.clone().eq(other)).collect();
@@ -326,16 +314,17 @@ impl Binder<'_> {
     }
 }
 
-/// The operand of an IN or NOT IN whose list would be intersected with another by this operator.
-fn listed_operand(condition: &Expr, operator: Operator) -> Option<&Expr> {
-    match condition {
-        Expr::InList(list) if list.negated || operator == Operator::And => Some(&list.expr),
-        Expr::Not(negated) => listed_operand(negated, Operator::And),
-        _ => None,
+/// Gives the constants of an IN or CASE both zeros if they have one, since they are searched by the bits of a float.
+pub(super) fn add_signed_zeros(list: &mut Vec<Expr>) {
+    for zeros in [[lit(0.0_f32), lit(-0.0_f32)], [lit(0.0_f64), lit(-0.0_f64)]] {
+        let (present, missing): (Vec<_>, Vec<_>) = zeros.into_iter().partition(|zero| list.contains(zero));
+        if !present.is_empty() {
+            list.extend(missing);
+        }
     }
 }
 
-fn is_join(condition: &Expr) -> bool {
+pub(super) fn is_join(condition: &Expr) -> bool {
     let Expr::BinaryExpr(binary) = condition else { return false };
     binary.op == Operator::Eq && binary.left.any_column_refs() && binary.right.any_column_refs()
 }
