@@ -81,6 +81,12 @@ impl Typed {
         Self::new(function.call(Self::exprs(arguments)), ty)
     }
 
+    /// The same value, of which the optimiser knows nothing but the type.
+    pub fn opaque(self) -> Self {
+        let ty = self.ty.clone();
+        Self::call("opaque", vec![self], ty, |call| Ok(Arc::clone(&call.arrays[0])))
+    }
+
     pub fn exprs(values: Vec<Self>) -> Vec<Expr> {
         values.into_iter().map(|value| value.expr).collect()
     }

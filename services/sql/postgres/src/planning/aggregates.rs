@@ -13,7 +13,7 @@ use super::binder::{Binder, Deferred, evaluate};
 use super::calls::undefined_function;
 use crate::dialect::numeric::{Digits, PRECISION_MAX};
 use crate::dialect::summaries::{self, OrderedSet};
-use crate::dialect::{Type, Typed, casts, lists, moving_sum, unsupported};
+use crate::dialect::{Type, Typed, casts, forward_only, lists, moving_sum, unsupported};
 use crate::{Result, SqlState};
 
 /// The digits that DataFusion adds to a decimal for its sum. It does not check a sum for overflow.
@@ -63,6 +63,10 @@ pub(crate) fn is_aggregate(name: &str) -> bool {
     [&GENERAL[..], &DEVIATIONS, &REGRESSIONS, &ORDERED_SETS].iter().any(|names| names.contains(&name))
 }
 
+fn depends_on_order(name: &str) -> bool {
+    matches!(name, "array_agg" | "string_agg")
+}
+
 impl Binder<'_> {
     pub fn aggregate_call(
         &mut self,
@@ -84,7 +88,7 @@ impl Binder<'_> {
             [FunctionArgumentClause::OrderBy(order)] => self.sort_keys(order, None)?,
             _ => return Err(unsupported(call)),
         };
-        if matches!(name, "array_agg" | "string_agg") {
+        if depends_on_order(name) {
             rows.order = order;
         }
 
@@ -257,22 +261,24 @@ impl Binder<'_> {
         let args = Typed::exprs(arguments);
         let filter = rows.filter.map(Box::new);
 
-        let deferred = match rows.window {
+        match rows.window {
             Some(_) if rows.distinct || !rows.order.is_empty() => {
-                return Err(unsupported("an aggregate over a window that needs distinct or sorted values"));
+                Err(unsupported("an aggregate over a window that needs distinct or sorted values"))
             }
             Some(window) => {
+                let function = if depends_on_order(name) { forward_only::function(function) } else { function };
                 let params = WindowFunctionParams { args, filter, ..window };
-                Deferred::Window(WindowFunction { fun: function.into(), params }.into())
+                let call = WindowFunction { fun: function.into(), params };
+                // The optimiser takes a running aggregate for sorted, and overlooks that it starts with NULLs.
+                Ok(self.defer(name, Deferred::Window(call.into()), ty).opaque())
             }
             None if args.iter().any(Expr::contains_outer) && !args.iter().any(Expr::any_column_refs) => {
-                return Err(unsupported("an aggregate of only the columns of an enclosing query"));
+                Err(unsupported("an aggregate of only the columns of an enclosing query"))
             }
             None => {
                 let call = AggregateFunction::new_udf(function, args, rows.distinct, filter, rows.order, None);
-                Deferred::Aggregate(Expr::AggregateFunction(call))
+                Ok(self.defer(name, Deferred::Aggregate(Expr::AggregateFunction(call)), ty))
             }
-        };
-        Ok(self.defer(name, deferred, ty))
+        }
     }
 }

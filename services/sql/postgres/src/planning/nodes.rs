@@ -59,8 +59,7 @@ pub(super) fn without_unique_keys(input: LogicalPlan) -> Result<LogicalPlan> {
     for index in schema.functional_dependencies().iter().flat_map(|dependency| &dependency.source_indices) {
         let field = schema.field(*index);
         let column = Typed::new(ident(field.name()), Type::of(field));
-        let copy = Typed::call("repeated", vec![column], Type::of(field), |call| Ok(Arc::clone(&call.arrays[0])));
-        exprs[*index] = copy.expr.alias(field.name());
+        exprs[*index] = column.opaque().expr.alias(field.name());
     }
     project(input, exprs)
 }
