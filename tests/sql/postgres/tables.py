@@ -21,6 +21,12 @@ TABLES = {
          "2, 9223372036854775806, '2023-12-31', '00:00:00', '', ARRAY['b'], ARRAY[2, NULL]",
          "3, -7, '1999-01-04', '12:30:00', ' 42 ', ARRAY['a', NULL], ARRAY[5]",
          "4, NULL, NULL, NULL, NULL, NULL, NULL"]),
+    "pairs": (
+        "a INT, b INT, c INT",
+        ["2, 1, 1", "1, 1, 2", "3, 2, -1", "0, NULL, 0", "1, 1, 2", "NULL, 2, 3", "2, 0, NULL"]),
+    "sparse": (
+        "a INT, b INT, c BIGINT",
+        ["1, NULL, 2", "NULL, NULL, NULL", "4, 1, NULL", "NULL, 2, 1", "2, 2, 0", "1, 3, NULL"]),
 }
 POSTGRES_TYPES = {"ARRAY<VARCHAR>": "text[]", "ARRAY<INT>": "int[]", "VARCHAR": "text", "DOUBLE": "float8"}
 
