@@ -16,6 +16,7 @@ import json
 import math
 import re
 import sys
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -29,6 +30,7 @@ QUERIES = Path(__file__).parent / "queries"
 LINE = re.compile(r"(.*?)(?:\s+-- (refused|error|digits|types|differs|rows|parameters)\b:? ?(.*))?")
 BRACKETS = re.compile(r"\([^()]*\)")
 INTERNAL_ERROR = "XX000"
+SESSION_OPTIONS = {"dbname": "highwater_pg", "autocommit": True}
 
 
 @dataclass
@@ -64,7 +66,8 @@ def execute(connection, statement: str, parameters: list[str | None] | None):
     return connection.exec_prepared(b"", values), [description.param_type(at) for at in range(description.nparams)]
 
 
-def outcome(connection, statement: str, parameters: list[str | None] | None) -> Table | Failure:
+def outcome(connection, statement: str, parameters: list[str | None] | None,
+            keeps_order: bool = False) -> Table | Failure:
     result, parameter_types = execute(connection.pgconn, statement, parameters)
     if result.status == ExecStatus.FATAL_ERROR:
         state = result.error_field(DiagnosticField.SQLSTATE)
@@ -76,7 +79,7 @@ def outcome(connection, statement: str, parameters: list[str | None] | None) -> 
     for row in range(result.ntuples):
         values = [result.get_value(row, column) for column in columns]
         rows.append([None if value is None else value.decode() for value in values])
-    if not is_ordered(statement):
+    if not keeps_order and not is_ordered(statement):
         rows.sort(key=repr)
     return Table([result.fname(at).decode() for at in columns], [result.ftype(at) for at in columns], rows,
                  parameter_types)
@@ -132,18 +135,31 @@ def compare(path: Path, ours, theirs) -> int:
     return failures
 
 
+@contextmanager
+def loaded_servers(settings: dict | None = None):
+    """A SQL server with these settings and a PostgreSQL, both with the tables."""
+    with (Broker() as broker, SqlServer(broker, settings) as server,
+          Postgres("timezone=UTC", "fsync=off", "jit=off") as postgres):
+        postgres.sql("CREATE DATABASE highwater_pg TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'")
+        with psycopg.connect(postgres.uri, **SESSION_OPTIONS) as theirs:
+            tables.load(server, theirs)
+        yield server, postgres
+
+
+@contextmanager
+def sessions(server: SqlServer, postgres: Postgres):
+    """A read-only connection to each server."""
+    with server.connect(**SESSION_OPTIONS) as ours, psycopg.connect(postgres.uri, **SESSION_OPTIONS) as theirs:
+        theirs.execute("SET default_transaction_read_only = on")
+        yield ours, theirs
+
+
 def main() -> None:
     paths = [QUERIES / f"{name}.sql" for name in sys.argv[1:]] or sorted(QUERIES.glob("*.sql"))
-    with Broker() as broker, SqlServer(broker) as server, Postgres("timezone=UTC", "fsync=off") as postgres:
-        postgres.sql("CREATE DATABASE highwater_pg TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'")
-        options = {"dbname": "highwater_pg", "autocommit": True}
-        with psycopg.connect(postgres.uri, **options) as theirs:
-            tables.load(server, theirs)
-
-        failures = 0
+    failures = 0
+    with loaded_servers() as (server, postgres):
         for path in paths:
-            with server.connect(**options) as ours, psycopg.connect(postgres.uri, **options) as theirs:
-                theirs.execute("SET default_transaction_read_only = on")
+            with sessions(server, postgres) as (ours, theirs):
                 failures += compare(path, ours, theirs)
     sys.exit(failures > 0)
 
