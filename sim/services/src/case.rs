@@ -217,6 +217,13 @@ mod tests {
         }
     }
 
+    /// A partition of a re-created input got as many records as the old one had, so its task seemed idle.
+    #[test]
+    fn a_backlog_in_a_recreated_input_is_not_late() {
+        let violation = ServiceCase::of_seed(Service::SqlOperators, 658, None).run(None).violation;
+        assert!(violation.is_none(), "{violation:?}; replay it with: sim-services replay 658 --service sql-operators");
+    }
+
     /// Seed 7 is headless. `tests/run sql-sim` runs more, and searches for the planted bugs.
     #[test]
     fn sql_seeds_hold_and_repeat() {

@@ -46,9 +46,9 @@ pub use self::heartbeats::{Heartbeats, Membership};
 pub use self::machine::{Driver, Input, Level, Machine, Outbox, SLICE_TIME, Untimed};
 pub use self::member::{Endpoint, Flush, Flushed, Member, Routes, Stall, Stats};
 pub use self::planted::Bug;
-#[doc(hidden)]
-pub use self::progress::Sequencer;
 pub use self::progress::{Links, Neighbours};
+#[doc(hidden)]
+pub use self::progress::{Sequencer, TopicEnds};
 pub use self::query::{Query, Rows};
 pub use self::settings::{KEYS, Settings};
 pub use self::state::{Directory, File};

@@ -38,5 +38,6 @@ pub use self::merge::Sequencer;
 pub(crate) use self::outlet::Outlet;
 pub(crate) use self::plan::{Channel, ChannelId, Lineage, Timing};
 pub use self::plan::{Links, Neighbours};
-pub(crate) use self::report::{LogEnds, Positions, Report};
+pub use self::report::TopicEnds;
+pub(crate) use self::report::{LogEnds, Positions, Report, SourceTopic};
 pub(crate) use self::throttle::Throttle;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client_machine::Position;
 use highwater_sql_syntax::Result;
-use highwater_streams_engine::Sequencer;
+use highwater_streams_engine::{Sequencer, TopicEnds};
 
 use super::Extent;
 use crate::topics::{self, Subscription};
@@ -102,8 +102,10 @@ impl<'a> Progress<'a> {
         let mut sources = BTreeMap::new();
         for name in names {
             // The source of a former writer may be gone.
-            if let Ok(ends) = topics::offsets(self.server, name, Position::Latest) {
-                sources.insert(name.to_owned(), ends.into_iter().map(Some).collect());
+            if let Ok(ends) = topics::offsets(self.server, name, Position::Latest)
+                && let Ok(id) = self.server.topic_id(name)
+            {
+                sources.insert(name.to_owned(), TopicEnds::new(id, ends.into_iter().map(Some).collect()));
             }
         }
 

@@ -16,7 +16,7 @@ use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, Lis
 use highwater_wire::metadata::{MetadataRequest, MetadataResponse};
 
 use super::Requests;
-use crate::progress::LogEnds;
+use crate::progress::{LogEnds, TopicEnds};
 
 /// A probe ends without the brokers that have not responded by then.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,7 +35,7 @@ impl Probe {
             metadata: Some(requests.call(Target::Any, request)),
             listings: BTreeSet::new(),
             deadline: now + TIMEOUT,
-            ends: LogEnds(topics.into_iter().map(|topic| (topic, Vec::new())).collect()),
+            ends: LogEnds(topics.into_iter().map(|topic| (topic, TopicEnds::default())).collect()),
         }
     }
 
@@ -66,7 +66,7 @@ impl Probe {
         for topic in &metadata.topics {
             let name = topic.name.as_deref().unwrap_or_default();
             let Some(ends) = self.ends.0.get_mut(name) else { continue };
-            ends.resize(topic.partitions.len(), None);
+            *ends = TopicEnds::new(topic.topic_id.0, vec![None; topic.partitions.len()]);
             for partition in topic.partitions.iter().filter(|partition| partition.leader_id >= 0) {
                 by_leader.entry(partition.leader_id).or_default().entry(name).or_default().push(ListOffsetsPartition {
                     partition_index: partition.partition_index,
@@ -87,7 +87,9 @@ impl Probe {
         for topic in &response.topics {
             let Some(ends) = self.ends.0.get_mut(&topic.name) else { continue };
             for row in topic.partitions.iter().filter(|row| row.error_code == 0) {
-                if let Some(end) = usize::try_from(row.partition_index).ok().and_then(|index| ends.get_mut(index)) {
+                if let Some(end) =
+                    usize::try_from(row.partition_index).ok().and_then(|index| ends.offsets.get_mut(index))
+                {
                     *end = Some(row.offset);
                 }
             }

@@ -58,11 +58,22 @@ pub(super) struct Run {
 ///
 /// It is a sorted list, since each lane of each task has one, mostly with a single entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Positions(Vec<((String, Option<i32>), i64)>);
+pub(crate) struct Positions(Vec<((SourceTopic, Option<i32>), i64)>);
 
-/// The high watermark of each partition of some topics, as far as the brokers have given it.
+/// A topic as `NAME/ID`, since one that is created again may grow to the same offsets. Without an id, it matches any.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct SourceTopic(String);
+
+/// The ends of some topics, by name.
 #[derive(Default)]
-pub(crate) struct LogEnds(pub BTreeMap<String, Vec<Option<i64>>>);
+pub(crate) struct LogEnds(pub BTreeMap<String, TopicEnds>);
+
+/// Where the partitions of a topic end.
+#[derive(Clone, Debug, Default)]
+pub struct TopicEnds {
+    pub(crate) id: u128,
+    pub(crate) offsets: Vec<Option<i64>>,
+}
 
 impl Entry {
     pub fn encode(&self) -> Bytes {
@@ -85,10 +96,10 @@ impl Run {
 
 impl Positions {
     /// Adds a position. If the partition is reached on two paths, the slower one counts.
-    pub fn add(&mut self, topic: &str, partition: Option<i32>, offset: i64) {
+    pub fn add(&mut self, topic: &SourceTopic, partition: Option<i32>, offset: i64) {
         match self.0.binary_search_by_key(&(topic, partition), |((topic, partition), _)| (topic, *partition)) {
             Ok(place) => self.0[place].1 = offset.min(self.0[place].1),
-            Err(place) => self.0.insert(place, ((topic.to_owned(), partition), offset)),
+            Err(place) => self.0.insert(place, ((topic.clone(), partition), offset)),
         }
     }
 
@@ -103,7 +114,7 @@ impl Positions {
         if lanes.iter().any(|lane| lane.0.is_empty()) {
             lowest.retain(|((_, partition), _)| partition.is_none());
         }
-        let mut sums = BTreeMap::<&str, i64>::new();
+        let mut sums = BTreeMap::<&SourceTopic, i64>::new();
         for ((topic, partition), offset) in lowest {
             if partition.is_some() {
                 let sum = sums.entry(topic).or_default();
@@ -123,13 +134,17 @@ impl Positions {
     }
 
     pub fn topics(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|((topic, _), _)| topic.as_str())
+        self.0.iter().map(|((topic, _), _)| topic.name())
     }
 
-    /// Whether all partitions end at these positions. `None` if a broker has not said, or is behind.
+    /// Whether all partitions end at these positions. `None` if a broker has not said, is behind, or has
+    /// another topic of that name.
     pub fn are_at(&self, ends: &LogEnds) -> Option<bool> {
         for ((topic, partition), offset) in &self.0 {
-            match ends.of(topic, *partition)?.cmp(offset) {
+            if !topic.has_id(ends.0.get(topic.name())?.id) {
+                return None;
+            }
+            match ends.of(topic.name(), *partition)?.cmp(offset) {
                 Ordering::Less => return None,
                 Ordering::Equal => {}
                 Ordering::Greater => return Some(false),
@@ -139,10 +154,31 @@ impl Positions {
     }
 }
 
+impl SourceTopic {
+    pub fn new(name: &str, short_id: u32) -> Self {
+        Self(format!("{name}/{short_id}"))
+    }
+
+    fn name(&self) -> &str {
+        self.0.split_once('/').map_or(&self.0, |(name, _)| name)
+    }
+
+    fn has_id(&self, id: u128) -> bool {
+        self.0.split_once('/').is_none_or(|(_, short_id)| short_id.parse() == Ok(id as u32))
+    }
+}
+
+impl TopicEnds {
+    /// Takes Kafka's id of the topic, and the high watermark of each partition for which a broker has given it.
+    pub fn new(id: u128, offsets: Vec<Option<i64>>) -> Self {
+        Self { id, offsets }
+    }
+}
+
 impl LogEnds {
     /// The end of a partition, or the sum over all partitions.
     pub fn of(&self, topic: &str, partition: Option<i32>) -> Option<i64> {
-        let ends = self.0.get(topic).filter(|ends| !ends.is_empty())?;
+        let ends = &self.0.get(topic).filter(|ends| !ends.offsets.is_empty())?.offsets;
         match partition {
             Some(index) => *ends.get(usize::try_from(index).ok()?)?,
             None => ends.iter().try_fold(0_i64, |sum, end| sum.checked_add((*end)?)),
@@ -160,7 +196,7 @@ mod tests {
     use super::*;
 
     fn at(partition: i32, offset: i64) -> Positions {
-        Positions([(("in".to_owned(), Some(partition)), offset)].into())
+        Positions([((SourceTopic("in".to_owned()), Some(partition)), offset)].into())
     }
 
     #[test]
@@ -184,7 +220,8 @@ mod tests {
     fn summed_positions_are_at_the_end_only_if_each_is() {
         let mut sum = Positions::default();
         sum.add_lanes(&[&at(0, 10), &at(1, 20), &at(1, 20)]);
-        let check = |ends: &[Option<i64>]| sum.are_at(&LogEnds([("in".to_owned(), ends.to_vec())].into()));
+        let check =
+            |ends: &[Option<i64>]| sum.are_at(&LogEnds([("in".to_owned(), TopicEnds::new(1, ends.to_vec()))].into()));
 
         assert_eq!(check(&[Some(10), Some(20)]), Some(true));
         assert_eq!(check(&[Some(10), Some(21)]), Some(false));

@@ -8,7 +8,7 @@ use highwater_base::time::Now;
 use highwater_client_machine::{OutgoingRecord, TopicPartition};
 use highwater_serdes::Data;
 
-use super::{Ledger, LogEnds};
+use super::{Ledger, LogEnds, TopicEnds};
 use crate::context::{Output, Shared};
 use crate::layout::{Layout, TaskId};
 use crate::state::State;
@@ -149,7 +149,8 @@ fn probe(task: &mut Task, shared: Shared<'_>, logs: &Logs, now: Now) {
     let mut ends = LogEnds::default();
     for topic in &topics {
         let end = |index| logs.get(&TopicPartition::new(topic, PartitionIndex(index))).map_or(0, Vec::len) as i64;
-        ends.0.insert(topic.clone(), vec![Some(end(0)), Some(end(1))]);
+        let place = shared.layout.names.iter().position(|name| **name == **topic).unwrap();
+        ends.0.insert(topic.clone(), TopicEnds::new(shared.layout.ids[place], vec![Some(end(0)), Some(end(1))]));
     }
     task.handle_log_ends(&ends, shared);
 }
@@ -211,6 +212,25 @@ fn an_idle_writer_that_has_stopped_is_waited_for_once_it_has_input() {
     assert_eq!(app.run(&[FAST, READER]), NOTHING);
     assert!(app.tasks[&READER].0.awaited_task().unwrap().contains("app-all-repartition from partition 1"));
     assert_eq!(app.run(&[SLOW, READER]), [10, 50]);
+}
+
+/// A partition of the new topic had as many records as the old one, so its writer seemed idle and they became late.
+#[test]
+fn a_writer_is_not_idle_by_its_offsets_in_a_deleted_topic() {
+    let mut app = gathering();
+    app.write("in", 1, &[10]);
+    assert_eq!(app.pause(), [10]);
+
+    let input = app.tasks[&SLOW].0.inputs[0].topic;
+    app.layout.ids[input] += 1;
+    app.logs.retain(|partition, _| partition.topic != "in");
+    app.tasks.remove(&SLOW);
+    app.write("in", 0, &[30]);
+    app.write("in", 1, &[20]);
+    assert_eq!(app.run(&[FAST, READER]), NOTHING);
+
+    app.start(SLOW);
+    assert_eq!(app.pause(), [20, 30]);
 }
 
 #[test]

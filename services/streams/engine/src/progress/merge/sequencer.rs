@@ -10,7 +10,7 @@ use super::attribution::Attribution;
 use super::lane::LaneKey;
 use crate::RawRecord;
 use crate::progress::report::{Entry, LaneId, writer_id};
-use crate::progress::{LogEnds, Positions, Report};
+use crate::progress::{LogEnds, Positions, Report, TopicEnds};
 use crate::task::memory_of;
 
 /// For SQL's push queries: puts the records of a partition into the order in which a task would take them.
@@ -93,7 +93,7 @@ impl Sequencer {
     }
 
     /// Takes a reading.
-    pub fn handle_ends(&mut self, records_end: i64, progress_end: i64, sources: &BTreeMap<String, Vec<Option<i64>>>) {
+    pub fn handle_ends(&mut self, records_end: i64, progress_end: i64, sources: &BTreeMap<String, TopicEnds>) {
         self.horizon = self.records.end.replace(records_end).unwrap_or(0);
         self.progress.end = Some(progress_end);
         self.attribution.bound_reports(self.horizon, progress_end);

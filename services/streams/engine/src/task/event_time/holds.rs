@@ -72,7 +72,7 @@ impl Task {
 
     /// Adds the topics whose ends would let it adopt its peers' time. Returns whether it needs a probe.
     pub(super) fn begin_own_probe(&mut self, shared: Shared<'_>, now: Instant, topics: &mut BTreeSet<String>) -> bool {
-        let positions = self.lineage_to_release(shared).and_then(|lineage| self.caught_up(lineage));
+        let positions = self.lineage_to_release(shared).and_then(|lineage| self.caught_up(lineage, shared));
         if positions.as_ref() != self.event_time.following.caught_up.as_ref().map(|(known, _)| known) {
             self.event_time.following.caught_up = positions.map(|positions| (positions, now));
         }

@@ -11,7 +11,7 @@ use highwater_base::time::Instant;
 
 use crate::Result;
 use crate::context::Shared;
-use crate::progress::{ChannelId, Ledger, Lineage, Merge, Outlet, Positions, Report, Throttle};
+use crate::progress::{ChannelId, Ledger, Lineage, Merge, Outlet, Positions, Report, SourceTopic, Throttle};
 use crate::state::State;
 use crate::task::Task;
 
@@ -79,7 +79,7 @@ impl Task {
 
     fn reports(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<Vec<Report>> {
         let lineage = outlet.lineage(shared.graph);
-        let mut caught_up = self.caught_up(lineage);
+        let mut caught_up = self.caught_up(lineage, shared);
         if caught_up.is_some() && self.may_emit_without_input(lineage, shared, state)? {
             caught_up = None;
         }
@@ -114,7 +114,7 @@ impl Task {
     }
 
     /// The positions in all source partitions of a lineage, if the task has processed all that it knows of them.
-    pub(super) fn caught_up(&self, lineage: &Lineage) -> Option<Positions> {
+    pub(super) fn caught_up(&self, lineage: &Lineage, shared: Shared<'_>) -> Option<Positions> {
         let mut positions = Positions::default();
         for (place, input) in self.inputs_of(lineage) {
             if self.has_unfinished_work() || !input.is_drained() {
@@ -122,7 +122,8 @@ impl Task {
             }
             let lanes = self.merge_of(place).map_or(Some(Vec::new()), Merge::caught_up)?;
             if lanes.is_empty() {
-                positions.add(&input.partition.topic, Some(self.id.partition), input.position?);
+                let topic = SourceTopic::new(&input.partition.topic, shared.layout.short_id(input.topic));
+                positions.add(&topic, Some(self.id.partition), input.position?);
             }
             positions.add_lanes(&lanes);
         }
