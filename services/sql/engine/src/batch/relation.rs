@@ -161,11 +161,11 @@ impl Relation {
 
 #[expect(clippy::missing_errors_doc, reason = "each fails if a record is unreadable without being at fault")]
 impl Decoder<'_> {
-    /// Fills cells that are NULL. They stay so, and the result is false, if the record has no value or is unreadable.
+    /// Fills cells that are NULL, and returns whether the record has a row. `None` if it is unreadable, and so skipped.
     #[inline]
-    pub fn row<'a>(&self, partition: i32, record: &'a RawRecord, cells: &mut [Cell<'a>]) -> Result<bool> {
+    pub fn row<'a>(&self, partition: i32, record: &'a RawRecord, cells: &mut [Cell<'a>]) -> Result<Option<bool>> {
         let outcome = self.reader.read_cells(partition, record, cells);
-        outcome.or_else(|error| self.skip(partition, record, &error).and(Ok(false)))
+        outcome.map(Some).or_else(|error| self.skip(partition, record, &error).and(Ok(None)))
     }
 
     /// Bytes that are equal for equal keys. `None` if the key is NULL, unreadable or outside the restrictions.

@@ -156,7 +156,7 @@ impl Reader {
     fn add_rows(&mut self, decoder: &Decoder<'_>, partition: i32, records: &[RawRecord]) -> Result<()> {
         let mut cells: Vec<_> = self.scan.columns.iter().map(|_| Cell::Null).collect();
         for record in records {
-            if decoder.row(partition, record, &mut cells)? {
+            if decoder.row(partition, record, &mut cells)? == Some(true) {
                 self.push(record, &mut cells)?;
             }
         }
@@ -169,9 +169,13 @@ impl Reader {
         let mut keys = HashSet::with_capacity(records.len());
         for record in records.iter().rev() {
             let Some(key) = decoder.key(partition, record)?.map(bytes::Bytes::from) else { continue };
-            if keys.insert(key.clone()) {
-                cells.resize_with(self.scan.columns.len(), Cell::default);
-                let has_row = decoder.row(partition, record, &mut cells)?;
+            if keys.contains(&key) {
+                continue;
+            }
+
+            cells.resize_with(self.scan.columns.len(), Cell::default);
+            if let Some(has_row) = decoder.row(partition, record, &mut cells)? {
+                keys.insert(key.clone());
                 cells.extend(latest::version(key, partition, record, has_row));
                 self.push(record, &mut cells)?;
             }

@@ -87,6 +87,14 @@ fn a_table_has_the_last_record_of_each_key() {
 }
 
 #[test]
+fn an_unreadable_update_leaves_the_row_before_it() {
+    let fixture = Fixture::new("TABLE t (k STRING PRIMARY KEY, n INT)");
+    fixture.produce(0, 0, "k", r#"{"n":1}"#);
+    fixture.produce(0, 0, "k", "junk");
+    fixture.check("select * from t", "k|1");
+}
+
+#[test]
 fn a_key_may_continue_in_the_next_batch() {
     let fixture = Fixture::new("TABLE t (k STRING PRIMARY KEY, n INT)");
     fixture.produce(0, 0, "0", r#"{"n":1}"#);
