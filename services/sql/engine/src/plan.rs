@@ -1,6 +1,7 @@
 //! A query as a tree of steps. A persistent query is stored in this form, so a new planner does not change what runs.
 
 mod check;
+mod old_rows;
 mod over;
 mod prune;
 

@@ -169,6 +169,10 @@ impl<'a> Planner<'a> {
             layout: self.layout,
             coalesces_updates: false,
         };
+        if let Some(problem) = plan.root.unrepeatable().filter(|_| plan.root.has_ranking()) {
+            fail!("{problem}");
+        }
+
         Ok(StreamingPlan {
             plan,
             kind: relation.kind,

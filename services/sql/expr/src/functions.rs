@@ -68,6 +68,11 @@ impl Function {
     pub fn is_volatile(name: &str) -> bool {
         matches!(name, "RANDOM" | "UUID")
     }
+
+    /// Whether a call without arguments returns the present time.
+    pub fn reads_clock(name: &str) -> bool {
+        matches!(name, "UNIX_TIMESTAMP" | "UNIX_DATE")
+    }
 }
 
 const fn function(name: &'static str, signature: &'static str, description: &'static str, body: Body) -> Function {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_sql_expr::{Expr, Function, Op, value};
+use highwater_sql_expr::{Expr, value};
 use highwater_sql_syntax::ast::{self, ExprKind, Origin, Select, SourceKind};
 use highwater_sql_syntax::{Result, fail};
 
@@ -49,7 +49,7 @@ impl Planner<'_> {
         }
         let mut numbers = selected.iter().filter(|column| column_position(&column.expr) == Some(input.step.width));
         match numbers.find_map(|column| Some((&column.expr, *bounds.get(&column.name)?))) {
-            Some((number, limit @ 1..=RANKS_MAX)) => self.top_n(input, over.ordering, number, limit),
+            Some((number, limit @ 1..=RANKS_MAX)) => Ok(self.top_n(input, over.ordering, number, limit)),
             Some(_) | None => fail!(
                 "in this order, ROW_NUMBER needs a limit from 1 to {RANKS_MAX}: \
                  SELECT ... FROM (SELECT ..., ROW_NUMBER() OVER (...) AS n FROM ...) WHERE n <= 10"
@@ -57,15 +57,9 @@ impl Planner<'_> {
         }
     }
 
-    fn top_n(&self, input: Relation, ordering: Ordering, number: &Expr, limit: usize) -> Result<Relation> {
-        let is_table = input.kind == SourceKind::Table;
-        if is_table {
-            let sorted = ordering.order.iter().map(|key| &key.expr);
-            require_repeatable(&input.step, ordering.partition.iter().chain(sorted))?;
-        }
-
+    fn top_n(&self, input: Relation, ordering: Ordering, number: &Expr, limit: usize) -> Relation {
         // A table's rows stay until it deletes them.
-        let idle = self.ttl_ms.filter(|_| !is_table).map(|ttl_ms| Expiry::Idle { ttl_ms });
+        let idle = self.ttl_ms.filter(|_| input.kind == SourceKind::Stream).map(|ttl_ms| Expiry::Idle { ttl_ms });
         let window = ordering.partition.iter().enumerate().find_map(|(at, part)| self.window_expiry(&input, at, part));
         let top = TopN { ordering, limit, expiry: window.or(idle) };
 
@@ -76,7 +70,7 @@ impl Planner<'_> {
             placement = Placement::Elsewhere;
         }
         let step = input.step.then(Operation::TopN(top));
-        Ok(Relation { kind: SourceKind::Table, key, placement, ..Relation::new(step, Vec::new()) })
+        Relation { kind: SourceKind::Table, key, placement, ..Relation::new(step, Vec::new()) }
     }
 
     /// The expiry of a Top-N's partitions, if this part of `PARTITION BY` names a window.
@@ -112,27 +106,6 @@ pub(super) fn upper_bounds(select: &Select, from: &ast::Relation) -> UpperBounds
         }
     }
     bounds
-}
-
-/// An old row of a table is computed again to take it out, so it must have the same values as before.
-pub(super) fn require_repeatable<'a>(input: &'a Step, exprs: impl Iterator<Item = &'a Expr>) -> Result<()> {
-    let mut exprs: Vec<_> = exprs.collect();
-    for step in input.steps().into_iter().filter(|step| step.kind() == SourceKind::Table) {
-        if let Operation::Project(columns) = &step.operation {
-            exprs.extend(columns);
-        } else if let Operation::Filter(test) = &step.operation {
-            exprs.push(test);
-        }
-    }
-
-    let mut is_volatile =
-        |expr: &Expr| expr.args.is_empty() && matches!(&expr.op, Op::Call(name) if Function::is_volatile(name));
-    match exprs.into_iter().find(|expr| expr.any(&mut is_volatile)) {
-        Some(expr) => {
-            fail!("{expr} differs each time, so an old row could not be taken out; store it in a table first")
-        }
-        None => Ok(()),
-    }
 }
 
 /// What a comparison limits, and the greatest integer that passes.

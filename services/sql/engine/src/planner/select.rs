@@ -136,7 +136,7 @@ impl<'a> Planner<'a> {
             for call in &mut calls {
                 call.keeps_values = input.kind == SourceKind::Table && matches!(call.name.as_str(), "MIN" | "MAX");
             }
-            check_streaming(select, &input, &group, &calls)?;
+            check_streaming(select, &input, &calls)?;
             input = match input.kind {
                 SourceKind::Stream => self.place(input, &group, Partitioning::Consistent, None)?,
                 SourceKind::Table => Relation { placement: Placement::Repartitioned, ..input },
@@ -213,7 +213,7 @@ fn regroup(expr: &mut Expr, group: &[Expr], width: usize, is_whole: bool) -> Res
     Ok(())
 }
 
-fn check_streaming(select: &Select, input: &Relation, group: &[Expr], calls: &[Call]) -> Result<()> {
+fn check_streaming(select: &Select, input: &Relation, calls: &[Call]) -> Result<()> {
     if select.group_by.is_empty() {
         let advice = "for one group, use a constant as in GROUP BY 1";
         fail!(select.span => "an aggregation of changes needs GROUP BY; {advice}");
@@ -224,10 +224,6 @@ fn check_streaming(select: &Select, input: &Relation, group: &[Expr], calls: &[C
 
     if select.window.is_some() {
         fail!(select.span => "a table is aggregated without windows; declare a stream over its topic");
-    }
-    if calls.iter().any(|call| call.keeps_values) {
-        let exprs = calls.iter().flat_map(|call| &call.args).chain(group);
-        over::require_repeatable(&input.step, exprs).map_err(|error| error.at(select.span))?;
     }
 
     let can_subtract =

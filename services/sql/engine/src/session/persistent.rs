@@ -36,8 +36,10 @@ impl<'a> Execution<'a> {
         if let Some(old) = self.catalog.sources.get(&name.text) {
             replace::check_sink(old, &sink.source)?;
         }
+        let mut warnings = Vec::from_iter(plan.root.unrepeatable());
         if let Some(old) = &old_plan {
             replace::check_state(old, &plan).map_err(|error| error.at(name.span))?;
+            warnings.extend(replace::check_old_rows(old, &plan).map_err(|error| error.at(name.span))?);
         }
 
         // No topic is created for a query that cannot start.
@@ -51,8 +53,9 @@ impl<'a> Execution<'a> {
         let new_topic = self.plan_topic(&mut sink.source, with, Some(plan.root.sources()[0].partitions))?;
         plan.sink = Some(sink.clone());
         let query = self.persistent(id, &plan, true)?;
-        let warning =
-            if new_topic.is_none() { self.reuse_warning(&sink.source, &plan, old_plan.as_ref())? } else { None };
+        if new_topic.is_none() {
+            warnings.extend(self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?);
+        }
 
         // The sink has the query's text.
         sink.source.owner = sink.source.owner.or_else(|| query.owner.clone());
@@ -60,7 +63,7 @@ impl<'a> Execution<'a> {
         let message = format!("Created query with ID {}", query.id);
         let changes = vec![Change::PutSource(sink.source), Change::PutQuery(query)];
         let mut definition = Definition::new((create.kind.noun(), &name.text, "create"), message, changes);
-        definition.warnings.extend(warning);
+        definition.warnings.extend(warnings);
         definition.writer = Some(writer);
         definition.new_topic = new_topic;
         Ok(definition)

@@ -33,6 +33,20 @@ pub(super) fn check_state(old: &Plan, new: &Plan) -> Result<()> {
     fail!("the query's state cannot be kept. It has {old}; the new query needs {new}. Drop it, or use another name")
 }
 
+/// A warning, or for a query that ranks an error, if the new plan may not take out the rows that the old one has added.
+pub(super) fn check_old_rows(old: &Plan, new: &Plan) -> Result<Option<String>> {
+    let texts = |plan: &Plan| plan.root.recomputed().into_iter().map(Expr::to_string).collect::<Vec<_>>();
+    if texts(old) == texts(new) {
+        return Ok(None);
+    }
+
+    let problem = "a table's rows are filtered differently, so old ones may stay in the result even after they change";
+    if new.root.has_ranking() {
+        fail!("{problem}. Drop the query, or use another name");
+    }
+    Ok(Some(format!("From now on {problem}")))
+}
+
 fn maybe_reject(old: &Source, obstacle: Option<String>) -> Result<()> {
     match obstacle {
         Some(obstacle) => fail!("{} cannot be replaced: {obstacle}. Drop it, or use another name", old.name),

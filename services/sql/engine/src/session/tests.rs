@@ -28,6 +28,16 @@ fn a_sink_with_the_records_of_another_query_gets_a_warning() {
 }
 
 #[test]
+fn a_query_that_may_not_take_old_rows_out_gets_a_warning() {
+    let mut fixture = Fixture::default();
+    fixture.run("CREATE TABLE r (id INT PRIMARY KEY, g INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
+    for (least, expected) in [("UNIX_DATE()", "differs each time"), ("5", "filtered differently")] {
+        let script = format!("CREATE OR REPLACE TABLE t AS SELECT g, COUNT(*) FROM r WHERE g > {least} GROUP BY g;");
+        assert!(fixture.run(&script)["warnings"].to_string().contains(expected), "{script}");
+    }
+}
+
+#[test]
 fn subjects_are_deleted_only_with_their_topic() {
     for (statement, remains) in [("DROP STREAM t;", true), ("DROP STREAM t DELETE TOPIC;", false)] {
         let mut fixture = with_stream();

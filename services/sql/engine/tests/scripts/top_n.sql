@@ -97,6 +97,14 @@ CREATE TABLE bad AS SELECT who FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY price
 -->   CREATE TABLE bad AS SELECT who FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY price) AS n FROM b
 -->                ^^^
 SELECT * FROM (SELECT ROW_NUMBER() OVER (ORDER BY RANDOM()) AS n FROM scores) WHERE n = 1 EMIT CHANGES;
---> error: line 1:16: RANDOM() differs each time, so an old row could not be taken out; store it in a table first
--->   SELECT * FROM (SELECT ROW_NUMBER() OVER (ORDER BY RANDOM()) AS n FROM scores) WHERE n = 1 EMIT
--->                  ^^^^^^
+--> error: RANDOM() differs each time, so an old row could not be taken out; store it in a table first
+-- The clock or a replaced condition would leave deleted rows in the result.
+SELECT team, MAX(points) FROM scores WHERE points > UNIX_TIMESTAMP() GROUP BY team EMIT CHANGES;
+--> error: (CAST(POINTS AS BIGINT) > UNIX_TIMESTAMP()) differs each time, so an old row could not be taken out; store it in a table first
+SELECT * FROM (SELECT *, ROW_NUMBER() OVER (ORDER BY price) AS n FROM bids) WHERE n = 1 AND price > UNIX_DATE() EMIT CHANGES;
+--> error: ((N = 1) AND (PRICE > UNIX_DATE())) differs each time, so an old row could not be taken out; store it in a table first
+CREATE TABLE peaks AS SELECT team, MAX(points) AS most, UNIX_TIMESTAMP() AS seen FROM scores WHERE points > 0 GROUP BY team;
+CREATE OR REPLACE TABLE peaks AS SELECT team, MAX(points) AS most FROM scores WHERE points < 5 GROUP BY team;
+--> error: line 1:25: a table's rows are filtered differently, so old ones may stay in the result even after they change. Drop the query, or use another name
+-->   CREATE OR REPLACE TABLE peaks AS SELECT team, MAX(points) AS most FROM scores WHERE points < 5 GROUP BY
+-->                           ^^^^^
