@@ -8,12 +8,15 @@ use std::cmp::Ordering;
 
 use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Result, Type, fail};
 
+use crate::cast::cast;
 use crate::functions::calculate;
 use crate::value::{self, compare, is_null};
 use crate::{Expr, Value, signature};
 
 /// The most elements that a function collects. Further ones are ignored, as in ksqlDB.
 const ELEMENTS_MAX: usize = 1000;
+/// The type of a sum of integers while it overflows.
+const CARRIED: Type = Type::Decimal(DECIMAL_DIGITS_MAX, 0);
 const BY_OFFSET: &str = "T -> T | T, BOOLEAN -> T | T, INT, BOOLEAN? -> ARRAY<T>";
 
 /// A function of a group's rows. Its name is part of stored plans.
@@ -322,6 +325,7 @@ impl Aggregate {
         match (self.kind, parts) {
             (Kind::Count, _) => Value::Int64(value::integer(state).unwrap_or(0)),
             (Kind::CountDistinct, _) => Value::Int64(value::integer(state).unwrap_or(parts.len() as i64)),
+            (Kind::Sum, [_, Value::Decimal(_)]) if matches!(args[0].ty, Type::Int | Type::BigInt) => Value::Null,
             (Kind::Sum, [_, sum]) => sum.clone(),
             (Kind::Average, [Value::Int64(count), sum]) => Value::Float64(double(sum) / *count as f64),
             (Kind::Histogram, _) if is_null(state) => Value::Map(Vec::new()),
@@ -336,6 +340,18 @@ impl Aggregate {
             (Kind::Correlation, _) if count > 1.0 => Value::Float64(xy / (xx * yy).sqrt()),
             (Kind::Sum | Kind::Average | Kind::Deviation | Kind::Correlation, _) => Value::Null,
         }
+    }
+
+    /// Follows a failed update of a table's group, whose row will be taken out all the same. A sum of integers goes on
+    /// as a decimal, and its result is NULL until it fits again.
+    ///
+    /// # Errors
+    /// The decimal overflows too.
+    pub fn carry_overflow(&self, state: &mut Value, amount: &Value, sign: i64, ty: &Type) -> Result<()> {
+        if self.kind != Kind::Sum || !matches!(ty, Type::Int | Type::BigInt) {
+            return Ok(());
+        }
+        add_to_sum(state, sign, &cast(amount.clone(), ty, &CARRIED)?, sign < 0, &CARRIED)
     }
 
     /// Whether the state's array starts with the call's limit, which `merge` has no arguments to read from.
@@ -400,7 +416,10 @@ fn add_to_sum(state: &mut Value, count: i64, amount: &Value, subtracts: bool, ty
         [Value::Int64(own), _] if *own + count == 0 => *state = Value::Null,
         [Value::Int64(own), sum] => {
             // The sum comes first: if it overflows, the count must stay as it was.
-            *sum = calculate(if subtracts { '-' } else { '+' }, sum, amount, ty)?;
+            *sum = match calculate(if subtracts { '-' } else { '+' }, sum, amount, ty)? {
+                carried @ Value::Decimal(_) if matches!(ty, Type::Int | Type::BigInt) => cast(carried, &CARRIED, ty)?,
+                total => total,
+            };
             *own += count;
         }
         _ if subtracts => *state = Value::Null,

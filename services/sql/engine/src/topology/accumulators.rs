@@ -29,8 +29,6 @@ pub(crate) struct Accumulators(Vec<Accumulator>);
 pub(super) struct StoredAccumulators {
     pub calls: Accumulators,
     pub observer: StepObserver,
-    /// Whether rows are also taken out.
-    pub is_over_table: bool,
     /// Whether each window is emitted only once.
     pub is_final: bool,
 }
@@ -41,11 +39,21 @@ struct Accumulator {
     call: Call,
     /// How the state grows, and its limit on elements. `None` if it has a fixed size.
     growth: Option<(Growth, i64)>,
+    /// Whether rows are also taken out.
+    is_over_table: bool,
 }
 
 impl Accumulators {
     pub fn new(calls: &[Call], context: &Context) -> Result<Self> {
         calls.iter().map(|call| Accumulator::new(call, context)).collect::<Result<_>>().map(Self)
+    }
+
+    /// Says whether rows are also taken out.
+    pub fn over_table(mut self, is_over_table: bool) -> Self {
+        for call in &mut self.0 {
+            call.is_over_table = is_over_table;
+        }
+        self
     }
 
     pub fn initial(&self) -> Vec<Value> {
@@ -158,7 +166,7 @@ impl StoredAccumulators {
         let bytes_max = match call.growth {
             None => return Ok(()),
             // The inline state has no counts, which taking a row out needs.
-            Some((Growth::Distinct, _)) if self.is_over_table => 0,
+            Some((Growth::Distinct, _)) if call.is_over_table => 0,
             Some((Growth::Distinct, _)) => INLINE_BYTES_MAX,
             Some(_) if self.is_final => INLINE_BYTES_MAX,
             Some(_) => EMITTED_INLINE_BYTES_MAX / self.calls.0.len(),
@@ -251,7 +259,7 @@ impl Accumulator {
             fail!("this version has no aggregate {}", call.name)
         };
         let args = Compiled::all(&call.args, context)?;
-        Ok(Self { aggregate, args, call: call.clone(), growth: aggregate.growth(&call.args) })
+        Ok(Self { aggregate, args, call: call.clone(), growth: aggregate.growth(&call.args), is_over_table: false })
     }
 
     fn arguments<'a>(&'a self, row: &'a [Value]) -> Result<SmallVec<[Cow<'a, Value>; 2]>> {
@@ -259,7 +267,13 @@ impl Accumulator {
     }
 
     fn update(&self, state: &mut Value, args: &[Cow<'_, Value>], sign: i64) -> Result<()> {
-        self.aggregate.update(state, args, sign, &self.call.ty).map_err(|error| self.about(&error))
+        let Err(error) = self.aggregate.update(state, args, sign, &self.call.ty) else { return Ok(()) };
+        if self.is_over_table
+            && let [amount] = args
+        {
+            self.aggregate.carry_overflow(state, amount, sign, &self.call.ty)?;
+        }
+        Err(self.about(&error))
     }
 
     fn finish(&self, state: &Value) -> Value {

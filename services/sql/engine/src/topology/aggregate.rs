@@ -29,9 +29,8 @@ impl Assembly<'_> {
     pub(super) fn aggregate(&self, step: &Step, aggregation: &Aggregation, input: &Step) -> Result<Flow> {
         let rows = self.stored(input)?;
         let stored = StoredAccumulators {
-            calls: Accumulators::new(&aggregation.calls, &self.context)?,
+            calls: Accumulators::new(&aggregation.calls, &self.context)?.over_table(matches!(rows, Flow::Table(_))),
             observer: self.observer_of(step),
-            is_over_table: matches!(rows, Flow::Table(_)),
             is_final: aggregation.is_final,
         };
         let zoned = match (aggregation.window, &aggregation.time_zone) {

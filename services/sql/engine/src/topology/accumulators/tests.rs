@@ -149,7 +149,6 @@ fn a_large_inline_state_moves_out_with_its_next_record() {
     let stored = StoredAccumulators {
         calls: Accumulators::new(&[call], &Fixture::default().sandbox.services().context()).unwrap(),
         observer: Arc::new(Observer::new("Q", 1)).of_step(0),
-        is_over_table: false,
         is_final: false,
     };
 
