@@ -1,6 +1,7 @@
 //! A source for an executor outside this crate, with the permissions, seeks, lookups and formats of a plain SELECT.
 //!
 //! Invariant: all scans of one [`Relation`] end at the same offsets, so both sides of a self-join have the same rows.
+//! Only a slow scan of a table reads on: see `ranges`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,7 +16,7 @@ use highwater_streams_engine::RawRecord;
 use super::conditions::{Conditions, Restriction};
 use super::identity;
 use super::lookup::look_up;
-use super::ranges::{Ranges, ranges};
+use super::ranges::{RangeReader, Ranges, ranges};
 use crate::inference::Mapping;
 use crate::records::{Reader, RecordError};
 use crate::source::Slot;
@@ -28,6 +29,7 @@ pub struct Relation {
     /// The catalog that has declared it.
     catalog: Option<Arc<Catalog>>,
     ends: Mutex<BTreeMap<i32, i64>>,
+    began_ms: i64,
 }
 
 /// A column of a source.
@@ -97,13 +99,17 @@ impl Relation {
     /// A source of the catalog, if the caller may see it.
     pub fn declared(platform: &dyn Platform, catalog: &Arc<Catalog>, name: &str) -> Result<Self> {
         let source = catalog.visible_source(platform, &Name { text: name.to_owned(), span: Span::default() })?;
-        Ok(Self { source: Arc::clone(source), catalog: Some(Arc::clone(catalog)), ends: Mutex::default() })
+        Ok(Self::new(platform, Arc::clone(source), Some(Arc::clone(catalog))))
     }
 
     /// A topic, with columns from the registry or from its last records.
     pub fn inferred(platform: &dyn Platform, topic: &str, partitions: i32) -> Result<Self> {
         let source = inference::of_sample(platform, topic, topic, partitions, Mapping::Documents)?;
-        Ok(Self { source: Arc::new(source), catalog: None, ends: Mutex::default() })
+        Ok(Self::new(platform, Arc::new(source), None))
+    }
+
+    fn new(platform: &dyn Platform, source: Arc<Source>, catalog: Option<Arc<Catalog>>) -> Self {
+        Self { source, catalog, ends: Mutex::default(), began_ms: platform.services().environment.now_ms() }
     }
 
     /// Its source.
@@ -140,6 +146,11 @@ impl Relation {
         let restrictions = if self.is_table() { &[] } else { restrictions };
         let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
         ranges(platform, &self.source, &Conditions::of_restrictions(restrictions, &self.source), &mut ends)
+    }
+
+    /// Starts to fetch some of those ranges.
+    pub fn reader<'a>(&'a self, platform: &'a dyn Platform, ranges: Ranges) -> Result<RangeReader<'a>> {
+        RangeReader::new(platform, &self.source, ranges, self.began_ms)
     }
 
     /// A decoder for the columns at some distinct positions.

@@ -12,7 +12,7 @@ use highwater_streams_engine::{RawRecord, Stats};
 
 use super::conditions::Conditions;
 use super::lookup::look_up;
-use super::ranges::{RangeReader, Ranges, ranges};
+use super::ranges::{RangeReader, ranges};
 use super::{Execution, Flow, Held, MORE, QUERY_ID, ROW_BYTES, Sink, each, identity};
 use crate::observer::Stage;
 use crate::records::{Reader, RecordError};
@@ -41,17 +41,19 @@ impl Execution<'_> {
         }
 
         let reader = Reader::new(source, columns, false, &self.platform.services().registry)?;
+        let began_ms = self.platform.services().environment.now_ms();
         let ranges = ranges(self.platform, source, &conditions, &mut BTreeMap::new())?;
+        let fetcher = RangeReader::new(self.platform, source, ranges, began_ms)?;
         let mut emit = |partition, record: RawRecord| match reader.read(partition, &record) {
             Ok(decoded) => decoded.row.map_or(MORE, &mut *sink),
             Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),
         };
         if source.kind == SourceKind::Stream {
-            return self.read(&source.topic, ranges, &mut emit);
+            return self.read(fetcher, &mut emit);
         }
 
         let mut last = LastRecords { by_key: HashMap::new(), held: self.memory.hold() };
-        _ = self.read(&source.topic, ranges, &mut |partition, record| match reader.key(record.key.as_deref()) {
+        _ = self.read(fetcher, &mut |partition, record| match reader.key(record.key.as_deref()) {
             Ok(key) if key.iter().all(is_null) || !conditions.admit_key(&key) => MORE,
             Ok(key) => last.add(identity(&key), partition, record).and(MORE),
             Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),
@@ -62,8 +64,7 @@ impl Execution<'_> {
         each(records, |(partition, record)| emit(partition, record))
     }
 
-    fn read(&self, topic: &str, ranges: Ranges, visit: &mut dyn FnMut(i32, RawRecord) -> Flow) -> Flow {
-        let mut reader = RangeReader::new(self.platform, topic, ranges)?;
+    fn read(&self, mut reader: RangeReader<'_>, visit: &mut dyn FnMut(i32, RawRecord) -> Flow) -> Flow {
         while !reader.has_ended() {
             self.progress.set(reader.progress());
             self.report_progress()?;

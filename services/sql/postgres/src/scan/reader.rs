@@ -15,7 +15,7 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::prelude::SessionConfig;
 use futures::{Stream, TryStreamExt as _, stream};
-use highwater_sql_engine::{Decoder, Observer, Platform, RangeReader, Ranges};
+use highwater_sql_engine::{Decoder, Observer, Platform, Ranges};
 use highwater_sql_expr::json::Cell;
 use highwater_streams_engine::RawRecord;
 use tokio::sync::mpsc;
@@ -138,10 +138,11 @@ impl Reader {
         let positions = positions_of(&self.scan.columns);
         let decoder = relation.decoder(&*platform, &positions, &self.scan.restrictions, &readers.observer)?;
 
-        let mut fetcher = RangeReader::new(&*platform, &source.topic, self.scan.ranges.clone())?;
+        let mut fetcher = relation.reader(&*platform, self.scan.ranges.clone())?;
         while !fetcher.has_ended() && !self.output.is_closed() {
-            let (done_before, _) = fetcher.progress();
+            let (done_before, total_before) = fetcher.progress();
             let fetched = fetcher.poll().inspect_err(|error| audit(&*platform, &source.name, error))?;
+            readers.total.fetch_add(fetcher.progress().1 - total_before, Ordering::Relaxed);
             readers.done.fetch_add(fetcher.progress().0 - done_before, Ordering::Relaxed);
 
             match fetched {
