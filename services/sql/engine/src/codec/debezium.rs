@@ -1,5 +1,7 @@
 //! Debezium's change events as the rows of a table. Only `after` and `op` are read, since the key names the row.
 
+use std::ops::Range;
+
 use highwater_serdes::SerdeError;
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::Type;
@@ -8,6 +10,9 @@ use highwater_sql_syntax::ast::Role;
 use super::{Result, columns_to_read};
 use crate::Source;
 use crate::source::{Column, Format};
+
+/// From the year 10001 to below PostgreSQL's `infinity`. Microseconds since 1978 end up here if no schema names the unit.
+const IMPLAUSIBLE_MS: Range<u64> = 253_433_923_200_000..9_000_000_000_000_000;
 
 /// The source whose values are the events of `table`, with the value columns at the positions `used`.
 pub(crate) fn events_of(table: &Source, used: &[usize]) -> Source {
@@ -29,6 +34,14 @@ pub(crate) fn row_after(mut event: Vec<Value>, width: usize) -> Result<Option<Ve
         ("d", _) => Ok(None),
         ("c" | "r" | "u", Some(Value::Struct(mut columns))) => {
             columns.truncate(width);
+            if columns
+                .iter()
+                .any(|column| matches!(column, Value::Timestamp(ms) if IMPLAUSIBLE_MS.contains(&ms.unsigned_abs())))
+            {
+                return Err(SerdeError::new(
+                    "a timestamp seems to be in microseconds: declare it as BIGINT, or write events with schemas",
+                ));
+            }
             Ok(Some(columns))
         }
         _ => Err(SerdeError::new(format!("the change event with op '{operation:.20}' has no row"))),

@@ -52,3 +52,9 @@ CREATE TABLE bad WITH (value_format='debezium_json') AS SELECT * FROM users;
 -->                ^^^
 CREATE STREAM bad (id INT) WITH (kafka_topic='items', value_format='debezium_json');
 --> error: Debezium's formats are for the values of a table; a stream declares the fields of the events
+-- Without a schema, nothing says that a timestamp is in microseconds.
+CREATE TABLE times (id INT PRIMARY KEY, made TIMESTAMP) WITH (kafka_topic='items', value_format='debezium_json');
+INSERT INTO raw VALUES ('{"id":5}', '{"after":{"made":1792800000000000},"op":"c"}');
+SELECT made FROM times WHERE id = 5;
+--> MADE
+--> warning: 1 records could not be read, and were skipped. The first: offset 6 of items-0: the value: a timestamp seems to be in microseconds: declare it as BIGINT, or write events with schemas
