@@ -101,14 +101,17 @@ impl Wire {
 
     fn read_chunk(&mut self) -> io::Result<()> {
         let mut chunk = [0; 16 << 10];
-        let len = match &mut self.tls {
-            Some(tls) => rustls::Stream::new(tls, &mut self.socket).read(&mut chunk)?,
-            None => self.socket.read(&mut chunk)?,
+        let outcome = match &mut self.tls {
+            Some(tls) => rustls::Stream::new(tls, &mut self.socket).read(&mut chunk),
+            None => self.socket.read(&mut chunk),
         };
-        if len == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+        match outcome {
+            Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(len) => self.input.extend(&chunk[..len]),
+            // Linux interrupts a read with a timeout when a stopped process continues.
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
         }
-        self.input.extend(&chunk[..len]);
         Ok(())
     }
 
