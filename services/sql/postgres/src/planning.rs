@@ -123,6 +123,7 @@ impl Query {
                 (plan, _) = bind(&self.statement, Binder::new(&self.environment, None, &constants))?;
             }
 
+            limits::check_inlining(&plan)?;
             let plan = guards::guard_totals(plan)?;
             let plan = guards::guard_filters(self.environment.state.optimize(&plan)?)?;
             Cursor::new(&self.environment.context, self.environment.state, plan)
