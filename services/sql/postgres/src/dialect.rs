@@ -8,7 +8,6 @@
 
 pub(crate) mod arithmetic;
 pub(crate) mod casts;
-pub(crate) mod forward_only;
 pub(crate) mod lists;
 pub(crate) mod math;
 pub(crate) mod moving_sum;

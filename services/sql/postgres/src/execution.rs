@@ -10,6 +10,7 @@
 mod joins;
 mod memory;
 mod spill;
+pub(crate) mod windows;
 mod worker;
 
 use std::sync::Arc;
@@ -27,8 +28,9 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use self::joins::JoinRule;
 use self::memory::Memory;
 use self::spill::Spills;
-pub(crate) use self::worker::spawn;
-use self::worker::{StopSignal, Worker};
+use self::windows::WindowRule;
+use self::worker::Worker;
+pub(crate) use self::worker::{check_stop, spawn};
 use crate::error::contain;
 use crate::scan::Readers;
 use crate::{Context, Result, SqlState};
@@ -107,21 +109,22 @@ impl Cursor {
         options.optimizer.enable_join_dynamic_filter_pushdown = false;
         options.execution.sort_spill_reservation_bytes = self.context.limits.memory_bytes / MERGE_DIVISOR;
 
-        let signal = StopSignal::default();
+        let resources = self.resources()?;
         let mut rules = self.state.physical_optimizers().to_vec();
         if self.attempt > 0 {
-            rules.insert(0, Arc::new(JoinRule::Merge(signal.clone())));
+            rules.insert(0, Arc::new(JoinRule::Merge));
         }
-        rules.push(Arc::new(JoinRule::Interrupt(signal.clone())));
+        rules.push(Arc::new(JoinRule::Interrupt));
+        rules.push(Arc::new(WindowRule(Arc::clone(&resources.memory_pool))));
 
         let state = SessionStateBuilder::new_from_existing(self.state.clone())
             .with_config(config)
-            .with_runtime_env(self.resources()?)
+            .with_runtime_env(resources)
             .with_physical_optimizer_rules(rules)
             .build();
         // Planning blocks on the brokers, which is not allowed inside a runtime.
         let plan = futures::executor::block_on(state.query_planner().create_physical_plan(&self.plan, &state))?;
-        Worker::start(plan, state.task_ctx(), signal)
+        Worker::start(plan, state.task_ctx())
     }
 
     /// DataFusion copies a constant to each row of a batch, without asking for the memory.

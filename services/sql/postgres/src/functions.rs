@@ -43,6 +43,7 @@ use self::scalar::{Arguments, Returns, Scalar};
 use self::signature::Signature;
 pub(crate) use self::syntax::{complete_trim, rewrite};
 pub(crate) use self::text_format::quote_ident;
+pub(crate) use self::value::check_size;
 use crate::types::PgType;
 use crate::{Context, Result, SqlState};
 

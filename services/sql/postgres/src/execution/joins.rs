@@ -18,7 +18,7 @@ use datafusion::physical_plan::joins::{
 };
 use datafusion::physical_plan::{ColumnarValue, ExecutionPlan, PhysicalExpr};
 
-use super::worker::StopSignal;
+use super::check_stop;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -26,31 +26,30 @@ type Plan = Arc<dyn ExecutionPlan>;
 pub(super) enum JoinRule {
     /// Replaces hash joins with merge joins, which spill. DataFusion chooses those only for several threads. This must
     /// be the first rule, since later ones add the sorts.
-    Merge(StopSignal),
+    Merge,
     /// DataFusion yields only in scans, and a join can work for hours on a few of their batches. With this rule a join
     /// yields between its own batches, and its filter checks the signal, in case that it rejects all pairs.
-    Interrupt(StopSignal),
+    Interrupt,
 }
 
 /// A join's filter that fails after the signal.
 #[derive(Debug)]
 struct Interruptible {
     test: Arc<dyn PhysicalExpr>,
-    signal: StopSignal,
 }
 
 impl PhysicalOptimizerRule for JoinRule {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
         match self {
-            Self::Merge(signal) => plan.transform_up(|plan| merge(plan, signal)).data(),
-            Self::Interrupt(signal) => plan.transform_up(|plan| interrupt(plan, signal)).data(),
+            Self::Merge => plan.transform_up(merge).data(),
+            Self::Interrupt => plan.transform_up(interrupt).data(),
         }
     }
 
     fn name(&self) -> &str {
         match self {
-            Self::Merge(_) => "MergeJoins",
-            Self::Interrupt(_) => "InterruptJoins",
+            Self::Merge => "MergeJoins",
+            Self::Interrupt => "InterruptJoins",
         }
     }
 
@@ -60,9 +59,9 @@ impl PhysicalOptimizerRule for JoinRule {
 }
 
 impl Interruptible {
-    fn wrap(filter: Option<&JoinFilter>, signal: &StopSignal) -> Option<JoinFilter> {
+    fn wrap(filter: Option<&JoinFilter>) -> Option<JoinFilter> {
         let filter = filter?;
-        let test = Self { test: Arc::clone(filter.expression()), signal: signal.clone() };
+        let test = Self { test: Arc::clone(filter.expression()) };
         Some(JoinFilter::new(Arc::new(test), filter.column_indices().to_vec(), Arc::clone(filter.schema())))
     }
 }
@@ -73,7 +72,7 @@ impl PhysicalExpr for Interruptible {
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
-        self.signal.check()?;
+        check_stop()?;
         self.test.evaluate(batch)
     }
 
@@ -82,7 +81,7 @@ impl PhysicalExpr for Interruptible {
     }
 
     fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn PhysicalExpr>>) -> Result<Arc<dyn PhysicalExpr>> {
-        Ok(Arc::new(Self { test: children.remove(0), signal: self.signal.clone() }))
+        Ok(Arc::new(Self { test: children.remove(0) }))
     }
 
     fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -110,7 +109,7 @@ impl Hash for Interruptible {
     }
 }
 
-fn merge(plan: Plan, signal: &StopSignal) -> Result<Transformed<Plan>> {
+fn merge(plan: Plan) -> Result<Transformed<Plan>> {
     // Only the hash join treats NULL as `NOT IN` needs it.
     let Some(join) = plan.downcast_ref::<HashJoinExec>().filter(|join| !join.null_aware) else {
         return Ok(Transformed::no(plan));
@@ -119,7 +118,7 @@ fn merge(plan: Plan, signal: &StopSignal) -> Result<Transformed<Plan>> {
         Arc::clone(join.left()),
         Arc::clone(join.right()),
         join.on().to_vec(),
-        Interruptible::wrap(join.filter(), signal),
+        Interruptible::wrap(join.filter()),
         *join.join_type(),
         vec![SortOptions::default(); join.on().len()],
         join.null_equality(),
@@ -127,15 +126,15 @@ fn merge(plan: Plan, signal: &StopSignal) -> Result<Transformed<Plan>> {
     Ok(Transformed::yes(Arc::new(merging)))
 }
 
-fn interrupt(mut plan: Plan, signal: &StopSignal) -> Result<Transformed<Plan>> {
+fn interrupt(mut plan: Plan) -> Result<Transformed<Plan>> {
     if plan.children().len() < 2 {
         return Ok(Transformed::no(plan));
     }
 
     if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
-        plan = join.builder().with_filter(Interruptible::wrap(join.filter(), signal)).build_exec()?;
+        plan = join.builder().with_filter(Interruptible::wrap(join.filter())).build_exec()?;
     } else if let Some(join) = plan.downcast_ref::<NestedLoopJoinExec>() {
-        let filter = Interruptible::wrap(join.filter(), signal);
+        let filter = Interruptible::wrap(join.filter());
         plan = Arc::new(NestedLoopJoinExecBuilder::from(join).with_filter(filter).build()?);
     }
     Ok(Transformed::yes(Arc::new(CooperativeExec::new(plan))))

@@ -71,7 +71,7 @@ impl Spill {
         let limit = self.quota.limits.spill_bytes;
         if used > limit {
             let advice = "narrow it with WHERE or LIMIT, or raise highwater.query.spill.bytes";
-            let message = format_args!("the query needs to spill more than {} MiB: {advice}", limit >> 20);
+            let message = format_args!("the query needs to spill more than {limit} bytes: {advice}");
             return Err(SqlState::CONFIGURATION_LIMIT_EXCEEDED.error(message));
         }
         if used % CHECK_BYTES < added {

@@ -1,5 +1,6 @@
 //! The thread that runs the operators of one statement. It is at most one batch ahead of its reader.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
@@ -21,6 +22,11 @@ const STACK_BYTES: usize = 64 << 20;
 /// How long the thread waits for its operators before it looks at its signal.
 const SIGNAL_INTERVAL: Duration = Duration::from_millis(20);
 
+thread_local! {
+    /// The signal of the worker on this thread. DataFusion passes no context to functions.
+    static SIGNAL: RefCell<StopSignal> = RefCell::default();
+}
+
 /// Dropping it waits for the end of the thread, and so for the release of the operators' memory and files.
 pub(super) struct Worker {
     /// Dropped first, since the thread may be waiting to send.
@@ -29,8 +35,8 @@ pub(super) struct Worker {
 }
 
 /// Tells a worker to end.
-#[derive(Clone, Debug, Default)]
-pub(super) struct StopSignal(Arc<AtomicBool>);
+#[derive(Clone, Default)]
+struct StopSignal(Arc<AtomicBool>);
 
 struct Thread {
     handle: Option<JoinHandle<()>>,
@@ -38,11 +44,13 @@ struct Thread {
 }
 
 impl Worker {
-    pub fn start(plan: Arc<dyn ExecutionPlan>, context: Arc<TaskContext>, signal: StopSignal) -> Result<Self> {
+    pub fn start(plan: Arc<dyn ExecutionPlan>, context: Arc<TaskContext>) -> Result<Self> {
         let (output, batches) = mpsc::sync_channel(0);
+        let signal = StopSignal::default();
         let shared = signal.clone();
         let handle = spawn("operators", move || {
-            if let Err(error) = contain(|| run(plan, context, &shared, &output)) {
+            SIGNAL.set(shared);
+            if let Err(error) = contain(|| run(plan, context, &output)) {
                 _ = output.send(Err(error));
             }
         })?;
@@ -58,16 +66,6 @@ impl Worker {
     }
 }
 
-impl StopSignal {
-    /// Fails once the worker is to end.
-    pub fn check(&self) -> Result<()> {
-        if self.0.load(Ordering::Relaxed) {
-            return Err(SqlState::QUERY_CANCELED.error("the statement has ended"));
-        }
-        Ok(())
-    }
-}
-
 impl Drop for Thread {
     fn drop(&mut self) {
         self.signal.0.store(true, Ordering::Relaxed);
@@ -75,6 +73,14 @@ impl Drop for Thread {
             _ = handle.join();
         }
     }
+}
+
+/// Fails once the statement whose operators run on this thread is to end.
+pub(crate) fn check_stop() -> Result<()> {
+    if SIGNAL.with_borrow(|signal| signal.0.load(Ordering::Relaxed)) {
+        return Err(SqlState::QUERY_CANCELED.error("the statement has ended"));
+    }
+    Ok(())
 }
 
 /// Starts a thread for a part of a statement.
@@ -86,14 +92,13 @@ pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<
 fn run(
     plan: Arc<dyn ExecutionPlan>,
     context: Arc<TaskContext>,
-    signal: &StopSignal,
     output: &SyncSender<Result<RecordBatch>>,
 ) -> Result<()> {
     let runtime = Builder::new_current_thread().enable_time().event_interval(1).build();
     runtime.map_err(|error| SqlState::INSUFFICIENT_RESOURCES.error(error))?.block_on(async {
         let mut batches = execute_stream(plan, context)?;
         loop {
-            signal.check()?;
+            check_stop()?;
             let Ok(next) = tokio::time::timeout(SIGNAL_INTERVAL, batches.try_next()).await else { continue };
             let Some(batch) = next? else { return Ok(()) };
             if batch.num_rows() > 0 && output.send(Ok(batch)).is_err() {

@@ -16,6 +16,7 @@ use super::pattern::PatternCache;
 use super::scalar::Call;
 use super::value::{self, Value, check_size};
 use crate::Result;
+use crate::execution::check_stop;
 use crate::types::{Datum, PgType};
 
 /// Computes the result for one row.
@@ -53,6 +54,7 @@ impl Evaluator {
 
         let mut values = Vec::with_capacity(call.rows);
         for index in 0..call.rows {
+            check_stop()?;
             row.index = index;
             let is_null = skips_nulls && (0..row.len()).any(|position| row.is_null(position));
             let value = if is_null { Value::Null } else { (self.compute)(&row)? };

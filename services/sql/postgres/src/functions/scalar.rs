@@ -12,6 +12,7 @@ use datafusion::logical_expr::{
 };
 
 use super::value::check_size;
+use crate::execution::check_stop;
 use crate::{Result, SqlState};
 
 type Coercion = dyn Fn(&[DataType]) -> Option<Vec<DataType>> + Send + Sync;
@@ -126,6 +127,7 @@ impl ScalarUDFImpl for Scalar {
     }
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> DataFusionResult<ColumnarValue> {
+        check_stop()?;
         let constant = arguments.args.iter().all(|value| matches!(value, ColumnarValue::Scalar(_)));
         let rows = if constant { 1 } else { arguments.number_rows };
         let copies = if self.expands_constants { rows } else { 1 };

@@ -128,7 +128,7 @@ impl<T: Into<Self>> From<Option<T>> for Value<'_> {
 }
 
 /// Fails if a function may not allocate this much.
-pub(super) fn check_size(bytes: usize) -> Result<()> {
+pub(crate) fn check_size(bytes: usize) -> Result<()> {
     if bytes > BATCH_BYTES_MAX {
         let limit = BATCH_BYTES_MAX >> 20;
         return Err(

@@ -13,7 +13,8 @@ use super::binder::{Binder, Deferred, evaluate};
 use super::calls::undefined_function;
 use crate::dialect::numeric::{Digits, PRECISION_MAX};
 use crate::dialect::summaries::{self, OrderedSet};
-use crate::dialect::{Type, Typed, casts, forward_only, lists, moving_sum, unsupported};
+use crate::dialect::{Type, Typed, casts, lists, moving_sum, unsupported};
+use crate::execution::windows::arrays;
 use crate::{Result, SqlState};
 
 /// The digits that DataFusion adds to a decimal for its sum. It does not check a sum for overflow.
@@ -63,10 +64,6 @@ pub(crate) fn is_aggregate(name: &str) -> bool {
     [&GENERAL[..], &DEVIATIONS, &REGRESSIONS, &ORDERED_SETS].iter().any(|names| names.contains(&name))
 }
 
-fn depends_on_order(name: &str) -> bool {
-    matches!(name, "array_agg" | "string_agg")
-}
-
 impl Binder<'_> {
     pub fn aggregate_call(
         &mut self,
@@ -88,7 +85,7 @@ impl Binder<'_> {
             [FunctionArgumentClause::OrderBy(order)] => self.sort_keys(order, None)?,
             _ => return Err(unsupported(call)),
         };
-        if depends_on_order(name) {
+        if matches!(name, "array_agg" | "string_agg") {
             rows.order = order;
         }
 
@@ -266,7 +263,10 @@ impl Binder<'_> {
                 Err(unsupported("an aggregate over a window that needs distinct or sorted values"))
             }
             Some(window) => {
-                let function = if depends_on_order(name) { forward_only::function(function) } else { function };
+                let function = match ty.element() {
+                    Some(element) if name == "array_agg" => arrays::function(element.data),
+                    _ => function,
+                };
                 let params = WindowFunctionParams { args, filter, ..window };
                 let call = WindowFunction { fun: function.into(), params };
                 // The optimiser takes a running aggregate for sorted, and overlooks that it starts with NULLs.

@@ -6,7 +6,8 @@ use highwater_sql_postgres::{SqlState, parse};
 use crate::{Fixture, rows_of};
 
 /// Each needs more than the memory of [`large`], and has this result.
-const SPILLING: [(&str, &str); 4] = [
+const SPILLING: [(&str, &str); 5] = [
+    ("select count(m) from (select max(text) over (partition by left(text, 3)) m from t) s", "20000"),
     ("select max(r) from (select rank() over (order by text desc) r from t) s", "20000"),
     ("select count(*) from (select text from t group by text having count(*) = 1) s", "20000"),
     ("select count(*) from t a join t b on a.text = b.text", "20000"),
@@ -52,6 +53,29 @@ fn a_statement_fails_at_its_spill_limit_and_closes_its_files() {
 }
 
 #[test]
+fn window_functions_stay_within_the_memory_limit() {
+    let fixture = large();
+    for call in [
+        "max(text) over ()",
+        "lead(text, 100000) over ()",
+        "array_agg(rowoffset) over ()",
+        "string_agg(text, ',') over (rows unbounded preceding)",
+    ] {
+        let error = fixture.run(&format!("select count(w) from (select {call} w from t) s")).unwrap_err();
+        assert_eq!(error.state, SqlState::OUT_OF_MEMORY, "{call}: {error}");
+    }
+}
+
+#[test]
+fn a_partition_of_a_window_may_continue_in_the_next_batches() {
+    let fixture = Fixture::new("STREAM t (n INT)");
+    for size in [3, 8192, 12_288, 24_576] {
+        let counts = format!("select count(*) over (partition by n / {size}) c from generate_series(0, 24575) s(n)");
+        fixture.check(&format!("select min(c), max(c), count(*) from ({counts}) s"), &format!("{size}|{size}|24576"));
+    }
+}
+
+#[test]
 fn endless_work_can_be_cancelled() {
     let fixture = Fixture::new("STREAM t (n INT)");
     for number in 0..1000 {
@@ -63,6 +87,7 @@ fn endless_work_can_be_cancelled() {
         "select a.n from t a, t b, t c, t d where a.n + b.n + c.n + d.n < 0",
         "select max(a) from generate_series(1, 1000000) a(a), generate_series(1, 1000000) b(b) where a + b < 0",
         "select max(n) from generate_series(1, 1000000000000) s(n)",
+        "select count(*) from generate_series(1, 9000) s(n) where -n = any(array(select a.n from t a, t b limit 90000))",
         "with recursive r as (select 1 as n union all select n from r) select count(*) from r",
     ] {
         let cancelled = SqlState::QUERY_CANCELED.error("cancelled");
@@ -116,6 +141,23 @@ fn a_statement_of_a_thousand_levels_is_rejected() {
 
     let nested_type = format!("select 1::{}int", "array<".repeat(5000));
     assert_eq!(parse(&nested_type).unwrap_err().state, SqlState::SYNTAX_ERROR);
+}
+
+#[test]
+fn a_condition_does_not_multiply_in_a_chain_of_subqueries() {
+    let fixture = Fixture::new("STREAM t (n INT)");
+    fixture.produce(0, 0, "", r#"{"n":1}"#);
+    let chain = |levels, rest| {
+        let level = "select case when n > 1 then n - 1 else n + 1 end n from (";
+        format!("select n from ({}select n from t{}) s", level.repeat(levels), format!(") s{rest}").repeat(levels))
+    };
+
+    for rest in ["", " group by 1"] {
+        fixture.check(&format!("{} order by n", chain(20, rest)), "1");
+        fixture.check(&format!("{} where n > 0", chain(4, rest)), "1");
+        let error = fixture.run(&format!("{} where n > 0", chain(20, rest))).unwrap_err();
+        assert_eq!(error.state, SqlState::STATEMENT_TOO_COMPLEX, "{error}");
+    }
 }
 
 #[test]
