@@ -5,7 +5,7 @@
 #   connect_python     builds the programs and prepares Python; sets PYTHON. An argument replaces requirements.txt
 #   servers_python     the same without the build
 #   need_java_connect  Java's Connect and Debezium; sets CONNECT_CLASSPATH and DEBEZIUM
-#   need_postgres, need_pgbouncer, need_mariadb, need_minio
+#   need_postgres, need_pgbouncer, need_mariadb, need_mysql, need_minio, need_opensearch, need_mongodb
 
 DEBEZIUM_VERSION=3.7.1.Final
 
@@ -30,7 +30,7 @@ servers_python() {
 
 need_java_connect() {
   local home
-  home=$(cached "connect-java-$DEBEZIUM_VERSION" "$SUPPORT/connect/pom.xml")
+  home=$(cached "connect-java-$DEBEZIUM_VERSION" <(cat "$SUPPORT"/connect/*pom.xml))
   export CONNECT_CLASSPATH="$home/libs/*" DEBEZIUM=$home/plugins/debezium-connector-postgres
   [ ! -e "$home/.complete" ] || return 0
   need mvn maven
@@ -39,6 +39,8 @@ need_java_connect() {
   mvn -q -B -f "$SUPPORT/connect/pom.xml" dependency:copy -DoutputDirectory="$home" \
     -Dartifact="io.debezium:debezium-connector-postgres:$DEBEZIUM_VERSION:tar.gz:plugin" >&2
   tar -xzf "$home"/debezium-*.tar.gz -C "$home/plugins"
+  mvn -q -B -f "$SUPPORT/connect/binlog-pom.xml" dependency:copy-dependencies -Ddebezium.version="$DEBEZIUM_VERSION" \
+    -DoutputDirectory="$home/plugins/debezium-connector-binlog" >&2
   touch "$home/.complete"
 }
 
@@ -59,9 +61,19 @@ need_mariadb() {
   need my_print_defaults mariadb-client-core
 }
 
-need_minio() {
-  export MINIO=${MINIO:-$(command -v minio || echo "$CACHE/minio/bin/minio")}
-  [ ! -x "$MINIO" ] || return 0
-  command -v micromamba > /dev/null || { echo "install MinIO or micromamba, or set MINIO to the program" >&2; return 1; }
-  micromamba create -q -y -p "$CACHE/minio" -c conda-forge minio-server >&2
+# need_from_conda VARIABLE PROGRAM PACKAGE: sets the variable to the program, unless it names one already.
+need_from_conda() {
+  export "$1=${!1:-$CACHE/$3/bin/$2}"
+  [ ! -x "${!1}" ] || return 0
+  command -v micromamba > /dev/null || { echo "install micromamba, or set $1 to the program $2" >&2; return 1; }
+  micromamba create -q -y -p "$CACHE/$3" -c conda-forge "$3" >&2
 }
+
+need_minio() {
+  MINIO=${MINIO:-$(command -v minio || true)}
+  need_from_conda MINIO minio minio-server
+}
+
+need_mysql() { need_from_conda MYSQLD mysqld mysql-server; }
+need_opensearch() { need_from_conda OPENSEARCH opensearch opensearch; }
+need_mongodb() { need_from_conda MONGOD mongod mongodb; }
