@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-use zstd::zstd_safe::{CCtx, CParameter, DCtx};
+use zstd::zstd_safe::{CCtx, CParameter, DCtx, find_frame_compressed_size};
 
 use super::record::Fault;
 use super::{BatchError, BatchHeader, crc32c};
@@ -108,11 +108,32 @@ pub(super) fn decompressor<'a>(
         Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(bytes)),
         Compression::Snappy => Box::new(SnappyReader::new(bytes, limit)),
         Compression::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(bytes)),
+        Compression::Zstd if has_legacy_frame(bytes) => Box::new(LegacyZstd),
         Compression::Zstd => {
             Box::new(zstd::stream::read::Decoder::with_context(bytes, context.get_or_insert_with(DCtx::create)))
         }
     };
     Box::new(BufReader::with_capacity(BUFFER_BYTES, Limited { reader, left: limit }))
+}
+
+/// Whether a frame is of zstd 0.1 to 0.7, which consumers may be unable to read. The library has those decoders only
+/// because a dependency of Connect turns them on for the whole workspace.
+fn has_legacy_frame(mut frames: &[u8]) -> bool {
+    while !matches!(frames, [0xfd, 0x2f, 0xb5, 0x1e, ..] | [0x22..=0x27, 0xb5, 0x2f, 0xfd, ..]) {
+        // The decoder reports a malformed frame, and reads nothing after it.
+        let Ok(len @ 1..) = find_frame_compressed_size(frames) else { return false };
+        frames = frames.get(len..).unwrap_or_default();
+    }
+    true
+}
+
+/// Fails every read.
+struct LegacyZstd;
+
+impl Read for LegacyZstd {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(io::Error::new(io::ErrorKind::InvalidData, "a frame is older than zstd 0.8"))
+    }
 }
 
 /// Passes on at most `left` bytes; one more is an error, not an end.
@@ -324,4 +345,21 @@ pub(super) fn seal(batch: &mut [u8], mut header: BatchHeader) {
     let (front, records) = batch.split_at_mut(BatchHeader::LEN);
     header.crc = crc32c(&[&header.to_bytes()[BatchHeader::CHECKSUMMED_FROM..], records]);
     front.copy_from_slice(&header.to_bytes());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_legacy_frame_of_zstd_is_rejected() {
+        let legacy = [0x27, 0xb5, 0x2f, 0xfd, 0, 0, 0x40, 0, 1, b'x', 0xc0, 0, 0];
+        let current = zstd::bulk::compress(b"x", 1).unwrap();
+        let read = |bytes: &[u8]| decompressor(&mut None, Compression::Zstd, bytes, 9).read_to_end(&mut Vec::new());
+
+        assert_eq!(zstd::decode_all(&legacy[..]).unwrap(), b"x", "without these decoders, the check can go");
+        assert_eq!(read(&current.repeat(2)).unwrap(), 2);
+        assert!(read(&legacy).is_err());
+        assert!(read(&[&current[..], &legacy].concat()).is_err());
+    }
 }
