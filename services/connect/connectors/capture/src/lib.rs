@@ -1,1 +1,21 @@
 //! What the connectors for change data capture share: Debezium's envelopes, filters and snapshots.
+//!
+//! Deliberately absent: SQL and connections to databases, which each connector has for its own.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod batch;
+mod collection;
+mod common;
+pub mod envelope;
+mod filter;
+pub mod hints;
+pub mod keys;
+pub mod progress;
+pub mod types;
+
+pub use self::batch::Batch;
+pub use self::collection::Collection;
+pub use self::common::Common;
+pub use self::envelope::{Envelopes, now_ns};
+pub use self::filter::{Filter, patterns};

@@ -117,7 +117,7 @@ pub async fn tables(connection: &mut Connection, settings: &Settings, scope: Sco
     };
 
     let rows = connection.query(&sql).await?;
-    rows.iter().filter(|row| settings.captures(row.text(1), row.text(2))).map(listed).collect()
+    rows.iter().filter(|row| settings.common.captures(row.text(1), row.text(2))).map(listed).collect()
 }
 
 /// The OIDs of those of `tables` that have more than `bytes`, with their partitions, in ascending order.
@@ -164,7 +164,7 @@ pub async fn unlogged(connection: &mut Connection, settings: &Settings) -> Resul
         (name, problem.with_remedy("Use ALTER TABLE ... SET LOGGED, or leave it out."))
     };
     let rows = connection.query(sql).await?;
-    Ok(rows.iter().filter(|row| settings.captures(row.text(0), row.text(1))).map(problem).collect())
+    Ok(rows.iter().filter(|row| settings.common.captures(row.text(0), row.text(1))).map(problem).collect())
 }
 
 /// Whether one of `tables` was truncated or rewritten after the transaction's view was taken, and so looks empty in it.

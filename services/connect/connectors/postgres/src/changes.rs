@@ -9,11 +9,12 @@ use std::collections::BTreeMap;
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Data, Header, Record, Result};
+use highwater_connect_capture::envelope::{Counts, new_key_header, now_ns, old_key_header, tombstone};
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
 use crate::connection::malformed;
-use crate::envelope::{Counts, Provenance, now_ns};
+use crate::envelope::{Provenance, transaction_id};
 use crate::pgoutput::{Begin, Cell, Change, Lsn};
 use crate::snapshot::{Order, Progress};
 use crate::table::Table;
@@ -103,12 +104,12 @@ impl<'w> Writer<'w> {
             (true, true) if table.changes_key(old, &new) => {
                 let (key, _) = table.new_row(&new)?;
                 let (old_key, _) = table.old_row(old)?;
-                self.delete(table, old, Some(Header { key: "__debezium.newkey".to_owned(), data: key }))?;
+                self.delete(table, old, Some(new_key_header(key)))?;
 
                 // A repeated snapshot may not have sent the old row yet.
                 let is_known = self.snapshot_of(table).is_none_or(|(progress, _)| !progress.is_repeat);
                 let created = self.create(table, &new, is_known).await?;
-                created.headers.push(Header { key: "__debezium.oldkey".to_owned(), data: old_key });
+                created.headers.push(old_key_header(old_key));
             }
             (true, true) => {
                 let (key, after) = table.new_row(&new)?;
@@ -166,26 +167,19 @@ impl<'w> Writer<'w> {
 
     /// Whether `skipped.operations` drops a change, which is then counted.
     fn skips(&self, op: &str) -> bool {
-        let is_skipped = self.shared.settings.skips(op);
-        if is_skipped {
-            let reason =
-                if op == "t" { "truncations, by skipped.operations" } else { "changes, by skipped.operations" };
-            self.shared.context.warnings.skip(1, reason);
-        }
-        is_skipped
+        self.shared.settings.common.skip_counted(op, &self.shared.context.warnings)
     }
 
     fn delete(&mut self, table: &Table, old: &[Cell], header: Option<Header>) -> Result<()> {
         let (key, before) = table.old_row(old)?;
-        let has_tombstones = self.shared.settings.has_tombstones && table.has_key(old);
+        let has_tombstones = self.shared.settings.common.has_tombstones && table.has_key(old);
         let deleted = self.push(table, "d", key, [before, Value::Null]);
         deleted.headers.extend(table.key_headers(old));
         deleted.headers.extend(header);
 
         if has_tombstones {
-            let tombstone = Record::new(table.topic.clone(), deleted.key.clone(), Data::NULL);
-            let headers = deleted.headers.clone();
-            self.out.push(Record { headers, ..tombstone });
+            let tombstone = tombstone(deleted);
+            self.out.push(tombstone);
         }
         Ok(())
     }
@@ -227,12 +221,12 @@ impl<'w> Writer<'w> {
 
     /// Returns the event's `transaction` block. BEGIN precedes the first event, so empty transactions leave no trace.
     fn count(&mut self, name: impl FnOnce() -> String) -> Value {
-        let transaction = self.transaction.as_mut().filter(|_| self.shared.settings.has_transactions);
+        let transaction = self.transaction.as_mut().filter(|_| self.shared.settings.common.has_transactions);
         let Some(Transaction { begin, counts, .. }) = transaction else { return Value::Null };
         if counts.total == 0 {
             self.out.push(self.shared.envelopes.transaction(begin, None));
         }
-        counts.add(begin, name())
+        counts.add(&transaction_id(begin), name())
     }
 
     fn provenance(&self) -> Provenance<'_> {
@@ -250,7 +244,7 @@ impl<'w> Writer<'w> {
     /// The snapshot, if it is in progress and has this table, and the transaction to judge by it.
     fn snapshot_of(&self, table: &Table) -> Option<(&'w Progress, Begin)> {
         let progress = self.progress.filter(|progress| {
-            progress.covers(table.relation.oid) && self.shared.settings.snapshot_tables.allows(&table.name())
+            progress.covers(table.relation.oid) && self.shared.settings.common.snapshot_tables.allows(&table.name())
         })?;
         Some((progress, self.transaction.as_ref()?.begin))
     }

@@ -48,7 +48,7 @@ pub async fn bypassed(connection: &mut Connection, settings: &Settings, captured
         format!("SELECT to_json({ANCESTORS} || (n.nspname || '.' || c.relname)) {FROM_TABLES} AND c.relispartition");
     for row in connection.query(&sql).await? {
         let family: Vec<String> = serde_json::from_str(row.text(0)).map_err(malformed)?;
-        let excluded = family.iter().find(|name| settings.excludes(name));
+        let excluded = family.iter().find(|name| settings.common.excludes(name));
         if let Some((excluded, other)) = excluded.zip(family.iter().find(|name| captured.contains(*name))) {
             let problem = Error::config(format_args!("{TABLES} has {excluded}, whose rows are captured as {other}"));
             return Ok(Some(problem.with_remedy("Exclude both or neither, or change publish.via.partition.root.")));

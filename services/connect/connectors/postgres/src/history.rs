@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_connect_api::{
     Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
 };
+use highwater_connect_capture::Filter;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::pgoutput::{Begin, Lsn};
-use crate::settings::Filter;
 use crate::shape::{Column, Partition, Shape};
 
 /// The most former names that a table remembers, of its own and of its columns.

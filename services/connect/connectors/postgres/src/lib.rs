@@ -3,7 +3,7 @@
 //! Invariants:
 //! * The committed offset alone determines the next record, also inside a transaction and inside the snapshot.
 //! * The slot is told only positions that are committed in the log.
-//! * A change is either contained in a row of the snapshot or sent as an event, never both: see `snapshot::progress`.
+//! * A change is either contained in a row of the snapshot or sent as an event, never both: see the shared `progress`.
 //! * A record's key and columns are those of its table as of the change: see `history`.
 //!
 //! Source: PostgreSQL's "Streaming Replication Protocol" and "Logical Replication Message Formats".
@@ -11,7 +11,6 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod batch;
 mod catalog;
 mod changes;
 mod connection;
@@ -81,11 +80,11 @@ impl Connector for PostgresConnector {
         Box::pin(async move {
             let OffsetChange::Source(offsets) = change else { return Ok(()) };
             let settings = Settings::new(&context.config, &context.access)?;
-            let own = settings.partition();
+            let own = settings.common.partition();
             for altered in offsets {
                 let Some(offset) = &altered.offset else { continue };
                 let partition = &altered.partition;
-                if History::owns(&settings.prefix, partition) {
+                if History::owns(&settings.common.prefix, partition) {
                     Entry::parse(offset)?;
                     continue;
                 }

@@ -178,7 +178,7 @@ pub async fn unpublished_operation(connection: &mut Connection, settings: &Setti
 
     let operations = [("c", "inserts"), ("u", "updates"), ("d", "deletes"), ("t", "truncations")];
     for (column, (code, changes)) in operations.into_iter().enumerate() {
-        if !settings.skips(code) && rows.iter().any(|row| !row.is_true(column)) {
+        if !settings.common.skips(code) && rows.iter().any(|row| !row.is_true(column)) {
             let problem = Error::config(format_args!("publication {name} does not publish {changes}"));
             return Ok(Some(problem.with_remedy("Add them to its option publish, or to skipped.operations.")));
         }
@@ -213,7 +213,7 @@ async fn create(connection: &mut Connection, settings: &Settings, is_first: bool
 /// Unlists the tables that are not captured. PostgreSQL rejects some statements on a listed one, such as SET UNLOGGED.
 async fn remove_uncaptured(connection: &mut Connection, settings: &Settings) -> Result<()> {
     for (schema, table) in listed(connection, &settings.publication).await?.values() {
-        if !settings.captures(schema, table) {
+        if !settings.common.captures(schema, table) {
             let [publication, schema, table] = [&settings.publication, schema, table].map(|name| quote(name));
             connection.query(&format!("ALTER PUBLICATION {publication} DROP TABLE ONLY {schema}.{table}")).await?;
         }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use highwater_connect_api::{Context, Error, Result};
+use highwater_connect_capture::now_ns;
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -10,7 +11,6 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::{Connection, Input, application_name};
-use crate::envelope::now_ns;
 use crate::pgoutput::{Lsn, status_update};
 use crate::settings::Settings;
 

@@ -5,7 +5,7 @@
 //! order. The *cursor* is the rank and the bound reached so far. A *mark* is a record's `source.snapshot`.
 
 mod order;
-mod progress;
+mod view;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,15 +13,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Data, Error, ErrorKind, Result, WarningKind};
+use highwater_connect_capture::progress::{self, Bound, Cursor};
+use highwater_connect_capture::{Batch, now_ns};
 use highwater_connect_net::postgres::quote;
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub use self::order::Order;
-pub use self::progress::{Bound, Cursor, Progress, View};
-use crate::batch::Batch;
+pub use self::view::View;
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, LOCK_TIMEOUT, malformed};
-use crate::envelope::{Provenance, now_ns};
+use crate::envelope::Provenance;
 use crate::pgoutput::{Fields, Lsn};
 use crate::shape::Shape;
 use crate::table::{Description, Table};
@@ -36,6 +37,8 @@ const FLUSH_CHECKS_MAX: u32 = 3000;
 const FLUSH_PAUSE: Duration = Duration::from_millis(20);
 /// How often a view is opened again because tables were locked, created or dropped meanwhile.
 const OPEN_ATTEMPTS_MAX: u32 = 100;
+
+pub type Progress = progress::Progress<View>;
 
 /// One database transaction of the snapshot.
 pub struct Slice {
@@ -168,18 +171,18 @@ impl Slice {
 
         let mut is_outdated = false;
         if shared.streams() {
-            shared.history.observe(shape, self.view.lsn, None, &shared.settings.columns);
+            shared.history.observe(shape, self.view.lsn, None, &shared.settings.common.columns);
             is_outdated = !is_resumed && shared.history.begin_snapshot(listed.oid, self.view.lsn);
         }
         let table = Table::new(&relation, description, shared);
-        if is_outdated && progress.is_repeat && !shared.settings.skips("t") {
+        if is_outdated && progress.is_repeat && !shared.settings.common.skips("t") {
             self.truncate(&table, shared, batch);
         }
         Ok((table, restriction.rows))
     }
 
     fn truncate(&self, table: &Table, shared: &Shared, batch: &mut Batch) {
-        if shared.settings.diverts_truncations() {
+        if shared.settings.common.diverts_truncations() {
             let name = table.name();
             let message = format_args!(
                 "Table {name} is read again without a truncation, which a transform would drop or reroute. A copy \
@@ -390,7 +393,7 @@ async fn unread(shared: &Shared, connection: &mut Connection, progress: &Progres
         None => true,
     };
     tables.retain(|table| progress.covers(table.oid) && is_unread(progress.rank(table.oid)));
-    tables.retain(|table| shared.settings.snapshot_tables.allows(&table.to_string()));
+    tables.retain(|table| shared.settings.common.snapshot_tables.allows(&table.to_string()));
     tables.sort_by_key(|table| progress.rank(table.oid));
     Ok(tables.into())
 }

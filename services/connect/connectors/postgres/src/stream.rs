@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_connect_api::{Error, Result};
+use highwater_connect_capture::Batch;
+use highwater_connect_capture::envelope::Counts;
+use highwater_connect_capture::progress::View as _;
 use tokio::time::{Instant, timeout_at};
 
-use crate::batch::Batch;
 use crate::changes::{Tables, Transaction, Writer};
-use crate::envelope::Counts;
 use crate::offset::{Offset, Partial};
 use crate::pgoutput::{Begin, Change, Event, Lsn, Relation};
 use crate::slot::Replication;
@@ -181,7 +182,7 @@ impl Stream {
     }
 
     async fn handle_relation(&mut self, relation: &Relation, shared: &mut Shared) -> Result<()> {
-        if !shared.settings.captures(&relation.schema, &relation.name) {
+        if !shared.settings.common.captures(&relation.schema, &relation.name) {
             self.tables.insert(relation.oid, None);
             return Ok(());
         }
@@ -277,9 +278,9 @@ impl Effect<'_> {
             Self::Migration(message) => {
                 let verified = trigger::verify(connection, message, begin.xid).await?;
                 if let Some((shape, migration)) = verified
-                    && settings.captures(&shape.schema, &shape.name)
+                    && settings.common.captures(&shape.schema, &shape.name)
                 {
-                    history.observe(shape, begin.commit, Some(&migration), &settings.columns);
+                    history.observe(shape, begin.commit, Some(&migration), &settings.common.columns);
                 }
             }
             Self::Truncation(tables) => {

@@ -87,7 +87,7 @@ impl Survey {
             if shared.history.entry(shape.oid).is_some() {
                 continue;
             }
-            shared.history.observe(shape.clone(), self.start, None, &shared.settings.columns);
+            shared.history.observe(shape.clone(), self.start, None, &shared.settings.common.columns);
             if let Some(reason) = gap {
                 shared.history.note_gap(shape.oid, reason, false);
             }
@@ -101,8 +101,8 @@ impl Survey {
         for shape in self.shapes {
             let oid = shape.oid;
             let is_new = history.entry(oid).is_none();
-            history.observe(shape, self.start, None, &settings.columns);
-            history.observe_selection(oid, self.memberships.remove(&oid).unwrap_or_default(), &settings.columns);
+            history.observe(shape, self.start, None, &settings.common.columns);
+            history.observe_selection(oid, self.memberships.remove(&oid).unwrap_or_default(), &settings.common.columns);
 
             let is_ours = newly_published.remove(&oid);
             if is_ours || is_new && self.late.contains(&oid) {
@@ -176,7 +176,7 @@ pub async fn check_tables(shared: &mut Shared) -> Result<()> {
 
     for shape in Shape::read(connection, tables.iter().map(|table| table.oid)).await? {
         let name = shape.qualified_name();
-        if let Some((problem, remedy)) = shape.key_problem().filter(|_| settings.key_columns(&name).is_none()) {
+        if let Some((problem, remedy)) = shape.key_problem().filter(|_| settings.common.key_columns(&name).is_none()) {
             return Err(Error::config(format_args!("table {name} {problem}")).with_remedy(remedy));
         }
     }

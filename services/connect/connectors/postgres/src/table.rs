@@ -9,11 +9,9 @@
 
 mod layout;
 
-use std::sync::Arc;
-
-use highwater_connect_api::model::{Field, Kind, Schema, SchemaBuilder, Type, Value};
-use highwater_connect_api::{Config, Data, Error, Header, Object, Result, WarningKind, Warnings};
-use serde_json::json;
+use highwater_connect_api::model::{Field, SchemaBuilder, Type, Value};
+use highwater_connect_api::{Data, Error, Header, Object, Result, WarningKind, Warnings};
+use highwater_connect_capture::{Collection, Common, hints};
 
 use self::layout::Layout;
 use crate::catalog::{self, Definition};
@@ -27,18 +25,12 @@ use crate::types::{Mapping, SqlType};
 /// A captured table, as of one description in the stream or the snapshot.
 pub struct Table {
     pub relation: Relation,
-    pub topic: Arc<str>,
-    pub envelope: Arc<Schema>,
+    pub collection: Collection,
     /// What the catalog had when the table was loaded. It may be ahead of the stream.
     pub definitions: Vec<Definition>,
     /// The number of each of the relation's columns, if they could be identified.
     pub numbers: Option<Vec<i16>>,
-    /// The header with those numbers.
-    pub columns_header: Option<Header>,
     warnings: Warnings,
-    /// The prefix of the names of the table's schemas.
-    stem: String,
-    key_schema: Option<Arc<Schema>>,
     key: Vec<Column>,
     value: Vec<Column>,
 }
@@ -65,48 +57,40 @@ struct Column {
 impl Table {
     pub fn new(relation: &Relation, description: Description, shared: &Shared) -> Self {
         let Shared { settings, history, context, .. } = shared;
-        let topic = settings.topic(&[&settings.prefix, &relation.schema, &relation.name]);
-        let parts = topic.split('.').map(|part| adjusted(part, settings.config.string("schema.name.adjustment.mode")));
         let layout = Layout::new(relation, history.entry(relation.oid), description.shape.as_ref(), settings);
 
         let mut table = Self {
             relation: relation.clone(),
-            stem: parts.collect::<Vec<_>>().join("."),
-            topic: topic.into(),
-            envelope: Arc::new(Schema::new(Kind::Any)),
+            collection: Collection::new(&settings.common, &relation.schema, &relation.name),
             definitions: description.definitions,
             numbers: layout.numbers.clone(),
-            columns_header: None,
             warnings: context.warnings.clone(),
-            key_schema: None,
             key: Vec::new(),
             value: Vec::new(),
         };
-        table.add_columns(&layout, &description.types, &settings.config);
+        table.add_columns(&layout, &description.types, &settings.common);
         table.build_schemas();
 
         if settings.config.boolean("extended.headers.enabled") {
-            table.columns_header = table.describe_columns(&layout, &description.types);
+            table.collection.columns_header = table.describe_columns(&layout, &description.types);
         }
         table
     }
 
     fn describe_columns(&self, layout: &Layout, types: &[SqlType]) -> Option<Header> {
         let numbers = self.numbers.as_ref()?;
-        let mut content = json!({"table": self.relation.oid, "ids": {}});
+        let mut content = hints::Columns::new(self.relation.oid.into());
         for column in self.columns() {
             let attribute = &self.relation.columns[column.index];
             let type_oid = json_oid(&types[column.index]).unwrap_or(attribute.type_oid);
-            content["types"][&column.field] = json!([type_oid, attribute.modifier]);
-            content["ids"][&column.field] = numbers[column.index].into();
-            if let Some(text) = layout.missing(column.index) {
-                content["missing"][&column.field] = text.into();
-            }
+            let ty = Some((type_oid, attribute.modifier));
+            content.add(&column.field, numbers[column.index].into(), ty, layout.missing(column.index));
         }
-        Some(header("columns", &content))
+        Some(content.header())
     }
 
-    fn add_columns(&mut self, layout: &Layout, types: &[SqlType], config: &Config) {
+    fn add_columns(&mut self, layout: &Layout, types: &[SqlType], common: &Common) {
+        let config = &common.config;
         let key = layout.key(&self.warnings);
         let mut omitted: Vec<_> = layout.generated().map(|name| format!("{name} (generated)")).collect();
         for (index, (attribute, ty)) in layout.relation.columns.iter().zip(types).enumerate() {
@@ -123,7 +107,7 @@ impl Table {
             let definition = self.definitions.iter().find(|definition| Some(definition.number) == layout.number(index));
             let column = Column {
                 index,
-                field: adjusted(&attribute.name, config.string("field.name.adjustment.mode")),
+                field: common.field_name(&attribute.name),
                 is_required: layout.is_required(index),
                 is_identity: attribute.is_identity,
                 default: definition.and_then(|definition| mapping.default(&definition.default)),
@@ -153,18 +137,11 @@ impl Table {
     }
 
     fn build_schemas(&mut self) {
-        let row = |columns: &[Column], suffix: &str| {
-            let mut structs = SchemaBuilder::default();
-            let fields = columns.iter().map(|column| column.field(&mut structs)).collect();
-            let id = structs.declare(format!("{}.{suffix}", self.stem));
-            structs.define(id, fields);
-            (structs, Kind::Struct(id))
-        };
-        let (key_structs, key) = row(&self.key, "Key");
-        let (value_structs, value) = row(&self.value, "Value");
-
-        self.key_schema = (!self.key.is_empty()).then(|| Arc::new(key_structs.finish(key)));
-        self.envelope = Arc::new(envelope::schema(value_structs, value, &self.stem));
+        self.collection.define(
+            |structs| self.key.iter().map(|column| column.field(structs)).collect(),
+            |structs| self.value.iter().map(|column| column.field(structs)).collect(),
+            envelope::source_type,
+        );
     }
 
     /// `SCHEMA.TABLE`.
@@ -221,7 +198,7 @@ impl Table {
         if is_key_widened || is_value_widened {
             self.build_schemas();
         }
-        Ok((self.key_of(key), Value::Struct(value)))
+        Ok((self.collection.key(key), Value::Struct(value)))
     }
 
     /// The key and the value of an old row. Required columns that it lacks get their default, or zero.
@@ -234,16 +211,12 @@ impl Table {
             Ok::<_, Error>(self.values(columns, row)?.into_iter().zip(columns).map(complete).collect())
         };
 
-        let key = if self.has_key(row) { self.key_of(completed(&self.key)?) } else { Data::NULL };
+        let key = if self.has_key(row) { self.collection.key(completed(&self.key)?) } else { Data::NULL };
         Ok((key, Value::Struct(completed(&self.value)?)))
     }
 
     fn columns(&self) -> impl Iterator<Item = &Column> {
         self.key.iter().chain(&self.value)
-    }
-
-    fn key_of(&self, values: Vec<Value>) -> Data {
-        self.key_schema.as_ref().map_or(Data::NULL, |schema| Data::new(schema, Value::Struct(values)))
     }
 
     fn values(&self, columns: &[Column], row: &[Cell]) -> Result<Vec<Value>> {
@@ -313,7 +286,7 @@ fn value_headers<'a>(columns: impl Iterator<Item = &'a Column>, row: &[Cell]) ->
     let mut exact = Object::new();
     for column in columns {
         match row[column.index] {
-            Cell::Unchanged => unchanged.push(&column.field),
+            Cell::Unchanged => unchanged.push(column.field.as_str()),
             Cell::Text(text) if column.mapping.is_lossy(text) => {
                 exact.insert(column.field.clone(), text.into());
             }
@@ -321,25 +294,10 @@ fn value_headers<'a>(columns: impl Iterator<Item = &'a Column>, row: &[Cell]) ->
         }
     }
 
-    let unchanged = (!unchanged.is_empty()).then(|| header("unchanged", &json!(unchanged)));
-    let exact = (!exact.is_empty()).then(|| header("exact", &exact.into()));
-    unchanged.into_iter().chain(exact).collect()
+    hints::value_headers(&unchanged, exact)
 }
 
 /// The OID of `json` or `json[]`, also for a domain over them, whose own OID would not tell a sink to keep the text.
 fn json_oid(ty: &SqlType) -> Option<u32> {
     (ty.name == "json").then_some(if ty.is_array { 199 } else { 114 })
-}
-
-fn header(name: &str, content: &serde_json::Value) -> Header {
-    Header { key: format!("__highwater.{name}"), data: Data::schemaless(Value::String(content.to_string())) }
-}
-
-/// A name that is valid in Avro, unless the adjustment mode is `none`.
-fn adjusted(name: &str, mode: &str) -> String {
-    if mode == "none" {
-        return name.to_owned();
-    }
-    let lead = if name.starts_with(|first: char| first.is_ascii_digit()) { "_" } else { "" };
-    format!("{lead}{}", name.replace(|character: char| !character.is_ascii_alphanumeric(), "_"))
 }

@@ -11,12 +11,12 @@ use highwater_connect_api::{
     Committed, Context, Error, ErrorKind, Lag, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
     WarningKind,
 };
+use highwater_connect_capture::{Batch, now_ns};
 use highwater_connect_net::warn_while_stalled;
 use tokio::time::{Instant, sleep};
 
-use crate::batch::Batch;
 use crate::connection::Connection;
-use crate::envelope::{Envelopes, now_ns};
+use crate::envelope::Envelopes;
 use crate::history::History;
 use crate::offset::{Offset, Partial};
 use crate::publication::Publications;
@@ -69,12 +69,12 @@ pub struct Shared {
 impl Capture {
     pub async fn start(context: Context, offsets: &SourceOffsets) -> Result<Self> {
         let settings = Settings::new(&context.config, &context.access)?;
-        let stored = offsets.get(&settings.partition()).map(Offset::parse).transpose()?;
+        let stored = offsets.get(&settings.common.partition()).map(Offset::parse).transpose()?;
         let mut connection = Connection::open(&settings.server, &context, false).await?;
         let mut shared = Shared {
             envelopes: Envelopes::new(&settings),
             publications: Publications::find(&mut connection, &settings).await?,
-            history: History::load(&settings.prefix, settings.publications().into(), offsets)?,
+            history: History::load(&settings.common.prefix, settings.publications().into(), offsets)?,
             newly_published: BTreeSet::new(),
             context,
             settings,
@@ -179,7 +179,7 @@ impl Capture {
         let has_moved = self.reported.as_ref().is_none_or(|reported| reported.snapshot != self.offset.snapshot);
         if (is_due || has_moved || has_content) && self.reported.as_ref() != Some(&self.offset) {
             self.reported = Some(self.offset.clone());
-            let partition = self.shared.settings.partition();
+            let partition = self.shared.settings.common.partition();
             offsets.push(SourceOffset { partition, offset: Some(self.offset.print()) });
         }
 
@@ -242,7 +242,7 @@ impl Capture {
 
         let Shared { history, settings, .. } = &self.shared;
         let unread = history.unread(settings.snapshot_mode == SnapshotMode::WhenNeeded);
-        let allowed = unread.filter(|shape| settings.snapshot_tables.allows(&shape.qualified_name()));
+        let allowed = unread.filter(|shape| settings.common.snapshot_tables.allows(&shape.qualified_name()));
         let tables: Vec<_> = allowed.map(|shape| shape.oid).collect();
         if !tables.is_empty() {
             self.offset.snapshot = Some(Progress::repeating_only(tables));
@@ -251,15 +251,15 @@ impl Capture {
 
     async fn maybe_add_heartbeat(&mut self, now: Instant, batch: &mut Batch) -> Result<()> {
         let Shared { settings, connection, envelopes, .. } = &mut self.shared;
-        if self.stream.is_none() || settings.heartbeat_interval.is_zero() || now < self.next_heartbeat {
+        if self.stream.is_none() || settings.common.heartbeat_interval.is_zero() || now < self.next_heartbeat {
             return Ok(());
         }
 
-        self.next_heartbeat = now + settings.heartbeat_interval;
+        self.next_heartbeat = now + settings.common.heartbeat_interval;
         if let Some(sql) = settings.config.optional("heartbeat.action.query") {
             connection.query(sql).await.map_err(|error| error.about("heartbeat.action.query"))?;
         }
-        batch.records.push(envelopes.heartbeat());
+        batch.records.push(envelopes.common.heartbeat());
         Ok(())
     }
 
@@ -288,7 +288,7 @@ impl Source for Capture {
     fn confirm<'a>(&'a mut self, committed: &'a Committed) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             if let Some(stream) = &self.stream
-                && let Some(offset) = committed.offsets.get(&self.shared.settings.partition())
+                && let Some(offset) = committed.offsets.get(&self.shared.settings.common.partition())
             {
                 stream.replication.confirm(Offset::parse(offset)?.resume);
             }

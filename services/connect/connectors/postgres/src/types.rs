@@ -3,10 +3,9 @@
 pub mod syntax;
 mod time;
 
-use base64::Engine;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use highwater_connect_api::Config;
 use highwater_connect_api::model::{DECIMAL_DIGITS_MAX, Decimal, Field, Kind, SchemaBuilder, Type, Value};
+use highwater_connect_capture::types::{DecimalMode, Form, bits, decimal_text, enumeration, named, versioned};
 
 use self::time::Temporal;
 use crate::shape;
@@ -62,23 +61,14 @@ pub enum Mapping {
     Array(Box<Self>),
 }
 
-/// `binary.handling.mode`.
-#[derive(Clone, Copy, Debug)]
-pub enum Form {
-    Bytes,
-    Base64,
-    UrlSafe,
-    Hex,
-}
-
 impl Mapping {
     /// The mapping for a type, or `None` if its columns are left out.
     pub fn new(ty: &SqlType, config: &Config) -> Option<Self> {
-        let decimal = |precise| match (config.string("decimal.handling.mode"), precise) {
-            ("double", _) => Self::Float64,
-            ("string", Self::Decimal { scale, .. }) => Self::DecimalText(scale.try_into().unwrap_or(0)),
-            ("string", _) => Self::DecimalText(0),
-            (_, precise) => precise,
+        let decimal = |precise| match (DecimalMode::new(config), precise) {
+            (DecimalMode::Double, _) => Self::Float64,
+            (DecimalMode::String, Self::Decimal { scale, .. }) => Self::DecimalText(scale.try_into().unwrap_or(0)),
+            (DecimalMode::String, _) => Self::DecimalText(0),
+            (DecimalMode::Precise, precise) => precise,
         };
 
         let element = match (ty.name.as_str(), ty.modifier) {
@@ -121,7 +111,6 @@ impl Mapping {
 
     /// The Connect type of the mapped values. It is not optional.
     pub fn ty(&self, structs: &mut SchemaBuilder) -> Type {
-        let with = |ty: Type, name: &str, value: String| Type { parameters: [(name.to_owned(), value)].into(), ..ty };
         match self {
             Self::Boolean => Kind::Boolean.into(),
             Self::Int16 => Kind::Int16.into(),
@@ -129,10 +118,10 @@ impl Mapping {
             Self::Int64 => Kind::Int64.into(),
             Self::Float32 => Kind::Float32.into(),
             Self::Float64 => Kind::Float64.into(),
-            Self::Binary { form: Form::Bytes, .. } => Kind::Bytes.into(),
-            Self::Text("") | Self::DecimalText(_) | Self::Binary { .. } => Kind::String.into(),
+            Self::Binary { form, .. } => form.ty(),
+            Self::Text("") | Self::DecimalText(_) => Kind::String.into(),
             Self::Text(name) => named(Kind::String, &format!("data.{name}")),
-            Self::Enum(labels) => with(named(Kind::String, "data.Enum"), "allowed", labels.clone()),
+            Self::Enum(labels) => enumeration(labels),
             Self::Decimal { precision, scale } => Kind::Decimal { precision: *precision, scale: *scale }.into(),
             Self::VariableDecimal => {
                 let fields = vec![Field::new("scale", Kind::Int32), Field::new("value", Kind::Bytes)];
@@ -140,7 +129,7 @@ impl Mapping {
                 Type { doc: Some("Variable scaled decimal".to_owned()), ..ty }
             }
             Self::Money { of, .. } => of.ty(structs),
-            Self::Bits(length) => with(named(Kind::Bytes, "data.Bits"), "length", length.to_string()),
+            Self::Bits(length) => bits(*length),
             Self::Temporal(temporal) => temporal.ty(),
             Self::Point => {
                 let [x, y] = ["x", "y"].map(|name| Field::new(name, Kind::Float64));
@@ -270,55 +259,8 @@ impl Mapping {
     }
 }
 
-impl Form {
-    pub fn new(config: &Config) -> Self {
-        match config.string("binary.handling.mode") {
-            "base64" => Self::Base64,
-            "base64-url-safe" => Self::UrlSafe,
-            "hex" => Self::Hex,
-            _ => Self::Bytes,
-        }
-    }
-
-    pub fn value(self, bytes: Vec<u8>) -> Value {
-        let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
-        match self {
-            Self::Bytes => Value::Bytes(bytes.into()),
-            Self::Base64 => Value::String(STANDARD.encode(bytes)),
-            Self::UrlSafe => Value::String(URL_SAFE.encode(bytes)),
-            Self::Hex => Value::String(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()),
-        }
-    }
-}
-
-/// A required type with one of Debezium's names.
-fn named(kind: Kind, name: &str) -> Type {
-    Type { name: Some(format!("io.debezium.{name}")), version: Some(1), ..kind.into() }
-}
-
-/// A required struct of version 1.
-pub fn versioned(structs: &mut SchemaBuilder, name: &str, fields: Vec<Field>) -> Type {
-    let id = structs.declare(name);
-    structs.define(id, fields);
-    Type { version: Some(1), ..Kind::Struct(id).into() }
-}
-
 fn is_too_long(number: &str) -> bool {
     number.len() > DECIMAL_DIGITS_MAX as usize && number.parse::<Decimal>().is_err()
-}
-
-/// Debezium's text for a decimal, with at least `digits` after the point.
-fn decimal_text(text: &str, digits: usize) -> String {
-    match text {
-        "NaN" => "NAN".to_owned(),
-        "Infinity" => "POSITIVE_INFINITY".to_owned(),
-        "-Infinity" => "NEGATIVE_INFINITY".to_owned(),
-        number if digits == 0 => number.to_owned(),
-        number => {
-            let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-            format!("{whole}.{fraction:0<digits$}")
-        }
-    }
 }
 
 fn point(text: &str) -> Option<Value> {

@@ -7,10 +7,10 @@
 use std::cmp::Ordering;
 
 use highwater_connect_api::Result;
+use highwater_connect_capture::progress::Bound;
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
-use super::Bound;
 use crate::catalog::Definition;
 use crate::connection::Connection;
 use crate::pgoutput::Cell;

@@ -84,7 +84,7 @@ impl<'a> Layout<'a> {
 
     /// Whether the filters allow a column. A rename neither reveals nor removes one.
     pub fn is_captured(&self, index: usize) -> bool {
-        let filter = &self.settings.columns;
+        let filter = &self.settings.common.columns;
         // A column that cannot be identified may be an excluded one under another name.
         let has_exclusions = |entry: &Entry| !entry.excluded_columns(&entry.shape, filter).is_empty();
         if self.number(index).is_none() && self.entry.is_some_and(has_exclusions) {
@@ -95,7 +95,7 @@ impl<'a> Layout<'a> {
 
     /// The places of the key's columns in a row.
     pub fn key(&self, warnings: &Warnings) -> Vec<usize> {
-        let (key, problem) = match self.table_names.iter().find_map(|name| self.settings.key_columns(name)) {
+        let (key, problem) = match self.table_names.iter().find_map(|name| self.settings.common.key_columns(name)) {
             Some(patterns) => self.custom_key(patterns),
             None => self.own_key(),
         };
@@ -114,7 +114,7 @@ impl<'a> Layout<'a> {
         let unsent = columns.filter(|column| column.is_generated && self.index(column.number).is_none());
         unsent
             .map(|column| column.name.as_str())
-            .filter(|name| self.settings.columns.allows_column(&self.filtered_names, [*name]))
+            .filter(|name| self.settings.common.columns.allows_column(&self.filtered_names, [*name]))
     }
 
     /// The key that `message.key.columns` names, in the order of its patterns.

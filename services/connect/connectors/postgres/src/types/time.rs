@@ -3,8 +3,9 @@
 use highwater_calendar::sql::{DAY_US, HOUR_US, SECOND_US, parse_date, parse_time, parse_timestamp, print_time};
 use highwater_connect_api::Config;
 use highwater_connect_api::model::{Kind, Type, Value};
+use highwater_connect_capture::types::{Unit, date_type, named};
 
-use super::{SqlType, named};
+use super::SqlType;
 
 /// The numbers by which JDBC, and so Debezium, represents `infinity` and `-infinity`.
 const INFINITY_MS: i64 = 9_223_372_036_825_200_000;
@@ -27,29 +28,15 @@ pub enum Temporal {
     },
 }
 
-#[derive(Clone, Copy, Debug)]
-pub enum Unit {
-    /// Milliseconds, in Connect's own type.
-    Connect,
-    Millis,
-    Micros,
-}
-
 impl Temporal {
     pub fn new(ty: &SqlType, config: &Config) -> Option<Self> {
         let mode = config.string("time.precision.mode");
         let digits = usize::try_from(ty.modifier).map_or(6, |digits| digits.min(6));
-        let unit = match (mode, ty.name.as_str()) {
-            ("connect", _) => Unit::Connect,
-            ("microseconds", _) | ("adaptive_time_microseconds", "time") => Unit::Micros,
-            _ if digits <= 3 => Unit::Millis,
-            _ => Unit::Micros,
-        };
 
         Some(match ty.name.as_str() {
             "date" => Self::Date { is_connect: mode == "connect" },
-            "time" => Self::Time(unit),
-            "timestamp" => Self::Timestamp(unit),
+            "time" => Self::Time(Unit::of_time(config, digits)),
+            "timestamp" => Self::Timestamp(Unit::of_timestamp(config, digits)),
             "timetz" => Self::ZonedTime,
             "timestamptz" => Self::ZonedTimestamp(digits),
             "interval" => Self::Interval { is_text: config.string("interval.handling.mode") == "string" },
@@ -59,14 +46,9 @@ impl Temporal {
 
     pub fn ty(self) -> Type {
         match self {
-            Self::Date { is_connect: true } => Kind::Date.into(),
-            Self::Date { is_connect: false } => named(Kind::Int32, "time.Date"),
-            Self::Time(Unit::Connect) => Kind::Time.into(),
-            Self::Time(Unit::Millis) => named(Kind::Int32, "time.Time"),
-            Self::Time(Unit::Micros) => named(Kind::Int64, "time.MicroTime"),
-            Self::Timestamp(Unit::Connect) => Kind::Timestamp.into(),
-            Self::Timestamp(Unit::Millis) => named(Kind::Int64, "time.Timestamp"),
-            Self::Timestamp(Unit::Micros) => named(Kind::Int64, "time.MicroTimestamp"),
+            Self::Date { is_connect } => date_type(is_connect),
+            Self::Time(unit) => unit.time_type(),
+            Self::Timestamp(unit) => unit.timestamp_type(),
             Self::ZonedTime => named(Kind::String, "time.ZonedTime"),
             Self::ZonedTimestamp(_) => named(Kind::String, "time.ZonedTimestamp"),
             Self::Interval { is_text: true } => named(Kind::String, "time.Interval"),

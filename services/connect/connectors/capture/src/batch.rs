@@ -1,4 +1,4 @@
-//! The records of one poll of the PostgreSQL source, and the limits that end the poll.
+//! The records of one poll, and the limits that end the poll.
 
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ const BATCH_AGE_MAX: Duration = Duration::from_millis(50);
 
 /// The records of one poll.
 pub struct Batch {
+    /// The records, in order.
     pub records: Vec<Record>,
     /// The bytes that were received for the records.
     pub bytes: usize,
@@ -37,6 +38,7 @@ impl Batch {
         Ok(())
     }
 
+    /// Whether the poll should end.
     pub fn is_full(&self) -> bool {
         self.records.len() >= BATCH_RECORDS_MAX || self.bytes >= BATCH_BYTES_MAX
     }

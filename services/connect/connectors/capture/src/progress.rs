@@ -9,68 +9,73 @@
 //!
 //! So each row's records are its state at one moment and then each later change, once.
 
-use std::str::FromStr;
-
-use highwater_connect_api::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::connection::malformed;
-use crate::pgoutput::{Begin, Lsn};
+/// The state of the database that one of its transactions reads.
+pub trait View: Clone + PartialEq {
+    /// A transaction of the stream.
+    type Transaction;
+    /// A position in the stream.
+    type Position;
+
+    /// Whether the rows in this view have the changes of a transaction.
+    fn includes(&self, transaction: &Self::Transaction) -> bool;
+
+    /// Whether this view includes no transaction after `position`.
+    fn is_passed_at(&self, position: &Self::Position) -> bool;
+}
 
 /// The part of the offset that describes the snapshot.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Progress {
-    /// The OIDs of the tables that are read last, in ascending order.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Progress<V> {
+    /// The ids of the tables that are read last, in ascending order.
     large: Vec<u32>,
     /// The end of the slices whose views the stream has passed.
     passed: Option<Cursor>,
-    slices: Vec<Slice>,
+    slices: Vec<Slice<V>>,
     /// Whether the topics may have rows from before. No change is dropped then, since it may delete such a row.
     pub is_repeat: bool,
-    /// The OIDs of the tables to read, if not all.
+    /// The ids of the tables to read, if not all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     only: Option<Vec<u32>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Slice {
-    view: View,
+struct Slice<V> {
+    view: V,
     end: Cursor,
 }
 
 /// The tables before the rank `table`, and that table up to and including `key`, or all of it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Cursor {
+    /// A table's rank.
     pub table: u64,
+    /// The last row that is read, unless all are.
     pub key: Option<Bound>,
 }
 
 /// A place in the order of a table's rows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Bound {
+    /// The names of the columns that rows are sorted by.
     pub columns: Vec<String>,
     /// The COLLATE clause of each column. The offsets of earlier versions have none.
     #[serde(default)]
     pub collations: Vec<String>,
     /// Whether rows are ordered by a hash of the columns. `values` then has the hash.
     pub is_hashed: bool,
+    /// The text of the sort values.
     pub values: Vec<String>,
 }
 
-/// An MVCC snapshot.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct View {
-    /// Every transaction that it includes has committed before this position, and the WAL is flushed up to it.
-    pub lsn: Lsn,
-    pub xmax: u32,
-    running: Vec<u32>,
-}
-
 impl Cursor {
+    /// All tables.
     pub const END: Self = Self { table: u64::MAX, key: None };
 }
 
-impl Progress {
+impl<V: View> Progress<V> {
+    /// A new snapshot of all tables, whose topics may have rows.
     pub fn repeating() -> Self {
         Self { is_repeat: true, ..Self::default() }
     }
@@ -80,6 +85,7 @@ impl Progress {
         Self { only: Some(tables), ..Self::repeating() }
     }
 
+    /// Whether the snapshot reads a table.
     pub fn covers(&self, table: u32) -> bool {
         self.only.as_ref().is_none_or(|tables| tables.contains(&table))
     }
@@ -90,6 +96,7 @@ impl Progress {
         u64::from(self.large.binary_search(&table).is_ok()) << 32 | u64::from(table)
     }
 
+    /// Sets the ids of the tables that are read last, in ascending order.
     pub fn set_large(&mut self, tables: Vec<u32>) {
         assert!(self.cursor().is_none(), "the order is fixed once a row is read");
         self.large = tables;
@@ -100,6 +107,7 @@ impl Progress {
         self.slices.last().map(|slice| &slice.end).or(self.passed.as_ref())
     }
 
+    /// Whether all rows are read.
     pub fn is_read(&self) -> bool {
         self.cursor() == Some(&Cursor::END)
     }
@@ -110,30 +118,30 @@ impl Progress {
     }
 
     /// Notes that the rows up to `end` were read in `view`.
-    pub fn advance(&mut self, view: &View, end: Cursor) {
+    pub fn advance(&mut self, view: &V, end: Cursor) {
         match self.slices.last_mut() {
             Some(slice) if slice.view == *view => slice.end = end,
             _ => self.slices.push(Slice { view: view.clone(), end }),
         }
     }
 
-    /// Forgets the views that include no transaction after `lsn`.
-    pub fn pass(&mut self, lsn: Lsn) {
-        let count = self.slices.iter().take_while(|slice| slice.view.lsn <= lsn).count();
+    /// Forgets the views that include no transaction after `position`.
+    pub fn pass(&mut self, position: &V::Position) {
+        let count = self.slices.iter().take_while(|slice| slice.view.is_passed_at(position)).count();
         if let Some(last_passed) = self.slices.drain(..count).next_back() {
             self.passed = Some(last_passed.end);
         }
     }
 
     /// Whether a change of `table` in this transaction is sent: up to each bound in turn, and after the last.
-    pub fn verdicts(&self, table: u32, begin: &Begin) -> (Vec<(&Bound, bool)>, bool) {
+    pub fn verdicts(&self, table: u32, transaction: &V::Transaction) -> (Vec<(&Bound, bool)>, bool) {
         if self.is_repeat {
             return (Vec::new(), true);
         }
 
         let rank = self.rank(table);
         let passed = self.passed.iter().map(|end| (end, true));
-        let open = self.slices.iter().map(|slice| (&slice.end, !slice.view.includes(begin)));
+        let open = self.slices.iter().map(|slice| (&slice.end, !slice.view.includes(transaction)));
 
         let mut bounded = Vec::new();
         let mut rest = false;
@@ -154,66 +162,8 @@ impl Progress {
     }
 }
 
-impl View {
-    /// Transaction ids wrap around, and are compared as PostgreSQL compares them.
-    pub fn includes(&self, begin: &Begin) -> bool {
-        begin.commit < self.lsn
-            && begin.xid.wrapping_sub(self.xmax).cast_signed() < 0
-            && !self.running.contains(&begin.xid)
-    }
-}
-
-/// Reads `txid_current_snapshot()`. The position is still to be set.
-impl FromStr for View {
-    type Err = Error;
-
-    fn from_str(text: &str) -> Result<Self> {
-        let mut xids = Vec::new();
-        for xid in text.split([':', ',']).filter(|xid| !xid.is_empty()) {
-            // The stream's ids lack the epoch in the upper half.
-            xids.push(xid.parse::<u64>().map_err(malformed)? as u32);
-        }
-
-        match &xids[..] {
-            [_, xmax, running @ ..] => Ok(Self { lsn: Lsn(0), xmax: *xmax, running: running.to_vec() }),
-            _ => Err(malformed("a snapshot has no bounds")),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn view(text: &str, lsn: u64) -> View {
-        View { lsn: Lsn(lsn), ..text.parse().unwrap() }
-    }
-
-    fn begin(xid: u32, commit: u64) -> Begin {
-        Begin { commit: Lsn(commit), time_us: 0, xid }
-    }
-
-    #[test]
-    fn a_view_includes_what_had_committed_across_a_wraparound() {
-        let view = view("4294967290:4294967300:4294967290,4294967299", 100);
-        let included = [u32::MAX - 5, u32::MAX, 3, 4].map(|xid| view.includes(&begin(xid, 50)));
-        assert_eq!(included, [false, true, false, false]);
-        assert!(!view.includes(&begin(u32::MAX, 100)));
-    }
-
-    #[test]
-    fn a_change_is_sent_only_if_its_row_was_read_without_it() {
-        let bound =
-            Bound { columns: vec!["id".into()], collations: Vec::new(), is_hashed: false, values: vec!["5".into()] };
-        let mut progress = Progress::default();
-        progress.advance(&view("10:10:", 100), Cursor { table: 2, key: Some(bound.clone()) });
-        progress.advance(&view("20:20:", 200), Cursor { table: 3, key: None });
-        let between = begin(15, 150);
-        assert_eq!(progress.verdicts(1, &between), (vec![], true));
-        assert_eq!(progress.verdicts(2, &between), (vec![(&bound, true)], false));
-        assert_eq!(progress.verdicts(2, &begin(5, 50)), (vec![], false));
-        progress.pass(Lsn(200));
-        assert_eq!([2, 3, 4].map(|table| progress.verdicts(table, &begin(25, 250)).1), [true, true, false]);
-        assert_eq!(progress.open_slices(), 0);
+impl<V> Default for Progress<V> {
+    fn default() -> Self {
+        Self { large: Vec::new(), passed: None, slices: Vec::new(), is_repeat: false, only: None }
     }
 }
