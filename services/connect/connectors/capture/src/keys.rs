@@ -56,7 +56,7 @@ pub const COMMON: &[Key] = &[
     Key::new("signal.data.collection", KeyType::String, "The signalling table, as `SCHEMA.TABLE`."),
     Key::new("signal.kafka.topic", KeyType::String, "The topic with signals. The default is `PREFIX-signal`."),
     Key::new("signal.kafka.bootstrap.servers", KeyType::String, "Its cluster, if that is not the worker's."),
-    Key::new("signal.consumer.*", KeyType::Password, "Client keys for that cluster."),
+    Key::new("signal.consumer.*", KeyType::String, "Client keys for that cluster."),
     Key::new(
         "signal.request.*",
         KeyType::String,
@@ -67,7 +67,7 @@ pub const COMMON: &[Key] = &[
         KeyType::Integer(1, INT_MAX),
         "The rows that an incremental snapshot reads at once, up to 16,384.",
     )
-    .default("1024"),
+    .default("8192"),
     Key::ignored("read.only", "An incremental snapshot writes to no table.")
         .aliases(&["incremental.snapshot.watermarking.strategy"]),
     Key::ignored("incremental.snapshot.allow.schema.changes", "Each chunk is read with the current columns."),

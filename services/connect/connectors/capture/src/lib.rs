@@ -10,6 +10,7 @@ mod common;
 pub mod envelope;
 mod filter;
 pub mod hints;
+pub mod incremental;
 pub mod keys;
 pub mod progress;
 pub mod types;
