@@ -177,6 +177,18 @@ pub async fn is_rewritten(connection: &mut Connection, tables: impl IntoIterator
     Ok(!connection.query(&sql).await?.is_empty())
 }
 
+/// The transactions that may have written to a table or its partitions. Each keeps its locks until it is visible.
+pub async fn writers(connection: &mut Connection, table: u32) -> Result<Vec<u32>> {
+    let sql = format!(
+        "WITH l AS (SELECT * FROM pg_locks WHERE granted) \
+         SELECT x.transactionid FROM l x JOIN l t USING (virtualtransaction) \
+         WHERE x.locktype = 'transactionid' AND t.mode IN ('RowExclusiveLock', 'AccessExclusiveLock') \
+           AND t.database = (SELECT oid FROM pg_database WHERE datname = current_database()) \
+           AND t.relation IN (SELECT {table}::oid UNION SELECT relid FROM pg_partition_tree({table}))"
+    );
+    connection.query(&sql).await?.iter().map(|row| row.parse(0)).collect()
+}
+
 /// The columns that the stream has, in order; none if the table was dropped.
 pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Definition>> {
     let sql = format!(

@@ -106,8 +106,9 @@ impl<'w> Writer<'w> {
                 let (old_key, _) = table.old_row(old)?;
                 self.delete(table, old, Some(new_key_header(key)))?;
 
-                // A repeated snapshot may not have sent the old row yet.
-                let is_known = self.snapshot_of(table).is_none_or(|(progress, _)| !progress.is_repeat);
+                // A repeated or incremental snapshot may not have sent the old row yet.
+                let is_known = self.snapshot_of(table).is_none_or(|(progress, _)| !progress.is_repeat)
+                    && !self.shared.incremental.is_queued(&table.name());
                 let created = self.create(table, &new, is_known).await?;
                 created.headers.push(old_key_header(old_key));
             }

@@ -10,9 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{
-    Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
+    Context, Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind,
 };
-use highwater_connect_capture::Filter;
+use highwater_connect_capture::{Filter, incremental};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -69,6 +69,9 @@ struct Gap {
     reason: String,
     /// Whether the table has never been read, so that every mode with an initial snapshot reads it.
     is_initial: bool,
+    /// Whether an incremental snapshot has begun since the table last changed without records.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_in_repair: bool,
 }
 
 /// What the event trigger knows about a statement that has changed a table.
@@ -175,9 +178,29 @@ impl History {
 
     /// Notes that a table needs a new snapshot. The first reason is kept.
     pub fn note_gap(&mut self, oid: u32, reason: &str, is_initial: bool) {
-        if let Some(entry) = self.entries.get_mut(&oid).filter(|entry| entry.gap.is_none()) {
-            entry.gap = Some(Gap { reason: reason.to_owned(), is_initial });
+        let Some(entry) = self.entries.get_mut(&oid) else { return };
+        match &mut entry.gap {
+            None => entry.gap = Some(Gap { reason: reason.to_owned(), is_initial, is_in_repair: false }),
+            Some(gap) if gap.is_in_repair => gap.is_in_repair = false,
+            Some(_) => return,
+        }
+        self.changed.insert(oid);
+    }
+
+    /// Notes that an incremental snapshot reads the whole table from its first row.
+    pub fn begin_repair(&mut self, oid: u32) {
+        if let Some(gap) = self.entries.get_mut(&oid).and_then(|entry| entry.gap.as_mut()) {
+            gap.is_in_repair = true;
             self.changed.insert(oid);
+        }
+    }
+
+    /// Closes a table's gap, unless it is newer than the incremental snapshot that has ended.
+    pub fn end_repair(&mut self, name: &str) {
+        for (oid, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.shape.qualified_name() == name) {
+            if entry.gap.take_if(|gap| gap.is_in_repair).is_some() {
+                self.changed.insert(*oid);
+            }
         }
     }
 
@@ -217,15 +240,17 @@ impl History {
     }
 
     /// Shows exactly the tables that need a new snapshot.
-    pub fn report(&self, warnings: &Warnings) {
+    pub fn report(&self, context: &Context) {
+        let warnings = &context.warnings;
         let gaps = self.entries.values().filter_map(|entry| Some((entry.gap.as_ref()?, entry.shape.qualified_name())));
         let reasons: BTreeMap<_, _> = gaps.map(|(gap, name)| (name, &gap.reason)).collect();
         warnings.retain(WarningKind::SnapshotNeeded, |name| reasons.contains_key(name));
 
         for (name, reason) in &reasons {
-            let remedy = "Set snapshot.mode=when_needed, which reads only such tables again, if \
-                          snapshot.include.collection.list allows them.";
-            let message = format!("Table {name} needs a new snapshot, since {reason}. {remedy}");
+            let remedy = incremental::remedy(&context.connector, name);
+            let alternative = "Or set snapshot.mode=when_needed, which reads only such tables again, if \
+                               snapshot.include.collection.list allows them.";
+            let message = format!("Table {name} needs a new snapshot, since {reason}. {remedy} {alternative}");
             warnings.raise(WarningKind::SnapshotNeeded, name, message);
         }
     }
@@ -387,6 +412,19 @@ mod tests {
         let storage = serde_json::from_value(json!({"file": 7, "toast": 0})).unwrap();
         let next = Shape { storage, listings: [("own".to_owned(), 8)].into(), ..shape("ab") };
         assert_eq!(entry.unlogged_change(&next, None, &Filter::default()), None);
+    }
+
+    #[test]
+    fn an_incremental_snapshot_closes_only_a_gap_that_is_older() {
+        let mut history = after(vec![(shape("a-b"), None)]);
+        history.begin_repair(0);
+        history.note_gap(0, "it was rewritten", false);
+        history.end_repair("public.t");
+        assert_eq!(history.unread(true).count(), 1);
+
+        history.begin_repair(0);
+        history.end_repair("public.t");
+        assert_eq!(history.unread(true).count(), 0);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * The committed offset alone determines the next record, also inside a transaction and inside the snapshot.
 //! * The slot is told only positions that are committed in the log.
-//! * A change is either contained in a row of the snapshot or sent as an event, never both: see the shared `progress`.
+//! * A change is either contained in a row of the initial snapshot or sent as an event, never both.
 //! * A record's key and columns are those of its table as of the change: see `history`.
 //!
 //! Source: PostgreSQL's "Streaming Replication Protocol" and "Logical Replication Message Formats".
@@ -38,6 +38,7 @@ use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending, Problem,
     Result, SourceOffsets, Task,
 };
+use highwater_connect_capture::incremental;
 
 use self::history::{Entry, History};
 use self::offset::Offset;
@@ -86,6 +87,9 @@ impl Connector for PostgresConnector {
                 let partition = &altered.partition;
                 if History::owns(&settings.common.prefix, partition) {
                     Entry::parse(offset)?;
+                    continue;
+                }
+                if incremental::check_offset(&settings.common, partition, offset)? {
                     continue;
                 }
                 if *partition != own {

@@ -107,6 +107,32 @@ impl Publications {
         Ok(updates)
     }
 
+    /// Makes sure that the stream has the inserts into the signalling table, which need not be captured.
+    pub async fn publish_signals(&self, connection: &mut Connection, settings: &Settings, table: &str) -> Result<()> {
+        let sql = format!(
+            "SELECT c.oid::regclass, (nspname, relname) IN \
+               (SELECT schemaname, tablename FROM pg_publication_tables WHERE pubname IN ({})) \
+             FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+             WHERE {} AND lower(nspname || '.' || relname) = lower({})",
+            catalog::literals(&self.names),
+            catalog::USER_TABLE,
+            escape_literal(table)
+        );
+        let Some(found) = connection.query(&sql).await?.pop() else {
+            return Err(Error::config("it does not exist").with_remedy("Create it with the columns id, type and data."));
+        };
+
+        match self.names.get(1).filter(|_| self.is_maintained(settings)) {
+            _ if found.is_true(1) => Ok(()),
+            Some(inserts) => {
+                let sql = format!("ALTER PUBLICATION {} ADD TABLE {}", quote(inserts), found.text(0));
+                connection.query(&sql).await.map(drop)
+            }
+            None => Err(Error::config("it is not published")
+                .with_remedy(format_args!("Add it to publication {}.", settings.publication))),
+        }
+    }
+
     /// The column list and the row filter of a table, which exist since PostgreSQL 15.
     pub async fn restriction(&self, connection: &mut Connection, schema: &str, table: &str) -> Result<Restriction> {
         if self.names.is_empty() || connection.version < 15 {

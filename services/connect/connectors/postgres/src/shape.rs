@@ -229,6 +229,14 @@ impl Shape {
         }
     }
 
+    /// Whether the records of both shapes have the same topic, key and columns.
+    pub fn has_records_of(&self, other: &Self) -> bool {
+        let number = |column: &Column| column.number;
+        self.relation(|_| true) == other.relation(|_| true)
+            && self.primary_key == other.primary_key
+            && self.streamed().map(number).eq(other.streamed().map(number))
+    }
+
     /// Whether a column is dropped on the way to `next`, even one that neither shape has.
     pub fn loses_columns(&self, next: &Self) -> bool {
         let numbers = self.columns.iter().map(|column| column.number);

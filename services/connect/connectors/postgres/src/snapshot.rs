@@ -4,6 +4,7 @@
 //! *rank*: small ones first, then by OID. Rows are sorted by key, or else by a hash, and a *bound* is a place in that
 //! order. The *cursor* is the rank and the bound reached so far. A *mark* is a record's `source.snapshot`.
 
+mod chunks;
 mod order;
 mod view;
 
@@ -18,6 +19,7 @@ use highwater_connect_capture::{Batch, now_ns};
 use highwater_connect_net::postgres::quote;
 use tokio::time::{Instant, sleep, timeout_at};
 
+pub use self::chunks::Chunks;
 pub use self::order::Order;
 pub use self::view::View;
 use crate::catalog::{self, Listed, Scope};
@@ -142,7 +144,7 @@ impl Slice {
             if is_table_read {
                 self.finish(scan, shared, progress, batch).await?;
             } else if !is_over {
-                let bound = scan.held.as_ref().map(|row| scan.bound(row)).transpose()?;
+                let bound = scan.held.as_ref().map(|row| scan.order.bound_of_row(row)).transpose()?;
                 self.connection.submit(&scan.query(bound.as_ref())).await?;
                 self.scan = Some(Scan { rows: 0, ..scan });
             }
@@ -242,7 +244,7 @@ impl Slice {
                     let Some(previous) = scan.held.replace(row.clone()) else { continue };
                     self.send(scan, &previous, self.mark(scan).unwrap_or("true"), shared, batch)?;
                     // The cursor cannot stand between equal rows.
-                    if !scan.order.is_hashed || scan.bound(&previous)? != scan.bound(&row)? {
+                    if !scan.order.is_hashed || scan.order.bound_of_row(&previous)? != scan.order.bound_of_row(&row)? {
                         sent = Some(previous);
                         if batch.is_full() {
                             break false;
@@ -267,7 +269,7 @@ impl Slice {
         };
 
         if let Some(row) = sent {
-            progress.advance(&self.view, Cursor { table: scan.rank, key: Some(scan.bound(&row)?) });
+            progress.advance(&self.view, Cursor { table: scan.rank, key: Some(scan.order.bound_of_row(&row)?) });
         }
         Ok(has_ended)
     }
@@ -357,17 +359,9 @@ impl Slice {
 }
 
 impl Scan {
-    /// The query for the rows after a bound. Each has its place, then its columns, with NULL for those in no record.
+    /// The query for the rows after a bound. Each has its place, then its columns.
     fn query(&self, after: Option<&Bound>) -> String {
-        let mut columns = String::new();
-        for (index, column) in self.table.relation.columns.iter().enumerate() {
-            if self.table.uses(index) {
-                columns += &format!(", {}", quote(&column.name));
-            } else {
-                columns += ", NULL";
-            }
-        }
-
+        let columns = selected_columns(&self.table);
         let order = self.order.sql();
         let rest = after.map_or(String::new(), |bound| format!("AND ({order}) > ({})", self.order.literals(bound)));
         let filter = format!("WHERE ({}) {rest}", self.condition.as_deref().unwrap_or("true"));
@@ -375,11 +369,19 @@ impl Scan {
         let limit = if self.order.is_hashed { String::new() } else { format!("LIMIT {CHUNK_ROWS}") };
         format!("SELECT {order}{columns} FROM {} {filter} ORDER BY {positions} {limit}", self.listed.sql())
     }
+}
 
-    fn bound(&self, row: &[u8]) -> Result<Bound> {
-        let cells = Fields(row).data_row()?;
-        Ok(self.order.bound(cells.get(..self.order.width()).ok_or_else(|| malformed("a row is too short"))?))
+/// A table's columns in a query, each after a comma, with NULL for those in no record.
+fn selected_columns(table: &Table) -> String {
+    let mut columns = String::new();
+    for (index, column) in table.relation.columns.iter().enumerate() {
+        if table.uses(index) {
+            columns += &format!(", {}", quote(&column.name));
+        } else {
+            columns += ", NULL";
+        }
     }
+    columns
 }
 
 /// The tables that the snapshot has yet to complete, in the order in which it reads them.

@@ -32,7 +32,11 @@ pub struct Stream {
     pub time_us: Option<i64>,
     /// Whether the server has asked for a confirmation. It does so before it shuts down.
     pub is_awaited: bool,
+    /// The ids of the transactions that the last call of [`Self::read`] has begun.
+    pub begun: Vec<u32>,
     tables: Tables,
+    /// The OID of the signalling table.
+    signal_table: Option<u32>,
     transaction: Option<Transaction>,
     /// The changes received in this transaction.
     changes: u64,
@@ -51,10 +55,12 @@ pub enum Stop {
     View,
 }
 
-/// What a change means for the history.
+/// What a change means apart from its records.
 enum Effect<'a> {
     /// A message that claims to be from the event trigger.
     Migration(&'a [u8]),
+    /// The id, the type and the data of a signal.
+    Signal([&'a str; 3]),
     Truncation(Vec<u32>),
     /// A change of a table whose columns could not be identified.
     UnknownColumns(u32),
@@ -66,7 +72,9 @@ impl Stream {
             replication,
             time_us: None,
             is_awaited: false,
+            begun: Vec::new(),
             tables: Tables::new(),
+            signal_table: None,
             transaction: None,
             changes: 0,
             delivered: offset.partial,
@@ -82,6 +90,7 @@ impl Stream {
         view: Option<&View>,
         batch: &mut Batch,
     ) -> Result<Stop> {
+        self.begun.clear();
         while !batch.is_full() {
             if view.is_some_and(|view| offset.resume >= view.lsn) {
                 return Ok(Stop::View);
@@ -151,6 +160,7 @@ impl Stream {
                 }
             }
             Event::Begin(begin) => {
+                self.begun.push(begin.xid);
                 self.changes = 0;
                 self.time_us = Some(begin.time_us);
                 self.transaction = Some(Transaction { begin, origin: None, counts: Counts::default() });
@@ -182,6 +192,12 @@ impl Stream {
     }
 
     async fn handle_relation(&mut self, relation: &Relation, shared: &mut Shared) -> Result<()> {
+        if shared.settings.common.is_signal_table(&format!("{}.{}", relation.schema, relation.name)) {
+            self.signal_table = Some(relation.oid);
+        } else if self.signal_table == Some(relation.oid) {
+            self.signal_table = None;
+        }
+
         if !shared.settings.common.captures(&relation.schema, &relation.name) {
             self.tables.insert(relation.oid, None);
             return Ok(());
@@ -263,6 +279,10 @@ impl Stream {
                 let is_own = prefix.strip_prefix(trigger::MESSAGE_PREFIX)? == shared.settings.slot;
                 (is_own && shared.publications.has_trigger).then_some(Effect::Migration(content))
             }
+            Change::Insert { table, new } if self.signal_table == Some(*table) => {
+                let text = |index: usize| new.get(index).and_then(|cell| cell.text()).unwrap_or_default();
+                Some(Effect::Signal([0, 1, 2].map(text)))
+            }
             Change::Truncate { tables } => Some(Effect::Truncation(tables.clone())),
             Change::Insert { table, .. } | Change::Update { table, .. } | Change::Delete { table, .. } => {
                 self.tables.get(table)?.as_ref()?.numbers.is_none().then_some(Effect::UnknownColumns(*table))
@@ -273,7 +293,7 @@ impl Stream {
 
 impl Effect<'_> {
     async fn apply(self, begin: &Begin, is_sent: bool, shared: &mut Shared) -> Result<()> {
-        let Shared { connection, history, settings, .. } = shared;
+        let Shared { connection, history, settings, incremental, .. } = shared;
         match self {
             Self::Migration(message) => {
                 let verified = trigger::verify(connection, message, begin.xid).await?;
@@ -283,6 +303,7 @@ impl Effect<'_> {
                     history.observe(shape, begin.commit, Some(&migration), &settings.common.columns);
                 }
             }
+            Self::Signal([id, kind, data]) => incremental.handle_row(id, kind, data),
             Self::Truncation(tables) => {
                 for table in tables {
                     history.note_truncation(table, begin);

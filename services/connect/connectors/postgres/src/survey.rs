@@ -136,7 +136,23 @@ pub async fn publish(shared: &mut Shared) -> Result<Problems> {
             newly_published.insert(table.oid);
         }
     }
+
+    publish_signals(shared).await;
     Ok(problems)
+}
+
+/// Publishes the signalling table. A failure is only a warning, since no change is lost by it.
+async fn publish_signals(shared: &mut Shared) {
+    const KEY: &str = "signal.data.collection";
+    let Shared { connection, settings, publications, context, .. } = shared;
+    let Some(table) = &settings.common.signal_table else { return };
+    match publications.publish_signals(connection, settings, table).await {
+        Ok(()) => context.warnings.clear(WarningKind::Other, KEY),
+        Err(error) => {
+            let problem = error.about(format_args!("cannot read signals from table {table}"));
+            context.warnings.raise(WarningKind::Other, KEY, problem);
+        }
+    }
 }
 
 /// Applies `replica.identity.autoset.values`.

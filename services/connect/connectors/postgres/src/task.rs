@@ -11,21 +11,23 @@ use highwater_connect_api::{
     Committed, Context, Error, ErrorKind, Lag, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
     WarningKind,
 };
+use highwater_connect_capture::incremental::Incremental;
 use highwater_connect_capture::{Batch, now_ns};
 use highwater_connect_net::warn_while_stalled;
 use tokio::time::{Instant, sleep};
 
+use crate::catalog::{self, Listed, Scope};
 use crate::connection::Connection;
 use crate::envelope::Envelopes;
+use crate::exclusions;
 use crate::history::History;
 use crate::offset::{Offset, Partial};
 use crate::publication::Publications;
 use crate::settings::{Settings, SnapshotMode};
 use crate::slot::{self, Replication, Slot};
-use crate::snapshot::{self, Progress, Slice};
+use crate::snapshot::{self, Chunks, Progress, Slice, View};
 use crate::stream::{self, Stream};
 use crate::survey::{self, Problems, Survey};
-use crate::{catalog, exclusions};
 
 /// How long a poll waits for the first record.
 const POLL_WAIT: Duration = Duration::from_secs(1);
@@ -40,6 +42,7 @@ pub struct Capture {
     reported: Option<Offset>,
     /// `None` if there is only a snapshot.
     stream: Option<Stream>,
+    chunks: Chunks,
     slice: Option<Slice>,
     /// Whether the stream has reached the slice's view.
     is_caught_up: bool,
@@ -62,6 +65,7 @@ pub struct Shared {
     pub connection: Connection,
     pub publications: Publications,
     pub history: History,
+    pub incremental: Incremental<View>,
     /// The tables whose publication the task has changed, until a survey has noted that in the history.
     pub newly_published: BTreeSet<u32>,
 }
@@ -75,6 +79,7 @@ impl Capture {
             envelopes: Envelopes::new(&settings),
             publications: Publications::find(&mut connection, &settings).await?,
             history: History::load(&settings.common.prefix, settings.publications().into(), offsets)?,
+            incremental: Incremental::start(&context, &settings.common, offsets).await?,
             newly_published: BTreeSet::new(),
             context,
             settings,
@@ -91,7 +96,7 @@ impl Capture {
             shared.check_included().await?;
             (Offset { snapshot: Some(Progress::default()), ..Offset::default() }, None, None)
         };
-        shared.history.report(&shared.context.warnings);
+        shared.history.report(&shared.context);
 
         let now = Instant::now();
         let mut capture = Self {
@@ -100,6 +105,7 @@ impl Capture {
             offset,
             reported: stored,
             stream,
+            chunks: Chunks::default(),
             slice: None,
             is_caught_up: false,
             next_status: now,
@@ -138,9 +144,33 @@ impl Capture {
             sleep(POLL_WAIT).await;
             return Ok(false);
         };
-        let stop = stream.read(shared, offset, self.slice.as_ref().map(|slice| &slice.view), batch).await?;
+        let watermark = shared.incremental.watermark().cloned();
+        let view = self.slice.as_ref().map(|slice| &slice.view).or(watermark.as_ref());
+        let stop = stream.read(shared, offset, view, batch).await?;
         self.is_caught_up = stop == stream::Stop::View;
+
+        // What is streamed on the way to a watermark is visible already.
+        if watermark.is_none() {
+            self.chunks.note_streamed(&stream.begun);
+        } else if self.is_caught_up
+            && let Some(table) = shared.incremental.release(batch)?
+        {
+            shared.history.end_repair(&table);
+        }
         Ok(stop == stream::Stop::Full)
+    }
+
+    /// Reads the next chunk of an incremental snapshot. Any other snapshot goes first.
+    async fn maybe_read_chunk(&mut self) {
+        let Self { shared, chunks, .. } = self;
+        if self.stream.is_none() || self.offset.snapshot.is_some() {
+            shared.incremental.discard();
+            chunks.close(shared);
+        } else if let Some(request) = shared.incremental.next_chunk() {
+            chunks.read(&request, shared).await;
+        } else if shared.incremental.watermark().is_none() {
+            chunks.close(shared);
+        }
     }
 
     async fn maybe_open_slice(&mut self) -> Result<()> {
@@ -153,6 +183,9 @@ impl Capture {
     }
 
     async fn next_batch(&mut self) -> Result<SourceBatch> {
+        self.shared.apply_signals().await?;
+        self.maybe_read_chunk().await;
+
         let now = Instant::now();
         let mut batch = Batch::new(now + POLL_WAIT);
         let was_caught_up = self.is_caught_up;
@@ -170,10 +203,11 @@ impl Capture {
         self.maybe_survey(now).await;
         let mut offsets = self.shared.history.take_offsets();
         if !offsets.is_empty() {
-            self.shared.history.report(&self.shared.context.warnings);
+            self.shared.history.report(&self.shared.context);
             self.has_gaps_to_check = true;
         }
         self.maybe_repeat_snapshot();
+        offsets.extend(self.shared.incremental.take_offset());
 
         let has_content = !batch.records.is_empty() || !batch.unreadable.is_empty() || !offsets.is_empty();
         let has_moved = self.reported.as_ref().is_none_or(|reported| reported.snapshot != self.offset.snapshot);
@@ -301,6 +335,30 @@ impl Shared {
     /// False if there is only a snapshot.
     pub fn streams(&self) -> bool {
         !self.context.is_trial && self.settings.snapshot_mode != SnapshotMode::InitialOnly
+    }
+
+    /// Applies the signals that have arrived. While a migration locks a table, they wait for a later call.
+    async fn apply_signals(&mut self) -> Result<()> {
+        self.incremental.poll_signals().await;
+        if !self.incremental.needs_tables() {
+            return Ok(());
+        }
+        if !self.streams() {
+            self.incremental.resolve(&[]);
+            return Ok(());
+        }
+
+        self.connection.has_lock_timeout = true;
+        let tables =
+            catalog::tables(&mut self.connection, &self.settings, Scope::Published(&self.publications.names)).await;
+        self.connection.has_lock_timeout = false;
+
+        match tables {
+            Ok(tables) => self.incremental.resolve(&tables.iter().map(Listed::to_string).collect::<Vec<_>>()),
+            Err(error) if error.kind == ErrorKind::Unavailable => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     /// Reports the listed tables that are missing. A snapshot without any table and without a stream is an error, and

@@ -12,8 +12,8 @@ use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
 use crate::catalog::Definition;
-use crate::connection::Connection;
-use crate::pgoutput::Cell;
+use crate::connection::{Connection, malformed};
+use crate::pgoutput::{Cell, Fields};
 use crate::table::Table;
 
 /// The columns by which a table is sorted, directly or by their hash.
@@ -26,22 +26,29 @@ pub struct Order {
 impl Order {
     /// Chooses the order of a table, which must be as the catalog has it.
     pub fn of(table: &Table) -> Self {
-        let all = || {
-            let published =
-                (0..table.relation.columns.len()).filter_map(|index| Some((index, table.definition(index)?.clone())));
-            published.filter(|(_, column)| column.is_readable)
+        let Some(Self { columns, .. }) = Self::of_key(table) else {
+            return Self { columns: readable(table).collect(), is_hashed: true };
         };
 
-        let mut columns: Vec<_> = all().filter(|(_, column)| column.order_position.is_some()).collect();
-        // A part of an index is not unique.
-        if columns.len() < table.definitions.iter().filter(|column| column.order_position.is_some()).count() {
-            columns.clear();
-        }
+        // For a type that is not built in, `<` need not mean the order of the index, so such a key is hashed too.
+        let is_hashed = columns.iter().any(|(_, column)| !column.is_builtin);
+        Self { columns, is_hashed }
+    }
+
+    /// The order of a table's key, if all of that can be read. A part of an index is not unique.
+    pub fn of_key(table: &Table) -> Option<Self> {
+        let mut columns: Vec<_> = readable(table).filter(|(_, column)| column.order_position.is_some()).collect();
         columns.sort_by_key(|(_, column)| column.order_position);
 
-        // For a type that is not built in, `<` need not mean the order of the index, so such a key is hashed too.
-        let is_hashed = columns.is_empty() || columns.iter().any(|(_, column)| !column.is_builtin);
-        Self { columns: if columns.is_empty() { all().collect() } else { columns }, is_hashed }
+        let width = table.definitions.iter().filter(|column| column.order_position.is_some()).count();
+        (width > 0 && columns.len() == width).then_some(Self { columns, is_hashed: false })
+    }
+
+    /// The numbers, types and collations of the columns. A bound is valid while they stay the same.
+    pub fn signature(&self) -> String {
+        let describe =
+            |(_, column): &(usize, Definition)| format!("{} {}{}", column.number, column.cast, column.collation);
+        self.columns.iter().map(describe).collect::<Vec<_>>().join(", ")
     }
 
     /// The order that `bound` is a place in, if the table still has its columns with their collations.
@@ -87,6 +94,12 @@ impl Order {
         }
     }
 
+    /// The bound of a DataRow that begins with its place.
+    pub fn bound_of_row(&self, row: &[u8]) -> Result<Bound> {
+        let cells = Fields(row).data_row()?;
+        Ok(self.bound(cells.get(..self.width()).ok_or_else(|| malformed("a row is too short"))?))
+    }
+
     /// The expressions of a place.
     pub fn literals(&self, bound: &Bound) -> String {
         let values = bound.values.iter().map(|value| escape_literal(value));
@@ -124,4 +137,11 @@ impl Order {
         }
         Some(ordering)
     }
+}
+
+/// The published columns that the user may select, each with its place in a row.
+fn readable(table: &Table) -> impl Iterator<Item = (usize, Definition)> {
+    let published =
+        (0..table.relation.columns.len()).filter_map(|index| Some((index, table.definition(index)?.clone())));
+    published.filter(|(_, column)| column.is_readable)
 }
