@@ -1,4 +1,6 @@
-//! The subcommands that are clients of the REST API. They also work with Java's workers.
+//! The subcommands that are clients of the REST API. Most also work with Java's workers.
+
+mod snapshot;
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -39,6 +41,8 @@ pub(crate) enum Command {
     Delete(Connected<Named>),
     /// Show a connector's offsets, or change those of a stopped connector.
     Offsets(Connected<OffsetsArgs>),
+    /// Read tables of a change data capture connector again, while it keeps streaming.
+    Snapshot(Connected<snapshot::Args>),
     /// Give a connector an owner, another one, or none. It needs AlterConfigs on the cluster.
     Transfer(Connected<TransferArgs>),
 }
@@ -138,6 +142,7 @@ pub(crate) fn run(command: &Command) -> Result<(), Failure> {
         }
         Command::Delete(Connected { options, args }) => act(options, args, Delete, "", "deleted"),
         Command::Offsets(Connected { options, args }) => offsets(options, args),
+        Command::Snapshot(Connected { options, args }) => snapshot::run(options, args),
         Command::Transfer(Connected { options, args }) => transfer(options, args),
     }
 }

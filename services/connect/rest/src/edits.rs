@@ -3,7 +3,7 @@
 //! Invariants:
 //! * A configuration is stored only if the connector is still as it was when the permissions were checked.
 //! * A mask that is sent back stands for the stored secret, but only for the owner and for administrators. Another
-//!   editor keeps the owner's secrets only by changing nothing but [`TUNING_KEYS`].
+//!   editor keeps the owner's secrets only by changing nothing but [`TUNING_KEYS`] and signals without a condition.
 //! * An owner who changes only those keys does not approve another user's edit.
 
 use std::collections::BTreeSet;
@@ -27,6 +27,8 @@ use crate::{secrets, warnings};
 const ATTEMPTS_MAX: usize = 64;
 /// The keys that change neither what a connector reads nor where anything goes.
 const TUNING_KEYS: [&str; 4] = ["tasks.max", "errors.retry.timeout", "errors.retry.delay.max.ms", "plan.interval.ms"];
+/// Starts the keys by which `highwater connect snapshot` sends a signal.
+const SIGNAL_PREFIX: &str = "signal.request.";
 /// The longest name of an owner.
 const USER_BYTES_MAX: usize = 1024;
 /// What follows the reason for which another user's edit is rejected.
@@ -218,7 +220,16 @@ fn written(call: &Call<'_>, name: &str, is_new: bool) -> Outcome {
 /// Whether two configurations differ at most in [`TUNING_KEYS`], and not by a new reference.
 fn only_tunes(before: &Properties, after: &Properties) -> bool {
     let is_literal = |key: &String| after.get(key).is_none_or(|value| !value.contains("${"));
-    changed_keys(before, after).iter().all(|key| TUNING_KEYS.contains(&key.as_str()) && is_literal(key))
+    let is_plain_signal =
+        |key: &String| key.starts_with(SIGNAL_PREFIX) && after.get(key).is_none_or(|signal| only_names_tables(signal));
+    let is_tuning = |key: &String| TUNING_KEYS.contains(&key.as_str()) || is_plain_signal(key);
+    changed_keys(before, after).iter().all(|key| is_tuning(key) && is_literal(key))
+}
+
+/// Whether a signal has no condition. One could reveal the values of a column that the connector excludes.
+fn only_names_tables(signal: &str) -> bool {
+    let signal: serde_json::Value = serde_json::from_str(signal).unwrap_or_default();
+    signal["data"].as_object().is_some_and(|data| data.keys().all(|field| field == "data-collections"))
 }
 
 /// Whether the owner's edit approves what another user has changed.
@@ -228,7 +239,7 @@ fn approves(edit: &Edit, before: &Properties, after: &Properties) -> bool {
         // A patch without effect may be the repetition of one that only tunes.
         return matches!(edit, Edit::Replace);
     }
-    changed.iter().any(|key| !TUNING_KEYS.contains(&key.as_str()))
+    changed.iter().any(|key| !TUNING_KEYS.contains(&key.as_str()) && !key.starts_with(SIGNAL_PREFIX))
 }
 
 /// The keys that were added, removed or given another value.
@@ -244,4 +255,23 @@ fn named_user(call: &Call<'_>, text: &str) -> Result<Principal, Failure> {
         return Err(Failure::bad_request(format_args!("The owner must be one user of 1 to {USER_BYTES_MAX} bytes")));
     }
     Ok(if user.name() == call.caller.principal.name() { call.caller.principal.clone() } else { user })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signal_approves_no_edit_and_only_tunes_if_it_just_names_tables() {
+        for (data, is_tuning) in [
+            (r#"{"data-collections": ["s.t"]}"#, true),
+            (r#"{"data-collections": ["${env:NAME}"]}"#, false),
+            (r#"{"data-collections": ["s.t"], "additional-condition": "id = 1"}"#, false),
+        ] {
+            let before = Properties::new();
+            let after = Properties::from([("signal.request.1".to_owned(), format!(r#"{{"data": {data}}}"#))]);
+            assert_eq!(only_tunes(&before, &after), is_tuning, "{data}");
+            assert!(!approves(&Edit::Patch, &before, &after) && !approves(&Edit::Patch, &after, &before), "{data}");
+        }
+    }
 }
