@@ -7,6 +7,7 @@ from contextlib import ExitStack
 
 import certificates
 import debezium
+import incremental
 import migrations
 import operation
 import pasted
@@ -27,7 +28,7 @@ def has_passed(check):
 
 
 def main():
-    checks = [check for part in (pasted, operation, migrations, certificates, snapshot, debezium)
+    checks = [check for part in (pasted, operation, migrations, certificates, snapshot, incremental, debezium)
               for check in part.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"
