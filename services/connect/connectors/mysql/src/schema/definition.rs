@@ -1,0 +1,270 @@
+//! The definition of one table. Its JSON is stored with the offsets, so the names of fields and variants must not change.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TableName {
+    pub database: String,
+    pub table: String,
+}
+
+/// What is needed to read a table's rows, and to follow its alterations.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct TableDefinition {
+    /// The scope of the columns' ids: a hash of the names of the table and its columns when they were numbered.
+    pub id: u32,
+    pub columns: Vec<Column>,
+    pub indexes: Vec<Index>,
+    /// The character set of new columns, unless that of the database was unknown.
+    pub charset: Option<String>,
+    pub last_column_id: u32,
+    /// Whether MariaDB keeps old versions of rows in the table.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_versioned: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Column {
+    pub name: String,
+    /// Starts at 1, survives a rename, and is not reused.
+    pub id: u32,
+    #[serde(rename = "type")]
+    pub ty: ColumnType,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_nullable: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub default: Option<Literal>,
+    /// The name before the first rename. It identifies the column when its table replaces another.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub original_name: Option<String>,
+    /// The text of the value in the rows that are older than the column.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub backfill: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ColumnType {
+    pub base: Base,
+    /// Characters, bytes, bits or decimal digits; 0 if the type has no limit that matters.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub length: u32,
+    /// The digits after the point, of a number or of seconds.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub scale: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_unsigned: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub charset: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub labels: Vec<String>,
+}
+
+/// A type without its parameters. Integers and strings are in the order of their sizes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Base {
+    TinyInt,
+    SmallInt,
+    MediumInt,
+    Int,
+    BigInt,
+    Decimal,
+    Float,
+    Double,
+    Bit,
+    Char,
+    VarChar,
+    Text,
+    Binary,
+    VarBinary,
+    Blob,
+    Enum,
+    Set,
+    Json,
+    Date,
+    Time,
+    DateTime,
+    Timestamp,
+    Year,
+    Point,
+    Geometry,
+    Vector,
+    Uuid,
+    Inet4,
+    Inet6,
+}
+
+/// A default as the statement has it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Literal {
+    Text(String),
+    Number(String),
+    Bytes(Vec<u8>),
+    /// `CURRENT_TIMESTAMP`.
+    Now,
+    Expression,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Index {
+    pub name: String,
+    pub columns: Vec<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_unique: bool,
+    /// Whether it was declared with `USING HASH`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_hash: bool,
+}
+
+impl TableName {
+    pub fn new(database: impl Into<String>, table: impl Into<String>) -> Self {
+        Self { database: database.into(), table: table.into() }
+    }
+}
+
+impl fmt::Display for TableName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.database, self.table)
+    }
+}
+
+impl TableDefinition {
+    /// The columns of a record's key: the [primary key](Self::primary_key), or else a unique key that allows nulls.
+    pub fn key(&self) -> Vec<usize> {
+        let primary = self.primary_key();
+        if primary.is_empty() { self.unique_keys().next().unwrap_or_default() } else { primary }
+    }
+
+    /// The columns that identify a row: the primary key, or else the first unique key without nulls. There may be none.
+    pub fn primary_key(&self) -> Vec<usize> {
+        let declared = self.index(Index::PRIMARY).filter(|index| index.is_unique).map(|index| self.positions(index));
+        let has_no_nulls = |key: &Vec<usize>| key.iter().all(|column| !self.columns[*column].is_nullable);
+        declared.or_else(|| self.unique_keys().find(has_no_nulls)).unwrap_or_default()
+    }
+
+    /// Whether the rows of both are read alike.
+    pub fn has_same_columns(&self, other: &Self) -> bool {
+        let is_same = |(one, other): (&Column, &Column)| {
+            one.name == other.name && one.ty == other.ty && one.is_nullable == other.is_nullable
+        };
+        self.columns.len() == other.columns.len() && self.columns.iter().zip(&other.columns).all(is_same)
+    }
+
+    pub fn position(&self, column: &str) -> Option<usize> {
+        self.columns.iter().position(|candidate| is_same_name(&candidate.name, column))
+    }
+
+    pub fn positions(&self, index: &Index) -> Vec<usize> {
+        index.columns.iter().filter_map(|column| self.position(column)).collect()
+    }
+
+    pub(super) fn index(&self, name: &str) -> Option<&Index> {
+        self.indexes.iter().find(|index| is_same_name(&index.name, name))
+    }
+
+    fn unique_keys(&self) -> impl Iterator<Item = Vec<usize>> {
+        self.indexes.iter().filter(|index| index.is_unique).map(|index| self.positions(index))
+    }
+
+    /// Numbers the columns of a new table.
+    ///
+    /// The server has no such numbers. If they are assigned again after the offsets were lost, other columns give another
+    /// table id, so that a sink does not take the new numbers for renames.
+    pub(super) fn start_lineage(&mut self, name: &TableName) {
+        let mut names = name.to_string();
+        for (id, column) in (1..).zip(&mut self.columns) {
+            names.extend(["\0", &column.name]);
+            column.id = id;
+            column.original_name = None;
+            column.backfill = None;
+            self.last_column_id = id;
+        }
+        // FNV-1a, which unlike the standard hasher is the same in every release.
+        self.id = names.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+    }
+
+    /// Takes over the ids of the table that this one replaces.
+    pub(super) fn continue_lineage(&mut self, replaced: &Self) {
+        self.id = replaced.id;
+        self.last_column_id = replaced.last_column_id;
+
+        // A renamed column takes precedence over a later one with its original name.
+        let mut columns: Vec<_> = self.columns.iter_mut().collect();
+        columns.sort_by_key(|column| column.id);
+        let mut unclaimed: Vec<_> = replaced.columns.iter().map(Some).collect();
+        for column in columns {
+            let original = column.original_name.take().and_then(|name| replaced.position(&name));
+            let position = original.or_else(|| replaced.position(&column.name));
+            if let Some(predecessor) = position.and_then(|position| unclaimed[position].take()) {
+                column.id = predecessor.id;
+                column.backfill = predecessor.backfill.clone().filter(|_| column.ty.is_like(&predecessor.ty));
+            } else {
+                self.last_column_id += 1;
+                column.id = self.last_column_id;
+            }
+        }
+    }
+}
+
+impl ColumnType {
+    pub fn new(base: Base) -> Self {
+        Self { base, length: 0, scale: 0, is_unsigned: false, charset: None, labels: Vec::new() }
+    }
+
+    /// Whether a conversion from `old` leaves every value as it is, provided that it is in range.
+    pub(super) fn is_like(&self, old: &Self) -> bool {
+        let families: [&[Base]; 3] = [
+            &[Base::TinyInt, Base::SmallInt, Base::MediumInt, Base::Int, Base::BigInt, Base::Decimal],
+            &[Base::Char, Base::VarChar, Base::Text, Base::Enum, Base::Set],
+            &[Base::Binary, Base::VarBinary, Base::Blob],
+        ];
+        match (old.base, self.base) {
+            (_, Base::Binary) => self == old,
+            (Base::Float, Base::Double) => self.length == 0,
+            (Base::Float | Base::Double, _) if old.length == 0 && self.length > 0 => false,
+            (Base::VarChar | Base::Text, Base::Char) => false,
+            (from, to) => {
+                let is_related =
+                    from == to || families.iter().any(|bases| bases.contains(&from) && bases.contains(&to));
+                is_related && self.scale >= old.scale
+            }
+        }
+    }
+
+    /// Whether a value of `old`, which this type [is like](Self::is_like), may be out of range.
+    pub(super) fn is_narrower(&self, old: &Self) -> bool {
+        let whole_length = |ty: &Self| if ty.length == 0 { u32::MAX } else { ty.length.saturating_sub(ty.scale) };
+        self.base < old.base
+            || whole_length(self) < whole_length(old)
+            || self.is_unsigned != old.is_unsigned
+            || !self.labels.starts_with(&old.labels)
+    }
+}
+
+impl Base {
+    /// Whether values are stored in a character set.
+    pub fn is_text(self) -> bool {
+        matches!(self, Self::Char | Self::VarChar | Self::Text)
+    }
+
+    pub fn is_number(self) -> bool {
+        (Self::TinyInt..=Self::Double).contains(&self)
+    }
+}
+
+impl Index {
+    /// The name of every primary key.
+    pub const PRIMARY: &str = "PRIMARY";
+}
+
+/// Compares the names of columns or indexes, whose case never matters.
+pub fn is_same_name(one: &str, other: &str) -> bool {
+    one.chars().flat_map(char::to_lowercase).eq(other.chars().flat_map(char::to_lowercase))
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -1,0 +1,124 @@
+use super::*;
+
+const MYSQL: Server = Server { is_mariadb: false, version: 80_403, lower_case_table_names: false };
+const MARIADB: Server = Server { is_mariadb: true, version: 101_106, ..MYSQL };
+
+pub fn name() -> TableName {
+    TableName::new("shop", "t")
+}
+
+/// The table `shop.t` after a script whose statements end with `; `.
+pub fn table_after(script: &str) -> TableDefinition {
+    run(&session(MYSQL), script).unwrap().0.remove(&name()).unwrap()
+}
+
+fn session(server: Server) -> Session<'static> {
+    Session::of_show_create(server, "shop")
+}
+
+/// Returns the catalog and the changes of the last statement. Only `shop.t` is captured.
+fn run(session: &Session, script: &str) -> Result<(Catalog, Vec<Change>)> {
+    let mut catalog = Catalog::default();
+    catalog.set_database("shop", "latin1");
+    let mut changes = Vec::new();
+    for statement in script.split("; ") {
+        changes = catalog.apply(statement.as_bytes(), session, &|table| *table == name())?;
+    }
+    Ok((catalog, changes))
+}
+
+/// Expects each column as its id, name and type, with `*` in the key and `!` if it is required.
+#[track_caller]
+fn check(session: &Session, script: &str, expected: &str) {
+    let (catalog, _) = run(session, script).unwrap();
+    let table = catalog.table(&name()).unwrap();
+    let describe = |(index, column): (usize, &Column)| {
+        let key = if table.key().contains(&index) { "*" } else { "" };
+        let required = if column.is_nullable { "" } else { "!" };
+        let details = column.ty.charset.clone().unwrap_or_else(|| column.ty.labels.join("|"));
+        format!("{} {}{key}{required} {:?} {details}", column.id, column.name, column.ty.base).trim_end().to_owned()
+    };
+    assert_eq!(table.columns.iter().enumerate().map(describe).collect::<Vec<_>>().join(", "), expected, "{script}");
+    assert_eq!(serde_json::from_value::<Catalog>(serde_json::json!(catalog)).unwrap(), catalog);
+}
+
+#[test]
+fn alterations_refer_to_the_table_before_the_statement() {
+    for (alteration, expected) in [
+        ("CHANGE a b INT, CHANGE b a DATE", "1 b*! Int, 2 a Date"),
+        ("ADD c BOOL AFTER x, RENAME COLUMN A TO x", "1 x*! Int, 3 c TinyInt, 2 b Text latin1"),
+        ("ADD a DATE, DROP a", "2 b Text latin1, 3 a*! Date"),
+        ("MODIFY b TEXT FIRST, CHARSET utf8", "2 b Text utf8mb3, 1 a*! Int"),
+        ("CONVERT TO CHARACTER SET binary", "1 a*! Int, 2 b Blob"),
+        ("ADD c SERIAL, DROP PRIMARY KEY, DROP b", "1 a! Int, 3 c*! BigInt"),
+        ("ADD IF NOT EXISTS b INT, DROP b, DROP IF EXISTS c", "1 a*! Int"),
+    ] {
+        check(&session(MARIADB), &format!("CREATE TABLE t (a INT KEY, b TEXT); ALTER TABLE t {alteration}"), expected);
+    }
+}
+
+#[test]
+fn the_session_decides_what_a_statement_means() {
+    let versioned = "CREATE TABLE t (a INT /*!80000 , b INT */ /*M!100100 , c JSON */ /*!90000 , d INT */) -- e";
+    check(&session(MYSQL), versioned, "1 a Int, 2 b Int");
+    check(&session(MARIADB), versioned, "1 a Int, 2 c Text utf8mb4");
+
+    let sql_mode = SqlMode::AnsiQuotes as u64 | SqlMode::NoBackslashEscapes as u64 | SqlMode::RealAsFloat as u64;
+    let quoted = r#"CREATE TABLE "t" ("a""" REAL, b ENUM('\', 'c '))"#;
+    check(&Session { sql_mode, ..session(MYSQL) }, quoted, r#"1 a" Float, 2 b Enum \|c"#);
+
+    let folding = session(Server { lower_case_table_names: true, ..MYSQL });
+    let old = Session { explicit_defaults_for_timestamp: false, client_charset: "latin1", ..folding };
+    check(&old, "CREATE TABLE SHOP.T (é TIMESTAMP)", "1 Ã©! Timestamp");
+}
+
+#[test]
+fn an_online_migration_keeps_the_ids_of_columns() {
+    let original = "CREATE TABLE t (gone INT, a INT, b INT); ALTER TABLE t DROP gone";
+    for copy in ["LIKE t", "(a INT, b INT)"] {
+        let script = format!(
+            "{original}; CREATE /* tool */ TABLE _new {copy}; ALTER TABLE _new CHANGE b c INT, ADD b DATE FIRST; \
+             RENAME TABLE t TO _old, _new TO t; DROP TABLE _old"
+        );
+        check(&session(MYSQL), &script, "4 b Date, 2 a Int, 3 c Int");
+        assert_eq!(table_after(&script).id, table_after(original).id);
+    }
+    assert_ne!(table_after("CREATE TABLE t (a INT, b INT)").id, table_after(original).id);
+}
+
+#[test]
+fn unknown_syntax_is_an_error_only_for_a_captured_table() {
+    for alteration in ["ADD b MONEY", "ADD b INT SHINY", "ADD b INT 'secret'", "DROP b", "ADD a INT", "SHUFFLE"] {
+        let script = |table| format!("CREATE TABLE {table} (a INT); ALTER TABLE {table} {alteration}");
+        let error = run(&session(MYSQL), &script("t")).unwrap_err();
+        assert!(error.cause.contains("shop.t") && !error.cause.contains("secret") && error.remedy.is_some(), "{error}");
+
+        let (catalog, changes) = run(&session(MYSQL), &(script("u") + "; RENAME TABLE u TO t")).unwrap();
+        assert_eq!((catalog.table(&name()), changes.last()), (None, Some(&Change::Unknown(name()))));
+    }
+}
+
+#[test]
+fn changes_without_row_events_are_reported() {
+    for (alteration, is_reported) in [
+        ("DROP PARTITION p0, p1", true),
+        ("MODIFY a DECIMAL(9,1)", true),
+        ("MODIFY a DECIMAL(5,2)", true),
+        ("ADD b DATETIME DEFAULT NOW()", true),
+        ("ADD b INT NOT NULL", false),
+        ("MODIFY a DECIMAL(12,4)", false),
+    ] {
+        let script = format!("CREATE TABLE t (a DECIMAL(9,2)); ALTER TABLE t {alteration}");
+        let (_, changes) = run(&session(MYSQL), &script).unwrap();
+        assert_eq!(changes.contains(&Change::RowsChanged(name())), is_reported, "{alteration}");
+    }
+}
+
+#[test]
+fn a_truncated_statement_defines_nothing() {
+    let statement = r"CREATE TABLE t (`é` FLOAT(7,2) DEFAULT -1.5e-3, /*!50000 b */ SET('\'', x'61'), UNIQUE (b(3)))";
+    for (end, _) in statement.char_indices() {
+        assert!(!run(&session(MYSQL), &statement[..end]).is_ok_and(|(catalog, _)| catalog.table(&name()).is_some()));
+    }
+    check(&session(MYSQL), statement, "1 é Float, 2 b* Set '|a");
+}
