@@ -1,0 +1,98 @@
+//! The servers' character sets. The suite `connect-mysql-types` compares their characters with the servers' conversion.
+
+use std::borrow::Cow;
+
+use encoding_rs::Encoding;
+
+/// Characters of a web encoding, each with what the server means by the same bytes.
+type Corrections = &'static [(char, char)];
+
+#[derive(Clone, Copy, Debug)]
+pub enum Charset {
+    Utf8,
+    Utf32,
+    Web(&'static Encoding, Corrections),
+}
+
+impl Charset {
+    /// `None` if the character set is not supported.
+    pub fn named(name: &str) -> Option<Self> {
+        Some(match name {
+            "utf8mb4" | "utf8mb3" | "utf8" | "ascii" | "binary" => Self::Utf8,
+            "utf32" => Self::Utf32,
+            "utf16" | "ucs2" => Self::Web(encoding_rs::UTF_16BE, &[]),
+            "utf16le" => Self::Web(encoding_rs::UTF_16LE, &[]),
+            "latin1" => Self::Web(encoding_rs::WINDOWS_1252, &[]),
+            "latin2" => Self::Web(encoding_rs::ISO_8859_2, &[]),
+            "latin5" => Self::Web(encoding_rs::WINDOWS_1254, &[]),
+            "latin7" => Self::Web(encoding_rs::ISO_8859_13, &[]),
+            "cp1250" => Self::Web(encoding_rs::WINDOWS_1250, &[]),
+            "cp1251" => Self::Web(encoding_rs::WINDOWS_1251, &[]),
+            "cp1256" => Self::Web(encoding_rs::WINDOWS_1256, &[]),
+            "cp1257" => Self::Web(encoding_rs::WINDOWS_1257, &[]),
+            "cp866" => Self::Web(encoding_rs::IBM866, &[]),
+            "koi8r" => Self::Web(encoding_rs::KOI8_R, &[]),
+            "koi8u" => Self::Web(encoding_rs::KOI8_U, &[]),
+            "greek" => Self::Web(encoding_rs::ISO_8859_7, &[]),
+            "hebrew" => Self::Web(encoding_rs::ISO_8859_8, &[]),
+            "macroman" => Self::Web(encoding_rs::MACINTOSH, &[]),
+            "tis620" => Self::Web(encoding_rs::WINDOWS_874, &[]),
+            "gbk" => Self::Web(encoding_rs::GBK, &[]),
+            "gb2312" => Self::Web(encoding_rs::GBK, &[]),
+            "gb18030" => Self::Web(encoding_rs::GB18030, &[]),
+            "euckr" => Self::Web(encoding_rs::EUC_KR, &[]),
+            "cp932" => Self::Web(encoding_rs::SHIFT_JIS, &[]),
+            "sjis" => Self::Web(encoding_rs::SHIFT_JIS, &[]),
+            "ujis" => Self::Web(encoding_rs::EUC_JP, &[]),
+            _ => return None,
+        })
+    }
+
+    pub fn canonical_name(name: &str) -> String {
+        if name.eq_ignore_ascii_case("utf8") { "utf8mb3".to_owned() } else { name.to_ascii_lowercase() }
+    }
+
+    /// The size of the longest character, also in a character set that is not supported.
+    pub fn character_bytes_max(name: &str) -> usize {
+        match name {
+            "utf8mb4" | "utf16" | "utf16le" | "utf32" | "gb18030" => 4,
+            "utf8mb3" | "ujis" | "eucjpms" => 3,
+            "ucs2" | "big5" | "gbk" | "gb2312" | "euckr" | "cp932" | "sjis" => 2,
+            _ => 1,
+        }
+    }
+
+    /// The text of a statement. What cannot be read becomes U+FFFD, since a string or a comment may have any bytes.
+    pub fn decode_statement<'a>(name: &str, bytes: &'a [u8]) -> Cow<'a, str> {
+        let ascii = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { char::REPLACEMENT_CHARACTER };
+        match Self::named(name) {
+            Some(Self::Utf8) => String::from_utf8_lossy(bytes),
+            Some(Self::Web(encoding, corrections)) => {
+                corrected(encoding.decode_without_bom_handling(bytes).0, corrections)
+            }
+            Some(Self::Utf32) | None => bytes.iter().map(ascii).collect(),
+        }
+    }
+
+    /// `None` if the bytes are no text in this character set.
+    pub fn decode(self, bytes: Cow<'_, [u8]>) -> Option<String> {
+        match self {
+            Self::Utf8 => String::from_utf8(bytes.into_owned()).ok(),
+            Self::Utf32 => {
+                bytes.chunks(4).map(|unit| char::from_u32(u32::from_be_bytes(unit.try_into().ok()?))).collect()
+            }
+            Self::Web(encoding, corrections) => {
+                let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes)?;
+                Some(corrected(text, corrections).into_owned())
+            }
+        }
+    }
+}
+
+fn corrected(text: Cow<'_, str>, corrections: Corrections) -> Cow<'_, str> {
+    if corrections.is_empty() {
+        return text;
+    }
+    let correct = |character| corrections.iter().find(|(web, _)| *web == character).map_or(character, |(_, own)| *own);
+    text.chars().map(correct).collect()
+}
