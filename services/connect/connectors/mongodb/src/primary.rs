@@ -1,0 +1,155 @@
+//! Finds the server that accepts writes, and sends it commands.
+//!
+//! The driver connects directly to one [`Tunnel`] and never follows an address that a server names. After a failover
+//! the task fails, and its next run searches again. A deposed primary cannot confirm a write to a majority.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_connect_api::{Context, Error, ErrorKind, Result, WarningKind};
+use mongodb::Client;
+use mongodb::bson::raw::cstr;
+use mongodb::bson::{Bson, Document, RawArrayBuf, RawDocumentBuf, rawdoc};
+use mongodb::options::{ClientOptions, ServerAddress};
+
+use crate::namespace::Namespace;
+use crate::response::{self, Stop};
+use crate::statement::{Command, Statement};
+use crate::tunnel::{Member, Tunnel};
+use crate::uri::Deployment;
+
+/// The most servers that one search tries. A replica set has at most 50 members.
+const CANDIDATES_MAX: usize = 100;
+
+/// A connection to a standalone server, the primary of a replica set, or a `mongos`.
+pub(crate) struct Primary {
+    server: Server,
+    write_concern: RawDocumentBuf,
+    timeout: Duration,
+}
+
+struct Server {
+    client: Client,
+    tunnel: Tunnel,
+}
+
+impl Primary {
+    /// Tries the seeds, and then the members that they name.
+    pub(crate) async fn find(deployment: &Deployment, context: &Context) -> Result<Self> {
+        let mut candidates = deployment.seeds.clone();
+        let mut failures = Vec::new();
+        for index in 0..CANDIDATES_MAX {
+            let Some(member) = candidates.get(index) else { break };
+            let server = Server::new(member.clone(), deployment, context)?;
+            match server.hello(deployment).await {
+                Ok(hello) if hello.get_bool("isWritablePrimary").unwrap_or(false) => {
+                    maybe_warn_of_rollback(&hello, deployment, context);
+                    let write_concern = (&deployment.write_concern).try_into().map_err(Error::config)?;
+                    let timeout = deployment.command_timeout.unwrap_or(Duration::MAX);
+                    return Ok(Self { server, write_concern, timeout });
+                }
+                Ok(_) if deployment.is_direct => {}
+                Ok(hello) => failures.extend(add_members(&hello, &mut candidates).err()),
+                Err(error) => failures.push(error),
+            }
+        }
+
+        // An error in the setup says more than a member that is down.
+        let failure = failures.into_iter().min_by_key(|error| error.kind != ErrorKind::Config);
+        Err(failure.unwrap_or_else(|| {
+            Error::unavailable("no server is the primary")
+                .with_remedy("Check rs.status(), and remove directConnection from connection.uri if it is set.")
+        }))
+    }
+
+    /// Executes statements in order, up to the first that fails. There is at least one, and all have the same command.
+    pub(crate) async fn write(&self, namespace: &Namespace, statements: &[Statement]) -> Result<Option<Stop>> {
+        let mut bodies = RawArrayBuf::new();
+        for statement in statements {
+            bodies.push(&statement.body);
+        }
+
+        let collection = namespace.collection.as_str();
+        let mut command = match statements[0].command {
+            Command::Insert => rawdoc! { "insert": collection, "documents": bodies },
+            Command::Update => rawdoc! { "update": collection, "updates": bodies },
+            Command::Delete => rawdoc! { "delete": collection, "deletes": bodies },
+        };
+        command.append(cstr!("ordered"), true);
+        command.append(cstr!("writeConcern"), &self.write_concern);
+
+        let response = self.server.run(&namespace.database, command, self.timeout).await?;
+        response::read(&response, statements.len())
+    }
+}
+
+impl Server {
+    fn new(member: Member, deployment: &Deployment, context: &Context) -> Result<Self> {
+        let tunnel = Tunnel::open(member, Arc::clone(&context.access), deployment.tls.clone())?;
+
+        let mut options = ClientOptions::default();
+        options.hosts = vec![ServerAddress::Unix { path: tunnel.name.clone().into() }];
+        options.direct_connection = Some(true);
+        options.credential = deployment.credential.clone();
+        options.app_name = deployment.app_name.clone();
+        options.server_api = deployment.server_api.clone();
+        options.connect_timeout = Some(deployment.connect_timeout);
+        options.server_selection_timeout = Some(deployment.selection_timeout);
+        options.max_idle_time = deployment.idle_time_max;
+
+        let client = Client::with_options(options).map_err(|error| response::driver_error(&error))?;
+        Ok(Self { client, tunnel })
+    }
+
+    async fn hello(&self, deployment: &Deployment) -> Result<Document> {
+        let timeout = deployment.selection_timeout + deployment.connect_timeout;
+        let hello = self.run("admin", rawdoc! { "hello": 1 }, timeout).await?;
+        if let Some(expected) = &deployment.replica_set
+            && hello.get_str("setName").ok() != Some(expected)
+        {
+            return Err(Error::config(format_args!("{} is not in the replica set {expected}", self.tunnel.member()))
+                .with_remedy("Correct replicaSet in connection.uri, or initiate the replica set."));
+        }
+        Ok(hello)
+    }
+
+    async fn run(&self, database: &str, command: RawDocumentBuf, timeout: Duration) -> Result<Document> {
+        let database = self.client.database(database);
+        let outcome = tokio::select! {
+            biased;
+            error = self.tunnel.next_failure() => return Err(error),
+            outcome = tokio::time::timeout(timeout, database.run_raw_command(command)) => outcome,
+        };
+
+        let mut error = match outcome {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(error)) => response::driver_error(&error),
+            Err(_) => Error::unavailable(format_args!("no response within {} ms", timeout.as_millis()))
+                .with_remedy("Check the server's load, and the timeouts in connection.uri."),
+        };
+        let member = self.tunnel.member().to_string();
+        error.cause = error.cause.replace(&self.tunnel.name, &member);
+        Err(error.about(member))
+    }
+}
+
+/// Adds the members that a server names, starting with the one that it takes for the primary.
+fn add_members(hello: &Document, candidates: &mut Vec<Member>) -> Result<()> {
+    let names = hello.get("primary").into_iter().chain(hello.get_array("hosts").into_iter().flatten());
+    for name in names.filter_map(Bson::as_str).take(CANDIDATES_MAX) {
+        let address = ServerAddress::parse(name).map_err(|error| response::driver_error(&error))?;
+        let member = Member::new(address)?;
+        if !candidates.contains(&member) {
+            candidates.push(member);
+        }
+    }
+    Ok(())
+}
+
+fn maybe_warn_of_rollback(hello: &Document, deployment: &Deployment, context: &Context) {
+    let is_replicated = hello.contains_key("setName") || hello.get_str("msg").ok() == Some("isdbgrid");
+    if is_replicated && deployment.write_concern.get_str("w").ok() != Some("majority") {
+        let message = "w is not majority, so a failover may lose written records. Remove w from connection.uri.";
+        context.warnings.raise(WarningKind::WeakDelivery, "connection.uri", message);
+    }
+}

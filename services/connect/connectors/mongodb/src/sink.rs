@@ -1,0 +1,195 @@
+//! The task: sends the records' statements in order, one command at a time.
+//!
+//! Invariants:
+//! * An offset is reported only when every record below it is durable or skipped.
+//! * Nothing is written beyond a record that fails the task, and the offsets before it are reported first. Otherwise
+//!   every restart would add documents with random ids again.
+
+use std::collections::BTreeMap;
+
+use highwater_connect_api::{
+    Context, Error, ErrorKind, Flush, Origin, Pending, Rejections, Result, Sink, SinkBatch, SinkOffsets,
+    TopicPartition, WarningKind,
+};
+use highwater_connect_net::warn_while_stalled;
+
+use crate::id::origin;
+use crate::namespace::Namespace;
+use crate::primary::Primary;
+use crate::response::Stop;
+use crate::settings::{Settings, Tolerance, TopicSettings};
+use crate::statement::Statement;
+
+/// The most bytes in a command with several statements.
+const RUN_BYTES_MAX: usize = 4 * 1024 * 1024;
+const STALLED: &str = "MongoDB has not confirmed a write. Check that a majority of its members runs and holds no lock.";
+
+pub(crate) struct MongoSink {
+    settings: Settings,
+    writer: Writer,
+    /// An error that is held back until the offsets before it are reported.
+    failure: Option<Error>,
+}
+
+struct Writer {
+    context: Context,
+    primary: Primary,
+    /// What the next flush reports.
+    done: SinkOffsets,
+    /// For each consumed topic with a rate limit, the commands since its last pause.
+    commands: BTreeMap<String, u32>,
+}
+
+/// Consecutive records that fit one command.
+struct Run<'a> {
+    settings: &'a TopicSettings,
+    namespace: Namespace,
+    statements: Vec<Statement>,
+    /// The origin of each statement.
+    origins: Vec<&'a Origin>,
+    bytes: usize,
+}
+
+impl MongoSink {
+    pub(crate) fn new(context: Context, settings: Settings, primary: Primary) -> Self {
+        let writer = Writer { context, primary, done: SinkOffsets::new(), commands: BTreeMap::new() };
+        Self { settings, writer, failure: None }
+    }
+
+    async fn write_batch(&mut self, batch: SinkBatch, rejections: &mut dyn Rejections) -> Result<()> {
+        let mut run: Option<Run<'_>> = None;
+        for record in &batch.records {
+            let settings = self.settings.of(&record.topic)?;
+            match settings.translate(record) {
+                Ok(None) => {}
+                Ok(Some((namespace, statement))) => {
+                    let complete = run.take_if(|run| !run.accepts(settings, &namespace, &statement));
+                    self.writer.maybe_write(complete, rejections).await?;
+                    run.get_or_insert_with(|| Run::new(settings, namespace)).push(origin(record), statement);
+                }
+                Err(error) => {
+                    self.writer.maybe_write(run.take(), rejections).await?;
+                    self.writer.reject(settings.tolerance, origin(record), error, rejections).await?;
+                }
+            }
+        }
+
+        self.writer.maybe_write(run, rejections).await?;
+        self.writer.done.extend(batch.ends);
+        Ok(())
+    }
+
+    fn maybe_fail(&self) -> Result<()> {
+        match &self.failure {
+            Some(error) if self.writer.done.is_empty() => Err(error.clone()),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Sink for MongoSink {
+    fn put<'a>(&'a mut self, batch: SinkBatch, rejections: &'a mut dyn Rejections) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            if self.failure.is_none() && !self.writer.context.is_trial {
+                self.failure = self.write_batch(batch, rejections).await.err();
+            }
+            self.maybe_fail()
+        })
+    }
+
+    fn flush(&mut self, _flush: Flush) -> Pending<'_, Result<SinkOffsets>> {
+        Box::pin(async move { self.maybe_fail().map(|()| std::mem::take(&mut self.writer.done)) })
+    }
+
+    fn close(&mut self, partitions: &[TopicPartition]) {
+        self.writer.done.retain(|partition, _| !partitions.contains(partition));
+    }
+}
+
+impl Writer {
+    /// Writes a run, and continues after each record that is skipped.
+    async fn maybe_write(&mut self, run: Option<Run<'_>>, rejections: &mut dyn Rejections) -> Result<()> {
+        let Some(run) = run else { return Ok(()) };
+        let subject = run.namespace.to_string();
+
+        let mut start = 0;
+        while start < run.statements.len() {
+            let origins = &run.origins[start..];
+            let response = self.primary.write(&run.namespace, &run.statements[start..]);
+            let outcome = warn_while_stalled(&self.context.warnings, &subject, STALLED, response).await;
+            let Some(Stop { index, error }) = outcome.map_err(|error| error.about(&subject))? else {
+                self.mark_done(origins);
+                break;
+            };
+
+            self.mark_done(&origins[..index]);
+            if error.kind != ErrorKind::Data {
+                return Err(error.about(&subject));
+            }
+            self.reject(run.settings.tolerance, origins[index], error.about(&subject), rejections).await?;
+            start += index + 1;
+        }
+
+        self.maybe_pause(&run).await;
+        Ok(())
+    }
+
+    async fn reject(
+        &mut self,
+        tolerance: Tolerance,
+        origin: &Origin,
+        error: Error,
+        rejections: &mut dyn Rejections,
+    ) -> Result<()> {
+        let place = format!("offset {} of {}", origin.offset, origin.partition);
+        match tolerance {
+            Tolerance::Report => rejections.reject(origin, error).await?,
+            Tolerance::Fail => return Err(error.about(format_args!("{place}, with mongo.errors.tolerance=none"))),
+            Tolerance::Skip => {
+                let message = format!("{place} is skipped: {}", error.cause);
+                self.context.warnings.skip(1, "rejected records, by mongo.errors.tolerance");
+                self.context.warnings.raise(WarningKind::SkippedRecord, &origin.partition.topic, message);
+            }
+        }
+        self.mark_done(&[origin]);
+        Ok(())
+    }
+
+    fn mark_done(&mut self, origins: &[&Origin]) {
+        let by_partition = origins.chunk_by(|earlier, later| earlier.partition == later.partition);
+        for last in by_partition.filter_map(<[_]>::last) {
+            self.done.insert(TopicPartition::clone(&last.partition), last.offset + 1);
+        }
+    }
+
+    async fn maybe_pause(&mut self, run: &Run<'_>) {
+        if run.settings.commands_per_pause == 0 {
+            return;
+        }
+        let commands = self.commands.entry(run.origins[0].partition.topic.clone()).or_default();
+        *commands = (*commands + 1) % run.settings.commands_per_pause;
+        if *commands == 0 {
+            tokio::time::sleep(run.settings.pause).await;
+        }
+    }
+}
+
+impl<'a> Run<'a> {
+    fn new(settings: &'a TopicSettings, namespace: Namespace) -> Self {
+        Self { settings, namespace, statements: Vec::new(), origins: Vec::new(), bytes: 0 }
+    }
+
+    fn accepts(&self, settings: &TopicSettings, namespace: &Namespace, statement: &Statement) -> bool {
+        std::ptr::eq(self.settings, settings)
+            && self.namespace == *namespace
+            && self.statements.last().is_none_or(|last| last.command == statement.command)
+            && self.statements.len() < settings.statements_max
+            && self.bytes + statement.size_bytes() <= RUN_BYTES_MAX
+    }
+
+    fn push(&mut self, origin: &'a Origin, statement: Statement) {
+        self.bytes += statement.size_bytes();
+        self.statements.push(statement);
+        self.origins.push(origin);
+    }
+}
