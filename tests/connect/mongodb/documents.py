@@ -1,0 +1,140 @@
+"""Which documents the sink's keys produce."""
+
+import json
+import uuid
+from datetime import UTC, datetime
+
+import bson
+from bson import json_util
+from setting import PACKAGE, ids, tolerant, writes
+
+JSON = {"value.converter": "org.apache.kafka.connect.json.JsonConverter"}
+UNAVAILABLE = "__debezium_unavailable_value"
+
+
+def without(names, documents):
+    return [{name: value for name, value in document.items() if name not in names} for document in documents]
+
+
+def extended_json_and_bson_keep_their_types(it):
+    document = {"z": 1, "long": bson.Int64(2**53 + 1), "double": 1.0, "decimal": bson.Decimal128("1.10"),
+                "text": "é\0", "oid": bson.ObjectId(), "bytes": b"\xff", "uuid": bson.Binary.from_uuid(uuid.uuid4()),
+                "dates": [datetime(year, 1, 2, tzinfo=UTC) for year in (1900, 1970, 2024)], "min": bson.MinKey(),
+                "regex": bson.Regex("^a", "i"), "stamp": bson.Timestamp(2**32 - 1, 2), "a.b": {"$x": None}}
+    modes = [json_util.CANONICAL_JSON_OPTIONS, json_util.RELAXED_JSON_OPTIONS, json_util.LEGACY_JSON_OPTIONS]
+    stored = it.sink("json", [("plain key", json_util.dumps(document, json_options=mode)) for mode in modes])
+    stored += it.sink("bson", [(None, bson.encode(document))],
+                      {"value.converter": "org.apache.kafka.connect.converters.ByteArrayConverter"})
+    assert [type(found.pop("_id")) for found in stored] == [bson.ObjectId] * 4
+    for found in stored:
+        assert bson.encode(found, codec_options=it.shop.codec_options) == bson.encode(document), found
+
+
+def schemas_give_decimals_and_dates(it):
+    logical = "org.apache.kafka.connect.data"
+    fields = [{"field": "_id", "type": "int16"}, {"field": "long", "type": "int64"},
+              {"field": "price", "type": "bytes", "name": f"{logical}.Decimal", "parameters": {"scale": "2"}},
+              {"field": "days", "type": "array", "items": {"type": "int32", "name": f"{logical}.Date"}}]
+    payload = {"_id": 1, "long": 2, "price": "/w==", "days": [-1]}
+    value = {"schema": {"type": "struct", "fields": fields}, "payload": payload}
+    too_precise = value | {"payload": payload | {"price": "B" * 24}}
+    (found,) = it.sink("typed", [(None, value), (None, too_precise)], JSON | tolerant("typed"))
+    expected = {"_id": 1, "long": bson.Int64(2), "price": bson.Decimal128("-0.01"),
+                "days": [datetime(1969, 12, 31, tzinfo=UTC)]}
+    assert bson.encode(found) == bson.encode(expected), found
+    it.check_dead_letters("typed", ["price: a decimal"])
+
+
+def each_topic_has_its_own_strategies(it):
+    own = uuid.uuid4()
+    partial = {"document.id.strategy.partial.key.projection.type": "BlockList", "key.projection.list": "_id"}
+    by_value = ids("PartialValue") | {"value.projection.type": "AllowList", "value.projection.list": "sku"}
+    last = {"sku": 7, "b": 2}
+    merged = last | {"a": 1}
+    cases = {
+        "id.full": (ids("FullKey"), [last | {"_id": {"_id": own.hex, "n": 1}}]),
+        "id.partial": (ids("PartialKey") | partial, [last | {"_id": {"n": 1}}]),
+        "id.uuid": (ids("UuidProvidedInKey"), [last | {"_id": own}]),
+        "insert": (ids("KafkaMetaData") | writes("InsertOneDefault"),
+                   [{"_id": "insert#0#0", "sku": 7, "a": 1}, last | {"_id": "insert#0#1"}]),
+        "update": (ids("ProvidedInKey") | writes("UpdateOneDefault"), [merged | {"_id": own.hex}]),
+        "stamps": (by_value | writes("UpdateOneTimestamps"), [merged | {"_id": {"sku": 7}}]),
+        "old.update": (by_value | writes("UpdateOneBusinessKeyTimestamp"), [merged | {"_id": own.hex, "n": 1}]),
+        "old.delete": (by_value | writes("DeleteOneBusinessKey"), []),
+        "old.key": (writes("DeleteOneDefault"), []),
+    }
+    keys = {"topics": ",".join(cases)}
+    for topic, (overrides, _) in cases.items():
+        if topic.startswith("old."):
+            it.shop[topic].insert_one({"_id": own.hex, "n": 1, "sku": 7})
+        it.produce(topic, [({"_id": own.hex, "n": 1}, value) for value in ({"sku": 7, "a": 1}, last)])
+        keys |= {f"topic.override.{topic}.{key}": value for key, value in overrides.items()}
+    it.put("overrides", keys)
+    it.wait_for_offset("overrides", 2 * len(cases))
+
+    for topic, (_, expected) in cases.items():
+        found = without(["_insertedTS", "_modifiedTS"], it.shop[topic].find())
+        assert found == expected, (topic, found)
+    stamped = it.shop.stamps.find_one()
+    assert stamped["_insertedTS"] <= stamped["_modifiedTS"]
+
+
+def tombstones_delete_only_their_document(it):
+    patterns = [{"$ne": 0}, {"$regex": ".", "$options": ""}]
+    records = [({"_id": name}, {"n": 1}) for name in "abc"]
+    records += [({"_id": name}, None) for name in ["a", "b", *patterns]] + [({"_id": "a"}, {"n": 2})]
+    found = it.sink("deletes", records, ids("ProvidedInKey") | tolerant("deletes") | {"delete.on.null.values": True})
+    it.check_dead_letters("deletes", ["an operator", "a regular expression"])
+    assert found == [{"_id": "c", "n": 1}, {"_id": "a", "n": 2}], found
+
+    rows = [{"item": {"sku": sku, "n": n}} for n, sku in enumerate("aba")]
+    records = [(row, row) for row in rows] + [({"item": {"sku": sku}}, None) for sku in ["b", *patterns]]
+    keys = ids("PartialKey") | writes("ReplaceOneBusinessKey") | tolerant("business")
+    keys |= {"key.projection.type": "allowlist", "key.projection.list": "item.sku.**", "delete.on.null.values": True}
+    assert without(["_id"], it.sink("business", [*records, ({"other": 1}, None)], keys)) == rows[2:]
+    it.check_dead_letters("business", ["an operator", "an empty document"])
+
+
+def processors_run_after_the_namespace_is_chosen(it):
+    chain = ["BlockListValueProjector", "field.renaming.RenameByMapping", "field.renaming.RenameByRegExp",
+             "DocumentIdAdder", "NullFieldValueRemover", "KafkaMetaAdder"]
+    keys = ids("ProvidedInValue") | tolerant("chain") | {
+        "post.processor.chain": ",".join(f"{PACKAGE}.processor.{name}" for name in chain),
+        "value.projection.list": "to,user.card",
+        "field.renamer.mapping": "[{'oldName': 'value.id', 'newName': '_id'}]",
+        "field.renamer.regexp": json.dumps([{"regexp": r"value\.user\..*", "pattern": "(.)-", "replace": "$1_"}]),
+        "namespace.mapper": f"{PACKAGE}.namespace.mapping.FieldPathNamespaceMapper",
+        "namespace.mapper.key.database.field": "db", "namespace.mapper.value.collection.field": "to.name"}
+    records = [({"db": "other"}, {"id": 1, "to": {"name": "users"}, "user": {"card": 4, "a-b-c": 1, "age": None}}),
+               ({"db": "admin"}, {"id": 2}), (None, {"id": 3, "to": {"name": "system.js"}}),
+               (None, {"id": 4, "_id": 5}), (None, {"id": 6})]
+    assert [found["_id"] for found in it.sink("chain", records, keys)] == [6]
+    (found,) = it.client.other.users.find()
+    assert found.pop("CREATE_TIME") > 0
+    assert found == {"_id": 1, "user": {"a_b_c": 1}, "topic-partition-offset": "chain-0-0"}, found
+    it.check_dead_letters("chain", ["internal database", "collection's name", "two fields"])
+
+
+def envelopes_are_applied(it):
+    def keyed(op, number, **row):
+        return {"id": number}, {"op": op, "after": {"id": number} | row}
+
+    def keyless(op, before, after):
+        return None, {"op": op, "before": before and {"n": before}, "after": after and {"n": after}}
+
+    records = [keyed("r", 1, text="long", dropped=1), keyed("c", 2), keyed("u", 1, text=UNAVAILABLE, note="$text"),
+               ({"id": 2}, {"op": "d"}), ({"id": 2}, None), keyed("u", 3, text=UNAVAILABLE), keyed("c", 4),
+               keyless("c", None, 1), keyless("c", None, 1), keyless("u", 1, 2), keyless("d", 1, None),
+               (None, {"ddl": "CREATE"}), keyed("c", 5, text=UNAVAILABLE), keyless("d", None, None),
+               keyless("t", None, None), (None, {"id": 1})]
+    keys = JSON | tolerant("changes") | {"value.converter.schemas.enable": False,
+                                         "change.data.capture.handler": f"{PACKAGE}.cdc.debezium.rdbms.RdbmsHandler"}
+    found = it.sink("changes", records, keys)
+    assert found[:3] == [{"_id": {"id": 1}, "text": "long", "note": "$text"}, {"_id": {"id": 3}, "text": UNAVAILABLE},
+                         {"_id": {"id": 4}}], found
+    assert without(["_id"], found[3:]) == [{"n": 2}], found
+    it.check_dead_letters("changes", ["key has changed", "neither a key", "operation 't'", "no field op"])
+
+
+CHECKS = [extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,
+          tombstones_delete_only_their_document, processors_run_after_the_namespace_is_chosen, envelopes_are_applied]
