@@ -1,0 +1,82 @@
+//! The mapping for the documents of a schema. The server infers what it leaves out.
+
+use highwater_connect_api::Object;
+use highwater_connect_api::model::{Field, Kind, Schema, StructId, Type};
+use serde_json::{Value as Json, json};
+
+/// The server's default limit on nested objects.
+const DEPTH_MAX: usize = 20;
+/// The most types that are visited. Structs that share other structs can expand exponentially.
+const TYPES_MAX: usize = 10_000;
+/// The longest string that is also indexed as a keyword, as in the server's dynamic mappings.
+const KEYWORD_CHARS_MAX: usize = 256;
+
+struct Mapper<'a> {
+    schema: &'a Schema,
+    has_compact_maps: bool,
+    /// The structs around the current type.
+    enclosing: Vec<StructId>,
+    visited: usize,
+}
+
+/// `{"properties":…}`, if the schema names its fields.
+pub(crate) fn of(schema: &Schema, has_compact_maps: bool) -> Option<Json> {
+    let mut mapper = Mapper { schema, has_compact_maps, enclosing: Vec::new(), visited: 0 };
+    mapper.mapping(schema.root(), 0).filter(|mapping| mapping.get("properties").is_some())
+}
+
+impl Mapper<'_> {
+    fn mapping(&mut self, ty: &Type, depth: usize) -> Option<Json> {
+        self.visited += 1;
+        if depth >= DEPTH_MAX || self.visited > TYPES_MAX {
+            return None;
+        }
+
+        let leaf = |name: &str| Some(json!({"type": name}));
+        match &ty.kind {
+            Kind::Any => None,
+            Kind::Boolean => leaf("boolean"),
+            Kind::Int8 => leaf("byte"),
+            Kind::Int16 => leaf("short"),
+            Kind::Int32 => leaf("integer"),
+            Kind::Int64 => leaf("long"),
+            Kind::Float32 => leaf("float"),
+            Kind::Float64 | Kind::Decimal { .. } => leaf("double"),
+            Kind::Bytes => leaf("binary"),
+            Kind::Date | Kind::Time | Kind::Timestamp => leaf("date"),
+            Kind::String | Kind::Enum(_) => {
+                let keyword = json!({"type": "keyword", "ignore_above": KEYWORD_CHARS_MAX});
+                Some(json!({"type": "text", "fields": {"keyword": keyword}}))
+            }
+            Kind::Array(element) => self.mapping(element, depth + 1),
+            Kind::Map(key, _) if self.has_compact_maps && key.kind == Kind::String => leaf("object"),
+            Kind::Map(key, value) => {
+                let fields = [Field::new("key", Type::clone(key)), Field::new("value", Type::clone(value))];
+                Some(self.object(&fields, depth))
+            }
+            Kind::Union(branches) => Some(self.object(branches, depth)),
+            Kind::Struct(id) => self.structure(*id, depth),
+        }
+    }
+
+    fn structure(&mut self, id: StructId, depth: usize) -> Option<Json> {
+        if self.enclosing.contains(&id) {
+            return None;
+        }
+
+        self.enclosing.push(id);
+        let mapping = self.object(self.schema[id].fields(), depth);
+        self.enclosing.pop();
+        Some(mapping)
+    }
+
+    fn object(&mut self, fields: &[Field], depth: usize) -> Json {
+        let mut properties = Object::new();
+        for field in fields {
+            if let Some(mapping) = self.mapping(&field.ty, depth + 1) {
+                properties.insert(field.name.clone(), mapping);
+            }
+        }
+        json!({"properties": properties})
+    }
+}

@@ -1,0 +1,246 @@
+//! How far each partition has been written, as one document per partition in an index of the cluster.
+//!
+//! A version conflict alone does not prove a replay: offsets start again in a new or restored topic, and another
+//! partition may have written the document. The position does.
+//!
+//! * Every record below `written` that the sink was given in this generation has been written or rejected.
+//! * `sent` is stored before any record below it is sent.
+//! * A position is stored only if nobody else has stored it since. That precedes every bulk request, and so fences a
+//!   task that has lost its partition.
+//!
+//! Deliberately absent: resuming at the position. The group's offsets decide, so any tool can reset them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use highwater_base::ids::LeaderEpoch;
+use highwater_connect_api::{
+    Context, Error, LeaderEpochs, Origin, Result, TopicIds, TopicPartition, WarningKind, Warnings, restore,
+};
+use highwater_connect_net::http::Method;
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::bulk::{self, ItemReply};
+use crate::cluster::{Cluster, unexpected_response};
+
+/// A version has the offset in this many low bits, and the generation above them.
+const OFFSET_BITS: u32 = 44;
+
+pub(crate) struct Positions {
+    index: String,
+    group: String,
+    connector: String,
+    open: BTreeMap<TopicPartition, Entry>,
+    warnings: Warnings,
+}
+
+struct Entry {
+    id: String,
+    /// The sequence number and the primary term of the stored document, if there is one.
+    revision: Option<(i64, i64)>,
+    position: Position,
+}
+
+/// The stored document.
+#[derive(Default, Deserialize, Serialize)]
+pub(crate) struct Position {
+    /// The workers' group, the connector and the partition, as a JSON array. The id is its hash.
+    name: String,
+    topic_id: Option<String>,
+    leader_epoch: Option<i32>,
+    /// How often the partition's offsets have started again.
+    generation: u16,
+    /// From the first offset that was sent in this generation to the end of those that may have been sent.
+    sent: Range<i64>,
+    written: i64,
+    /// The latest timestamp of the records that may have been sent.
+    timestamp_max: Option<i64>,
+}
+
+impl Positions {
+    pub(crate) fn new(index: &str, context: &Context) -> Self {
+        Self {
+            index: index.to_owned(),
+            group: context.group.clone(),
+            connector: context.connector.clone(),
+            open: BTreeMap::new(),
+            warnings: context.warnings.clone(),
+        }
+    }
+
+    /// Reads the positions of newly assigned partitions, and fences their previous owners.
+    pub(crate) async fn open(
+        &mut self,
+        cluster: &mut Cluster,
+        partitions: &[TopicPartition],
+        topic_ids: &TopicIds,
+    ) -> Result<()> {
+        let ids: Vec<_> = partitions.iter().map(|partition| hash(&self.name_of(partition))).collect();
+        let addresses: Vec<_> = ids.iter().map(|id| (self.index.as_str(), id.as_str())).collect();
+        let documents = bulk::fetch::<Position>(cluster, &addresses).await.map_err(|error| self.about_index(error))?;
+
+        for ((partition, id), document) in partitions.iter().zip(ids).zip(documents) {
+            let mut position = document.source.unwrap_or_default();
+            let topic_id = topic_ids.get(&partition.topic);
+            if position.topic_id.as_ref().zip(topic_id).is_some_and(|(stored, current)| stored != current) {
+                position.start_generation(partition, "the topic was created again", &self.warnings);
+                position.leader_epoch = None;
+            }
+            position.name = self.name_of(partition);
+            position.topic_id = topic_id.cloned();
+
+            let revision = document.seq_no.zip(document.primary_term);
+            self.open.insert(partition.clone(), Entry { id, revision, position });
+        }
+        self.store(cluster, partitions.iter().collect()).await
+    }
+
+    pub(crate) fn close(&mut self, partitions: &[TopicPartition]) {
+        self.open.retain(|partition, _| !partitions.contains(partition));
+    }
+
+    /// Starts a generation for each partition that was restored since its position was stored.
+    pub(crate) fn note_epochs(&mut self, epochs: &LeaderEpochs) {
+        for (partition, &current) in epochs {
+            let Some(Entry { position, .. }) = self.open.get_mut(partition) else { continue };
+            let stored = position.leader_epoch.replace(current);
+            if stored.is_some_and(|stored| restore::is_between(LeaderEpoch(stored), LeaderEpoch(current))) {
+                position.start_generation(partition, "the cluster was restored", &self.warnings);
+            }
+        }
+    }
+
+    /// Notes a record that is about to be sent.
+    pub(crate) fn note_sending(&mut self, origin: &Origin, timestamp: Option<i64>) {
+        let Some(Entry { position, .. }) = self.open.get_mut(&origin.partition) else { return };
+
+        // A log that was truncated, or restored from a copy of its disk, keeps its topic id and its epochs.
+        if position.sent.contains(&origin.offset) && timestamp > position.timestamp_max {
+            position.start_generation(&origin.partition, "an old offset has a new record", &self.warnings);
+        }
+
+        if position.sent.is_empty() {
+            position.sent.start = origin.offset;
+        }
+        position.sent.end = position.sent.end.max(origin.offset + 1);
+        position.timestamp_max = position.timestamp_max.max(timestamp);
+    }
+
+    /// Notes that all records below `end` are written or rejected.
+    pub(crate) fn note_written(&mut self, partition: &TopicPartition, end: i64) {
+        if let Some(Entry { position, .. }) = self.open.get_mut(partition) {
+            position.written = position.written.max(end.min(position.sent.end));
+        }
+    }
+
+    pub(crate) fn of(&self, partition: &TopicPartition) -> &Position {
+        &self.open.get(partition).expect("a sink gets records only of open partitions").position
+    }
+
+    /// Stores the positions of open partitions.
+    ///
+    /// # Errors
+    /// Another task has opened one of them, or the cluster stays unavailable.
+    pub(crate) async fn store(&mut self, cluster: &mut Cluster, mut pending: BTreeSet<&TopicPartition>) -> Result<()> {
+        let mut retries = cluster.retries();
+        while !pending.is_empty() {
+            if let Err(error) = self.try_store(cluster, &mut pending).await {
+                retries.wait(self.about_index(error)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends one request, and removes what it has stored from `pending`.
+    async fn try_store(&mut self, cluster: &mut Cluster, pending: &mut BTreeSet<&TopicPartition>) -> Result<()> {
+        let body: String = pending.iter().map(|partition| self.open[*partition].bulk_lines(&self.index)).collect();
+        let reply = cluster.send(Method::POST, "_bulk", body.into()).await?;
+        let replies = bulk::item_replies(&reply, pending.len())?;
+
+        let mut outcome = Ok(());
+        for (partition, reply) in std::mem::take(pending).into_iter().zip(replies) {
+            let entry = self.open.get_mut(partition).expect("the request was made of open partitions");
+            if let Err(error) = entry.handle_stored(partition, reply) {
+                pending.insert(partition);
+                outcome = Err(error);
+            }
+        }
+        outcome
+    }
+
+    pub(crate) fn about_index(&self, error: Error) -> Error {
+        error.about(format_args!("the index {} (positions.index)", self.index))
+    }
+
+    fn name_of(&self, partition: &TopicPartition) -> String {
+        json!([self.group, self.connector, partition.topic, partition.index.0]).to_string()
+    }
+}
+
+impl Entry {
+    fn bulk_lines(&self, index: &str) -> String {
+        let action = match self.revision {
+            Some((seq_no, term)) => {
+                json!({"index": {"_index": index, "_id": self.id, "if_seq_no": seq_no, "if_primary_term": term}})
+            }
+            None => json!({"create": {"_index": index, "_id": self.id}}),
+        };
+        format!("{action}\n{}\n", json!(self.position))
+    }
+
+    fn handle_stored(&mut self, partition: &TopicPartition, reply: ItemReply) -> Result<()> {
+        match reply.status {
+            200..=299 => {
+                self.revision = Some(reply.seq_no.zip(reply.primary_term).ok_or_else(unexpected_response)?);
+                Ok(())
+            }
+            409 => Err(Error::failed(format_args!("another task has taken over {partition}, or a response was lost"))
+                .with_remedy(
+                    "If this recurs, give connectors of equal names in different clusters their own indices.",
+                )),
+            status => Err(reply.error.unwrap_or_default().with_status(status)),
+        }
+    }
+}
+
+impl Position {
+    /// The version for a record's document. In the first generation it is the offset.
+    pub(crate) fn version(&self, offset: i64) -> i64 {
+        (i64::from(self.generation) << OFFSET_BITS).saturating_add(offset)
+    }
+
+    /// The id for a record whose key is ignored. It has the consumed topic, since a transform may merge topics.
+    pub(crate) fn generated_id(&self, origin: &Origin) -> String {
+        let id = format!("{}+{}+{}", origin.partition.topic, origin.partition.index.0, origin.offset);
+        if self.generation == 0 { id } else { format!("{id}+{}", self.generation) }
+    }
+
+    pub(crate) fn is_replay(&self, offset: i64) -> bool {
+        offset < self.written
+    }
+
+    /// Whether `end` is inside a batch that an earlier run has sent without recording its outcome.
+    pub(crate) fn is_inside_interrupted_batch(&self, end: i64) -> bool {
+        self.written < end && end < self.sent.end
+    }
+
+    fn start_generation(&mut self, partition: &TopicPartition, cause: &str, warnings: &Warnings) {
+        self.generation = self.generation.wrapping_add(1);
+        self.sent = 0..0;
+        self.written = 0;
+        self.timestamp_max = None;
+
+        let message = format_args!(
+            "the offsets of {partition} are used again, because {cause}. Its records get higher versions and new \
+             generated ids. The documents of the records that it has lost remain."
+        );
+        warnings.raise(WarningKind::Other, &partition.to_string(), message);
+    }
+}
+
+/// Names can be longer than an id may be.
+fn hash(name: &str) -> String {
+    digest(&SHA256, name.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+}

@@ -1,0 +1,204 @@
+//! The task: converts each batch, prepares its targets, delivers it, and reports the records that have failed.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use highwater_connect_api::{
+    Backlog, Context, Error, ErrorKind, Flush, LeaderEpochs, Origin, Pending, Record, Rejections, Result, Sink,
+    SinkBatch, SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
+};
+
+use crate::bulk::Item;
+use crate::cluster::Cluster;
+use crate::delivery::{BatchDelivery, Failure};
+use crate::document::DocumentWriter;
+use crate::indices::{self, Indices};
+use crate::items;
+use crate::positions::Positions;
+use crate::settings::{Behavior, Settings, Tombstones};
+
+/// The longest wait for the rest of an interrupted batch, which a truncated log may no longer have.
+const HOLD_MAX: Duration = Duration::from_secs(10);
+/// The number of records that ends that wait.
+const HELD_RECORDS_MAX: usize = 20_000;
+
+pub(crate) struct SearchSink {
+    settings: Settings,
+    cluster: Cluster,
+    positions: Positions,
+    indices: Indices,
+    documents: DocumentWriter,
+    warnings: Warnings,
+    /// The records that wait for the rest of an interrupted batch.
+    held: SinkBatch,
+    held_since: Option<Instant>,
+    /// The offsets that have become durable since the last flush.
+    durable: SinkOffsets,
+}
+
+impl SearchSink {
+    pub(crate) async fn start(settings: Settings, context: Context) -> Result<Self> {
+        let mut cluster = Cluster::new(&context)?;
+        let positions = Positions::new(&settings.positions_index, &context);
+        let created = indices::ensure_positions_index(&mut cluster, &settings.positions_index).await;
+        created.map_err(|error| positions.about_index(error))?;
+
+        Ok(Self {
+            documents: DocumentWriter::new(settings.has_compact_maps),
+            settings,
+            cluster,
+            positions,
+            indices: Indices::default(),
+            warnings: context.warnings,
+            held: SinkBatch::default(),
+            held_since: None,
+            durable: SinkOffsets::new(),
+        })
+    }
+
+    /// The batch to write now, if any.
+    ///
+    /// The records of an interrupted batch count as new. If only some were sent again, they would replace the documents
+    /// that the later ones have written already.
+    fn complete_batch(&mut self, batch: SinkBatch) -> Option<SinkBatch> {
+        self.held.records.extend(batch.records);
+        self.held.ends.extend(batch.ends);
+
+        let mut ends = self.held.ends.iter();
+        let is_partial = ends.any(|(partition, end)| self.positions.of(partition).is_inside_interrupted_batch(*end));
+        let waited = self.held_since.get_or_insert_with(Instant::now).elapsed();
+        if is_partial && waited < HOLD_MAX && (1..HELD_RECORDS_MAX).contains(&self.held.records.len()) {
+            return None;
+        }
+
+        self.held_since = None;
+        Some(std::mem::take(&mut self.held))
+    }
+
+    /// Writes the records, and returns those that have failed.
+    async fn write(&mut self, records: Vec<Record>) -> Result<Vec<Failure>> {
+        let mut items = Vec::with_capacity(records.len());
+        let mut failures = Vec::new();
+        for record in records {
+            let origin = origin_of(&record);
+            self.positions.note_sending(origin, record.timestamp);
+            if record.value.is_null() && self.settings.tombstones == Tombstones::Reject {
+                let error = Error::data("the record is a tombstone")
+                    .with_remedy("Set behavior.on.null.values to delete or ignore.");
+                failures.push(Failure { origin: origin.clone(), error, behavior: Behavior::Report });
+                continue;
+            }
+
+            match self.prepare(&record).await {
+                Ok(item) => items.extend(item),
+                Err(error) if error.kind == ErrorKind::Data => {
+                    failures.push(Failure { origin: origin.clone(), error, behavior: self.settings.on_invalid });
+                }
+                Err(error) => return Err(error),
+            }
+        }
+
+        let Self { cluster, positions, settings, warnings, .. } = self;
+        BatchDelivery { cluster, positions, settings, warnings, failures: &mut failures }.run(items).await?;
+        Ok(failures)
+    }
+
+    /// Converts a record, unless it is skipped, and creates its target.
+    async fn prepare(&mut self, record: &Record) -> Result<Option<Item>> {
+        if let Some(reason) = items::reason_to_skip(record, &self.settings) {
+            self.warnings.skip(1, reason);
+            return Ok(None);
+        }
+
+        let origin = origin_of(record);
+        let position = self.positions.of(&origin.partition);
+        Ok(Some(Item {
+            origin: origin.clone(),
+            id: items::id(record, origin, position, &self.settings)?,
+            action: items::action(record, &self.settings),
+            version: items::version(record, origin, position, &self.settings)?,
+            document: items::document(record, &mut self.documents, &self.settings)?,
+            target: self.indices.prepare(&mut self.cluster, &self.settings, record).await?,
+        }))
+    }
+
+    async fn report(&self, mut failures: Vec<Failure>, rejections: &mut dyn Rejections) -> Result<()> {
+        failures.sort_by_key(|failure| failure.origin.offset);
+        for Failure { origin, error, behavior } in failures {
+            match behavior {
+                Behavior::Report => rejections.reject(&origin, error).await?,
+                Behavior::Ignore => self.warnings.skip(1, "rejected documents, by behavior.on.*"),
+                Behavior::Warn => {
+                    let message = format!("offset {} of {} is skipped: {error}", origin.offset, origin.partition);
+                    self.warnings.raise(WarningKind::Other, &origin.partition.topic, message);
+                    self.warnings.skip(1, "invalid records, by behavior.on.* or drop.invalid.message");
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Sink for SearchSink {
+    fn open<'a>(
+        &'a mut self,
+        partitions: &'a [TopicPartition],
+        _committed: &'a SinkOffsets,
+        topic_ids: &'a TopicIds,
+    ) -> Pending<'a, Result<SinkOffsets>> {
+        Box::pin(async move {
+            self.positions.open(&mut self.cluster, partitions, topic_ids).await?;
+            Ok(SinkOffsets::new())
+        })
+    }
+
+    fn set_positions<'a>(&'a mut self, epochs: &'a LeaderEpochs, _rewound: &'a SinkOffsets) -> Pending<'a, Result<()>> {
+        self.positions.note_epochs(epochs);
+        Box::pin(async { Ok(()) })
+    }
+
+    fn put<'a>(&'a mut self, batch: SinkBatch, rejections: &'a mut dyn Rejections) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let Some(batch) = self.complete_batch(batch) else { return Ok(()) };
+            let failures = self.write(batch.records).await?;
+            self.report(failures, rejections).await?;
+
+            for (partition, end) in batch.ends {
+                self.positions.note_written(&partition, end);
+                self.durable.insert(partition, end);
+            }
+            Ok(())
+        })
+    }
+
+    /// Held records stay uncommitted, so the partition's next owner reads them again.
+    fn flush(&mut self, _flush: Flush) -> Pending<'_, Result<SinkOffsets>> {
+        Box::pin(async move {
+            self.positions.store(&mut self.cluster, self.durable.keys().collect()).await?;
+            Ok(std::mem::take(&mut self.durable))
+        })
+    }
+
+    fn backlogs(&self) -> Vec<Backlog> {
+        let mut firsts = BTreeMap::new();
+        for origin in self.held.records.iter().map(origin_of) {
+            firsts.entry(&*origin.partition).or_insert(origin.offset);
+        }
+        firsts
+            .into_iter()
+            .map(|(partition, offset)| Backlog { partition: partition.clone(), offset, is_full: false })
+            .collect()
+    }
+
+    fn close(&mut self, partitions: &[TopicPartition]) {
+        self.held.records.retain(|record| !partitions.contains(&origin_of(record).partition));
+        self.held.ends.retain(|partition, _| !partitions.contains(partition));
+        self.held_since = None;
+        self.durable.retain(|partition, _| !partitions.contains(partition));
+        self.positions.close(partitions);
+    }
+}
+
+fn origin_of(record: &Record) -> &Origin {
+    record.origin.as_ref().expect("a sink's record has an origin")
+}
