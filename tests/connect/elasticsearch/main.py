@@ -1,0 +1,290 @@
+"""The Elasticsearch sink through a worker, against OpenSearch."""
+
+import base64
+import json
+import random
+import time
+from dataclasses import dataclass
+
+import requests
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+from databases import OpenSearch
+from proxy import BODY_BYTES_MAX, Proxy
+from servers import Broker, Worker, produce, wait_for, wait_for_messages
+
+AIVEN = {"connector.class": "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector"}
+WORKER = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}
+
+
+@dataclass
+class Setting:
+    """A connector has the name of its topic."""
+
+    broker: Broker
+    worker: Worker
+    search: OpenSearch
+
+    def create_topic(self, name, partitions=1, *, again=False):
+        admin = AdminClient({"bootstrap.servers": self.broker.bootstrap})
+        if again:
+            admin.delete_topics([name])[name].result()
+        admin.create_topics([NewTopic(name, partitions)])[name].result()
+
+    def write(self, topic, records):
+        encoded = [(key, None if value is None else json.dumps(value)) for key, value in records]
+        produce(self.broker.bootstrap, topic, encoded)
+
+    def start(self, name, keys=None):
+        usual = {"connector.class": "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector", "topics": name,
+                 "connection.url": self.search.url, "type.name": "_doc", "value.converter.schemas.enable": False,
+                 "key.converter": "org.apache.kafka.connect.storage.StringConverter",
+                 "value.converter": "org.apache.kafka.connect.json.JsonConverter"}
+        self.worker.put(name, usual | (keys or {}))
+
+    def wait_for_commit(self, name, count):
+        def committed():
+            offsets = self.worker.call("GET", f"/connectors/{name}/offsets")["offsets"]
+            return sum(entry["offset"]["kafka_offset"] for entry in offsets)
+        wait_for(lambda: f"{count} committed records in {self.worker.status(name)}", lambda: committed() == count, 90)
+
+    def expect(self, name, count, documents, index=None):
+        self.wait_for_commit(name, count)
+        found = self.search.documents(index or name)
+        assert found == documents, found
+
+    def wait_for_status(self, name, text):
+        wait_for(lambda: f"{text} in {self.worker.status(name)}", lambda: text in json.dumps(self.worker.status(name)))
+
+    def replay(self, name):
+        self.worker.call("PUT", f"/connectors/{name}/stop")
+        wait_for("the reset", lambda: self.worker.request("DELETE", f"/connectors/{name}/offsets").ok)
+        self.worker.call("PUT", f"/connectors/{name}/resume")
+
+    def dead_keys(self, name, count):
+        return {letter.key() for letter in wait_for_messages(self.broker.bootstrap, f"{name}.dead", count)}
+
+
+def tolerant(name):
+    return {"errors.tolerance": "all", "errors.deadletterqueue.topic.name": f"{name}.dead"}
+
+
+def a_schema_becomes_the_mapping_unless_a_template_has_one(it):
+    def logical(name, kind):
+        return {"type": kind, "name": f"org.apache.kafka.connect.data.{name}"}
+
+    types = {"small": {"type": "int16", "optional": True, "default": 7}, "day": logical("Date", "int32"),
+             "at": logical("Timestamp", "int64"), "price": logical("Decimal", "bytes") | {"parameters": {"scale": "2"}},
+             "raw": {"type": "bytes"}, "tags": {"type": "array", "items": {"type": "string"}},
+             "names": {"type": "map", "keys": {"type": "string"}, "values": {"type": "boolean"}},
+             "pairs": {"type": "map", "keys": {"type": "int32"}, "values": {"type": "double"}}}
+    schema = {"type": "struct", "fields": [{"field": name} | kind for name, kind in types.items()]}
+    payload = {"small": None, "day": 19_000, "at": -1500, "price": base64.b64encode((10**20 + 1).to_bytes(9)).decode(),
+               "raw": "AAE=", "tags": ["a\nb"], "names": {"key": True}, "pairs": [[1, 0.5]]}
+    own = {"dynamic": "false", "properties": {"tags": {"type": "keyword"}}}
+    it.search.call("PUT", "/_index_template/own", {"index_patterns": ["own"], "template": {"mappings": own}})
+    for topic in ("Typed", "templated"):
+        it.write(topic, [("k", {"schema": schema, "payload": payload})])
+    it.start("typed", {"topics": "Typed,templated", "topic.index.map": "templated:own",
+                       "value.converter.schemas.enable": True, "value.converter.replace.null.with.default": False})
+
+    it.expect("typed", 2, {"k": payload | {"day": "2022-01-08", "price": 1e18, "pairs": [{"key": 1, "value": 0.5}]}})
+    assert "1000000000000000000.01" in requests.get(f"{it.search.url}/typed/_doc/k", timeout=60).text
+    mappings = it.search.call("GET", "/typed,own/_mapping")
+    found = {name: field.get("type") for name, field in mappings["typed"]["mappings"]["properties"].items()}
+    assert found == {"small": "short", "day": "date", "at": "date", "price": "double", "raw": "binary", "tags": "text",
+                     "names": None, "pairs": None}, found
+    assert mappings["own"]["mappings"] == own
+
+
+def a_replay_never_writes_an_older_value(it):
+    odd = 'a"}}\n{"b/\\ \N{SNOWMAN}\N{ROCKET}'
+    it.create_topic("replay")
+    it.write("replay", [(odd, {"n": 0}), (odd, {"n": 1}), ("gone", {"n": 2}), ("gone", None), ("absent", None)])
+    it.search.call("PUT", "/replay", {"settings": {"gc_deletes": "0s"}})
+    with Proxy(it.search.url, it.worker.dir) as proxy:
+        keys = {"behavior.on.null.values": "DELETE", "consumer.override.max.poll.records": 1}
+        it.start("replay", proxy.keys | keys)
+        it.expect("replay", 5, {odd: {"n": 1}})
+
+        seen = []
+        proxy.fault = lambda _: seen.append(it.search.documents("replay")[odd])
+        it.replay("replay")
+        it.expect("replay", 5, {odd: {"n": 1}})
+        assert seen == [{"n": 1}] * 5, seen
+
+
+def a_topic_that_is_created_again_loses_no_record(it):
+    it.create_topic("again")
+    it.write("again", [("a", {"n": 0}), ("a", {"n": 1}), ("b", None)])
+    it.start("again", {"behavior.on.null.values": "delete"})
+    it.start("events", AIVEN | {"topics": "again", "key.ignore": True, "topic.index.map": "again:events"})
+    events = {"again+0+0": {"n": 0}, "again+0+1": {"n": 1}}
+    it.expect("again", 3, {"a": {"n": 1}})
+    it.expect("events", 3, events)
+
+    it.create_topic("again", again=True)
+    it.write("again", [("a", {"n": 2}), ("b", {"n": 3})])
+    it.expect("again", 2, {"a": {"n": 2}, "b": {"n": 3}})
+    it.expect("events", 2, events | {"again+0+0+1": {"n": 2}, "again+0+1+1": {"n": 3}})
+
+
+def a_second_topic_with_lower_offsets_changes_the_same_documents(it):
+    it.create_topic("high")
+    it.create_topic("low")
+    it.write("high", [("a", {"n": 0})] * 9 + [("b", {"n": 0}), ("c", None)])
+    it.start("both", {"topics": "high,low", "topic.index.map": "high:both,low:both",
+                      "behavior.on.null.values": "delete"})
+    it.expect("both", 11, {"a": {"n": 0}, "b": {"n": 0}})
+
+    it.write("low", [("a", {"n": 1}), ("a", {"n": 2}), ("b", None), ("c", {"n": 3})])
+    it.expect("both", 15, {"a": {"n": 2}, "c": {"n": 3}})
+    it.wait_for_status("both", "the last to arrive wins")
+
+
+def a_header_can_supply_the_version(it):
+    producer = Producer({"bootstrap.servers": it.broker.bootstrap})
+    for version in (5, 9, 7):
+        producer.produce("header", key="k", value=json.dumps({"n": version}), headers={"version": str(version)})
+    assert producer.flush(60) == 0
+    it.start("header", {"external.version.header": "version"})
+    it.expect("header", 3, {"k": {"n": 9}})
+
+
+def upserts_merge_through_an_alias(it):
+    it.write("merge", [("a", {"x": "long", "y": 1}), ("a", {"x": "__debezium_unavailable_value", "z": 2}),
+                       ("b", {"y": 1}), ("b", None), ("b", {"z": 3})])
+    it.start("merge", {"write.method": "UPSERT", "behavior.on.null.values": "delete",
+                       "external.resource.usage": "ALIAS_INDEX", "topic.to.external.resource.mapping": "merge:front"})
+    it.wait_for_status("merge", "it does not exist")
+    it.search.call("PUT", "/back", {"aliases": {"front": {}}})
+    it.expect("merge", 5, {"a": {"x": "long", "y": 1, "z": 2}, "b": {"z": 3}}, "back")
+
+
+def bad_records_stop_the_task_until_they_are_tolerated(it):
+    bad = [("conflict", {"n": "private"}), ("text", "no object"), ("k" * 513, {}), ("tombstone", None),
+           ("meta", {"_id": 1}), ("unnamed", {"": 1}), ("toast", {"x": "__debezium_unavailable_value"})]
+    it.create_topic("bad")
+    it.write("bad", [("first", {"n": 1}), *bad, ("last", {"n": 2})])
+    it.start("bad")
+    it.wait_for_status("bad", "failed to parse field [n]")
+    assert "private" not in json.dumps(it.worker.status("bad")) + it.worker.log()
+
+    good = {"first": {"n": 1}, "last": {"n": 2}}
+    it.start("bad", tolerant("bad"))
+    it.expect("bad", 9, good)
+    assert it.dead_keys("bad", len(bad)) == {key.encode() for key, _ in bad}
+
+    it.start("lenient", AIVEN | {"topics": "bad", "topic.index.map": "bad:lenient", "drop.invalid.message": True,
+                                 "behavior.on.malformed.documents": "warn"})
+    it.expect("lenient", 9, good)
+    it.wait_for_status("lenient", "is skipped")
+
+
+def a_blocked_or_closed_index_skips_nothing(it):
+    it.search.call("PUT", "/blocked", {"settings": {"blocks.write": True}})
+    it.write("blocked", [("k", {"n": 1})])
+    it.start("blocked", {"errors.tolerance": "all"})
+    it.wait_for_status("blocked", "Remove the block")
+    it.search.call("POST", "/blocked/_close")
+    it.search.call("PUT", "/blocked/_settings", {"blocks.write": False})
+    it.wait_for_status("blocked", "Open the index")
+    it.search.call("POST", "/blocked/_open")
+    it.expect("blocked", 1, {"k": {"n": 1}})
+
+
+def an_alias_without_a_write_index_skips_nothing(it):
+    it.search.call("PUT", "/behind", {"aliases": {"readonly": {"is_write_index": False}}})
+    it.write("readonly", [("k", {"n": 1})])
+    it.start("readonly", {"errors.tolerance": "all"})
+    it.wait_for_status("readonly", "no write index")
+    it.search.call("PUT", "/behind/_alias/readonly", {"is_write_index": True})
+    it.expect("readonly", 1, {"k": {"n": 1}})
+
+
+def a_data_stream_tells_a_repetition_from_a_repeated_key(it):
+    it.write("stream", [("a", {"at": 1000}), ("b", {"at": 2000}), ("b", {"at": 3000})])
+    with Proxy(it.search.url, it.worker.dir) as proxy:
+        faults = iter(["lose"])
+        proxy.fault = lambda _: next(faults, None)
+        keys = {"data.stream.type": "LOGS", "data.stream.dataset": "shop", "data.stream.timestamp.field": "none,at"}
+        it.start("stream", proxy.keys | tolerant("stream") | keys)
+        expected = {"a": {"at": 1000, "@timestamp": 1000}, "b": {"at": 2000, "@timestamp": 2000}}
+        it.expect("stream", 3, expected, "logs-shop-stream")
+        assert it.dead_keys("stream", 1) == {b"b"}
+
+    it.start("prefixed", AIVEN | {"topics": "stream", "key.ignore": True, "data.stream.enabled": True,
+                                  "data.stream.prefix": "p", "data.stream.timestamp.field": "seen"})
+    it.wait_for_commit("prefixed", 3)
+    ages = [time.time() - document["seen"] / 1000 for document in it.search.documents("p-stream").values()]
+    assert len(ages) == 3 and all(0 < age < 600 for age in ages), ages
+    assert len(it.search.call("GET", "/_data_stream/p-stream,logs-shop-stream")["data_streams"]) == 2
+
+
+def wrong_credentials_show_in_the_status(it):
+    it.create_topic("denied")
+    with Proxy(it.search.url, it.worker.dir) as proxy:
+        it.start("denied", proxy.keys | {"connection.password": "mistyped"})
+        it.wait_for_status("denied", "Check connection.username")
+        assert "mistyped" not in json.dumps(it.worker.status("denied")) + it.worker.log()
+        it.start("denied", {"connection.url": proxy.keys["connection.url"]})
+        it.wait_for_status("denied", "TLS handshake")
+
+
+def the_index_equals_the_topic_despite_overload_a_crash_and_late_requests(it):
+    generator = random.Random(1)
+    records = [(str(generator.randrange(200)), {"n": n} if generator.random() < 0.8 else None) for n in range(3000)]
+    expected = {key: value for key, value in dict(records).items() if value}
+    it.create_topic("churn", 3)
+    it.write("churn", [("large", {"text": "x" * BODY_BYTES_MAX}), *records])
+    it.search.call("PUT", "/churn", {"settings": {"gc_deletes": "1h"}})
+    bodies = []
+
+    def fault(body):
+        bodies.append(body)
+        if len(bodies) == 12:
+            it.worker.kill()
+        return generator.choice([429, 503, "lose", *[None] * 9])
+
+    with Proxy(it.search.url, it.worker.dir) as proxy:
+        proxy.fault = fault
+        keys = {"tasks.max": 2, "behavior.on.null.values": "delete", "retry.backoff.ms": 10}
+        it.start("churn", proxy.keys | tolerant("churn") | keys)
+        it.worker.process.wait(60)
+        it.worker.start()
+        it.expect("churn", 3001, expected)
+    assert it.dead_keys("churn", 1) == {b"large"}
+
+    # The requests of the killed worker arrive again, as a zombie's would.
+    requests.post(f"{it.search.url}/_bulk", data=b"".join(bodies[:12]), timeout=60,
+                  headers={"Content-Type": "application/x-ndjson"}).raise_for_status()
+    assert it.search.documents("churn") == expected
+
+
+TESTS = [
+    a_schema_becomes_the_mapping_unless_a_template_has_one,
+    a_replay_never_writes_an_older_value,
+    a_topic_that_is_created_again_loses_no_record,
+    a_second_topic_with_lower_offsets_changes_the_same_documents,
+    a_header_can_supply_the_version,
+    upserts_merge_through_an_alias,
+    bad_records_stop_the_task_until_they_are_tolerated,
+    a_blocked_or_closed_index_skips_nothing,
+    an_alias_without_a_write_index_skips_nothing,
+    a_data_stream_tells_a_repetition_from_a_repeated_key,
+    wrong_credentials_show_in_the_status,
+    the_index_equals_the_topic_despite_overload_a_crash_and_late_requests,
+]
+
+
+def main():
+    with OpenSearch() as search, Broker() as broker, Worker(broker.bootstrap, WORKER) as worker:
+        for test in TESTS:
+            test(Setting(broker, worker, search))
+            for name in worker.call("GET", "/connectors"):
+                worker.call("DELETE", f"/connectors/{name}")
+            print("ok", test.__name__, flush=True)
+
+
+if __name__ == "__main__":
+    main()
