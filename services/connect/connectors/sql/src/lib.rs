@@ -8,6 +8,7 @@
 mod database;
 mod dialect;
 mod keys;
+pub mod mysql_login;
 mod sink;
 mod source;
 mod url;

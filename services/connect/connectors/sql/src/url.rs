@@ -44,9 +44,13 @@ pub struct Url {
 pub struct Tls {
     /// One of PostgreSQL's [`SSL_MODES`], also for MySQL.
     pub mode: &'static str,
+    /// A PEM file with the CAs to trust.
     pub ca: Option<String>,
+    /// A PEM file with the client's certificate.
     pub certificate: Option<String>,
+    /// A PEM file with the client's key.
     pub key: Option<String>,
+    /// The password of that key. Only PostgreSQL supports it.
     pub key_password: Option<String>,
 }
 

@@ -1,21 +1,15 @@
 //! A session with MySQL or MariaDB.
-//!
-//! It connects only to addresses that the operator allows, never switches to the Unix socket that a server advertises,
-//! and has no handler for `LOCAL INFILE`, so a server cannot ask for a file.
-
-use std::net::IpAddr;
-use std::time::Duration;
 
 use highwater_connect_api::{Access, Error, Result};
 use highwater_connect_net::postgres::LOGIN_TIMEOUT;
-use highwater_connect_net::{allowed_path, resolve};
 use mysql_async::consts::{ColumnFlags, ColumnType};
 use mysql_async::prelude::Queryable;
-use mysql_async::{ClientIdentity, Conn, DriverError, IoError, OptsBuilder, QueryResult, SslOpts, TextProtocol};
+use mysql_async::{Conn, DriverError, IoError, OptsBuilder, QueryResult, TextProtocol};
 
 use super::{Attributes, Class, Column, Purpose, Row};
 use crate::dialect::{Dialect, TableName, excerpt};
-use crate::url::{Tls, Url};
+use crate::mysql_login::{Login, connect};
+use crate::url::Url;
 
 /// Starts every session. The long `net_write_timeout` makes the server wait for a reader whose brokers are slow.
 const SETUP: &str = "SET NAMES utf8mb4; SET SESSION time_zone = '+00:00', autocommit = 1, lock_wait_timeout = 60, \
@@ -23,7 +17,6 @@ const SETUP: &str = "SET NAMES utf8mb4; SET SESSION time_zone = '+00:00', autoco
 /// Strict mode turns truncation into an error, and a key of 0 must not draw a new `AUTO_INCREMENT` value.
 const WRITER_SETUP: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION'";
 const READER_SETUP: &str = "SET SESSION TRANSACTION READ ONLY";
-const KEEPALIVE: Duration = Duration::from_secs(20);
 const BINARY_CHARSET: u16 = 63;
 const NO_SUCH_TABLE: u16 = 1146;
 const FOREIGN_KEY_VIOLATIONS: [u16; 4] = [1216, 1217, 1451, 1452];
@@ -40,18 +33,8 @@ pub type Rows<'a> = QueryResult<'a, 'static, TextProtocol>;
 
 impl MySql {
     pub async fn open(url: &Url, access: &Access, purpose: Purpose) -> Result<Self> {
-        let addresses: Vec<IpAddr> =
-            resolve(access, &url.host, url.port).await?.iter().map(|address| address.ip()).collect();
-        let options = OptsBuilder::default()
-            .ip_or_hostname(&url.host)
-            .resolved_ips(Some(addresses))
-            .tcp_port(url.port)
-            .prefer_socket(false)
-            .tcp_keepalive(Some(KEEPALIVE))
-            .user(Some(&url.user))
-            .pass(Some(&url.password))
-            .db_name(Some(&url.database).filter(|name| !name.is_empty()))
-            .ssl_opts(ssl_options(&url.tls, access)?);
+        let login = Login { host: &url.host, port: url.port, user: &url.user, password: &url.password, tls: &url.tls };
+        let options = login.options(access).await?.db_name(Some(&url.database).filter(|name| !name.is_empty()));
 
         let login = tokio::time::timeout(LOGIN_TIMEOUT, Self::log_in(options, url.tls.mode, purpose)).await;
         let login = match login {
@@ -62,14 +45,7 @@ impl MySql {
     }
 
     async fn log_in(options: OptsBuilder, ssl_mode: &str, purpose: Purpose) -> mysql_async::Result<Self> {
-        let mut connection = match Conn::new(options.clone()).await {
-            Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer))
-                if ["allow", "prefer"].contains(&ssl_mode) =>
-            {
-                Conn::new(options.ssl_opts(None)).await?
-            }
-            other => other?,
-        };
+        let mut connection = connect(options, ssl_mode).await?;
 
         let own_setup = if purpose == Purpose::Read { READER_SETUP } else { WRITER_SETUP };
         connection.query_drop(format!("{SETUP}; {own_setup}")).await?;
@@ -192,23 +168,6 @@ impl MySql {
 
 pub async fn next(rows: &mut Rows<'_>) -> Result<Option<Row>> {
     Ok(rows.next().await.map_err(explain)?.map(Row::MySql))
-}
-
-fn ssl_options(tls: &Tls, access: &Access) -> Result<Option<SslOpts>> {
-    if tls.mode == "disable" {
-        return Ok(None);
-    }
-
-    let file = |path: &Option<String>| path.as_ref().map(|path| allowed_path(access, path)).transpose();
-    let ca = file(&tls.ca)?;
-    let identity = file(&tls.certificate)?.zip(file(&tls.key)?);
-    let options = SslOpts::default()
-        .with_danger_accept_invalid_certs(!tls.mode.starts_with("verify"))
-        .with_danger_skip_domain_validation(tls.mode == "verify-ca")
-        .with_disable_built_in_roots(ca.is_some())
-        .with_root_certs(ca.into_iter().map(Into::into).collect())
-        .with_client_identity(identity.map(|(certificate, key)| ClientIdentity::new(certificate.into(), key.into())));
-    Ok(Some(options))
 }
 
 fn class_of(column: &mysql_async::Column) -> Class {
