@@ -14,6 +14,7 @@ pub fn plugins() -> Plugins {
     connectors.extend(highwater_connect_http::connectors());
     connectors.extend(highwater_connect_mirror::connectors());
     connectors.extend(highwater_connect_mongodb::connectors());
+    connectors.extend(highwater_connect_mysql::connectors());
     connectors.extend(highwater_connect_objects::connectors());
     connectors.extend(highwater_connect_postgres::connectors());
     connectors.extend(highwater_connect_sql::connectors());

@@ -1,0 +1,168 @@
+//! Decides where a task starts, from its stored offset and `snapshot.mode`.
+
+use std::collections::BTreeSet;
+
+use highwater_connect_api::{Error, Object, Record, Result, WarningKind};
+
+use crate::binlog::OpenError;
+use crate::connection::malformed;
+use crate::definitions;
+use crate::envelope::Provenance;
+use crate::gtid::GtidSet;
+use crate::offset::{Checkpoint, Offset, Position};
+use crate::schema::Change;
+use crate::server::mariadb_gtids;
+use crate::settings::SnapshotMode;
+use crate::shared::Shared;
+use crate::snapshot::Progress;
+use crate::stream::Stream;
+
+/// Where the first event of a binlog file starts.
+const FIRST_EVENT_POS: u64 = 4;
+
+pub struct Start {
+    pub offset: Offset,
+    /// `None` if there is only a snapshot.
+    pub stream: Option<Stream>,
+    /// The schema changes that describe the tables at a first start.
+    pub records: Vec<Record>,
+}
+
+impl Start {
+    pub async fn decide(shared: &mut Shared, stored: Option<&Object>) -> Result<Self> {
+        check(shared).await?;
+        let Some(stored) = stored else { return Self::afresh(shared, false).await };
+
+        let may_start_over = matches!(shared.settings.snapshot_mode, SnapshotMode::WhenNeeded | SnapshotMode::Always);
+        match Self::resume(shared, stored).await {
+            Err(OpenError::Lost(lost)) if may_start_over => {
+                let remedy = "A new snapshot is taken, which has no records for rows that were deleted meanwhile.";
+                shared.context.warnings.raise(WarningKind::LostInput, "binlog", lost.with_remedy(remedy));
+                Self::afresh(shared, true).await
+            }
+            outcome => Ok(outcome?),
+        }
+    }
+
+    async fn afresh(shared: &mut Shared, is_repeat: bool) -> Result<Self> {
+        let mut offset = Offset { resume: first_checkpoint(shared).await?, ..Offset::default() };
+        shared.history.clear();
+        let statements = definitions::adopt(shared, &offset.resume).await?;
+
+        let mut records = Vec::new();
+        if let Some(table_changes) = shared.table_changes.as_ref().filter(|_| !shared.context.is_trial) {
+            let at = Provenance::of_snapshot(&offset.resume.position, "true");
+            for (name, ddl) in statements {
+                records.extend(table_changes.record(&Change::Defined(name), &ddl, true, &at, shared));
+            }
+        }
+
+        if wants_rows(shared) {
+            offset.snapshot = Some(begin_snapshot(shared, is_repeat).await?);
+        }
+        let stream = if shared.streams() { Some(Stream::open(shared, &offset).await?) } else { None };
+        Ok(Self { offset, stream, records })
+    }
+
+    async fn resume(shared: &mut Shared, stored: &Object) -> std::result::Result<Self, OpenError> {
+        let mode = shared.settings.snapshot_mode;
+        let mut offset = Offset::parse(stored)?;
+        if offset.resume.binlog_server.is_none() && shared.streams() {
+            take_over(shared, stored, &mut offset.resume).await?;
+        }
+
+        let tables = shared.list_tables().await?;
+        let catalog = shared.history.catalog();
+        let lacks_tables = tables.iter().any(|name| shared.settings.decodes(name) && catalog.table(name).is_none());
+        if mode == SnapshotMode::Recovery || lacks_tables || catalog.databases().next().is_none() {
+            definitions::adopt(shared, &offset.resume).await?;
+        }
+
+        let is_due = std::mem::take(&mut offset.has_foreign_snapshot) || mode == SnapshotMode::Always;
+        if is_due && offset.snapshot.is_none() && wants_rows(shared) {
+            offset.snapshot = Some(begin_snapshot(shared, true).await?);
+        }
+        let stream = if shared.streams() { Some(Stream::open(shared, &offset).await?) } else { None };
+        Ok(Self { offset, stream, records: Vec::new() })
+    }
+}
+
+async fn check(shared: &mut Shared) -> Result<()> {
+    let mut tables = shared.list_tables().await?;
+    tables.retain(|name| shared.settings.captures(name));
+    if tables.is_empty() {
+        let message = "No table matches the filters. Check the include lists, and the user's SELECT privilege.";
+        shared.context.warnings.raise(WarningKind::UncapturedTable, "tables", message);
+    }
+    if !shared.streams() {
+        return Ok(());
+    }
+
+    let Shared { server, connection, context, .. } = shared;
+    server.check(connection).await?;
+    if server.dialect.is_mariadb && context.config.boolean("include.query") {
+        return Err(Error::config("include.query is not supported with MariaDB").with_remedy("Remove the key."));
+    }
+
+    let databases: BTreeSet<_> = tables.into_iter().map(|name| name.database).collect();
+    for database in server.unlogged(connection, databases.into_iter().collect()).await? {
+        let message =
+            format_args!("The binlog lacks the database {database}. Check binlog-do-db and binlog-ignore-db.");
+        context.warnings.raise(WarningKind::UncapturedTable, &database, message);
+    }
+    Ok(())
+}
+
+fn wants_rows(shared: &Shared) -> bool {
+    let mode = shared.settings.snapshot_mode;
+    shared.context.is_trial || !matches!(mode, SnapshotMode::NoData | SnapshotMode::Never | SnapshotMode::Recovery)
+}
+
+async fn begin_snapshot(shared: &mut Shared, is_repeat: bool) -> Result<Progress> {
+    for name in shared.list_tables().await? {
+        if shared.settings.snapshots(&name) {
+            shared.history.mark_unread(&name);
+        }
+    }
+    Ok(Progress::new(is_repeat || !shared.has_exact_views()))
+}
+
+async fn first_checkpoint(shared: &mut Shared) -> Result<Checkpoint> {
+    let Shared { server, connection, settings, context, .. } = shared;
+    if context.is_trial || server.variable("log_bin") != "ON" {
+        return Ok(Checkpoint::default());
+    }
+    if settings.snapshot_mode == SnapshotMode::Recovery {
+        return Err(
+            Error::config("snapshot.mode=recovery needs a stored offset").with_remedy("Use initial or no_data.")
+        );
+    }
+
+    let end = server.checkpoint(connection).await?;
+    if settings.snapshot_mode != SnapshotMode::Never {
+        return Ok(end);
+    }
+
+    let files = connection.query("SHOW BINARY LOGS").await?;
+    let file = files.first().ok_or_else(|| malformed("the binlog has no file"))?.text(0);
+    let position = Position { file, pos: FIRST_EVENT_POS };
+    let gtids = match end.gtids {
+        Some(_) if server.dialect.is_mariadb => mariadb_gtids(connection, &position).await?,
+        Some(_) => Some(GtidSet::try_from(connection.query_one("SELECT @@GLOBAL.gtid_purged").await?.text(0))?),
+        None => None,
+    };
+    Ok(Checkpoint { position, gtids, binlog_server: end.binlog_server })
+}
+
+/// Completes an offset that Debezium or a user has written.
+async fn take_over(shared: &mut Shared, stored: &Object, resume: &mut Checkpoint) -> Result<()> {
+    // The position is the more reliable part, if it belongs to this server.
+    let is_local = stored.get("server_id").and_then(serde_json::Value::as_u64) == shared.server.identity().parse().ok();
+    if shared.server.dialect.is_mariadb
+        && (is_local || resume.usable_gtids().is_none())
+        && let Some(gtids) = mariadb_gtids(&mut shared.connection, &resume.position).await?
+    {
+        resume.gtids = Some(gtids);
+    }
+    Ok(())
+}

@@ -1,0 +1,180 @@
+//! The effects of a statement in the binlog: DDL, or a change of rows that was not logged as rows.
+
+use highwater_connect_api::{Error, Result, WarningKind};
+
+use super::{Emitter, SKIP_REMEDY};
+use crate::binlog::Statement;
+use crate::history::tables_of;
+use crate::schema::{Change, TableName};
+use crate::shared::{Shared, session};
+use crate::table::Table;
+
+const SKIP_DDL_KEY: &str = "schema.history.internal.skip.unparseable.ddl";
+/// `SELECT` and `DO` are logged if they call a function that writes.
+const WRITING_VERBS: [&str; 8] = ["insert", "update", "delete", "replace", "load", "with", "select", "do"];
+
+impl Emitter<'_> {
+    /// Returns how the statement has changed the definitions.
+    pub fn handle_statement(&mut self, statement: &Statement) -> Result<Vec<Change>> {
+        if !self.tally.count_statement() {
+            return Ok(Vec::new());
+        }
+
+        let changes = self.apply(statement)?;
+        let sql = String::from_utf8_lossy(&statement.sql);
+        let lowercase = sql.to_lowercase();
+        if changes.is_empty() {
+            self.check_for_writes(&lowercase, &statement.database)?;
+        }
+
+        let is_creation =
+            verb(&lowercase) == "create" && lowercase.split_whitespace().take(4).all(|word| word != "index");
+        if is_creation && mentions(&lowercase, "exists") {
+            self.forget_uncaptured(&changes);
+        }
+        for change in &changes {
+            self.handle_change(change, &changes)?;
+            if let Some(table_changes) = &self.shared.table_changes {
+                self.batch.bytes += sql.len();
+                self.batch.records.extend(table_changes.record(change, &sql, is_creation, &self.at, self.shared));
+            }
+        }
+        Ok(changes)
+    }
+
+    fn apply(&mut self, statement: &Statement) -> Result<Vec<Change>> {
+        let Shared { history, settings, server, .. } = &mut *self.shared;
+        let may_skip = settings.common.config.boolean(SKIP_DDL_KEY);
+        let is_needed = |name: &TableName| !may_skip && settings.decodes(name);
+        history.apply(&statement.sql, &session(server, statement), &is_needed).map_err(|error| {
+            error.about(format_args!("{}:{}", self.at.file, self.at.stamp.pos)).with_remedy(format_args!(
+                "Set {SKIP_DDL_KEY}=true to read the definition from the server, or exclude the table."
+            ))
+        })
+    }
+
+    /// MySQL logs `CREATE TABLE IF NOT EXISTS` even if the table exists, which is known only in captured databases.
+    fn forget_uncaptured(&mut self, changes: &[Change]) {
+        for name in changes.iter().flat_map(tables_of) {
+            if !self.shared.settings.captures_database(&name.database) {
+                self.shared.history.forget(name);
+            }
+        }
+    }
+
+    /// `all` are the changes of the whole statement.
+    fn handle_change(&mut self, change: &Change, all: &[Change]) -> Result<()> {
+        if tables_of(change).iter().any(|name| self.shared.incremental.holds(&name.to_string())) {
+            self.shared.incremental.discard();
+        }
+        if let Some(progress) = &mut self.snapshot {
+            progress.handle_change(change);
+        }
+        if !tables_of(change).first().is_some_and(|name| self.shared.settings.captures(name)) {
+            return Ok(());
+        }
+
+        match change {
+            Change::Truncated(name) => self.truncate(name)?,
+            Change::RowsChanged(name) => self.shared.ask_for_snapshot(name, "has gained or lost rows through DDL"),
+            Change::Renamed { from, to } => {
+                // An online migration replaces a table with a copy that has the same rows.
+                let is_swap = all.iter().any(|other| matches!(other, Change::Renamed { from, .. } if from == to));
+                if !is_swap && !self.shared.history.unread().contains(to) {
+                    self.shared.ask_for_snapshot(to, &format!("was {from}, so its topic lacks the earlier rows"));
+                }
+            }
+            Change::Dropped(name) => self.shared.context.warnings.clear(WarningKind::SnapshotNeeded, &name.to_string()),
+            Change::Defined(_) | Change::Unknown(_) | Change::Database(_) => {}
+        }
+        Ok(())
+    }
+
+    fn truncate(&mut self, name: &TableName) -> Result<()> {
+        if self.shared.settings.common.skip_counted("t", &self.shared.context.warnings) {
+            return Ok(());
+        }
+        let Some(definition) = self.shared.history.catalog().table(name) else {
+            return self.reject(Error::data(format_args!("{name} was truncated, and its columns are unknown here")));
+        };
+
+        let table = Table::new(name, definition, self.shared)?;
+        self.send(&table, "t", [None, None], None);
+        Ok(())
+    }
+
+    /// Reports a write in statement format. Its text is not shown, since it has users' values.
+    fn check_for_writes(&mut self, sql: &str, database: &str) -> Result<()> {
+        if !WRITING_VERBS.contains(&verb(sql)) {
+            return Ok(());
+        }
+
+        let settings = &self.shared.settings;
+        let is_named = |name: &&TableName| {
+            (name.database.eq_ignore_ascii_case(database) || mentions(sql, &name.database))
+                && mentions(sql, &name.table)
+                && settings.captures(name)
+        };
+        let named = self.shared.history.catalog().tables().map(|(name, _)| name).find(is_named);
+        if let Some(name) = named {
+            let error = Error::data(format_args!("a write that names {name} was logged as a statement"));
+            return self
+                .reject(error.with_remedy(format_args!("Use binlog_format=ROW in all sessions. {SKIP_REMEDY}")));
+        }
+
+        if settings.captures_database(database) {
+            let message = "A write was logged as a statement. Any change that it has made to captured tables through a \
+                view, a trigger or a function is missing. Use binlog_format=ROW in all sessions.";
+            self.shared.context.warnings.raise(WarningKind::LostInput, database, message);
+        }
+        Ok(())
+    }
+}
+
+/// The first word of a statement in lower case, after comments and MariaDB's `SET STATEMENT ... FOR`.
+fn verb(mut sql: &str) -> &str {
+    const PREAMBLES: [(&str, &str); 4] = [("/*", "*/"), ("--", "\n"), ("#", "\n"), ("set statement", " for")];
+    loop {
+        sql = sql.trim_start();
+        if let Some(executed) = sql.strip_prefix("/*!").or_else(|| sql.strip_prefix("/*m!")) {
+            sql = executed.trim_start_matches(|digit: char| digit.is_ascii_digit());
+        } else if let Some((_, rest)) =
+            PREAMBLES.iter().find_map(|(start, end)| sql.strip_prefix(start)?.split_once(end))
+        {
+            sql = rest;
+        } else {
+            return sql.split(|character| !is_in_word(character)).next().unwrap_or_default();
+        }
+    }
+}
+
+/// Whether a statement in lower case has a name as a whole word.
+fn mentions(sql: &str, name: &str) -> bool {
+    let name = name.to_lowercase().replace('`', "``");
+    let is_whole =
+        |start: usize| !sql[..start].ends_with(is_in_word) && !sql[start + name.len()..].starts_with(is_in_word);
+    sql.match_indices(&name).any(|(start, _)| is_whole(start))
+}
+
+fn is_in_word(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_verb_is_found_behind_comments() {
+        for sql in ["update`t`", "/* a */ -- b\n update t", "/*!50000 update t */", "set statement a=1 for update t"] {
+            assert_eq!(verb(sql), "update", "{sql}");
+        }
+        assert_eq!(verb("/* update"), "");
+    }
+
+    #[test]
+    fn only_a_whole_name_is_a_mention() {
+        assert!(mentions("delete from shop.`items`", "Items"));
+        assert!(!mentions("delete from old_items, items2", "items"));
+    }
+}

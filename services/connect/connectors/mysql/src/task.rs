@@ -1,0 +1,204 @@
+//! The one task of a connector. It alternates between the snapshot and the stream until all rows are read.
+
+use std::time::Duration;
+
+use highwater_connect_api::{
+    Context, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffset, SourceOffsets, WarningKind,
+};
+use highwater_connect_capture::Batch;
+use tokio::time::{Instant, sleep};
+
+use crate::chunks::Chunks;
+use crate::definitions;
+use crate::offset::{Checkpoint, Offset, Position};
+use crate::shared::Shared;
+use crate::snapshot::Slice;
+use crate::start::Start;
+use crate::stream::{Stop, Stream};
+
+/// How long a poll waits for the first record.
+const POLL_WAIT: Duration = Duration::from_secs(1);
+
+/// The running task.
+pub struct Capture {
+    shared: Shared,
+    offset: Offset,
+    /// The offset that the last batch had.
+    reported: Option<Offset>,
+    /// `None` if there is only a snapshot.
+    stream: Option<Stream>,
+    slice: Option<Slice>,
+    /// What the stream must reach before the next slice is opened, so that no view is held during a long catch-up.
+    backlog_end: Option<Position>,
+    chunks: Chunks,
+    /// Records for the first batch.
+    first_records: Vec<Record>,
+    next_heartbeat: Instant,
+}
+
+impl Capture {
+    pub async fn start(connector: &'static str, context: Context, offsets: &SourceOffsets) -> Result<Self> {
+        let mut shared = Shared::open(connector, context, offsets).await?;
+        let stored = offsets.get(&shared.settings.common.partition());
+        let Start { offset, stream, records } = Start::decide(&mut shared, stored).await?;
+        let mut capture = Self {
+            shared,
+            offset,
+            reported: None,
+            stream,
+            slice: None,
+            backlog_end: None,
+            chunks: Chunks::default(),
+            first_records: records,
+            next_heartbeat: Instant::now(),
+        };
+
+        // The first view precedes every change that is made once the task is reported as running.
+        if stored.is_none() {
+            capture.open_slice(&capture.offset.resume.clone()).await?;
+        }
+        Ok(capture)
+    }
+
+    async fn next_batch(&mut self) -> Result<SourceBatch> {
+        let mut batch = Batch::new(Instant::now() + POLL_WAIT);
+        batch.records = std::mem::take(&mut self.first_records);
+        self.handle_signals().await?;
+        let has_more = if self.offset.snapshot.is_some() {
+            self.read_snapshot(&mut batch).await?
+        } else {
+            self.read_changes(&mut batch).await?
+        };
+        self.maybe_add_heartbeat(&mut batch).await?;
+
+        let mut offsets = self.shared.history.take_offsets();
+        offsets.extend(self.shared.incremental.take_offset());
+        if self.reported.as_ref() != Some(&self.offset) {
+            self.reported = Some(self.offset.clone());
+            let partition = self.shared.settings.common.partition();
+            offsets.push(SourceOffset { partition, offset: Some(self.offset.print()) });
+        }
+
+        let is_partial = self.stream.as_ref().is_some_and(Stream::is_in_transaction);
+        let ms = self.stream.as_ref().filter(|_| self.offset.snapshot.is_none()).map(Stream::lag_ms);
+        let lag = Lag { ms, ..Lag::default() };
+        Ok(SourceBatch { records: batch.records, unreadable: batch.unreadable, offsets, has_more, is_partial, lag })
+    }
+
+    /// Advances the initial snapshot. Returns whether there is more to read at once.
+    async fn read_snapshot(&mut self, batch: &mut Batch) -> Result<bool> {
+        if self.stream.is_some() && self.slice.is_none() && self.backlog_end.is_none() {
+            self.backlog_end = Some(self.shared.binlog_end().await?);
+        }
+        let target = self.slice.as_ref().map(|slice| &slice.position).or(self.backlog_end.as_ref()).cloned();
+        let stop = self.read_stream(target.as_ref(), batch).await?;
+        if stop != Stop::Target {
+            return Ok(stop == Stop::Full);
+        }
+
+        let Some((slice, progress)) = self.slice.as_mut().zip(self.offset.snapshot.as_mut()) else {
+            self.backlog_end = None;
+            self.open_slice(&self.frontier()).await?;
+            return Ok(false);
+        };
+        if slice.read(&mut self.shared, progress, batch).await? {
+            return Ok(!batch.records.is_empty());
+        }
+
+        self.slice = None;
+        if self.shared.history.unread().is_empty() {
+            self.offset.snapshot = None;
+        }
+        Ok(false)
+    }
+
+    async fn open_slice(&mut self, frontier: &Checkpoint) -> Result<()> {
+        let Some(progress) = &self.offset.snapshot else { return Ok(()) };
+        self.slice = Slice::open(&mut self.shared, progress, frontier).await?;
+        if self.slice.is_none() {
+            self.offset.snapshot = None;
+        }
+        Ok(())
+    }
+
+    /// Advances the stream and any incremental snapshot. Returns whether there is more to read at once.
+    async fn read_changes(&mut self, batch: &mut Batch) -> Result<bool> {
+        if self.stream.is_none() {
+            sleep(POLL_WAIT).await;
+            return Ok(false);
+        }
+
+        let frontier = self.frontier();
+        self.chunks.maybe_read(&mut self.shared, &frontier).await?;
+        let watermark = self.shared.incremental.watermark().cloned();
+        let stop = self.read_stream(watermark.as_ref(), batch).await?;
+        if stop == Stop::Target
+            && let Some(table) = self.shared.incremental.release(batch)?
+        {
+            self.shared.context.warnings.clear(WarningKind::SnapshotNeeded, &table);
+        }
+        Ok(stop == Stop::Full)
+    }
+
+    async fn read_stream(&mut self, target: Option<&Position>, batch: &mut Batch) -> Result<Stop> {
+        let Some(stream) = &mut self.stream else { return Ok(Stop::Target) };
+        let stop = stream.read(&mut self.shared, &mut self.offset, target, batch).await?;
+        if stop == Stop::Undefined {
+            self.adopt_definitions().await?;
+        }
+        if !batch.records.is_empty() {
+            self.shared.context.warnings.clear(WarningKind::UncapturedTable, "tables");
+        }
+        Ok(stop)
+    }
+
+    async fn adopt_definitions(&mut self) -> Result<()> {
+        self.stream = None;
+        definitions::adopt(&mut self.shared, &self.offset.resume).await?;
+        self.stream = Some(Stream::open(&self.shared, &self.offset).await?);
+        Ok(())
+    }
+
+    async fn handle_signals(&mut self) -> Result<()> {
+        if self.stream.is_none() {
+            return Ok(());
+        }
+        self.shared.incremental.poll_signals().await;
+        if !self.shared.incremental.needs_tables() {
+            return Ok(());
+        }
+
+        let mut tables = self.shared.list_tables().await?;
+        tables.retain(|name| self.shared.settings.captures(name));
+        if tables.iter().any(|name| self.shared.history.catalog().table(name).is_none()) {
+            self.adopt_definitions().await?;
+        }
+        self.shared.incremental.resolve(&tables.iter().map(ToString::to_string).collect::<Vec<_>>());
+        Ok(())
+    }
+
+    async fn maybe_add_heartbeat(&mut self, batch: &mut Batch) -> Result<()> {
+        let Shared { settings, connection, sources, .. } = &mut self.shared;
+        let interval = settings.common.heartbeat_interval;
+        if self.stream.is_none() || interval.is_zero() || Instant::now() < self.next_heartbeat {
+            return Ok(());
+        }
+
+        self.next_heartbeat = Instant::now() + interval;
+        if let Some(sql) = settings.common.config.optional("heartbeat.action.query").filter(|sql| !sql.is_empty()) {
+            connection.query(sql).await.map_err(|error| error.about("heartbeat.action.query"))?;
+        }
+        batch.records.push(sources.envelopes.heartbeat());
+        Ok(())
+    }
+
+    fn frontier(&self) -> Checkpoint {
+        self.stream.as_ref().map(|stream| stream.frontier(&self.offset)).unwrap_or_default()
+    }
+}
+
+impl Source for Capture {
+    fn poll(&mut self) -> Pending<'_, Result<SourceBatch>> {
+        Box::pin(self.next_batch())
+    }
+}
