@@ -92,7 +92,7 @@ impl Reader {
         let header = raw.header();
         self.is_idle = header.event_type_raw() == HEARTBEAT;
         if header.event_type_raw() == ROTATE {
-            let mut fields = Fields(raw.data());
+            let mut fields = Fields(without_checksum(raw));
             self.position = Position { pos: fields.integer(8)?, file: lossy(fields.0) };
             return Ok(());
         }
@@ -168,6 +168,14 @@ fn explain_interruption(error: mysql_async::Error) -> Error {
         }
         _ => explain(error),
     }
+}
+
+/// MariaDB's first event has a checksum, which the driver does not expect before the format description.
+fn without_checksum(raw: &RawEvent) -> &[u8] {
+    /// The CRC-32 of any bytes that end with their own CRC-32.
+    const RESIDUE: u32 = 0x2144_df1c;
+    let has_checksum = raw.calc_checksum(BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32) == RESIDUE;
+    raw.data().split_last_chunk::<4>().filter(|_| has_checksum).map_or(raw.data(), |(body, _)| body)
 }
 
 /// The driver reports zeros for the events of a compressed transaction, which have no checksum.

@@ -1,15 +1,20 @@
 //! A query whose rows arrive in pages of bounded size, over several polls.
 
+use std::time::Duration;
+
 use highwater_connect_api::Result;
 use mysql_async::Value;
 use mysql_async::prelude::Queryable;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
 
-use crate::connection::{Connection, cells, explain, malformed};
+use crate::connection::{Connection, cells, explain, malformed, timed_out};
 
 const PAGE_ROWS_MAX: usize = 1024;
 const PAGE_BYTES_MAX: usize = 1 << 20;
+/// Long enough for the server to sort a table whose key has only prefixes of its columns.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(900);
 
 pub type Cells = Vec<Value>;
 
@@ -17,6 +22,8 @@ pub type Cells = Vec<Value>;
 pub struct Query {
     pages: Receiver<Result<Page>>,
     task: JoinHandle<()>,
+    /// Set while a page is awaited.
+    deadline: Option<Instant>,
 }
 
 /// Some rows. A page is empty only if the whole result is.
@@ -38,12 +45,15 @@ impl Query {
             // If the receiver is gone, this task is being aborted.
             let _ = sender.send(last.map_err(explain)).await;
         });
-        Self { pages, task }
+        Self { pages, task, deadline: None }
     }
 
     /// The next page. None is lost if the future is dropped.
     pub async fn next(&mut self) -> Result<Page> {
-        self.pages.recv().await.ok_or_else(|| malformed("a query's rows cannot be read"))?
+        let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + PAGE_TIMEOUT);
+        let page = timeout_at(deadline, self.pages.recv()).await.map_err(|_| timed_out())?;
+        self.deadline = None;
+        page.ok_or_else(|| malformed("a query's rows cannot be read"))?
     }
 }
 
